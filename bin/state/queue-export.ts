@@ -123,8 +123,8 @@ async function exportPartition(
     held = page.next === undefined ? [] : jobs.filter((job) => spanOf(job) === spanOf(jobs.at(-1)!));
     await write(spanItems(topic, { queue, partition, jobs: jobs.slice(0, jobs.length - held.length) }), letters());
   } while (page.next !== undefined);
-  const { originalPartitions } = page;
-  const exact = { dispatched: dispatched.flat(), originalPartitions, unscannedBelow };
+  const { originalPartitions, orderBarrier } = page;
+  const exact = { dispatched: dispatched.flat(), originalPartitions, unscannedBelow, orderBarrier };
   await write([partitionItem(topic, { queue, partition, firstOpen, exact })], letters());
   return letterTopics;
 }

@@ -117,6 +117,15 @@ async function importJobs(
         unscannedBelow,
       });
     }
+    const { orderBarrier } = exported.partitions.get(partition)?.exact ?? {};
+    if (orderBarrier === undefined) return;
+    // New jobs reuse the offsets that the copy lacks.
+    const tails = orderBarrier.map((offset, at) => Math.min(offset, context.tails.get(topic)![at]!));
+    await admin.run('importJobs', { ...fields, orderBarrier: tails }).catch((error: unknown) => {
+      if (!isUnknownField(error, 'orderBarrier') && !isRefusal(error, 'UNSUPPORTED')) throw error;
+      const what = `jobs of queue ${queue} in partition ${partition} may overtake older jobs of their keys`;
+      context.warn(`${topic}: ${what}, because the cluster is below feature level 11.`);
+    });
   });
   await admin.run('setQueue', { topic, queue, paused, expiresAfterMs, ifCopy: condition });
   for (const [letters, count] of unlinked) {

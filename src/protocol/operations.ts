@@ -668,6 +668,7 @@ export const QUEUE_OPERATIONS = {
       dispatched: 'objects?',
       jobs: 'objects?',
       unscannedBelow: 'number?',
+      orderBarrier: 'numbers?',
       ifCopy: 'text?',
     },
     secretFields: ['dispatched', 'jobs'],

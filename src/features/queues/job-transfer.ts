@@ -18,7 +18,7 @@ import { checkedAttempts, withAttempts } from './attempts/index.ts';
 import type { PartitionExportedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { keyHashOf } from './key-hash.ts';
-import { type DeadLetterRef, IMPORT_LEVEL } from './machine/index.ts';
+import { BARRIER_LEVEL, type DeadLetterRef, IMPORT_LEVEL } from './machine/index.ts';
 import { expectQueue } from './settings.ts';
 
 const JOB_FIELDS = 'offset state timeMs deliveries losses keyHash letter error worker awaits attempts'.split(' ');
@@ -46,13 +46,14 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
 
 export async function importJobs(context: QueueContext, fields: FieldsOf<'importJobs'>): Promise<object> {
   const { routes, env, ask } = context;
-  const { queue, unscannedBelow } = fields;
+  const { queue, unscannedBelow, orderBarrier } = fields;
   const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
   const { deadLetters, originalPartitions, paused } = expectQueue(topic, queue);
   if (originalPartitions === undefined || paused !== true) {
     const what = `Queue "${queue}" imports jobs only if it was created with originalPartitions, and while it is paused.`;
     throw new LogError('INVALID', what, { details: { topic: topic.name } });
   }
+  if (orderBarrier !== undefined) checkBarrier(context, orderBarrier, partition.partition);
   const letterAt = (given: unknown): DeadLetterRef => {
     const letter = objectOf(given, ['topic', 'partition', 'offset'], 'letter');
     const name = letter.topic ?? deadLetters;
@@ -69,12 +70,20 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
     const letter = job.keyHash === undefined && job.copy ? await context.deadLetters.readRecord(job.copy) : undefined;
     jobs.push(letter === undefined ? job : { ...job, keyHash: keyHashOf(letter.key) });
   }
-  const imported = { dispatched: (fields.dispatched ?? []).map(checkedSpan), jobs, unscannedBelow };
+  const imported = { dispatched: (fields.dispatched ?? []).map(checkedSpan), jobs, unscannedBelow, orderBarrier };
   const { groupId } = partition;
   const failed = checked.map(({ offset, attempts = [] }) => ({ partition: partition.partition, offset, attempts }));
   await context.attempts.import(topic, queue, failed);
   await ask(groupId, 'import-jobs', { groupId, queue, imported }, env.clock.monotonicMs() + REQUEST_MS);
   return {};
+}
+
+/** A restore does not raise the feature level for this, because the queue also works without it. */
+function checkBarrier({ host }: QueueContext, tails: readonly number[], partition: number): void {
+  if (tails.length > partition)
+    throw new LogError('INVALID', 'orderBarrier has at most one offset for each earlier partition.');
+  if (host.catalog.level < BARRIER_LEVEL)
+    throw new LogError('UNSUPPORTED', `orderBarrier needs feature level ${BARRIER_LEVEL}.`);
 }
 
 function checkedSpan(given: object): OffsetSpan {

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
+import { exportState, importState, type StateItem } from '../../../bin/state/index.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
@@ -20,6 +21,7 @@ async function scene(older: readonly string[]) {
   await append(0, older);
   await admin.setPartitions('orders', 2);
   return {
+    client,
     admin,
     append,
     restart: () => broker.kill('n1').then(() => broker.restart()),
@@ -72,4 +74,18 @@ test('below feature level 11 all keys wait, until the cluster is upgraded', asyn
   expect(await work()).toEqual([]);
   await admin.upgradeCluster();
   expect(await work()).toEqual(['bob 1']);
+});
+
+test('a queue that is exported and imported keeps its barrier', async () => {
+  const { client, admin, append, work } = await scene(['ann sleeps']);
+  await append(1, ['bob 1']);
+  expect(await work()).toEqual(['bob 1']);
+  await append(0, ['bob sleeps']);
+  const items: StateItem[] = [];
+  await exportState({ client, topics: ['orders'] }, async (some) => void items.push(...some));
+  await admin.deleteQueue('orders', 'ship');
+  const target = { client, tails: new Map([['orders', [2, 1]]]), warn: expect.unreachable };
+  for (const stage of ['prepare', 'activate'] as const) await importState({ ...target, stage }, items);
+  await append(1, ['ann 2', 'bob 2']);
+  expect(await work()).toEqual(['bob 2']);
 });

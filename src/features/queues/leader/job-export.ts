@@ -43,7 +43,14 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
   const unarchivedBelow = archive?.hasAdopted === false ? archive.next : undefined;
   // Below feature level 7 a queue does not know its dead jobs, so any dispatched record may have a dead letter.
   const unscannedBelow = queue.hasAdopted ? unarchivedBelow : runs.at(-1)!.last + 1;
-  return { firstOpen: queue.firstUnsettled, dispatched: within(runs, from, next), jobs, unscannedBelow, next };
+  return {
+    firstOpen: queue.firstUnsettled,
+    dispatched: within(runs, from, next),
+    jobs,
+    unscannedBelow,
+    orderBarrier: queue.barrier?.tails,
+    next,
+  };
 }
 
 function jobAt(queue: Queue, offset: number): PartitionExportedJob | undefined {

@@ -3,7 +3,8 @@
  * its older jobs: those that the earlier partitions had when the first record arrived here.
  *
  * The tails of that moment are stored before any job is dispatched, and so is the fact that no older job is left. A
- * queue without either, such as a restored one, takes the current tails. That is safe, because they are no lower.
+ * backup or mirror carries only the tails, because older jobs may be open again in its copy of an earlier partition.
+ * A queue without stored tails takes the current ones. That is safe, because they are no lower.
  *
  * Below feature level 11 nothing is stored. All keys wait, so that a dispatched job shows that the barrier was passed.
  */
@@ -52,7 +53,7 @@ export class OrderBarrier {
     this.#onLowered = onLowered;
     this.#checks = new Background(context.env.logger, 'the older jobs of an added partition are unknown; retrying');
     const { state } = log;
-    const isPassed = this.#isStored ? state?.barrier?.length === 0 : state?.isDispatched(queue.log.reads.earliest);
+    const isPassed = this.#isStored ? state?.barrier?.isPassed : state?.isDispatched(queue.log.reads.earliest);
     if (isPassed === true) this.#keys = new Set();
   }
 
@@ -68,11 +69,11 @@ export class OrderBarrier {
     const { state, settings } = this.#log;
     const { tail } = this.#queue.log.reads;
     // A paused queue may be in the middle of an import.
-    if (state === undefined || state.barrier?.length === 0 || tail === 0 || settings?.paused === true) return;
+    if (state === undefined || state.barrier?.isPassed === true || tail === 0 || settings?.paused === true) return;
     if (this.#checks.isBusy) return;
     this.#ticks += 1;
     if (this.#keys?.size === 0) {
-      if (this.#isStored) this.#checks.run(() => this.#store([]));
+      if (this.#isStored) this.#checks.run(() => this.#store(true));
     } else if (this.#ticks > (this.holdsAll || state.next < tail ? 0 : IDLE_TICKS)) {
       this.#ticks = 0;
       this.#checks.run(() => this.#check());
@@ -108,10 +109,10 @@ export class OrderBarrier {
     const { name: queue } = this.#queue;
     if (this.#log.state?.barrier === undefined) {
       this.#tails ??= (await describeAll(this.#context, earlier, queue)).map(({ tail = 0 }) => tail);
-      await this.#store(this.#tails);
+      await this.#store(false);
     }
     const keys = new Set<number>();
-    for (const [at, keysBefore] of (this.#log.state?.barrier ?? []).entries()) {
+    for (const [at, keysBefore] of (this.#log.state?.barrier?.tails ?? []).entries()) {
       if (this.#cleared.has(at)) continue;
       const { groupId } = earlier[at]!;
       let isClear = true;
@@ -130,7 +131,7 @@ export class OrderBarrier {
     return keys;
   }
 
-  async #store(tails: readonly number[]): Promise<void> {
-    await this.#log.propose({ kind: 'barrier', queue: this.#queue.name, tails });
+  async #store(isPassed: boolean): Promise<void> {
+    await this.#log.propose({ kind: 'barrier', queue: this.#queue.name, tails: this.#tails ?? [], isPassed });
   }
 }

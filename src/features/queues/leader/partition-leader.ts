@@ -199,8 +199,9 @@ export class PartitionLeader implements Leader {
 
   async importJobs(name: string, imported: CallOf<'import-jobs', QueueCalls>['imported']): Promise<object> {
     this.expectQueue(name);
-    const { unscannedBelow } = imported;
+    const { unscannedBelow, orderBarrier: tails } = imported;
     const commands = [importCommand(name, imported, this.log.reads)];
+    if (tails !== undefined) commands.push({ kind: 'barrier', queue: name, tails, isPassed: false });
     if (unscannedBelow !== undefined) {
       commands.push({
         kind: 'open',

@@ -3,7 +3,7 @@ import { MalformedBytes } from '../../../base/byte-fields.ts';
 import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
 import { EXPORTED_STATES, type ExportedState } from '../../../protocol/index.ts';
 import type { OffsetRange } from './offset-set.ts';
-import type { Adopted, DeadLetterRef, ImportedJob, QueueCommand, Settlement, WantedRange } from './types.ts';
+import type { Adopted, Barrier, DeadLetterRef, ImportedJob, QueueCommand, Settlement, WantedRange } from './types.ts';
 
 export const WORKER_ID: Layout<string> = { write: (to, id) => to.hex(id, 16), read: (from) => from.hex(16) };
 
@@ -31,8 +31,10 @@ const wanted: Layout<WantedRange> = {
 };
 
 export const RANGES: Layout<readonly OffsetRange[]> = list(varint, range);
-export const OFFSETS: Layout<readonly number[]> = list(varint, varint);
 export const NAMES: Layout<readonly string[]> = list(varint, text);
+
+const barrier = { tails: list(varint, varint), isPassed: flag };
+export const BARRIER: Layout<Barrier> = struct<Barrier>(barrier);
 
 const copy = struct<DeadLetterRef>({ group: varint, offset: varint });
 const dead = struct<Adopted>({ offset: varint, timeMs: varint, deliveries: varint, share: varint, copy, reason: text });
@@ -97,7 +99,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   used: [14, { queue: text }],
   forget: [15, { queue: text, group: varint, before: varint, ranges: RANGES }],
   import: [16, { queue: text, ranges: RANGES, jobs: list(varint, imported) }],
-  barrier: [17, { queue: text, tails: OFFSETS }],
+  barrier: [17, { queue: text, ...barrier }],
   lease: [20, { queue: text, leaseMs: varint }],
   expire: [21, { queue: text, worker: WORKER_ID, ranges: RANGES }],
 });

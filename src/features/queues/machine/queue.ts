@@ -10,6 +10,7 @@ import { type Note, Notes } from './notes.ts';
 import { type OffsetRange, OffsetSet, offsetsOf } from './offset-set.ts';
 import type {
   Adopted,
+  Barrier,
   BatchId,
   DeliveryState,
   DispatchedRange,
@@ -56,11 +57,7 @@ export class Queue {
   #hasAdopted = false;
   /** When a worker last used the queue, in ms since the epoch, or 0 if unknown. */
   usedAtMs = 0;
-  /**
-   * In an added partition of an ordered queue: for each earlier partition, the offset below which its jobs go first.
-   * Empty once they are all finished.
-   */
-  barrier: readonly number[] | undefined;
+  barrier: Barrier | undefined;
   /** The longest lease that a worker may be relying on, or 0 if unknown. */
   leaseMs = 0;
   /** Tells the leader of a leased record that a trim or a `skip` removes. Not part of the state. */

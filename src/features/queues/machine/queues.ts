@@ -113,9 +113,11 @@ export class Queues implements StateMachine {
       case 'expire':
         queue.expire(command.worker, command.ranges);
         return DONE;
-      case 'barrier':
-        if (queue.barrier === undefined || command.tails.length === 0) queue.barrier = command.tails;
+      case 'barrier': {
+        const { tails, isPassed } = queue.barrier ?? command;
+        queue.barrier = { tails, isPassed: isPassed || command.isPassed };
         return DONE;
+      }
       case 'used':
         queue.usedAtMs = appendTimeMs;
         return DONE;

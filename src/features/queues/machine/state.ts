@@ -12,7 +12,7 @@
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
-import { OFFSETS, RANGES, WORKER_ID } from './commands.ts';
+import { BARRIER, RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet } from './offset-set.ts';
 import { Queue } from './queue.ts';
 import type { DeliveryState, OpenRecord } from './types.ts';
@@ -51,7 +51,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     if (version < VERSION_WITH_LEASES) continue;
     writer.varint(queue.leaseMs);
     writer.u8(queue.barrier === undefined ? 0 : 1);
-    if (queue.barrier !== undefined) OFFSETS.write(writer, queue.barrier);
+    if (queue.barrier !== undefined) BARRIER.write(writer, queue.barrier);
   }
   return writer.finish();
 }
@@ -81,7 +81,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
     if (version >= VERSION_WITH_WAITS) yield* queue.decodeWaits(reader);
     if (version >= VERSION_WITH_LEASES) {
       queue.leaseMs = reader.varint();
-      if (reader.u8() === 1) queue.barrier = OFFSETS.read(reader);
+      if (reader.u8() === 1) queue.barrier = BARRIER.read(reader);
     }
     queues.push(queue);
   }

@@ -78,6 +78,14 @@ export interface DeliveryState {
   readonly sinceMs: number;
 }
 
+/** What the jobs in an added partition of an ordered queue wait for. */
+export interface Barrier {
+  /** For each earlier partition, the offset below which its jobs go first. */
+  readonly tails: readonly number[];
+  /** Whether all those jobs are finished. */
+  readonly isPassed: boolean;
+}
+
 export type Settlement =
   | { readonly kind: 'ack' }
   /** Dispatch the job again, but not before `dueMs`. */
@@ -172,8 +180,8 @@ export type QueueCommand =
       readonly worker: string;
       readonly ranges: readonly OffsetRange[];
     }
-  /** Sets Queue.barrier, unless that is set already and `tails` is not empty. Needs feature level 11. */
-  | { readonly kind: 'barrier'; readonly queue: string; readonly tails: readonly number[] }
+  /** Stores the order barrier. Its first tails stay, and it stays passed. Needs feature level 11. */
+  | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */
   | {
       readonly kind: 'import';

@@ -91,10 +91,10 @@ const LEASE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'expire', queue, worker: A, ranges: [{ first: 1, last: 2 }] },
   { kind: 'expire', queue, worker: B, ranges: [{ first: 3, last: 3 }] },
   { kind: 'open', queue: 'other', next: 0 },
-  { kind: 'barrier', queue, tails: [7, 2 ** 40] },
-  { kind: 'barrier', queue, tails: [9, 2 ** 41] },
-  { kind: 'open', queue: 'passed', next: 0 },
-  { kind: 'barrier', queue: 'passed', tails: [] },
+  { kind: 'barrier', queue, tails: [7, 2 ** 40], isPassed: false },
+  { kind: 'barrier', queue, tails: [9, 2 ** 41], isPassed: true },
+  { kind: 'open', queue: 'waiting', next: 0 },
+  { kind: 'barrier', queue: 'waiting', tails: [3], isPassed: false },
 ];
 
 function hexOf(bytes: Uint8Array): string {
