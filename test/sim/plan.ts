@@ -11,7 +11,8 @@ import { LATER_OPERATIONS, NEW_OPERATIONS, OPERATIONS } from './clients/operator
 import { FAULT_GENERATIONS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
 import { LASTING_FAULTS } from './faults/lasting-faults.ts';
-import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
+import { COORDINATED, type CoordinatedKind, GROUPS_LEVEL } from './groups/kinds.ts';
+import { LEVEL_KINDS, type LevelPlan, planLevels } from './levels/plan.ts';
 import {
   brokerOptions,
   compactionSettings,
@@ -47,6 +48,7 @@ export const KINDS: readonly string[] = [
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
   ...['scrub', 'compaction', 'packing', 'interrupted-change'],
   ...COORDINATED,
+  ...LEVEL_KINDS,
   ...WORKLOADS.map(({ name }) => name),
 ];
 
@@ -73,6 +75,7 @@ export class Plan {
   readonly inProcess: readonly InProcessKind[];
   readonly coordinated: readonly CoordinatedKind[];
   readonly workloads: readonly { readonly workload: Workload; readonly random: Prng }[];
+  readonly levels: LevelPlan;
   readonly chaosMs: number;
   /**
    * The random stream for interrupting a membership change at the end of the faults; undefined: none is interrupted.
@@ -169,6 +172,11 @@ export class Plan {
       flushMs: random.pick([0.3, 2, 8]),
     };
     this.unlucky = random.pick(nodeIds);
+    const levelMin = Math.max(
+      this.coordinated.includes('groups') ? GROUPS_LEVEL : 0,
+      ...this.workloads.map(({ workload }) => workload.levelMin ?? 0),
+    );
+    this.levels = planLevels(namedStream(seed, 'levels'), nodeIds, levelMin, without);
   }
 
   /** The kinds of this run that can be left out. */
@@ -178,6 +186,7 @@ export class Plan {
     const packing = this.cluster.broker?.packAfterMs === undefined ? [] : ['packing'];
     const interruption = this.interruption === undefined ? [] : ['interrupted-change'];
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
-    return [...faults, ...this.operations, ...this.features, ...clients, ...compaction, ...packing, ...interruption];
+    const features = [...this.features, ...this.levels.kinds];
+    return [...faults, ...this.operations, ...features, ...clients, ...compaction, ...packing, ...interruption];
   }
 }

@@ -31,6 +31,8 @@ import { useLock } from './groups/locks.ts';
 import { allInvariants } from './invariants/all.ts';
 import { LoggedRecords } from './invariants/logged-records.ts';
 import { type GroupView, View, Violation } from './invariants/view.ts';
+import { foundCluster } from './levels/founding.ts';
+import { Upgrade } from './levels/upgrade.ts';
 import { dropsTombstones } from './node-features.ts';
 import { interruptedCatchUps } from './oracle/interrupted-catch-ups.ts';
 import { Plan, type PlanOptions } from './plan.ts';
@@ -135,6 +137,7 @@ class Simulation {
   readonly #workloads: readonly { readonly name: string; readonly random: Prng; readonly run: WorkloadRun }[];
   readonly #options: SimulationOptions;
   readonly #plan: Plan;
+  readonly #upgrade: Upgrade;
   readonly #cluster: SimCluster;
   readonly #harm: Harm;
   readonly #world: ClientWorld;
@@ -153,6 +156,7 @@ class Simulation {
     this.#options = options;
     const plan = new Plan(options);
     this.#plan = plan;
+    this.#upgrade = new Upgrade(plan.levels, () => this.view);
     this.#workloads = plan.workloads.map(({ workload, random }) => ({
       name: workload.name,
       random,
@@ -176,7 +180,7 @@ class Simulation {
         }),
         ...[this.#groupOracle.invariant, this.#queueOracle.invariant],
         ...[this.#logged.invariant, this.#streamOracle.invariant],
-        ...[this.#keyOracle.invariant, this.#letterOracle.invariant],
+        ...[this.#keyOracle.invariant, this.#letterOracle.invariant, this.#upgrade.invariant],
         ...this.#workloads.flatMap(({ run }) => run.invariants ?? []),
       ],
       (error) => this.#failed(error),
@@ -215,8 +219,14 @@ class Simulation {
       () =>
         `seed ${this.#options.seed}: ${ids.length} nodes, faults ${this.#plan.faults.map(({ fault }) => fault.name)}`,
     );
-    for (const id of ids) this.#cluster.boot(id);
-    this.#until(() => this.#isReady(ids), 'the cluster has started', START_MS);
+    foundCluster({
+      cluster: this.#cluster,
+      plan: this.#plan.levels,
+      isReady: (nodes) => this.#isReady(nodes),
+      until: (condition, what) => {
+        if (!condition() && !this.#runUntil(condition, START_MS)) this.#until(condition, what, STEP_MS);
+      },
+    });
     this.#createTopics();
     this.#prepareWorkloads();
     this.#startClients();
@@ -298,7 +308,9 @@ class Simulation {
     if (kinds.includes('create-topics')) this.#startClient('creator', createTopics);
     if (kinds.includes('more-replicas')) this.#startClient('replicas', (it) => addReplicas(it, 'u'));
     if (kinds.includes('more-partitions')) this.#startClient('partitions', addPartitions);
-    const { coordinated } = this.#plan;
+    const { coordinated, levels, chaosMs } = this.#plan;
+    if (levels.kinds.includes('upgrade'))
+      this.#startClient('upgrade', (it) => this.#upgrade.run(it, chaosMs), levels.random);
     if (coordinated.includes('groups'))
       this.#startClient('group', (it) => useGroup(it, this.#groupOracle, (name) => this.#newClient(name, it.random)));
     if (coordinated.includes('locks'))

@@ -3,7 +3,6 @@ import type { GroupSubscription } from '../../../src/client/consumer/subscriptio
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
-import type { SimCluster } from '../world/cluster.ts';
 import type { GroupOracle } from './group-oracle.ts';
 import type { Work } from './members.ts';
 
@@ -34,8 +33,6 @@ export class Consumer implements Work {
     const { it, oracle, group, topic, instance, sessionMs } = this.#parts;
     const { random, sdk } = it;
     const revokeMs = random.pick([HURRIED_MS, 60_000]);
-    const levelAtStart = featureLevelOf(it.world.cluster);
-    let hasGained = false;
     const subscription = sdk.topic(topic, utf8).subscribe({
       group,
       sessionMs,
@@ -43,7 +40,6 @@ export class Consumer implements Work {
       saveMs: random.pick([50, 300, 1_000]),
       ...(instance !== undefined && { instance }),
       onGained: (partitions) => {
-        hasGained = true;
         for (const partition of partitions) {
           oracle.gained(consumer, partition);
           const signal = subscription.signalOf(partition);
@@ -65,8 +61,6 @@ export class Consumer implements Work {
         if (!signal.aborted) oracle.handled(consumer, partition, offset);
       }
     } catch (error) {
-      // The first use of a group raises the feature level, which needs every node. The slot gets a new consumer.
-      if (!hasGained && isLevelBlocked(error, levelAtStart)) return;
       ignore(error);
       const { owner, partition } = (error as LogError).details;
       // Otherwise the last save failed.
@@ -84,18 +78,6 @@ export class Consumer implements Work {
     const { it, oracle } = this.#parts;
     for await (const { kind } of it.sdk.events()) if (kind === 'unsaved') oracle.unsaved(consumer);
   }
-}
-
-/** The highest feature level that a running node has applied. */
-function featureLevelOf({ nodes }: SimCluster): number {
-  return Math.max(0, ...[...nodes.values()].map(({ broker }) => broker?.api.cluster().featureLevel ?? 0));
-}
-
-/** Whether a feature level above `reached` was refused because a node was unreachable. */
-function isLevelBlocked(error: unknown, reached: number): boolean {
-  if (!LogError.is(error) || error.code !== 'UNSUPPORTED') return false;
-  const needed = /feature level (\d+) .* cannot be reached/.exec(error.message)?.[1];
-  return needed !== undefined && Number(needed) > reached;
 }
 
 /** No node answered in time, or another consumer has the partitions or the instance. @throws any other error. */

@@ -9,6 +9,7 @@ import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
+import { LEVEL_MUTANTS } from './list/levels.ts';
 import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
 import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
@@ -40,6 +41,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LOG_END_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
   ...BALANCING_MUTANTS,
+  ...LEVEL_MUTANTS,
   ...READ_MUTANTS,
   ...PARTITION_MUTANTS,
   ...BROKER_MUTANTS,

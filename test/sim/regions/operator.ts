@@ -69,7 +69,6 @@ export class Operator {
     for (const move of world.plan.moves) {
       await this.#workAndStopMirror();
       await this.#start(this.#standby);
-      if (move === 'restore' && this.#standby.nodeIds.length > 1) await this.#raiseLevel();
       this.#say(`${move} from ${this.#active.name} to ${this.#standby.name}`);
       const moves = { restore: this.#restore, promote: this.#promote, switch: this.#switch };
       await this.#continueInStandby(await moves[move].call(this));
@@ -90,20 +89,6 @@ export class Operator {
       await it.sdk.admin.ensureTopic({ name: DRILL_TOPIC });
       for (const application of this.#applications.values()) await application.setUp(it);
     });
-  }
-
-  /**
-   * P26 needs feature level 10 in the target. A restore goes on without it if a node is down, so the operator raises
-   * the level beforehand, by creating a copy.
-   */
-  async #raiseLevel(): Promise<void> {
-    const [name, clusterId] = ['probe', '0'.repeat(32)];
-    const mirror = { source: name, clusterId, topicId: 1, epoch: 1 };
-    const spec = { name, mirror, timelines: [{ clusterId, number: 1, firstOffsets: [] }] };
-    await this.#world.command(this.#standby, 'setup', (it) =>
-      retry(it, ['TOPIC_EXISTS'], () => it.sdk.admin.createTopic(spec)),
-    );
-    await this.#deleteInStandby(name);
   }
 
   /** Creates a topic in the second cluster whose settings differ from those in the first. */

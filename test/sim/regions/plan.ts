@@ -1,4 +1,5 @@
 /** What a seed with two clusters switches on. It shares no random stream with the same seed on one cluster. */
+import { TIMELINES_LEVEL } from '../../../src/machines/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { Fault } from '../faults/fault.ts';
 import { NETWORK_FAULTS } from '../faults/network-faults.ts';
@@ -70,6 +71,8 @@ export class RegionsPlan {
       name,
       nodeIds: Array.from({ length: Math.min(nodes, random.pick([1, 1, 1, 3])) }, (_, at) => `${name}${at + 1}`),
       broker: {
+        // P26 needs this level in the target.
+        ...(this.stream(`level of ${name}`).chance(0.3) && { initialLevel: TIMELINES_LEVEL }),
         tickMs: 20,
         timing: { electionTicksMin: 10, electionTicksMax: 20, heartbeatTicks: 2 },
         segmentBytes: 8 * 1024,

@@ -100,6 +100,8 @@ export class SimCluster {
   mayLosePower: (node: SimNode) => boolean = () => true;
   /** Options that an operator has changed during the run. A node gets them at its next start. */
   reconfigured: Partial<BrokerOptions> = {};
+  /** Options of single nodes, which take effect in the same way. */
+  readonly nodeOptions: Map<string, Partial<BrokerOptions>> = new Map();
   /** Multiplies the limit for snapshots and for entries to learners, also on nodes that are running. */
   copySpeedup = 1;
   readonly #random: Prng;
@@ -436,6 +438,7 @@ export class SimCluster {
       ...this.#settings.broker,
       ...this.#snapshotOptions(),
       ...this.reconfigured,
+      ...this.nodeOptions.get(id),
     };
   }
 

@@ -1,0 +1,51 @@
+/** Founds the cluster of a run, with crashes in some seeds, and checks the feature level at which it starts. */
+import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
+import { Violation } from '../invariants/view.ts';
+import type { SimCluster } from '../world/cluster.ts';
+import type { LevelPlan } from './plan.ts';
+
+export interface FoundingParts {
+  readonly cluster: SimCluster;
+  readonly plan: LevelPlan;
+  isReady(ids: readonly string[]): boolean;
+  /** Runs until the event after which the condition holds. @throws if it does not hold in time. */
+  until(condition: () => boolean, what: string): void;
+}
+
+export function foundCluster(parts: FoundingParts): void {
+  const { cluster, plan } = parts;
+  const { holder, initialLevel, kinds } = plan;
+  const ids = [...cluster.nodes.keys()];
+  if (holder === undefined) cluster.nodeOptions.set(ids[0]!, { initialLevel });
+  else cluster.nodeOptions.set(holder, { featureLevelMax: initialLevel });
+  for (const id of ids) cluster.boot(id);
+  if (kinds.includes('interrupted-founding')) interrupt(parts, ids);
+  expectStart(parts, ids);
+}
+
+/** Once two founders have entry 1, one node stays down and the others may lose power. They must start without it. */
+function interrupt(parts: FoundingParts, ids: readonly string[]): void {
+  const { cluster, until } = parts;
+  const { random } = parts.plan;
+  const hasJoined = (id: string): boolean => cluster.node(id).directory?.clusterId !== undefined;
+  until(() => ids.filter(hasJoined).length >= 2, 'two founders have the first entry');
+  const atMs = cluster.scheduler.nowMs + random.below(random.pick([1, 30, 150]));
+  until(() => cluster.scheduler.nowMs >= atMs, 'the crash is due');
+  const absent = random.pick(ids);
+  const others = ids.filter((id) => id !== absent);
+  cluster.keepDown(absent);
+  for (const id of others) if (random.chance(0.6)) cluster.restart(id, 'power', 10);
+  expectStart(parts, others);
+  cluster.node(absent).isKeptDown = false;
+  cluster.boot(absent);
+}
+
+function expectStart({ cluster, plan, isReady, until }: FoundingParts, ids: readonly string[]): void {
+  const { initialLevel } = plan;
+  const hasLevel = (id: string): boolean => (cluster.node(id).broker?.api.cluster().featureLevel ?? 0) >= initialLevel;
+  until(() => isReady(ids), `the cluster has started on ${ids}`);
+  if (initialLevel === FEATURE_LEVEL && !ids.every(hasLevel)) {
+    throw new Violation(`a node of a new cluster is ready below feature level ${initialLevel}`);
+  }
+  until(() => ids.every(hasLevel), `the cluster has its initial feature level ${initialLevel}`);
+}

@@ -1,0 +1,36 @@
+/** What a seed decides about the feature level of its cluster. */
+import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
+import type { Prng } from '../../raft/support/prng.ts';
+
+export const LEVEL_KINDS = ['upgrade', 'held-level', 'interrupted-founding'] as const;
+
+/** The levels of the earlier releases, weighted toward the first and the latest. */
+const EARLIER_LEVELS = [0, 0, 5, 9, 10, 10];
+
+export interface LevelPlan {
+  readonly kinds: readonly (typeof LEVEL_KINDS)[number][];
+  readonly initialLevel: number;
+  /** The node whose `featureLevelMax` holds the initial level. */
+  readonly holder: string | undefined;
+  /** Also used during the run. */
+  readonly random: Prng;
+}
+
+/** @param levelMin The lowest level at which the promises hold that the run checks. */
+export function planLevels(
+  random: Prng,
+  nodeIds: readonly string[],
+  levelMin: number,
+  without: readonly string[],
+): LevelPlan {
+  const [isUpgraded, isHeld, isInterrupted] = LEVEL_KINDS.map((kind) => random.chance(0.35) && !without.includes(kind));
+  const [earlier, holder] = [random.pick(EARLIER_LEVELS), random.pick(nodeIds)];
+  const initialLevel = isUpgraded ? Math.max(earlier, levelMin) : FEATURE_LEVEL;
+  const isOn = {
+    upgrade: initialLevel < FEATURE_LEVEL,
+    'held-level': initialLevel < FEATURE_LEVEL && isHeld,
+    'interrupted-founding': isInterrupted && nodeIds.length >= 3,
+  };
+  const kinds = LEVEL_KINDS.filter((kind) => isOn[kind]);
+  return { kinds, initialLevel, holder: isOn['held-level'] ? holder : undefined, random };
+}

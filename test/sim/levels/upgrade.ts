@@ -1,0 +1,61 @@
+/** The operator of a cluster that starts below the newest feature level, and the oracle of that level. */
+import { CATALOG_GROUP } from '../../../src/machines/index.ts';
+import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
+import { orUndefined, type SimClient } from '../clients/client-world.ts';
+import { retry } from '../clients/operators.ts';
+import { type Invariant, type View, Violation } from '../invariants/view.ts';
+import type { LevelPlan } from './plan.ts';
+
+export class Upgrade {
+  readonly #plan: LevelPlan;
+  readonly #view: () => View;
+  #holder: string | undefined;
+  #mayBeUpgraded: boolean;
+  #checkedIndex = 0;
+
+  constructor(plan: LevelPlan, view: () => View) {
+    this.#plan = plan;
+    this.#view = view;
+    this.#holder = plan.holder;
+    this.#mayBeUpgraded = plan.initialLevel === FEATURE_LEVEL;
+  }
+
+  readonly invariant: Invariant = {
+    applied: (group, { index }) => {
+      if (group.id !== CATALOG_GROUP || index <= this.#checkedIndex) return;
+      this.#checkedIndex = index;
+      const holder = this.#holder;
+      if (this.#mayBeUpgraded && holder === undefined) return;
+      const { catalog } = this.#view();
+      if (holder !== undefined && catalog.node(holder) !== undefined && catalog.level > this.#plan.initialLevel) {
+        throw new Violation(`the feature level rose to ${catalog.level}, although ${holder} holds it`);
+      }
+      if (catalog.level === FEATURE_LEVEL && !this.#mayBeUpgraded) {
+        throw new Violation(`the feature level rose to ${FEATURE_LEVEL} without an upgrade`);
+      }
+    },
+  };
+
+  /** Lifts the hold during the faults, and upgrades during or after them. */
+  async run(it: SimClient, chaosMs: number): Promise<void> {
+    const { random, world, sdk } = it;
+    const upgrade = (): Promise<void> => {
+      this.#mayBeUpgraded = true;
+      return sdk.admin.upgradeCluster();
+    };
+    const holder = this.#holder;
+    const premature = holder !== undefined && random.chance(0.5) ? orUndefined(upgrade()) : undefined;
+    await it.sleep(random.below(chaosMs));
+    if (holder !== undefined) {
+      this.#holder = undefined;
+      world.cluster.nodeOptions.delete(holder);
+      world.cluster.restart(holder, 'kill', 10);
+    }
+    await premature;
+    if (random.chance(0.25)) await it.waitFor(() => world.isOver, Number.POSITIVE_INFINITY);
+    await retry(it, [], upgrade);
+    const { level } = this.#view().catalog;
+    if (level < FEATURE_LEVEL) throw new Violation(`an acknowledged upgrade left the feature level at ${level}`);
+    it.count(world.isHealed ? 'upgrade after the faults' : 'upgrade during the faults');
+  }
+}
