@@ -1,6 +1,7 @@
 /** `mirror status` never shows an old report as the present. */
 // @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
 import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
@@ -272,7 +273,8 @@ test('prints every row if the reports cannot be read', async () => {
   ]);
 });
 
-test('waits for a node of a new target that is down, and then creates a copy with a history', async () => {
+test('waits for a node of an upgraded target that is down, and then creates a copy with a history', async () => {
+  foundClustersAt(0);
   await using target = new Region(await testBroker({ nodes: 3, listen: true }));
   await target.broker.kill('n3');
   await using mirror = new Mirror(eu, target);
