@@ -44,12 +44,13 @@ export class SimClient {
     this.sdk = this.connect(world.cluster, change);
   }
 
-  /** Creates a client of this process for the cluster. */
-  connect(cluster: SimCluster, change?: PlatformChange): Client {
+  /** Creates a client of this process for the cluster. Without a token, it has all permissions. */
+  connect(cluster: SimCluster, change?: PlatformChange, token?: string): Client {
     const servers = [...cluster.nodes.keys()].map((id) => `ws://${id}/v1/ws`);
     const platform = { ...platformOf(cluster, this.process), ...change?.(this.process) };
     return createClient(platform, servers, {
       clientId: this.name,
+      ...(token !== undefined && { auth: { token } }),
       requestTimeoutMs: this.random.pick([1_000, 3_000, 10_000]),
       connectTimeoutMs: 1_000,
       heartbeatMs: 2_000,

@@ -389,7 +389,9 @@ export class SimCluster {
       accept: (socket) => {
         const { sessions } = node;
         const { api } = broker;
-        const client = { identity: api.caller, login: () => api };
+        const origin = { address: id, protocol: 'websocket', isForwarded: false } as const;
+        const login = (token: string | undefined) => (token === undefined ? api : api.login({ ...origin, token }));
+        const client = { identity: api.caller, login };
         const session = new Session(socket, client, process.env, SILENT, SESSION, () => sessions.delete(session));
         sessions.add(session);
       },
