@@ -1,6 +1,7 @@
 /**
- * The projects: 'unit' has the tests within one process, 'seeds' the simulator, and 'cluster' the tests with real
- * processes, which run after the others because their deadlines need a free processor.
+ * The projects: 'virtual' runs on virtual time, and 'real' has the files of test/support/real-time.ts. 'sim' and
+ * 'seeds' test the simulator. 'cluster' has the tests with real nodes, which need a free processor, so the slow ones
+ * run last.
  *
  * TEST_SUITE selects the fast tests, the slow tests or all of them: see test/support/suite.ts.
  *
@@ -24,7 +25,9 @@ const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .map((path) => `test/${path}`);
 
 const usesProcesses = (path: string): boolean => path.startsWith('test/processes/') && needsRealTime(path);
-const isVirtual = (path: string): boolean => !needsRealTime(path) && /testBroker|shareBroker/.test(readFileSync(path, 'utf8'));
+/** The simulator has its own clock. */
+const isSimulator = (path: string): boolean => path.startsWith('test/sim/');
+const isVirtual = (path: string): boolean => !needsRealTime(path) && !isSimulator(path);
 /** This suite has deadlines of half a second that we cannot change, and does not retry when a busy node sheds load. */
 const runsAlone = (path: string): boolean => path === 'test/server/durable-streams-suite.long.test.ts';
 const runsSeeds = (path: string): boolean => /^test\/sim\/(first-)?seeds\.test\.ts$/.test(path);
@@ -48,7 +51,7 @@ function project(name: string, include: string[], options: TestProjectInlineConf
         server: { deps: { external: [COMPILED] } },
         runner: 'test/support/suite-runner.ts',
       }),
-      sequence: { groupOrder: include.some(usesProcesses) ? 1 : 0 },
+      sequence: { groupOrder: SUITE !== 'fast' && include.some(usesProcesses) ? 1 : 0 },
       ...options,
     },
   };
@@ -57,11 +60,11 @@ function project(name: string, include: string[], options: TestProjectInlineConf
 function usualProjects() {
   const usual = files.filter((path) => !/\.(long|whole)\.test\.ts$/.test(path));
   const chosen = usual.filter((path) => SUITE !== 'fast' || !isSlowFile(path));
-  const unit = chosen.filter((path) => !usesProcesses(path) && !runsSeeds(path));
   return [
-    project('virtual', unit.filter(isVirtual), onVirtualTime),
-project('unit', unit.filter((path) => !isVirtual(path))),
-    project('seeds', chosen.filter(runsSeeds), { execArgv, isolate: true }),
+project('virtual', chosen.filter(isVirtual), onVirtualTime),
+project('real', chosen.filter((path) => needsRealTime(path) && !usesProcesses(path))),
+project('sim', chosen.filter((path) => isSimulator(path) && !runsSeeds(path))),
+project('seeds', chosen.filter(runsSeeds), { execArgv, isolate: true }),
     project('cluster', chosen.filter(usesProcesses)),
   ];
 }
@@ -73,9 +76,10 @@ function longProjects() {
       (IS_WHOLE && path.endsWith('.whole.test.ts')) ||
       readFileSync(path, 'utf8').includes('/support/amount.ts'),
   );
-  const unit = long.filter((path) => !usesProcesses(path) && !runsAlone(path));
+  const others = long.filter((path) => !isVirtual(path) && !usesProcesses(path) && !runsAlone(path));
   return [
-    project('long', unit, { execArgv, testTimeout: 600_000 }),
+    project('long-virtual', long.filter(isVirtual), { ...onVirtualTime, execArgv, testTimeout: 600_000 }),
+project('long', others, { execArgv, testTimeout: 600_000 }),
     project('long-cluster', long.filter(usesProcesses)),
     project('long-alone', long.filter(runsAlone), { sequence: { groupOrder: 2 } }),
   ];
@@ -83,9 +87,10 @@ function longProjects() {
 
 export default defineConfig({
   test: {
-    // Many tests wait for real time: with one file more than there are processors, no processor is idle.
-    maxWorkers: availableParallelism() + 1,
-    sequence: { sequencer: SlowestFirst },
+    // Slow tests wait for real time: with one file more than there are processors, no processor is idle.
+    maxWorkers: availableParallelism() + (SUITE === 'fast' ? 0 : 1),
+    // The default order keeps the files of a project together, so that its workers load the sources only once.
+    ...(SUITE !== 'fast' && { sequence: { sequencer: SlowestFirst } }),
     // Transformed modules are kept in node_modules, for the other projects and for the next run.
     experimental: { fsModuleCache: true },
     tags: [{ name: 'slow' }],

@@ -1,10 +1,12 @@
 /** A copy stores what its source has committed, and has gaps where the source has lost records. */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, type TopicSpec, utf8 } from '../../src/client/index.ts';
 import { gapBatch } from '../../src/protocol/copied-batch.ts';
 import { crc32cPortable, encodeRecordBatch, MARKER_HEADER, patchBatch, thinBatch } from '../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { copyTopic, EPOCH, listOf, openWriter } from '../support/copies.ts';
+import { eventually } from '../support/eventually.ts';
 
 const BILLION = 1_000_000_000;
 const COPY = {
@@ -126,9 +128,9 @@ test.each([false, true])('a queue passes gaps of billions at once (streams: %s)'
     .queue('q')
     .work(({ value }) => void values.push(value));
   const left = async (): Promise<number> => (await client.admin.describeQueue(name, 'q')).partitions[0]!.lag;
-  await expect.poll(left, { timeout: 20_000 }).toBe(0);
+  await eventually(async () => (await left()) === 0, { what: 'the end of the lag' });
   // The lag ends when the jobs are leased, which is before the worker has received them.
-  await expect.poll(() => values.length, { timeout: 20_000 }).toBeGreaterThanOrEqual(3);
+  await eventually(() => values.length >= 3, { what: 'three jobs' });
   await worker.drain();
   expect(values.sort()).toEqual(['a', 'b', 'c']);
 });
@@ -141,7 +143,8 @@ test('compaction passes a gap with more offsets than it has room for keys', { ta
     await broker.advance(600_000);
     return await contents('compacted');
   };
-  await expect.poll(compacted, { timeout: 20_000 }).toEqual(['1b', `${BILLION}a`]);
+  await eventually(async () => (await compacted()).length <= 2, { what: 'the compaction' });
+  expect(await contents('compacted')).toEqual(['1b', `${BILLION}a`]);
 });
 
 test('a Durable Stream with a time to live can be read in a copy, and is not prolonged', { tags: 'slow' }, async () => {

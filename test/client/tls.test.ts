@@ -45,7 +45,7 @@ beforeAll(async () => {
   await owner.admin.createTopic({ name: 'orders', partitions: 3 });
   await owner.admin.setUser({ name: 'shop', append: ['orders'], read: ['orders'], monitor: true });
   ({ token } = await owner.admin.createToken('shop'));
-}, 30_000);
+});
 
 afterAll(async () => {
   await cluster.stop();

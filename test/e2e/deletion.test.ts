@@ -10,14 +10,13 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 }, 30_000);
 
-const REQUEST_TIMEOUT_MS = 40_000;
 /** Far below the time limit of an append: a deletion is reported, not timed out. */
-const SOON_MS = 10_000;
+const SOON_MS = 4_000;
 
 test('all records in flight to a deleted topic are settled, and its subscriptions end', async () => {
   const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'disk' });
   closers.push(() => cluster.stop());
-  const client = await connect(cluster.urls, { requestTimeoutMs: REQUEST_TIMEOUT_MS });
+  const client = await connect(cluster.urls);
   closers.push(() => client.close());
   // Several rounds, because each has other records in flight at the deletion.
   for (let round = 0; round < 4; round++) {

@@ -1,7 +1,9 @@
 /** Reads and subscriptions that end at a time, through the client and over HTTP, against a real broker. */
+
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Broker, type Client, createBroker, type Topic, utf8 } from '../../src/index.ts';
-import { eventually } from '../support/eventually.ts';
+import { block } from '../support/virtual/block.ts';
 
 let broker: Broker;
 let client: Client;
@@ -25,9 +27,8 @@ async function twoDays(name: string): Promise<{ topic: Topic<string, string>; no
     for (const value of values) for (const partition of [0, 1]) await topic.append({ value, partition });
   };
   await day(['a', 'b']);
-  // Later than every record until now.
-  const noon = Date.now() + 1;
-  await eventually(() => Date.now() >= noon, { what: 'noon', pollMs: 1 });
+  await sleep(1);
+  const noon = Date.now();
   await day(['c', 'd']);
   return { topic, noon };
 }
@@ -55,6 +56,7 @@ describe('a time in the past', () => {
     expect(await valuesOf(topic.subscribe({ from: { offset: 3 }, to: { timestamp: noon } }))).toEqual([]);
     expect(await valuesOf(topic.subscribe({ from: 'latest', to: { timestamp: noon } }))).toEqual([]);
     expect(await valuesOf(topic.subscribe({ to: { timestamp: 0 } }))).toEqual([]);
+    await sleep(1);
     expect(await valuesOf(topic.subscribe({ to: { timestamp: Date.now() } }))).toHaveLength(9);
   });
 
@@ -66,7 +68,7 @@ describe('a time in the past', () => {
     const startedMs = performance.now();
     expect(await topic.read({ from: { offset: 2 }, to, waitMs: 20_000 })).toMatchObject({ records: [], nextOffset: 2 });
     expect(await topic.read({ from: 'latest', to, waitMs: 20_000 })).toMatchObject({ records: [], nextOffset: 4 });
-    expect(performance.now() - startedMs).toBeLessThan(10_000);
+    expect(performance.now() - startedMs).toBeLessThan(10);
     expect((await topic.read({ from: { offset: 1 }, to: { offset: 3 } })).records).toHaveLength(2);
   });
 
@@ -102,10 +104,9 @@ describe('a time in the past', () => {
 });
 
 describe('a time in the future', () => {
-  /** An append that follows the start of a read precedes its end, even if the process stalls. */
-  const AHEAD_MS = 4_000;
+  const AHEAD_MS = 500;
 
-  test('ends a subscription, also without new records', { tags: 'slow' }, async () => {
+  test('ends a subscription, also without new records', async () => {
     const { topic } = await twoDays('future');
     const timestamp = Date.now() + AHEAD_MS;
     const reading = valuesOf(topic.subscribe({ to: { timestamp } }));
@@ -114,7 +115,7 @@ describe('a time in the future', () => {
     expect(Date.now()).toBeGreaterThanOrEqual(timestamp);
   });
 
-  test('ends an event stream and a waiting read', { tags: 'slow' }, async () => {
+  test('ends an event stream and a waiting read', async () => {
     await twoDays('stream');
     const until = Date.now() + AHEAD_MS;
     const waiting = fetch(recordsUrl('stream', `until=${until}&offset=latest&waitMs=20000`));
@@ -125,28 +126,43 @@ describe('a time in the future', () => {
     expect(Date.now()).toBeGreaterThanOrEqual(until);
   });
 
-  test('excludes records appended then or later, also in a busy topic', { tags: 'slow' }, async () => {
-    await client.admin.createTopic({ name: 'busy' });
-    const topic = client.topic('busy', utf8);
-    // The topic has records on both sides of the time, even if the process stalls.
+  /** Appends without a pause until after the end of a subscription and of an event stream. */
+  async function expectEndInBusyTopic(name: string, meanwhile?: () => Promise<void>): Promise<void> {
+    await client.admin.createTopic({ name });
+    const topic = client.topic(name, utf8);
     await topic.append({ value: 'first' });
-    const timestamp = Date.now() + 500;
-    const accept = 'text/event-stream';
-    const streaming = fetch(recordsUrl('busy', `until=${timestamp}`), { headers: { accept } }).then((all) =>
-      all.text(),
-    );
-    const seen: (number | undefined)[] = [];
-    const reading = (async () => {
-      for await (const { appendTime } of topic.subscribe({ to: { timestamp } })) seen.push(appendTime);
-    })();
-    while (Date.now() < timestamp + 200) await topic.append({ value: 'x' });
+    const timestamp = Date.now() + 5;
+    const headers = { accept: 'text/event-stream' };
+    const streaming = fetch(recordsUrl(name, `until=${timestamp}`), { headers }).then((all) => all.text());
+    const reading = valuesOf(topic.subscribe({ to: { timestamp } }));
+    const disturbing = meanwhile?.();
+    const acknowledged = ['first'];
+    for (let count = 0; Date.now() < timestamp + 2; count++) {
+      await topic.append({ value: `${count}` });
+      if (Date.now() < timestamp) acknowledged.push(`${count}`);
+    }
     await topic.append({ value: 'last' });
-    await reading;
-    const all = await topic.read();
-    const before = all.records.filter(({ appendTime }) => appendTime! < timestamp);
-    expect(before.length).toBeLessThan(all.records.length);
-    expect(seen).toEqual(before.map(({ appendTime }) => appendTime));
-    expect((await streaming).match(/"value"/g)).toHaveLength(before.length);
+    await disturbing;
+    const { records } = await topic.read();
+    const before = records
+      .filter(({ appendTime }) => appendTime! < timestamp)
+      .map(({ value }) => value)
+      .sort();
+    expect(before).toEqual(expect.arrayContaining(acknowledged));
+    expect(before.length).toBeLessThan(records.length);
+    expect(await reading, name).toEqual(before);
+    expect((await streaming).match(/(?<="value":")\w+/g)?.sort(), name).toEqual(before);
+  }
+
+  test('excludes records appended then or later, also in a busy topic', () => expectEndInBusyTopic('busy'));
+
+  test('ends at the same record in whichever tick the process stalls past it', { tags: 'slow' }, async () => {
+    for (let ticks = 0; ticks < 40; ticks++) {
+      await expectEndInBusyTopic(`stalled-${ticks}`, async () => {
+        for (let tick = 0; tick < ticks; tick++) await setImmediate();
+        block(3_000);
+      });
+    }
   });
 });
 

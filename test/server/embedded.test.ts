@@ -7,6 +7,7 @@ import { runInNewContext } from 'node:vm';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type Broker, type BrokerConfig, connect, createBroker, utf8 } from '../../src/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { block } from '../support/virtual/block.ts';
 
 const closers: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
@@ -142,8 +143,7 @@ describe('a broker in this process', () => {
     const written = vi.spyOn(fs, 'writeSync');
     closers.push(async () => written.mockRestore());
     const embedded = await broker();
-    const untilMs = performance.now() + 300;
-    while (performance.now() < untilMs);
+    block(300);
     await eventually(async () => /^logdrive_stalls_total [1-9]/m.test(await embedded.metrics()), { what: 'the stall' });
     expect(written).not.toHaveBeenCalled();
   });

@@ -1,9 +1,12 @@
 /** A real node whose clients ask for much at once: others are served in between. */
 // @module-tag slow
+
 import { connect, type Socket } from 'node:net';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
 import { configOf } from '../../src/config/config.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
+import { block } from '../support/virtual/block.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { MemoryLogger } from './support/world.ts';
 
@@ -32,6 +35,18 @@ async function mostInOneTurn(wanted: number, answers: () => number): Promise<num
   return most;
 }
 
+/** Computing takes no virtual time, so each step of a read is charged a millisecond. */
+function chargeReads(): void {
+  const { run } = ReadScheduler.prototype;
+  const spy = vi.spyOn(ReadScheduler.prototype, 'run').mockImplementation(function (this: ReadScheduler, client, work) {
+    return run.call(this, client, () => {
+      block(1);
+      return work();
+    });
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
 test.each(['/v1/topics/t/records?limit=1000', '/v1/topics/t/streams/s?limit=1000'])(
   'reads of many connections are spread over turns of the event loop: %s',
   async (path) => {
@@ -53,6 +68,7 @@ test.each(['/v1/topics/t/records?limit=1000', '/v1/topics/t/streams/s?limit=1000
         return new Promise<Socket>((resolve) => client.once('data', () => resolve(client)));
       }),
     );
+    chargeReads();
     let begun = 0;
     for (const client of clients) client.once('data', () => begun++);
     for (const client of clients) client.write(get(path));

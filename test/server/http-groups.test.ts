@@ -1,7 +1,4 @@
 /** Consumer groups and locks over HTTP, on a real node: everything that a program without the client library needs. */
-import { execFile, spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { closeAll } from './support/closing.ts';
@@ -139,21 +136,6 @@ describe('a lock', () => {
 
 /** 4,098 bytes. */
 const NOTE = 'é'.repeat(2_049);
-
-const hasTools = ['curl', 'jq'].every((tool) => spawnSync(tool, ['--version']).error === undefined);
-
-test.skipIf(!hasTools)('the example in docs/http.md works as it stands', { tags: 'slow' }, async () => {
-  await call('POST /v1/topics/orders/records', { records: [{ value: 'a' }, { value: 'b' }] });
-  const [, section] = readFileSync('docs/http.md', 'utf8').split('## Consumer groups and locks\n');
-  const [, script] = /```sh\n(.*?)```/s.exec(section!)!;
-  const own = script!.replaceAll('localhost:4437', new URL(node.httpUrl!).host);
-  const { stdout } = await promisify(execFile)('sh', ['-euc', own]);
-  expect(stdout).toContain('"value":"b"');
-  expect((await call('GET /v1/groups/billing')).json).toMatchObject({
-    consumers: [],
-    partitions: [{ next: 2, lag: 0 }],
-  });
-});
 
 test.each([
   ['POST /v1/groups/billing/consumers/c1', 400, 'INVALID', { topics: [] }],

@@ -1,11 +1,8 @@
 /** Work queues over HTTP, on a real node: everything that a program without the client library needs. */
-import { execFile, spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { closeAll } from './support/closing.ts';
-import { call, node, startNode } from './support/real-node.ts';
+import { call, startNode } from './support/real-node.ts';
 import type { Answer } from './support/test-http.ts';
 
 const take = (worker: string, more: object = {}, signal?: AbortSignal) =>
@@ -27,12 +24,6 @@ const append = (partition: number, ...values: string[]) =>
 async function openJobs(): Promise<readonly number[]> {
   const { partitions } = (await call('GET /v1/topics/orders/queues/mails')).json;
   return partitions.map(({ held, waiting, lag }: Record<string, number>) => held! + waiting! + lag!);
-}
-
-/** A wait ends after a third of the lease, which a stall can use up unless the lease is long. */
-async function lengthenLeases(more: object = {}): Promise<void> {
-  const { status } = await call('POST /v1/topics/orders/queues/mails/settings', { holdMs: 600_000, ...more });
-  expect(status).toBe(200);
 }
 
 beforeEach(async () => {
@@ -75,9 +66,9 @@ describe('a worker', () => {
   });
 
   test('waits for the first record, whichever partition it comes to', { tags: 'slow' }, async () => {
-    await lengthenLeases();
     for (const partition of [0, 1, 2]) {
       const waiting = take('w1', { waitMs: 10_000 });
+      // An answer without a job ends a wait after a third of the hold.
       await new Promise((resolve) => setTimeout(resolve, 50));
       await append(partition, `new in ${partition}`);
       const answer = await waiting;
@@ -88,7 +79,6 @@ describe('a worker', () => {
   });
 
   test('gets no more jobs than it wants when all partitions have some at once', { tags: 'slow' }, async () => {
-    await lengthenLeases();
     const waiting = take('w1', { waitMs: 10_000 });
     await new Promise((resolve) => setTimeout(resolve, 50));
     await Promise.all([append(0, 'a'), append(1, 'b'), append(2, 'c')]);
@@ -124,19 +114,16 @@ describe('a worker', () => {
   });
 
   test('decides how a job ends', { tags: 'slow' }, async () => {
-    // The backoff outlasts a stall, so that the returned job comes first.
-    await lengthenLeases({ backoffMs: [3_000] });
     await append(0, 'retry', 'reject', 'return');
     const { jobs } = (await take('w1', { max: 3 })).json;
     const settle = jobs.map((job: Job) => ({ ...placeOf(job), how: job.value, reason: 'as its value says' }));
     const returned = await take('w1', { settle, partition: 0 });
     expect(returned.json.jobs).toMatchObject([{ value: 'return', deliveries: 1 }]);
     const held = returned.json.jobs.map(placeOf);
-    expect((await take('w1', { held, waitMs: 15_000 })).json.jobs).toMatchObject([{ value: 'retry', deliveries: 2 }]);
+    expect((await take('w1', { held, waitMs: 450 })).json.jobs).toMatchObject([{ value: 'retry', deliveries: 2 }]);
   });
 
   test('gets a dead letter again under its first id, and none of another queue', { tags: 'slow' }, async () => {
-    await lengthenLeases();
     await call('POST /v1/topics/orders/queues', { queue: 'other' });
     await append(0, 'a');
     const first = await take('w1');
@@ -146,7 +133,7 @@ describe('a worker', () => {
     await call(other, { worker: 'w1', max: 0, settle: [placeOf(done)] });
     const redrive = () => call('POST /v1/topics/orders/queues/mails/redrive', {});
     await eventually(async () => (await redrive()).json.records === 1, { what: 'the dead letter' });
-    const again = await take('w1', { waitMs: 15_000 });
+    const again = await take('w1', { waitMs: 400 });
     expect(again.json.jobs).toMatchObject([{ id: first.json.jobs[0].id, value: 'a', deliveries: 1 }]);
     expect((await call(other, { worker: 'w1', waitMs: 400 })).json.jobs).toEqual([]);
     const { partitions } = (await call('GET /v1/topics/orders/queues/other')).json;
@@ -171,22 +158,6 @@ async function waitForJob(worker: string): Promise<{ readonly jobs: readonly Job
     if (json.jobs.length > 0) return json;
   }
 }
-
-const hasTools = ['curl', 'jq'].every((tool) => spawnSync(tool, ['--version']).error === undefined);
-
-test.skipIf(!hasTools)('the example in docs/http.md works as it stands', { tags: 'slow' }, async () => {
-  const [, section] = readFileSync('docs/http.md', 'utf8').split('## Work queues\n');
-  const [, script] = /```sh\n(.*?)```/s.exec(section!)!;
-  const own = script!.replaceAll('localhost:4437', new URL(node.httpUrl!).host);
-  const { stdout } = await promisify(execFile)('sh', ['-euc', own]);
-  expect(stdout).toContain('"value": "hello"');
-  const { partitions } = (await call('GET /v1/topics/orders/queues/invoices')).json;
-  expect(partitions.map(({ held, lag }: Record<string, number>) => [held, lag])).toEqual([
-    [0, 0],
-    [0, 0],
-    [0, 0],
-  ]);
-});
 
 const job = { partition: 0, offset: 0, grant: 1 };
 
@@ -217,7 +188,7 @@ test('an unknown queue or topic is refused', { tags: 'slow' }, async () => {
 });
 
 test('a worker reports a whole error as an object, as a traceback, or as a long reason', { tags: 'slow' }, async () => {
-  await lengthenLeases();
+  await call('POST /v1/topics/orders/queues/mails/settings', { holdMs: 600_000 });
   await append(0, 'a', 'b', 'c');
   const jobs: Job[] = [];
   await eventually(

@@ -3,7 +3,6 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';
 import { CLOSE_CODES, type Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
-import { MEASURED } from '../support/measured.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { append, batchOf, type Client, subscribe, valuesOf, welcomed } from './support/session-client.ts';
 import { MemoryLogger, until } from './support/world.ts';
@@ -44,7 +43,7 @@ async function expectEnd(change: () => Promise<unknown>, end: Promise<unknown>):
 
 const WHERE = { topic: { name: 'orders' }, partition: 0, bytesMax: 1_000, waitMs: WAIT_MS } as const;
 
-describe('a live subscription', MEASURED, () => {
+describe('a live subscription', () => {
   const rights = { append: ['orders'], read: ['orders'] };
 
   async function reading(client: Client): Promise<void> {
@@ -92,7 +91,7 @@ describe('a live subscription', MEASURED, () => {
   });
 });
 
-test('a read and a request for work that wait end with the right', { tags: 'slow', ...MEASURED }, async () => {
+test('a read and a request for work that wait end with the right', { tags: 'slow' }, async () => {
   const client = await connected(await addUser({ append: ['orders'], read: ['orders'], work: ['orders'] }));
   const take = { worker: 'ab'.repeat(16), held: [], settle: [], recordsMax: 1, isLeaving: false };
   client.send({

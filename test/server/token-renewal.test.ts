@@ -1,16 +1,13 @@
 /** Tokens of issuers on open connections: renewed, expired and revoked. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';
 import { CLOSE_CODES, ISSUER_CLOCK_MS, type Rights } from '../../src/protocol/index.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
-import { MEASURED } from '../support/measured.ts';
 import { TestSigner } from '../support/test-signer.ts';
 import { closeAll, closeLater } from './support/closing.ts';
 import { append, batchOf, type Client, subscribe, valuesOf, welcomed } from './support/session-client.ts';
 import { MemoryLogger, until } from './support/world.ts';
-
-/** How much earlier than the wall clock says a timer may fire. */
-const ROUNDING_MS = 50;
 
 const signer = new TestSigner();
 let node: NodeServer;
@@ -42,24 +39,21 @@ async function renew(client: Client, requestId: number, token: string): Promise<
   return client.of('response').find((response) => response.requestId === requestId)!.body;
 }
 
-test('a connection lives as long as its last token, and its subscription has no gap', { tags: 'slow' }, async () => {
-  const client = await connected(tokenFor('u42', 4_000));
-  expect((await client.got('welcome')).tokenMs).toBeGreaterThan(0);
+test('a connection lives as long as its last token, and its subscription has no gap', async () => {
+  const client = await connected(tokenFor('u42', 1_000));
+  expect((await client.got('welcome')).tokenMs).toBeCloseTo(1_000, -1);
   client.send(subscribe(), 1);
-  let expiresMs = 0;
-  for (const [round, lifetimeMs] of [
-    [1, 5_000],
-    [2, 6_000],
-  ] as const) {
+  for (const round of [1, 2]) {
+    await sleep(900);
     client.send(append(round), 0, [batchOf(`record ${round}`)]);
     await client.got('ack', round);
-    expiresMs = Date.now() + lifetimeMs;
-    const { tokenMs } = (await renew(client, round, tokenFor('u42', lifetimeMs))) as { readonly tokenMs: number };
-    expect(tokenMs).toBeGreaterThan(expiresMs - Date.now() - ROUNDING_MS);
+    expect(await renew(client, round, tokenFor('u42', 1_000))).toMatchObject({ tokenMs: expect.closeTo(1_000, -1) });
   }
-  await until('the connection closes', () => client.closeCode !== undefined, 30_000);
+  await sleep(995);
+  expect(client.closeCode).toBeUndefined();
+  // The node checks for expired tokens every 500 ms.
+  await sleep(550);
   expect(client.closeCode).toBe(CLOSE_CODES.unauthenticated);
-  expect(Date.now()).toBeGreaterThan(expiresMs - ROUNDING_MS);
   expect(client.of('error')[0]?.failure.message).toMatch(/^The token expired/);
   expect(valuesOf(client, 1)).toEqual(['record 1', 'record 2']);
 });
@@ -87,7 +81,7 @@ test('the former token stays when the new one is refused', async () => {
   await client.got('ack');
 });
 
-test('a revoked subject loses its connections within a second, and no other does', MEASURED, async () => {
+test('a revoked subject loses its connections within a second, and no other does', async () => {
   const [client, other] = await Promise.all([tokenFor('u42', 60_000), tokenFor('u43', 60_000)].map(connected));
   await node.broker!.run('revokeSubject', { issuer: 'web', subject: 'u42' });
   const committedMs = performance.now();

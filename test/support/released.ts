@@ -11,7 +11,7 @@ import { copyFile, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } fr
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { type BuildOptions, buildSync } from 'esbuild';
 
 /** The entry points of the package, with today's types: programs written against a release compile with these too. */
 interface Modules {
@@ -176,15 +176,7 @@ async function buildInto(dir: string, release: Release): Promise<void> {
 const REQUIRE =
   "import { createRequire as createRequireOfBundle } from 'node:module'; const require = createRequireOfBundle(import.meta.url);";
 
-/** The executable sets flags of the process before it loads the command line, which stays a separate file. */
-const separateCommandLine: Plugin = {
-  name: 'separate-command-line',
-  setup({ onResolve }) {
-    onResolve({ filter: /\/logdrive\.ts$/ }, () => ({ path: './logdrive.js', external: true }));
-  },
-};
-
-/** The build step of a release, as far as tests need it. */
+/** The build step of a release, as far as tests need it. It blocks, so that tests on virtual time can use it. */
 async function bundle(sources: string, output: string, { textWidth, modules }: Release): Promise<void> {
   const common: BuildOptions = {
     absWorkingDir: sources,
@@ -195,7 +187,7 @@ async function bundle(sources: string, output: string, { textWidth, modules }: R
     logLevel: 'error',
   };
   const paths = ['bin/logdrive', 'tables', ...modules.map((name) => MODULE_PATHS[name])];
-  await build({
+  buildSync({
     ...common,
     entryPoints: Object.fromEntries(paths.map((path) => [path, `${path}.ts`])),
     outdir: join(output, 'dist'),
@@ -204,11 +196,14 @@ async function bundle(sources: string, output: string, { textWidth, modules }: R
     alias: { 'string-width': textWidth },
     banner: { js: REQUIRE },
   });
-  await build({
+  // The executable sets flags of the process before it loads the command line, which stays a separate file.
+  const executable = join(sources, 'bin/logdrive.cts');
+  await writeFile(executable, (await readFile(executable, 'utf8')).replace("'./logdrive.ts'", "'./logdrive.js'"));
+  buildSync({
     ...common,
-    entryPoints: ['bin/logdrive.cts'],
+    entryPoints: [executable],
     outfile: join(output, 'dist/bin/logdrive.cjs'),
     format: 'cjs',
-    plugins: [separateCommandLine],
+    external: ['./logdrive.js'],
   });
 }

@@ -23,7 +23,7 @@ export default class SuiteReporter implements Reporter {
     if (SUITE !== 'fast') return;
     const untagged = modules
       // The other projects are slow on purpose.
-      .filter(({ project }) => project.name === 'unit')
+      .filter(({ project }) => project.name !== 'seeds' && project.name !== 'cluster')
       .flatMap(({ children }) => [...children.allTests()])
       .flatMap((test) => {
         const durationMs = test.diagnostic()?.duration ?? 0;

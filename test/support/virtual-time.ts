@@ -2,13 +2,13 @@
  * The setup file of the project `virtual`. Each test file starts at the same time, and each test with random numbers
  * that depend only on TEST_SEED.
  *
- * TEST_STALL_MS blocks the process once in every test in which time passes. TEST_TRACE names a file that gets a line for
- * each such test, with a hash of the timers that fired and of their times.
+ * TEST_STALL_MS blocks the process once in every test in which time passes. TEST_TRACE names a file that gets a line
+ * for each such test, with a hash of the timers that fired and of their times.
  */
 import { createHash } from 'node:crypto';
 import { appendFileSync } from 'node:fs';
-import { afterAll, beforeEach } from 'vitest';
-import { loop, reseed } from './virtual/install.ts';
+import { afterAll, afterEach, beforeEach } from 'vitest';
+import { loop, network, refusals, reseed } from './virtual/install.ts';
 import { prngOf } from './virtual/randomness.ts';
 
 const { TEST_SEED = '1', TEST_STALL_MS, TEST_TRACE } = process.env;
@@ -46,5 +46,14 @@ beforeEach(({ task, onTestFailed, onTestFinished }) => {
   });
 });
 
-// A leftover interval would keep the loop spinning until the next file starts.
-afterAll(() => loop.reset());
+afterEach(() => {
+  const [refusal] = refusals.splice(0);
+  if (refusal !== undefined) throw refusal;
+});
+
+afterAll(async () => {
+  network.reset();
+  // All files of a process share the timer of fetch(). It stops within a second of the last connection.
+  await new Promise((resolve) => setTimeout(resolve, 1_100));
+  loop.reset();
+});

@@ -1,9 +1,8 @@
 /** Outboxes, as applications use them. */
 import { runInNewContext } from 'node:vm';
 import { afterEach, expect, test } from 'vitest';
-import { type Client, type ClientEvent, LogError, type Outbox, type Prepared, utf8 } from '../../src/client/index.ts';
+import { type Client, type ClientEvent, LogError, type Outbox, utf8 } from '../../src/client/index.ts';
 import { createBroker } from '../../src/index.ts';
-import { DELIVERY_WAIT_MS_MAX, type Delivery } from '../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';
 
@@ -24,14 +23,6 @@ async function valuesOf(client: Client, topic: string): Promise<readonly string[
     values.push(value);
   }
   return values.sort();
-}
-
-/** Commits, and asks again only if a stall of the process has used up the real time that commit() waits. */
-async function deliveryOf(prepared: Prepared): Promise<Delivery> {
-  const beganMs = performance.now();
-  const delivery = await prepared.commit();
-  const hasStalled = performance.now() - beganMs > 0.8 * DELIVERY_WAIT_MS_MAX;
-  return delivery === 'pending' && hasStalled ? await prepared.commit() : delivery;
 }
 
 const prepareBoth = (outbox: Outbox, name: string) =>
@@ -180,7 +171,7 @@ test.each([1, 3] as const)('what follows commit() comes after its records, with 
   const outbox = client.outbox('checkout', { check: () => 'commit' });
   for (const id of ['a', 'b', 'c']) {
     const prepared = await outbox.prepare({ topic: 'orders', key: id, value: 'placed' }, { ref: id });
-    expect([await deliveryOf(prepared), await deliveryOf(prepared)]).toEqual(['delivered', 'delivered']);
+    expect([await prepared.commit(), await prepared.commit()]).toEqual(['delivered', 'delivered']);
     const stream = client.topic('orders', utf8).stream(id);
     await stream.append('paid');
     await stream.close();
@@ -197,10 +188,10 @@ test('commit() says when records were dropped, or their ref was committed before
   const closed = await outbox.prepare({ topic: 'chats', key: 'c', value: 'late' });
   await client.topic('chats', utf8).stream('c').append('first');
   await client.topic('chats', utf8).stream('c').close();
-  expect(await deliveryOf(closed)).toBe('dropped');
+  expect(await closed.commit()).toBe('dropped');
   const [first, second] = [await prepareBoth(outbox, 'a'), await prepareBoth(outbox, 'a')];
   await client.admin.deleteTopic('mails');
-  expect([await deliveryOf(first), await deliveryOf(second)]).toEqual(['dropped', 'repeated']);
+  expect([await first.commit(), await second.commit()]).toEqual(['dropped', 'repeated']);
   expect(await valuesOf(client, 'orders')).toEqual(['a']);
 });
 
@@ -236,7 +227,7 @@ test('prepare() refuses what the limits of the node refuse in an append', async 
   await expect(prepare(4_097)).rejects.toMatchObject({ code: 'TOO_LARGE', details: { limitBytes: 4_096 } });
   await expect(prepare(3_000, 3_000, 3_000)).rejects.toMatchObject({ code: 'TOO_LARGE' });
   expect(await client.admin.listPrepared()).toEqual([]);
-  expect(await deliveryOf(await prepare(4_096, 3_000))).toBe('delivered');
+  expect(await (await prepare(4_096, 3_000)).commit()).toBe('delivered');
 });
 
 test.each([

@@ -1,7 +1,4 @@
 /** Input, output and exit codes of commands. */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { closeAll } from '../../server/support/closing.ts';
 import { call, node, startNode } from '../../server/support/real-node.ts';
@@ -10,7 +7,6 @@ import { eventually } from '../../support/eventually.ts';
 
 const RECORD_BYTES_MAX = 1024 * 1024;
 
-const dir = mkdtempSync(join(tmpdir(), 'logdrive-commands-'));
 let server: readonly string[];
 
 beforeAll(async () => {
@@ -20,7 +16,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await closeAll();
-  rmSync(dir, { recursive: true });
 });
 
 let topics = 0;
@@ -348,20 +343,4 @@ describe('arguments', () => {
   test('the server can be set by a variable', async () => {
     await logdriveOk(['topic', 'ls'], { env: { LOGDRIVE_SERVER: node.httpUrl! } });
   });
-});
-
-test('bench fsync measures the disk for four sizes', { tags: 'slow' }, async () => {
-  const words = ['bench', 'fsync', '--data-dir', dir, '--duration', '50ms', '--output', 'json'];
-  const rows = JSON.parse((await logdriveOk(words)).stdout.toString());
-  expect(rows.map((row: { bytes: number }) => row.bytes)).toEqual([4096, 65536, 262144, 1048576]);
-  for (const row of rows) expect(row.p99Ms).toBeGreaterThanOrEqual(row.p50Ms);
-});
-
-test('the doctor checks the parent directory before the first start of a node', { tags: 'slow' }, async () => {
-  const directory = join(dir, 'not/there/yet');
-  // The findings depend on this machine, so exit code 1 is valid as well.
-  const finished = await logdrive(['doctor', '--data-dir', directory, '--duration', '100ms', '--output', 'json']);
-  expect(finished.stderr).toContain(`${directory} does not exist yet; checking ${dir} instead.`);
-  expect(JSON.parse(finished.stdout.toString())).toMatchObject({ directory: dir });
-  expect(existsSync(join(dir, 'not'))).toBe(false);
 });

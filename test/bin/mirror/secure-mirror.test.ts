@@ -40,7 +40,7 @@ async function begin(side: string, rights: Rights): Promise<Side> {
 
 beforeAll(async () => {
   [from, to] = await Promise.all([begin('from', FROM), begin('to', TO)]);
-}, 30_000);
+});
 afterAll(async () => {
   for (const { cluster, certificates } of [from!, to!]) {
     await cluster.stop();

@@ -29,7 +29,7 @@ export class Region implements AsyncDisposable {
   readonly client: Client;
   /** The warnings of its promotions. */
   readonly warnings: string[] = [];
-  /** Whether a promotion has said that it waits for its lock. It also does so on a slow machine. */
+  /** Whether a promotion has said that it waits for its lock. */
   hasWaited = false;
 
   constructor(broker: TestBroker) {

@@ -1,7 +1,9 @@
 /** A consumer as its group sees it, with answers that a test chooses. */
+
 import { expect, test } from 'vitest';
 import { GroupMember } from '../../../src/client/consumer/group-member.ts';
 import { LogError } from '../../../src/protocol/index.ts';
+import { eventually } from '../../support/eventually.ts';
 import { World } from '../support/world.ts';
 
 test('a consumer sets again when its group expires, once the group may have expired', async () => {
@@ -24,7 +26,7 @@ test('a consumer sets again when its group expires, once the group may have expi
     onFailure: (error: LogError) => void events.push(error.code),
   };
   const member = new GroupMember(host, { group: 'g', topic: 'orders', instance: undefined, ...times }, handlers);
-  await expect.poll(() => answers.length, { timeout: 15_000 }).toBe(0);
+  await eventually(() => answers.length === 0, { what: 'the last response' });
   expect(events).toEqual(['syncConsumer', 'setGroup', 'syncConsumer', 'lost', 'syncConsumer', 'setGroup']);
   member.end();
 });

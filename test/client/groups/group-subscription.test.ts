@@ -10,7 +10,6 @@ import {
   utf8,
 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
-import { MEASURED } from '../../support/measured.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
 
 shareBroker();
@@ -45,7 +44,7 @@ function consume(
   handle?: (value: string) => Promise<void>,
 ): Consumer {
   const client = connect();
-  const subscription = client.topic(topic, utf8).subscribe({ group: `${topic}-group`, sessionMs: 10_000, ...options });
+  const subscription = client.topic(topic, utf8).subscribe({ group: `${topic}-group`, sessionMs: 1_000, ...options });
   const seen: string[] = [];
   const done = (async () => {
     for await (const { value } of subscription) {
@@ -92,16 +91,14 @@ describe('consumers of a group', () => {
 
   test('take over from one that dies, and repeat only what it had not saved', {
     tags: 'slow',
-    ...MEASURED,
   }, async () => {
     const topic = await topicWith(2, 100);
-    const options = { saveMs: false, sessionMs: 1_000 } as const;
-    const first = consume(topic, options, () => new Promise((resolve) => setTimeout(resolve, 1)));
+    const first = consume(topic, { saveMs: false }, () => new Promise((resolve) => setTimeout(resolve, 1)));
     await eventually(() => first.seen.length >= 20, { what: 'some are handled' });
     await first.subscription.save();
     const saved = new Set(first.seen.slice(0, 20));
     await eventually(() => first.seen.length >= 40, { what: 'more are handled' });
-    const second = consume(topic, { sessionMs: 1_000 });
+    const second = consume(topic);
     // As a process that is killed: nothing more is sent.
     await first.client.close();
     const sinceMs = Date.now();

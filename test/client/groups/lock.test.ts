@@ -36,13 +36,13 @@ test('a lock stays with its owner for longer than a session, and moves on when t
   tags: 'slow',
 }, async () => {
   const other = broker.client();
-  const first = await other.lock('long', { sessionMs: 3_000 });
+  const first = await other.lock('long', { sessionMs: 1_000 });
   let second: number | undefined;
-  const waiting = client.lock('long', { sessionMs: 3_000 }).then((lock) => {
+  const waiting = client.lock('long', { sessionMs: 1_000 }).then((lock) => {
     second = lock.token;
     return lock;
   });
-  await new Promise((resolve) => setTimeout(resolve, 4_500));
+  await new Promise((resolve) => setTimeout(resolve, 1_500));
   expect([second, first.signal.aborted]).toEqual([undefined, false]);
   await other.close();
   const lock = await waiting;

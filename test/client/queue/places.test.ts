@@ -29,7 +29,7 @@ const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 
 describe('a worker', () => {
   test('never has more jobs than handlers, however many partitions have some', async () => {
-    const topic = await queueWith(30, { holdMs: 10_000 }, 6);
+    const topic = await queueWith(30, {}, 6);
     let [running, most, done] = [0, 0, 0];
     const worker = queueOf(topic).work(
       async () => {
@@ -91,7 +91,7 @@ describe('a worker', () => {
 
 describe('a loop', () => {
   test('has no more jobs in hand than it wants, over all partitions', async () => {
-    const topic = await queueWith(60, { holdMs: 10_000 }, 6);
+    const topic = await queueWith(60, {}, 6);
     const inHand: Job<string, string>[] = [];
     const end = new AbortController();
     let done = 0;
@@ -151,7 +151,7 @@ test('a worker for a queue that there never was ends at once', async () => {
 });
 
 test('a job that is postponed comes later, without an attempt more', async () => {
-  const topic = await queueWith(1, { maxDeliveries: 2, holdMs: 10_000 }, 1);
+  const topic = await queueWith(1, { maxDeliveries: 2 }, 1);
   const seen: number[] = [];
   const sinceMs = performance.now();
   const worker = queueOf(topic).work(async (job) => {

@@ -1,5 +1,6 @@
 /** Work queues, as applications use them, on a real broker in memory. */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { BATCH_OVERHEAD_BYTES, crc32cPortable, encodeRecordBatch } from '../../../src/protocol/index.ts';
@@ -15,7 +16,7 @@ async function queueWith(records: number, settings = {}, partitions = 3): Promis
   const topic = `mails-${topics}`;
   const client = connect();
   await client.admin.createTopic({ name: topic, partitions });
-  await client.admin.ensureQueue({ topic, name: 'send', holdMs: 10_000, ...settings });
+  await client.admin.ensureQueue({ topic, name: 'send', holdMs: 2_000, ...settings });
   const producer = client.topic(topic, utf8).producer();
   for (let at = 0; at < records; at += 1) void producer.send({ key: `k${at}`, value: String(at) });
   await producer.close();
@@ -204,8 +205,7 @@ describe('workers', () => {
   });
 
   test('are replaced when they die, and notice when they lose a job', { tags: 'slow' }, async () => {
-    // The lease outlasts a stall of the process, so the first worker gets the job only once.
-    const holdMs = 5_000;
+    const holdMs = 1_000;
     const topic = await queueWith(1, { holdMs }, 1);
     const dying = connect();
     let signal: AbortSignal | undefined;
@@ -223,7 +223,9 @@ describe('workers', () => {
       .queue('send')
       .work((job) => void seen.push(job.deliveries));
     await dying.close();
-    await eventually(() => seen.length === 1, { what: 'another worker has it', timeoutMs: 4 * holdMs });
+    await sleep(holdMs / 2);
+    expect(seen).toEqual([]);
+    await eventually(() => seen.length > 0, { what: 'the redelivery', timeoutMs: 2 * holdMs });
     expect(seen).toEqual([2]);
     await worker.drain();
   });
@@ -320,7 +322,7 @@ test('jobs by hand', { tags: 'slow' }, async () => {
 test('a job that is in hand when the loop ends can still be settled, and no others are taken', {
   tags: 'slow',
 }, async () => {
-  const topic = await queueWith(10, { holdMs: 3_000 }, 1);
+  const topic = await queueWith(10, { holdMs: 1_000 }, 1);
   let inHand: Job<string, string> | undefined;
   for await (const job of connect().topic(topic, utf8).queue('send').jobs({ inHand: 3 })) {
     inHand = job;
@@ -333,7 +335,7 @@ test('a job that is in hand when the loop ends can still be settled, and no othe
     .work((job) => void seen.push(`${job.value}.${job.deliveries}`));
   await eventually(() => seen.length === 9, { what: 'the others are handled' });
   // Longer than the queue waits for a silent worker.
-  await new Promise((resolve) => setTimeout(resolve, 4_500));
+  await sleep(1_500);
   await inHand!.ack();
   const { partitions } = await connect().admin.describeQueue(topic, 'send');
   expect(partitions).toMatchObject([{ held: 0, waiting: 0, lag: 0 }]);

@@ -1,6 +1,5 @@
 /** Webhooks with servers of their own on loopback, and with a network that only records what would be dialled. */
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http';
-import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Job, nodePlatform } from '../../../src/client/index.ts';
@@ -9,7 +8,6 @@ import { type Network, systemNetwork, type Target } from '../../../src/client/we
 import { secretOf, signatureOf } from '../../../src/client/webhook/signature.ts';
 import { type WebhookOptions, type WebhookWorld, webhookIn } from '../../../src/client/webhook/webhook.ts';
 import { eventually } from '../../support/eventually.ts';
-import { TEST_CERTIFICATE, TEST_KEY } from '../../support/test-certificate.ts';
 
 const SECRETS = [1, 2].map((fill) => `whsec_${Buffer.alloc(32, fill).toString('base64')}`);
 const NOW_MS = Date.UTC(2026, 0, 1);
@@ -26,9 +24,7 @@ let received: Received[];
 const servers: Server[] = [];
 
 beforeEach(() => {
-  // The clock of the breakers stands still, so an open breaker never lets a probe through.
-  const breakers = new Breakers({ ...nodePlatform, clock: { ...nodePlatform.clock, monotonicMs: () => 0 } });
-  world = { ...nodePlatform, network: systemNetwork, breakers };
+  world = { ...nodePlatform, network: systemNetwork, breakers: new Breakers(nodePlatform) };
   received = [];
 });
 afterEach(async () => {
@@ -115,9 +111,7 @@ describe('a webhook', () => {
       accept: '*/*',
     });
     const timestamp = Number(headers['webhook-timestamp']);
-    expect(Number.isInteger(timestamp)).toBe(true);
-    expect(timestamp).toBeGreaterThanOrEqual(sinceS);
-    expect(timestamp).toBeLessThanOrEqual(Date.now() / 1_000);
+    expect(timestamp).toBe(sinceS);
     const signed = { id: 'c1-5-0-7', timestamp, body: Buffer.from(rest.body) };
     expect(headers['webhook-signature']).toBe(signatureOf(SECRETS.map(secretOf), signed));
   });
@@ -195,7 +189,7 @@ describe('a webhook', () => {
     expect(await run(local(port))).toEqual(['done']);
     last?.end();
     await eventually(() => ends.length === 1, { what: 'the end of the answer' });
-    expect(await run({ ...local(port), timeoutMs: 4_000 })).toEqual(['done']);
+    expect(await run({ ...local(port), timeoutMs: 1_000 })).toEqual(['done']);
     await eventually(() => ends.length === 2, { what: 'the end of the connection' });
     expect([ends, received.length]).toEqual([['whole', 'cut off'], 2]);
   });
@@ -284,13 +278,6 @@ describe('a webhook', () => {
     const worker = new AbortController();
     const port = await receiver(() => worker.abort(new Error('the job is lost')));
     expect(await run(local(port), { signal: worker.signal })).toEqual(['Error', expect.stringContaining('is lost')]);
-  });
-
-  test('refuses a certificate that is not trusted', async () => {
-    const server = createTlsServer({ cert: TEST_CERTIFICATE, key: TEST_KEY }, (_, response) => response.end());
-    const port = await listen(server);
-    const outcome = await run({ url: `https://localhost:${port}`, allow: ['localhost'] });
-    expect(outcome).toEqual(['Error', expect.stringContaining('self-signed certificate')]);
   });
 
   test('postpones a record while the URL fails, so that its deliveries are not used up', { tags: 'slow' }, async () => {

@@ -1,7 +1,9 @@
 // @module-tag slow
+
 import { expect, test } from 'vitest';
 import { Candidates } from '../../../src/features/queues/leader/candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
+import { eventually } from '../../support/eventually.ts';
 
 const JOBS = 100_000;
 
@@ -26,7 +28,7 @@ test('finds many jobs that are due at once, in small pieces, and each once', asy
   const candidates = new Candidates({ nextTick, queue: () => queue, found: () => undefined });
   candidates.tick(false, 0);
   expect(candidates.nextDueMs).toBe(5_000);
-  await expect.poll(() => turns, { timeout: 20_000 }).toBeGreaterThan(40);
+  await eventually(() => turns > 40, { what: '40 ticks' });
   const taken: number[] = [];
   while (candidates.has(0, 6_000, false)) {
     candidates.count(0, 6_000);

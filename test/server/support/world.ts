@@ -1,7 +1,9 @@
 /** What the server tests share: quiet worlds with a hand-driven clock, and waiting for a condition. */
+
 import type { Clock, Env, LogFields, Logger, TimerHandle, Timers } from '../../../src/base/env.ts';
 import type { MetricLabels, MetricName, Metrics } from '../../../src/base/metrics.ts';
 import { nodeEnv } from '../../../src/server/node-env.ts';
+import { eventually } from '../../support/eventually.ts';
 
 export interface Line {
   readonly level: string;
@@ -148,11 +150,6 @@ export function realWorld(): Omit<TestWorld, 'time'> {
   return { env: nodeEnv(logger), logger, metrics: new MemoryMetrics() };
 }
 
-/** Resolves once `holds` is true, looking after every turn of the event loop. @throws after `deadlineMs`. */
-export async function until(what: string, holds: () => boolean, deadlineMs = 5_000): Promise<void> {
-  const endMs = performance.now() + deadlineMs;
-  while (!holds()) {
-    if (performance.now() > endMs) throw new Error(`did not happen within ${deadlineMs} ms: ${what}`);
-    await new Promise<void>((resolve) => setImmediate(resolve));
-  }
+export async function until(what: string, holds: () => boolean, timeoutMs = 15_000): Promise<void> {
+  await eventually(holds, { what, timeoutMs, pollMs: 1 });
 }

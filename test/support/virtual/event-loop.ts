@@ -1,6 +1,6 @@
 /**
- * An event loop whose clock depends only on the callbacks that it runs. When nothing is runnable, time jumps to the next
- * timer. While the process waits for the outside, such as for a file, no callback runs and no time passes.
+ * An event loop whose clock depends only on the callbacks that it runs. When nothing is runnable, time jumps to the
+ * next timer. While the process waits for the outside, such as for a file, no callback runs and no time passes.
  */
 import { type Due, DueQueue } from '../../../src/base/due-queue.ts';
 import { PLATFORM_DELAY_MS_MAX } from '../../../src/base/long-timers.ts';

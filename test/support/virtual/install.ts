@@ -1,9 +1,9 @@
 /** Puts the process on virtual time. This module loads once per process, before any module that captures a timer. */
 import { ChildProcess } from 'node:child_process';
 import { syncBuiltinESMExports } from 'node:module';
-import { Server } from 'node:net';
 import { expect, vi } from 'vitest';
 import { VirtualEventLoop } from './event-loop.ts';
+import { VirtualNetwork } from './network.ts';
 import { watchOutsideWork } from './outside-work.ts';
 import { replaceRandomness } from './randomness.ts';
 import { replaceTimers } from './timers.ts';
@@ -15,15 +15,21 @@ replaceTimers(loop);
 const USE_REAL = 'Add this file to test/support/real-time.ts.';
 const USE_EVENTUALLY = 'Use eventually() from test/support/eventually.ts.';
 
-function refuse(owner: object, method: string, what: string, remedy: string): void {
-  Reflect.set(owner, method, () => {
-    throw new Error(`${what} needs real time, but this test runs on virtual time. ${remedy}`);
-  });
+/** The errors thrown below. They fail the test even if the code under test catches them. */
+export const refusals: Error[] = [];
+
+function refusing(what: string, remedy: string): () => never {
+  return () => {
+    const error = new Error(`${what} needs real time, but this test runs on virtual time. ${remedy}`);
+    refusals.push(error);
+    throw error;
+  };
 }
 
-refuse(Server.prototype, 'listen', 'A port', USE_REAL);
-refuse(ChildProcess.prototype, 'spawn', 'A child process', USE_REAL);
-refuse(expect, 'poll', 'expect.poll()', USE_EVENTUALLY);
-refuse(vi, 'waitFor', 'vi.waitFor()', USE_EVENTUALLY);
-refuse(vi, 'waitUntil', 'vi.waitUntil()', USE_EVENTUALLY);
+export const network: VirtualNetwork = new VirtualNetwork();
+network.install(refusing('TLS', USE_REAL));
+Object.assign(ChildProcess.prototype, { spawn: refusing('A child process', USE_REAL) });
+expect.poll = refusing('expect.poll()', USE_EVENTUALLY);
+vi.waitFor = refusing('vi.waitFor()', USE_EVENTUALLY);
+vi.waitUntil = refusing('vi.waitUntil()', USE_EVENTUALLY);
 syncBuiltinESMExports();

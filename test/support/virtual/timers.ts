@@ -10,7 +10,7 @@ const START_MS = Date.UTC(2026, 0, 15, 8);
 
 type Callback = (...args: unknown[]) => void;
 
-/** What `setTimeout`, `setInterval` and `setImmediate` return. Unreferenced timers fire too: vitest keeps the process alive. */
+/** A timer or an immediate. It fires even after `unref()`, because vitest keeps the process alive. */
 class Handle {
   readonly #schedule: () => Task;
   #task: Task;

@@ -5,7 +5,6 @@ import { type JobRow, JobTable } from '../../../../src/features/queues/machine/j
 import { Queues } from '../../../../src/features/queues/machine/queues.ts';
 import type { QueueCommand, Settlement } from '../../../../src/features/queues/machine/types.ts';
 import { Prng } from '../../../raft/support/prng.ts';
-import { MEASURED } from '../../../support/measured.ts';
 
 const [A, B] = ['a'.repeat(32), 'b'.repeat(32)];
 const queue = 'mails';
@@ -159,12 +158,13 @@ describe('a job', () => {
   });
 });
 
-test('a snapshot of a million postponed jobs shares them', { tags: 'slow', ...MEASURED }, () => {
+test('a snapshot of a million postponed jobs shares them', { tags: 'slow' }, () => {
   const rows = new JobTable();
   for (let offset = 0; offset < 1_000_000; offset += 1) rows.set(rowOf(offset, 1_700_000_000_000 + offset));
-  const beganMs = performance.now();
+  const before = process.memoryUsage().arrayBuffers;
   const copy = rows.copy();
   rows.delete(500_000);
-  expect(performance.now() - beganMs).toBeLessThan(50);
+  // The rows take 64 MB.
+  expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(1_000_000);
   expect([copy.size, copy.get(500_000)?.timeMs, rows.size]).toEqual([1_000_000, 1_700_000_500_000, 999_999]);
 });
