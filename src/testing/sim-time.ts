@@ -1,6 +1,6 @@
 /**
- * Simulated time: timers run only during advance(), in the order of their due times. Between two due times every
- * promise that can settle does so.
+ * Simulated time: timers run only when time is advanced, in the order of their due times. In advance(), every
+ * promise that can settle does so between two timers.
  */
 
 import { DueQueue } from '../base/due-queue.ts';
@@ -15,22 +15,28 @@ interface Timer {
   order: number;
   readonly periodMs: number | undefined;
   readonly fn: () => void;
-  isCancelled: boolean;
 }
 
 export class SimTime {
-  nowMs: number = 1_700_000_000_000;
+  nowMs: number;
   #orders = 0;
   readonly #timers = new DueQueue<Timer>();
+  /** The timers that will still fire. A canceled one stays in the queue until it is due. */
+  readonly #active = new Set<Timer>();
+
+  constructor(nowMs = 1_700_000_000_000) {
+    this.nowMs = nowMs;
+  }
 
   add(delayMs: number, periodMs: number | undefined, fn: () => void): TimerHandle {
-    const timer = { dueMs: this.nowMs + delayMs, order: this.#orders++, periodMs, fn, isCancelled: false };
+    const timer = { dueMs: this.nowMs + delayMs, order: this.#orders++, periodMs, fn };
     this.#timers.push(timer);
-    return {
-      cancel: () => {
-        timer.isCancelled = true;
-      },
-    };
+    this.#active.add(timer);
+    return { cancel: () => void this.#active.delete(timer) };
+  }
+
+  get timerCount(): number {
+    return this.#active.size;
   }
 
   /** When the next timer is due; undefined without one. */
@@ -42,18 +48,40 @@ export class SimTime {
   async advance(ms: number): Promise<void> {
     const endMs = this.nowMs + ms;
     await settle();
-    for (let next = this.#timers.first; next !== undefined && next.dueMs <= endMs; next = this.#timers.first) {
-      this.#timers.pop();
-      if (next.isCancelled) continue;
-      this.nowMs = Math.max(this.nowMs, next.dueMs);
-      next.fn();
+    for (let timer = this.#takeNext(endMs); timer !== undefined; timer = this.#takeNext(endMs)) {
+      timer.fn();
       await settle();
-      if (next.periodMs === undefined || next.isCancelled) continue;
-      next.dueMs = this.nowMs + next.periodMs;
-      next.order = this.#orders++;
-      this.#timers.push(next);
+      this.#repeat(timer);
     }
     this.nowMs = Math.max(this.nowMs, endMs);
+  }
+
+  /** Runs the next timer without waiting for promises. Returns false if none is due by `untilMs`. */
+  runNext(untilMs: number): boolean {
+    const timer = this.#takeNext(untilMs);
+    if (timer === undefined) return false;
+    this.#repeat(timer);
+    timer.fn();
+    return true;
+  }
+
+  /** Removes the next timer that is due by `untilMs` from the queue, and advances to its time. */
+  #takeNext(untilMs: number): Timer | undefined {
+    for (let next = this.#timers.first; next !== undefined && next.dueMs <= untilMs; next = this.#timers.first) {
+      this.#timers.pop();
+      if (!this.#active.has(next)) continue;
+      if (next.periodMs === undefined) this.#active.delete(next);
+      this.nowMs = Math.max(this.nowMs, next.dueMs);
+      return next;
+    }
+    return undefined;
+  }
+
+  #repeat(timer: Timer): void {
+    if (timer.periodMs === undefined || !this.#active.has(timer)) return;
+    timer.dueMs = this.nowMs + timer.periodMs;
+    timer.order = this.#orders++;
+    this.#timers.push(timer);
   }
 }
 

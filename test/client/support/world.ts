@@ -5,29 +5,21 @@
 
 import { createHash } from 'node:crypto';
 import { Prng } from '../../../bin/crash-lab/prng.ts';
-import type { TimerHandle } from '../../../src/base/env.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import type { SocketLike } from '../../../src/client/connection/socket.ts';
 import { crc32cPortable } from '../../../src/protocol/index.ts';
-
-interface Timer {
-  dueMs: number;
-  /** undefined: one-shot. */
-  readonly periodMs: number | undefined;
-  readonly fn: () => void;
-}
+import { SimTime } from '../../../src/testing/sim-time.ts';
 
 /** Idle ticks of the real event loop after which the world is quiet: promises settle in between. */
 const QUIET_TURNS = 3;
 
 export class World {
-  nowMs = 1_000_000;
   openSocket: (url: string) => SocketLike = () => {
     throw new Error('no network in this world yet');
   };
   readonly platform: Platform;
   readonly warnings: string[] = [];
-  readonly #timers = new Set<Timer>();
+  readonly #time = new SimTime(1_000_000);
   #soon: (() => void)[] = [];
   readonly #random: Prng;
 
@@ -36,8 +28,8 @@ export class World {
     this.platform = {
       clock: { nowMs: () => 1_700_000_000_000 + Math.floor(this.nowMs), monotonicMs: () => this.nowMs },
       timers: {
-        after: (delayMs, fn) => this.#start(delayMs, undefined, fn),
-        every: (periodMs, fn) => this.#start(periodMs, periodMs, fn),
+        after: (delayMs, fn) => this.#time.add(delayMs, undefined, fn),
+        every: (periodMs, fn) => this.#time.add(periodMs, periodMs, fn),
         soon: (fn) => this.#soon.push(fn),
       },
       random: {
@@ -54,8 +46,12 @@ export class World {
     };
   }
 
+  get nowMs(): number {
+    return this.#time.nowMs;
+  }
+
   get timerCount(): number {
-    return this.#timers.size;
+    return this.#time.timerCount;
   }
 
   soon(fn: () => void): void {
@@ -81,11 +77,8 @@ export class World {
   async advance(ms: number): Promise<void> {
     const endMs = this.nowMs + ms;
     await this.settle();
-    for (let timer = this.#earliest(); timer !== undefined && timer.dueMs <= endMs; timer = this.#earliest()) {
-      this.#fire(timer);
-      await this.settle();
-    }
-    this.nowMs = endMs;
+    while (this.#time.runNext(endMs)) await this.settle();
+    this.#time.nowMs = endMs;
   }
 
   /** Advances the time until the promise settles. */
@@ -99,9 +92,7 @@ export class World {
     for (;;) {
       await this.settle();
       if (isSettled) return await promise;
-      const timer = this.#earliest();
-      if (timer === undefined || timer.dueMs > endMs) throw new Error(`still waiting after ${limitMs} simulated ms`);
-      this.#fire(timer);
+      if (!this.#time.runNext(endMs)) throw new Error(`still waiting after ${limitMs} simulated ms`);
     }
   }
 
@@ -111,28 +102,7 @@ export class World {
     for (;;) {
       await this.settle();
       if (isReached()) return;
-      const timer = this.#earliest();
-      if (timer === undefined || timer.dueMs > endMs) throw new Error(`not reached in ${limitMs} simulated ms`);
-      this.#fire(timer);
+      if (!this.#time.runNext(endMs)) throw new Error(`not reached in ${limitMs} simulated ms`);
     }
-  }
-
-  #start(delayMs: number, periodMs: number | undefined, fn: () => void): TimerHandle {
-    const timer: Timer = { dueMs: this.nowMs + delayMs, periodMs, fn };
-    this.#timers.add(timer);
-    return { cancel: () => this.#timers.delete(timer) };
-  }
-
-  #earliest(): Timer | undefined {
-    let earliest: Timer | undefined;
-    for (const timer of this.#timers) if (earliest === undefined || timer.dueMs < earliest.dueMs) earliest = timer;
-    return earliest;
-  }
-
-  #fire(timer: Timer): void {
-    this.nowMs = Math.max(this.nowMs, timer.dueMs);
-    if (timer.periodMs === undefined) this.#timers.delete(timer);
-    else timer.dueMs = this.nowMs + timer.periodMs;
-    timer.fn();
   }
 }
