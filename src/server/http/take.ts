@@ -21,6 +21,7 @@ import {
   jobIdOf,
   LogError,
   objectOf,
+  producerHeaders,
   READ_BYTES_MAX,
   REASON_CHARS_MAX,
   recordsOfJobs,
@@ -57,6 +58,7 @@ interface Settlement extends JobRef {
   readonly delayMs?: number | undefined;
   readonly reason?: string | undefined;
   readonly error?: string | undefined;
+  readonly isSurplus?: boolean | undefined;
 }
 
 interface TakeFields {
@@ -71,6 +73,8 @@ interface TakeFields {
   readonly waitMs: number;
   /** The worker repeats its settlements for unavailable partitions, so these need not fail the request. */
   readonly partial: boolean;
+  /** The worker lists or settles every job that it has started, so any other may be sent again. */
+  readonly mayResend: boolean;
 }
 
 interface TakenJob extends JobRef {
@@ -122,7 +126,7 @@ class Taking {
   readonly #broker: BrokerApi;
   readonly #env: Env;
   readonly #names: QueueNames;
-  readonly #worker: Pick<TakeFields, 'worker' | 'workerName'>;
+  readonly #worker: Pick<TakeFields, 'worker' | 'workerName' | 'mayResend'>;
   readonly #partitions: readonly number[];
   readonly #max: number;
   readonly #isPartial: boolean;
@@ -149,13 +153,13 @@ class Taking {
   constructor(
     { broker, env }: TakeDependencies,
     names: QueueNames,
-    { worker, workerName, held, settle, max, partial }: TakeFields,
+    { worker, workerName, held, settle, max, partial, mayResend }: TakeFields,
     partitions: readonly number[],
   ) {
     this.#broker = broker;
     this.#env = env;
     this.#names = names;
-    this.#worker = { worker, workerName };
+    this.#worker = { worker, workerName, mayResend };
     this.#partitions = partitions;
     this.#isPartial = partial && partitions.length > 1;
     this.#unsettled = [...settle];
@@ -219,7 +223,7 @@ class Taking {
     for (const [key, job] of surplus) {
       this.#taken.delete(key);
       this.#held.delete(key);
-      this.#unsettled.push({ ...job, how: 'return' });
+      this.#unsettled.push({ ...job, how: 'return', isSurplus: true });
     }
     await this.settle();
   }
@@ -242,7 +246,8 @@ class Taking {
         if (!this.#taken.delete(key) || job === undefined) continue;
         if (problem === undefined && isForQueue(record, this.#names.queue)) {
           const ids = { id: jobIdOf(record, source), eventId: eventIdOf(record, source, clusterId) };
-          jobs.push({ ...ids, ...job, ...shownRecord(record, undefined) });
+          const shown = shownRecord({ ...record, headers: producerHeaders(record.headers) }, undefined);
+          jobs.push({ ...ids, ...job, ...shown });
           continue;
         }
         this.#held.delete(key);
@@ -278,8 +283,8 @@ class Taking {
 
   async #ask(partition: number, max: number, waitMs = 0): Promise<void> {
     const isHere = (job: JobRef): boolean => job.partition === partition;
-    const settle = this.#unsettled.filter(isHere).map(({ how, delayMs, reason, error, ...job }) => {
-      return { ...rangeOf(job), how, delayMs, reason, error };
+    const settle = this.#unsettled.filter(isHere).map(({ how, delayMs, reason, error, isSurplus, ...job }) => {
+      return { ...rangeOf(job), how, delayMs, reason, error, isSurplus };
     });
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const { topicId, queue } = this.#names;
@@ -326,9 +331,9 @@ const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return
 /** @throws LogError INVALID */
 function fieldsOf(body: unknown): TakeFields {
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
-  const allowed = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs', 'partial'];
+  const allowed = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs', 'partial', 'resend'];
   const given = objectOf(parseJson(bytes), allowed, 'the body');
-  const { worker, topicId, partition, held, settle, max, waitMs, partial } = given;
+  const { worker, topicId, partition, held, settle, max, waitMs, partial, resend } = given;
   const workerName = FIELD_CHECKS.text(worker, 'worker');
   const settled = listOf(settle, 'settle').map((job) => objectOf(job, SETTLEMENT, 'each of settle'));
   const failures = settled.filter(({ reason, error }) => (reason ?? error) !== undefined).length;
@@ -353,6 +358,7 @@ function fieldsOf(body: unknown): TakeFields {
     max: max === undefined ? 1 : integerOf(max, 'max', 0),
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
     partial: partial !== undefined && FIELD_CHECKS.flag(partial, 'partial'),
+    mayResend: resend !== undefined && FIELD_CHECKS.flag(resend, 'resend'),
   };
 }
 
