@@ -1,6 +1,7 @@
 """Measures the CPU time of the Python client, in all its threads, against a running cluster ($LOGDRIVE_SERVER)."""
 
 import argparse
+import asyncio
 import contextlib
 import itertools
 import os
@@ -8,8 +9,9 @@ import threading
 import time
 import uuid
 
-import logdrive
+import logdrive.aio
 
+SERVERS = os.environ.get("LOGDRIVE_SERVER", "127.0.0.1:4437")
 BATCH = 500
 #: About 100 bytes of JSON.
 VALUE = {"id": 1234567, "customer": "customer-7", "url": "https://images.example/2026/12/1234567.jpg", "size": 99.5}
@@ -30,7 +32,7 @@ def run(client, topic, records, jobs):
     with measure("read", records, "record, with its value parsed"):
         assert sum(record.value == VALUE for record in client.read(topic)) == records
 
-    client.request("POST", f"/v1/topics/{topic}/queues", {"queue": "jobs", "deadLetters": False})
+    client.ensure_queue(topic, "jobs", dead_letters=False)
     stop = threading.Event()
     handled = itertools.count(1)
 
@@ -43,6 +45,21 @@ def run(client, topic, records, jobs):
         client.work(topic, "jobs", handle, stop=stop)
 
 
+async def run_aio(topic, jobs):
+    stop = asyncio.Event()
+    handled = itertools.count(1)
+
+    async def handle(job):
+        assert job.value == VALUE
+        if next(handled) == jobs:
+            stop.set()
+
+    async with logdrive.aio.Client(SERVERS) as client:
+        await client.ensure_queue(topic, "aio", dead_letters=False)
+        with measure("aio", jobs, "job of an asyncio worker, at the default concurrency"):
+            await client.work(topic, "aio", handle, stop=stop)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--records", type=int, default=200_000)
@@ -51,10 +68,11 @@ def main():
     if not 0 < options.jobs <= options.records:
         parser.error("--jobs must be between 1 and --records")
     topic = f"bench-{uuid.uuid4().hex[:8]}"
-    with logdrive.Client(os.environ.get("LOGDRIVE_SERVER", "127.0.0.1:4437")) as client:
+    with logdrive.Client(SERVERS) as client:
         client.request("POST", "/v1/topics", {"name": topic})
         try:
             run(client, topic, options.records, options.jobs)
+            asyncio.run(run_aio(topic, options.jobs))
         finally:
             client.request("DELETE", f"/v1/topics/{topic}")
 

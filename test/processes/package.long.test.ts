@@ -97,6 +97,7 @@ const PACKED: readonly RegExp[] = [
   /^dist\/(src|storage)\/[\w/-]+\.(js|d\.ts)$/,
   /^docs\/[\w/.@-]+\.(md|mjs|sh|html|json|yaml|proto|service|png)$/,
   /^docs\/deploy\/Dockerfile$/,
+  /^src\/python\/(LICENSE|pyproject\.toml|logdrive\/(py\.typed|[\w/]+\.py))$/,
 ];
 
 const pack = (cwd: string): string =>

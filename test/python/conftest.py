@@ -6,6 +6,7 @@ import logdrive
 from support.cluster import Cluster
 from support.processes import run_typescript
 from support.proxy import Proxy
+from support.relay import Relay
 
 for name in ("LOGDRIVE_TOKEN", "LOGDRIVE_CA"):
     os.environ.pop(name, None)
@@ -40,6 +41,12 @@ def client(node):
 def proxy(node):
     with Proxy(node.ports["n1"]) as proxy:
         yield proxy
+
+
+@pytest.fixture
+def relay(node):
+    with Relay(node.ports["n1"]) as relay:
+        yield relay
 
 
 @pytest.fixture

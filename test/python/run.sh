@@ -3,14 +3,15 @@
 # It needs Python 3.10 or newer ($PYTHON) and `npm install`. The last line is `N passed, N failed`.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-export PYTHONDONTWRITEBYTECODE=1
 
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
+# The tests start many interpreters, which share their bytecode outside the clone.
+export PYTHONPYCACHEPREFIX="$work/bytecode"
 sh bin/build/build-if-needed.sh
 "${PYTHON:-python3}" -m venv "$work/venv"
 tools="$work/venv/bin"
-"$tools/pip" install --quiet --disable-pip-version-check --no-compile -r test/python/requirements.txt ./src/python
+"$tools/pip" install --quiet --disable-pip-version-check --no-compile -r test/python/requirements.txt './src/python[aio]'
 
 passed=0
 failed=0

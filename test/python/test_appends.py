@@ -4,6 +4,7 @@ import itertools
 import json
 import os
 import pickle
+import random
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 
@@ -61,11 +62,11 @@ def test_bytes_that_are_not_utf8_arrive_unchanged(client):
             _ = record.value
 
 
-def test_json_may_have_whitespace_around_it_but_nothing_else(client):
+def test_json_may_have_whitespace_or_a_byte_order_mark_but_nothing_else(client):
     topic = create_topic(client)
-    client.append_batch(topic, [b" [1]", b"[1]\n", b"[1] 2"])
+    client.append_batch(topic, [b" [1]", b"[1]\n", b"\xef\xbb\xbf[1]", b"[1] 2"])
     *padded, trailing = client.read(topic)
-    assert values(padded) == [[1], [1]]
+    assert values(padded) == [[1], [1], [1]]
     with fails_with("INVALID"):
         _ = trailing.value
 
@@ -254,8 +255,8 @@ def test_a_delayed_record_can_be_canceled(request, cluster):
 def test_the_append_after_a_refusal_by_a_proxy_is_not_taken_for_a_duplicate(client, proxy, proxied):
     # A proxy that repeats a request may pass on the refusal of the repetition, although the original was stored.
     topic = create_topic(client)
-    proxy.responses_to_lose, proxy.gateway_status = 1, 403
-    with fails_with("CONNECTION"):
+    proxy.responses_to_lose, proxy.gateway_status = 1, 413
+    with fails_with("TOO_LARGE"):
         proxied.append(topic, "stored")
     proxied.append(topic, "next")
     assert values(client.read(topic)) == ["stored", "next"]
@@ -298,3 +299,17 @@ def test_a_cached_layout_is_not_loaded_again(client, monkeypatch):
     client.append_batch(topic, batch)
     monkeypatch.delattr(_topics.Topics, "_load_layout")
     assert [(ack.partition, ack.offset) for ack in client.append_batch(topic, batch)] == [(0, 1), (1, 1)]
+
+
+def test_a_delay_may_be_a_float_and_a_time_without_a_zone_gets_a_warning(client):
+    topic = create_topic(client)
+    assert client.append_later(topic, 1, after_ms=3_600_000.0).cancel()
+    with pytest.warns(UserWarning, match="local time") as warnings:
+        client.append_later(topic, 1, at=datetime.now())
+    assert warnings[0].filename == __file__
+
+
+def test_an_append_leaves_the_global_random_generator_alone(client):
+    state = random.getstate()
+    client.append(create_topic(client, partitions=2), 1)
+    assert random.getstate() == state

@@ -2,14 +2,15 @@
 
 import pickle
 import socket
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import logdrive
-from logdrive._connections import Address
+from logdrive._addresses import Address
 from support.calls import create_topic, fails_with, values
 from support.cluster import EXECUTABLE, Cluster, free_ports
-from support.processes import output_of
+from support.processes import eventually, output_of
 
 
 @pytest.mark.parametrize(
@@ -27,7 +28,7 @@ def test_an_address_without_a_scheme_means_tls_except_for_this_machine(server, e
     assert Address.parse(server, prefer_tls=True) == expected
 
 
-@pytest.mark.parametrize("servers", ["", [], "localhost:port", "ftp://localhost", "localhost/v1", "me:pw@localhost"])
+@pytest.mark.parametrize("servers", ["", [], "localhost:port", "ftp://localhost", "localhost/log", "me:pw@localhost"])
 def test_a_malformed_address_is_refused(servers):
     with fails_with("INVALID"):
         logdrive.Client(servers)
@@ -116,3 +117,21 @@ def test_the_ca_file_is_read_for_each_new_connection(tmp_path):
                 client.request("GET", "/v1/topics")
             ca.write_bytes(cluster.ca.read_bytes())
             assert client.request("GET", "/v1/topics")["topics"] == []
+
+
+@pytest.mark.parametrize("content", ["", "text", "0", "-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----"])
+def test_a_ca_file_without_a_certificate_is_refused(tmp_path, content):
+    (tmp_path / "ca").write_text(content)
+    with fails_with("INVALID"):
+        logdrive.Client("https://localhost", ca=tmp_path / "ca")
+
+
+def test_one_dead_connection_retires_the_idle_ones(node, client, relay):
+    topic = create_topic(client)
+    with node.client(servers=relay.address) as own, ThreadPoolExecutor(5) as threads:
+        list(threads.map(own.request, ["GET"] * 5, [f"/v1/topics/{topic}/records?waitMs=200"] * 5))
+        relay.forget()
+        with fails_with("TIMEOUT"):
+            list(own.read(topic, timeout_ms=1))
+        eventually(lambda: not any(link.is_forgotten for link in list(relay.links)))
+        assert own.append(topic, 1).offset == 0

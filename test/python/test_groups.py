@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from logdrive import _topics
+from logdrive import Record, _member, _readers
 from support.calls import create_topic, fails_with
 from support.processes import DEADLINE, eventually
 
@@ -126,7 +126,7 @@ def test_a_permanent_failure_ends_the_loop(client):
 
 def test_an_empty_page_does_not_move_the_position_past_unhandled_records(client, monkeypatch):
     # The page after the first is empty, and is waiting by the time a partition moves.
-    monkeypatch.setattr(_topics, "POLL_MS", 10)
+    monkeypatch.setattr(_member, "POLL_MS", 10)
     topic = create_topic(client, partitions=2)
     # The second consumer gets partition 1.
     client.append_batch(topic, range(100), partition=1)
@@ -143,3 +143,19 @@ def test_an_empty_page_does_not_move_the_position_past_unhandled_records(client,
             eventually(lambda: [row["next"] for row in partitions_of(client, topic)] == [0, 100])
     assert sorted(first + second) == list(range(100))
     assert second
+
+
+def test_a_consumer_fetches_only_a_few_pages_ahead(client, monkeypatch):
+    topic = create_topic(client, partitions=12)
+    for partition in range(12):
+        client.append_batch(topic, range(100), partition=partition)
+    fetched, seen = [], []
+    monkeypatch.setattr(_readers, "Record", lambda *fields: fetched.append(1) or Record(*fields))
+    with client.subscribe(topic, group=topic, session_ms=600_000) as records:
+        for record in records:
+            seen.append((record.partition, record.value))
+            time.sleep(0.3 if len(seen) == 13 else 0)
+            assert len(fetched) - len(seen) <= 5 * 100 + 12
+            if len(seen) == 1_200:
+                records.drain()
+    assert sorted(seen, key=lambda pair: pair[0]) == [(partition, n) for partition in range(12) for n in range(100)]

@@ -10,12 +10,14 @@ import sys
 import pytest
 
 from support.cluster import Cluster, free_ports
-from support.processes import DEADLINE, ROOT, output_of, run_typescript, running
+from support.processes import DEADLINE, ROOT, output_of, run_typescript, running, save_examples
+
+PIP = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check"]
 
 
 def test_the_package_has_the_version_of_the_project_and_no_dependencies():
     assert importlib.metadata.version("logdrive") == json.loads((ROOT / "package.json").read_text())["version"]
-    assert not importlib.metadata.requires("logdrive")
+    assert all('extra == "aio"' in requirement for requirement in importlib.metadata.requires("logdrive"))
 
 
 @pytest.mark.parametrize("source", ["./src/python", "git+{url}#subdirectory=src/python"])
@@ -25,8 +27,7 @@ def test_pip_installs_it_and_leaves_the_clone_unchanged(tmp_path, source):
     git = ["git", "-C", clone, "-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false"]
     for command in (["init"], ["add", "."], ["commit", "--message", "test"]):
         output_of(*git, *command)
-    pip = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check"]
-    output_of(*pip, "install", "--target", target, source.format(url=clone.as_uri()), cwd=clone)
+    output_of(*PIP, "install", "--target", target, source.format(url=clone.as_uri()), cwd=clone)
     assert output_of(*git, "status", "--porcelain", "--ignored") == ""
     assert (target / "logdrive/py.typed").exists()
     # -S hides all other installed packages.
@@ -34,13 +35,23 @@ def test_pip_installs_it_and_leaves_the_clone_unchanged(tmp_path, source):
     assert location.startswith(str(target.resolve()))
 
 
+def test_the_npm_package_has_the_source_of_a_wheel_with_the_license(tmp_path):
+    shutil.copytree(ROOT / "src/python", tmp_path / "src/python")
+    manifest = json.loads((ROOT / "package.json").read_text())
+    (tmp_path / "package.json").write_text(json.dumps({name: manifest[name] for name in ("name", "version", "files")}))
+    output_of("tar", "-xzf", output_of("npm", "pack", "--silent", cwd=tmp_path).strip(), cwd=tmp_path)
+    output_of(*PIP, "install", "--target", "target", "./package/src/python", cwd=tmp_path)
+    [installed_license] = tmp_path.glob("target/logdrive-*.dist-info/licenses/LICENSE")
+    assert installed_license.read_text() == (ROOT / "LICENSE").read_text()
+    command = [sys.executable, "-S", "-c", "import logdrive.aio"]
+    assert b"with the extra [aio]" in subprocess.run(command, cwd=tmp_path / "target", capture_output=True).stderr
+
+
 def test_the_example_of_the_manual_shows_the_result_in_a_browser(tmp_path):
     chromium = "import { findChromium, launchChromium } from './test/e2e/support/chromium.ts';"
     if not run_typescript(chromium + "console.log(findChromium() ?? '')"):
         pytest.skip("Chromium is not installed")
-    manual = (ROOT / "docs/other-languages.md").read_text()
-    for name, code in re.findall(r"^`(\w+\.\w+)`[^`]*:\n\n```\w+\n(.*?)^```", manual, re.MULTILINE | re.DOTALL):
-        (tmp_path / name).write_text(code)
+    save_examples(tmp_path)
     (tmp_path / "node_modules").mkdir()
     (tmp_path / "node_modules/logdrive").symlink_to(ROOT)
     [port] = free_ports(1)
@@ -70,4 +81,4 @@ def test_the_example_of_the_manual_shows_the_result_in_a_browser(tmp_path):
 
 def test_the_benchmark_prints_its_figures(node):
     output = output_of(sys.executable, "bench/python/cpu.py", "--records", "1000", "--jobs", "100", env=node.env)
-    assert re.findall(r"^(\w+) +[\d.]+ ", output, re.MULTILINE) == ["append", "read", "work"]
+    assert re.findall(r"^(\w+) +[\d.]+ ", output, re.MULTILINE) == ["append", "read", "work", "aio"]

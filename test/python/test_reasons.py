@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from logdrive import Job, Reject, Retry
-from logdrive._jobs import run_handler
+from logdrive._runners import run_handler
 from support.calls import create_queue, is_settled, working
 from support.processes import DEADLINE, eventually
 

@@ -11,12 +11,8 @@ import threading
 import pytest
 
 import logdrive
-from support.calls import create_queue, create_topic, fails_with, is_settled, jobs_in, working
+from support.calls import create_queue, create_topic, dead_reasons, fails_with, is_settled, jobs_in, working
 from support.processes import DEADLINE, PROGRAMS, eventually, running
-
-
-def dead_reasons(client, topic):
-    return [json.loads(letter.headers["logdrive-dead"])["reason"] for letter in client.read(f"{topic}.dead")]
 
 
 def work_off(client, topic, handler, **options):
@@ -79,7 +75,7 @@ def test_a_failure_is_reported_with_its_traceback_and_cause(client, caplog):
     [reason] = dead_reasons(client, topic)
     assert reason.startswith("ValueError: no image (at test_workers.py:")
     assert "[…]" not in reason
-    assert "run_handler" not in reason
+    assert "call_handler" not in reason
     assert "in embed" in reason
     assert "KeyError: 'url'" in reason
     assert [str(record.exc_info[1]) for record in caplog.records] == ["no image"]
@@ -283,8 +279,8 @@ def test_the_second_signal_ends_the_process_at_once(node, client, tmp_path):
     with worker_process(node, topic) as worker:
         assert worker.stdout.readline() == "began 0 1\n"
         worker.send_signal(signal.SIGINT)
-        worker.send_signal(signal.SIGTERM)
-        assert worker.wait(DEADLINE) in (128 + signal.SIGINT, 128 + signal.SIGTERM)
+        # The signals of the first half second count as one.
+        assert eventually(lambda: worker.terminate() or worker.poll()) in (128 + signal.SIGINT, 128 + signal.SIGTERM)
 
 
 def test_a_handler_that_holds_the_gil_loses_its_job(node, client):
@@ -300,7 +296,7 @@ def test_a_handler_that_holds_the_gil_loses_its_job(node, client):
 def test_a_handler_that_holds_the_gil_keeps_its_job_in_a_process_pool(node, client):
     topic = create_queue(client, holdMs=2_000)
     client.append(topic, {"hold_gil": 3})
-    with worker_process(node, topic, "processes") as worker:
+    with worker_process(node, topic, "spawn") as worker:
         eventually(lambda: is_settled(client, topic))
         assert rest_of_output(worker) == ["began 0 1", "ended 0 1"]
 
@@ -308,7 +304,7 @@ def test_a_handler_that_holds_the_gil_keeps_its_job_in_a_process_pool(node, clie
 def test_a_failure_in_a_process_pool_has_the_traceback_of_the_child(node, client):
     topic = create_queue(client, maxDeliveries=1)
     client.append(topic, "raise")
-    with worker_process(node, topic, "processes") as worker:
+    with worker_process(node, topic, "spawn") as worker:
         eventually(lambda: is_settled(client, topic))
         rest_of_output(worker)
     assert 'raise KeyError("in the child")' in dead_reasons(client, topic)[0]
@@ -317,7 +313,7 @@ def test_a_failure_in_a_process_pool_has_the_traceback_of_the_child(node, client
 def test_a_broken_process_pool_ends_the_worker_and_spares_the_other_jobs(node, client):
     topic = create_queue(client, maxDeliveries=1)
     client.append_batch(topic, ["crash", "next"])
-    with worker_process(node, topic, "processes") as worker:
+    with worker_process(node, topic, "spawn") as worker:
         assert worker.wait(DEADLINE) == 1
     runs = []
     work_off(client, topic, lambda job: runs.append(job.value))

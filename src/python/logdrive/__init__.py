@@ -4,16 +4,17 @@
         client.append("images", {"url": url}, key=customer)
         client.work("images", "embed", lambda job: embed(job.value))
 
-The package logs to the logger "logdrive". Its manual is docs/other-languages.md.
+`logdrive.aio` has the same calls for asyncio. The package logs to the logger "logdrive".
+Its manual is docs/other-languages.md.
 """
 
-from ._client import Client
+from ._client import Client, Later, Stream
 from ._errors import LogError
 from ._jobs import Job, Reject, Retry
 from ._records import NewRecord, Record
-from ._streams import Stream, StreamAck
+from ._streams import StreamAck
 from ._subscription import Subscription
-from ._topics import Ack, Later
+from ._topics import Ack
 
 __all__ = [
     "Ack",

@@ -1,25 +1,91 @@
-"""The entry point of the package."""
+"""The synchronous client."""
 
+import contextlib
 import inspect
 import os
-import re
 import threading
-from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import Executor, ThreadPoolExecutor
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import Executor
 from datetime import datetime
 from typing import Any, Literal
 
-from ._errors import LogError, check_range
+from . import _admin
+from ._blocking import BlockingRuntime, run
+from ._errors import LogError
 from ._jobs import Handler
+from ._member import Member
 from ._producers import Producers
-from ._records import Headers, Json, Key, NewRecord, Record, check_batch, encode_record
-from ._streams import Stream
+from ._readers import BoundedCursor, FollowingCursor, Limits, Reader, Start, StreamCursor
+from ._records import Headers, Json, Key, Record, encode_batch, encode_record
+from ._runners import ExecutorRunner, ThreadRunner
+from ._signals import on_stop_signal
+from ._streams import BaseStream, StreamAck, Version
 from ._subscription import Subscription
-from ._topics import Ack, Later, Start, Topics
-from ._transport import Request, Token, Transport
+from ._topics import Ack, BaseLater, Topics, delivery_time
+from ._transport import Transport, custom_request
 from ._worker import Worker
 
-_HOUR_MS = 3_600_000
+
+class Later(BaseLater):
+    """A delayed record that the cluster has accepted."""
+
+    __slots__ = ()
+
+    def cancel(self) -> bool:
+        """Cancel the record. Return False if it is too late."""
+        return run(self._cancel())
+
+
+class Stream(BaseStream):
+    """One stream of a topic, from `Client.stream`. The first append creates it."""
+
+    def append(
+        self, value: Any, *, if_version: Version | None = None, headers: Headers | None = None, close: bool = False
+    ) -> StreamAck:
+        """Append a value: bytes as they are, anything else as JSON.
+
+        Args:
+            value: The value of the record.
+            if_version: Fail with VERSION_CONFLICT unless the stream has this version, or with "new" does not exist.
+            headers: The headers of the record.
+            close: Also close the stream, atomically.
+        """
+        return self.append_batch([value], if_version=if_version, headers=headers, close=close)
+
+    def append_batch(
+        self,
+        values: Iterable[Any],
+        *,
+        if_version: Version | None = None,
+        headers: Headers | None = None,
+        close: bool = False,
+    ) -> StreamAck:
+        """Append all of the values or none. The options are those of `append`."""
+        return run(self._append(values, if_version, headers, close))
+
+    def read(
+        self,
+        *,
+        after: int | None = None,
+        follow: bool = True,
+        stop: threading.Event | None = None,
+        timeout_ms: float | None = None,
+    ) -> Iterator[Record]:
+        """Yield the records after an offset, then new ones until the stream is closed.
+
+        With `follow=False`, stop at the last record instead of waiting. `stop` and `timeout_ms` work as in
+        `Client.read`.
+        """
+        cursor = StreamCursor(self._transport, self.topic, self.name, after, follow)
+        return _iterate(Reader(cursor, Limits(stop, timeout_ms)))
+
+    def version(self) -> Version:
+        """Return the current version, for `if_version`: the offset of the last record, or "new"."""
+        return run(self._version())
+
+    def close(self) -> None:
+        """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
+        run(self._close())
 
 
 class Client:
@@ -29,7 +95,7 @@ class Client:
         servers: The nodes, as a list or separated by commas: `host:port`, `http://...` or `https://...`. With a token
             or a CA, `host:port` means TLS, except for this machine.
         token: A token, or a function that returns one for each request. The default is $LOGDRIVE_TOKEN.
-        ca: The path of a PEM file with the CAs to trust instead of the system's. The default is $LOGDRIVE_CA.
+        ca: The path of a PEM or DER file with the CAs to trust instead of the system's. The default is $LOGDRIVE_CA.
         plaintext: Allow sending the token to other machines without TLS.
         request_timeout_ms: The time limit of one request, with all its retries.
     """
@@ -38,19 +104,12 @@ class Client:
         self,
         servers: str | Sequence[str],
         *,
-        token: Token | None = None,
+        token: str | Callable[[], str] | None = None,
         ca: str | os.PathLike[str] | None = None,
         plaintext: bool = False,
-        request_timeout_ms: int = 10_000,
+        request_timeout_ms: float = 10_000,
     ) -> None:
-        check_range("request_timeout_ms", request_timeout_ms, 1, 24 * _HOUR_MS)
-        self._transport = Transport(
-            servers.split(",") if isinstance(servers, str) else servers,
-            token=os.environ.get("LOGDRIVE_TOKEN") if token is None else token,
-            ca=ca or os.environ.get("LOGDRIVE_CA") or None,
-            plaintext=plaintext,
-            timeout=request_timeout_ms / 1000,
-        )
+        self._transport = Transport(BlockingRuntime(), servers, token, ca, plaintext, request_timeout_ms)
         self._producers = Producers(self._transport)
         self._topics = Topics(self._transport, self._producers)
 
@@ -62,7 +121,23 @@ class Client:
 
     def close(self) -> None:
         """Close the connections. Further requests fail with CLOSED."""
-        self._transport.close()
+        run(self._transport.close())
+
+    def ensure_topic(self, name: str, **settings: Any) -> Json:
+        """Create a topic unless it exists, and return its description.
+
+        The settings are those of the HTTP API in snake case, such as `retention={"max_age_ms": 60_000}`.
+        `streams=True` also enables streams in an existing topic. Its other differences are logged as warnings.
+        """
+        return run(_admin.ensure_topic(self._transport, name, settings))
+
+    def ensure_queue(self, topic: str, name: str, **settings: Any) -> Json:
+        """Create a work queue unless it exists, and return its description.
+
+        The settings are those of the HTTP API in snake case, such as `max_deliveries=3` or `from_="latest"`. Fails with
+        QUEUE_EXISTS if the queue has other settings.
+        """
+        return run(_admin.ensure_queue(self._transport, topic, name, settings))
 
     def append(
         self,
@@ -78,7 +153,7 @@ class Client:
         Bytes are stored as they are, any other value as JSON. The record goes to `partition`, else to the partition of
         its key, else to any.
         """
-        [ack] = self._topics.append(topic, [(key, encode_record(value, key, headers))], partition)
+        [ack] = run(self._topics.append(topic, [(key, encode_record(value, key, headers))], partition))
         return ack
 
     def append_batch(
@@ -95,52 +170,51 @@ class Client:
         A `NewRecord` among the values overrides `key` and `headers`. Each partition gets all of its records or none. If
         one fails after others succeeded, the error's outcome is "unknown", and `details["acks"]` lists the successes.
         """
-        check_batch(values)
-
-        def encode(item: NewRecord) -> tuple[Key | None, Json]:
-            own_key = key if item.key is None else item.key
-            return own_key, encode_record(item.value, own_key, headers if item.headers is None else item.headers)
-
-        records = [
-            encode(item) if isinstance(item, NewRecord) else (key, encode_record(item, key, headers)) for item in values
-        ]
-        return self._topics.append(topic, records, partition)
+        return run(self._topics.append(topic, encode_batch(values, key, headers), partition))
 
     def append_later(
         self,
         topic: str,
         value: Any,
         *,
-        after_ms: int | None = None,
+        after_ms: float | None = None,
         at: datetime | None = None,
         key: Key | None = None,
         headers: Headers | None = None,
         partition: int | None = None,
     ) -> Later:
         """Have the cluster append a record after a delay or at a time, at most 90 days from now."""
-        if after_ms is not None and at is None:
-            when = {"deliverAfterMs": after_ms}
-        elif isinstance(at, datetime) and after_ms is None:
-            at_ms = round(at.timestamp() * 1000)
-            # Nodes refuse a small positive number as a mistaken delay. Zero means now, as any past time does.
-            when = {"deliverAtMs": 0 if 0 < at_ms < 100_000_000 else at_ms}
-        else:
-            raise LogError("INVALID", "append_later() takes either after_ms or at, a datetime.")
-        return self._topics.append_later(topic, key, encode_record(value, key, headers), partition, **when)
+        when = delivery_time(after_ms, at)
+        record = encode_record(value, key, headers)
+        return run(self._topics.append_later(Later, topic, key, record, partition, when))
 
     def read(
-        self, topic: str, partition: int = 0, offset: Start = "earliest", *, follow: bool = False
+        self,
+        topic: str,
+        partition: int = 0,
+        offset: Start = "earliest",
+        *,
+        follow: bool = False,
+        stop: threading.Event | None = None,
+        timeout_ms: float | None = None,
     ) -> Iterator[Record]:
         """Yield the records of a partition from an offset on, through the last one acknowledged when the loop begins.
 
-        With `follow=True`, go on with new records indefinitely, and wait out outages.
+        With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
+        It raises TIMEOUT when it has waited `timeout_ms` for the next record.
         """
-        pages = self._topics.follow if follow else self._topics.read
-        for page in pages(topic, partition, offset):
-            yield from page.records
+        cursor = (FollowingCursor if follow else BoundedCursor)(self._transport, topic, partition, offset)
+        return _iterate(Reader(cursor, Limits(stop, timeout_ms)))
 
     def subscribe(
-        self, topic: str, *, group: str, start: Literal["earliest", "latest"] = "earliest", session_ms: int = 30_000
+        self,
+        topic: str,
+        *,
+        group: str,
+        start: Literal["earliest", "latest"] = "earliest",
+        session_ms: float = 30_000,
+        stop: threading.Event | None = None,
+        timeout_ms: float | None = None,
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions.
 
@@ -149,11 +223,10 @@ class Client:
             group: The name of the group.
             start: Where to begin in a partition for which the group has no position.
             session_ms: How long this consumer may be silent before others get its partitions.
+            stop: Setting this event ends the loop after the current record.
+            timeout_ms: The loop raises TIMEOUT when it has waited this long for the next record.
         """
-        if start not in ("earliest", "latest"):
-            raise LogError("INVALID", f'start must be "earliest" or "latest", not {start!r}.')
-        check_range("session_ms", session_ms, 1_000, _HOUR_MS)
-        return Subscription(self._transport, self._topics, topic, group, start, session_ms)
+        return Subscription(Member(self._transport, topic, group, start, session_ms, Limits(stop, timeout_ms)))
 
     def stream(self, topic: str, name: str) -> Stream:
         """Return a stream of a topic that has streams. This sends no request."""
@@ -166,7 +239,7 @@ class Client:
         handler: Handler,
         *,
         concurrency: int = 10,
-        timeout_ms: int = 600_000,
+        timeout_ms: float = 600_000,
         executor: Executor | None = None,
         partition: int | None = None,
         stop: threading.Event | None = None,
@@ -179,7 +252,7 @@ class Client:
         Args:
             topic: The topic of the queue.
             queue: The name of the queue, which must exist.
-            handler: A function that takes a `Job`.
+            handler: A function that takes a `Job`. If it returns a `concurrent.futures.Future`, the job ends with that.
             concurrency: How many jobs run at a time.
             timeout_ms: A job that takes longer is retried, and its `lost` event is set.
             executor: Runs the handlers instead of a thread pool. Pass a `ProcessPoolExecutor` if they hold the GIL for
@@ -187,26 +260,26 @@ class Client:
             partition: Take only the jobs of this partition. Required if the topic has more than 64.
             stop: Setting this event has the effect of the first signal.
         """
-        check_range("concurrency", concurrency, 1, 1_000)
-        check_range("timeout_ms", timeout_ms, 1, 2**53 - 1)
         if not callable(handler) or inspect.iscoroutinefunction(handler):
-            raise LogError("INVALID", "The handler must be a plain function. Call asyncio.run() in it if necessary.")
-        pool = executor or ThreadPoolExecutor(concurrency, thread_name_prefix="logdrive-job")
-        try:
-            Worker(
-                self._transport,
-                topic,
-                queue,
-                handler,
-                executor=pool,
-                concurrency=concurrency,
-                timeout_ms=timeout_ms,
-                partition=partition,
-                stop=stop or threading.Event(),
-            ).run()
-        finally:
-            if executor is None:
-                pool.shutdown(wait=False)
+            raise LogError("INVALID", "The handler must be a plain function. For `async def`, use logdrive.aio.")
+        runner = ThreadRunner(handler) if executor is None else ExecutorRunner(handler, executor)
+        worker = Worker(
+            self._transport,
+            topic,
+            queue,
+            runner,
+            concurrency=concurrency,
+            timeout_ms=timeout_ms,
+            partition=partition,
+            stop=stop,
+        )
+        if isinstance(runner, ThreadRunner):
+            with contextlib.closing(runner), on_stop_signal(worker.drain):
+                run(worker.run())
+        else:
+            runner.prepare(concurrency)
+            with on_stop_signal(worker.drain, runner.kill):
+                run(worker.run())
 
     def request(self, method: str, path: str, body: Any = None) -> Any:
         """Send any request of the HTTP API, and return its parsed response.
@@ -214,6 +287,9 @@ class Client:
         For example: `client.request("POST", "/v1/topics", {"name": "orders"})`. Except for a GET, the request is
         retried only if it certainly had no effect.
         """
-        if not re.fullmatch(r"/[!-~]*", path):
-            raise LogError("INVALID", f"The path must start with a slash and be percent-encoded: {path!r}.")
-        return self._transport.send(Request(method.upper(), path, body))
+        return run(self._transport.send(custom_request(method, path, body)))
+
+
+def _iterate(reader: Reader) -> Iterator[Record]:
+    while (records := run(reader.next_records())) is not None:
+        yield from records

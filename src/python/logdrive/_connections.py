@@ -1,80 +1,23 @@
-"""Node addresses and their persistent connections."""
+"""The persistent connections of the synchronous client."""
 
 import contextlib
 import http.client
 import os
 import ssl
 from collections import deque
-from collections.abc import Callable, Mapping
-from ipaddress import ip_address
-from pathlib import Path
-from typing import NamedTuple
-from urllib.parse import urlsplit
 
-from ._errors import LogError
-
-_DEFAULT_PORT = 4437
-
-
-class Address(NamedTuple):
-    host: str
-    port: int
-    uses_tls: bool
-
-    @classmethod
-    def parse(cls, server: str, *, prefer_tls: bool) -> "Address":
-        """Parse `host:port` or a URL. Without a scheme, `prefer_tls` decides, except for this machine."""
-        # The message does not quote the address, which might contain a password.
-        invalid = LogError("INVALID", "A server is host:port, or an http:// or https:// URL without a path or user.")
-        try:
-            url = urlsplit(server if "://" in server else f"//{server}")
-            port = url.port
-        except ValueError:
-            raise invalid from None
-        has_extras = url.path not in ("", "/") or url.query or "@" in url.netloc or " " in url.netloc
-        if not url.hostname or has_extras or url.scheme not in ("", "http", "https"):
-            raise invalid
-        if not url.scheme:
-            return cls(url.hostname, port or _DEFAULT_PORT, prefer_tls and not is_loopback(url.hostname))
-        uses_tls = url.scheme == "https"
-        return cls(url.hostname, port or (443 if uses_tls else 80), uses_tls)
-
-    def __str__(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
-
-
-def is_loopback(host: str) -> bool:
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
-
-
-def tls_contexts(ca: str | os.PathLike[str] | None) -> Callable[[], ssl.SSLContext]:
-    """Return the source of each connection's TLS context. It reads the CA file again, so that the CA can be rotated."""
-    try:
-        context = ssl.create_default_context(cafile=ca)
-    except OSError as error:
-        raise LogError("INVALID", f"ca must be the path of a PEM file: {error}") from error
-    if ca is None:
-        return lambda: context
-    path = Path(ca).absolute()
-    return lambda: ssl.create_default_context(cafile=path)
-
-
-class Response(NamedTuple):
-    status: int
-    content_type: str
-    body: bytes
+from ._addresses import Address, Trust
+from ._errors import no_response
+from ._runtime import Attempt, Response
 
 
 class Connection:
     """An open HTTP connection. It goes straight to the node, whatever proxy the environment names."""
 
-    def __init__(self, address: Address, tls: ssl.SSLContext | None, timeout: float) -> None:
+    def __init__(self, address: Address, trust: Trust | None, timeout: float) -> None:
         self._http = (
-            http.client.HTTPSConnection(address.host, address.port, timeout=timeout, context=tls)
-            if address.uses_tls
+            http.client.HTTPSConnection(address.host, address.port, timeout=timeout, context=trust.context())
+            if trust
             else http.client.HTTPConnection(address.host, address.port, timeout=timeout)
         )
         self._pid = os.getpid()
@@ -84,16 +27,14 @@ class Connection:
             self.close()
             raise
 
-    def exchange(
-        self, method: str, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float
-    ) -> Response:
+    def exchange(self, attempt: Attempt) -> Response:
         """Send one request and read its response."""
         if self._http.sock is None:
             raise ConnectionResetError("the server closed the connection")
-        self._http.sock.settimeout(timeout)
+        self._http.sock.settimeout(attempt.read_timeout)
         # A node may refuse a request and hang up while the body is still being sent. Its response says why.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
-            self._http.request(method, path, body, headers)
+            self._http.request(attempt.method, attempt.path, attempt.body, attempt.headers)
         with self._http.getresponse() as response:
             return Response(response.status, response.getheader("content-type", ""), response.read())
 
@@ -116,26 +57,43 @@ class Connection:
 class ConnectionPool:
     """The idle connections to one node. It has no lock, so a fork cannot leave one locked in the child."""
 
-    def __init__(self, address: Address, tls: Callable[[], ssl.SSLContext] | None) -> None:
-        self.address = address
-        self.is_closed = False
-        self._tls = tls
+    def __init__(self, address: Address, trust: Trust | None) -> None:
+        self._address = address
+        self._trust = trust
+        self._is_closed = False
         self._idle: deque[Connection] = deque()
 
-    def acquire(self, timeout: float) -> Connection:
+    async def exchange(self, attempt: Attempt) -> Response:
+        connection = None
+        try:
+            connection = self._acquire(attempt.connect_timeout)
+            response = connection.exchange(attempt)
+        except BaseException as error:
+            if connection is not None:
+                connection.close()
+            if not isinstance(error, (OSError, http.client.HTTPException)):
+                raise
+            # A network that has silently dropped this connection has probably dropped the others.
+            self._close_idle()
+            is_timeout = isinstance(error, TimeoutError)
+            raise no_response(self._address, error, is_timeout=is_timeout, was_sent=connection is not None) from error
+        self._idle.append(connection)
+        if self._is_closed:
+            self._close_idle()
+        return response
+
+    async def close(self) -> None:
+        self._is_closed = True
+        self._close_idle()
+
+    def _acquire(self, timeout: float) -> Connection:
         while connection := self._pop():
             if connection.is_reusable():
                 return connection
             connection.close()
-        return Connection(self.address, self._tls() if self._tls else None, timeout)
+        return Connection(self._address, self._trust, timeout)
 
-    def release(self, connection: Connection) -> None:
-        self._idle.append(connection)
-        if self.is_closed:
-            self.close()
-
-    def close(self) -> None:
-        self.is_closed = True
+    def _close_idle(self) -> None:
         while connection := self._pop():
             connection.close()
 

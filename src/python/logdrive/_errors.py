@@ -1,5 +1,6 @@
 """The exception that every operation raises."""
 
+import math
 from typing import Any, Literal
 
 Outcome = Literal["none", "unknown"]
@@ -34,6 +35,19 @@ class LogError(Exception):
     def __str__(self) -> str:
         doubt = " (outcome unknown)" if self.outcome == "unknown" else ""
         return f"{self.code}: {self.message}{doubt}"
+
+
+def no_response(node: object, cause: BaseException, *, is_timeout: bool, was_sent: bool) -> LogError:
+    message = f"No response from {node}: {str(cause) or type(cause).__name__}"
+    code = "TIMEOUT" if is_timeout else "CONNECTION"
+    return LogError(code, message, outcome="unknown" if was_sent else "none", retriable=True)
+
+
+def milliseconds(name: str, value: float, lowest: int, highest: int = 2**53 - 1) -> int:
+    """Round a duration up to whole milliseconds, and refuse one that is not within the bounds."""
+    if isinstance(value, bool) or not isinstance(value, (int, float)) or not lowest <= value <= highest:
+        raise LogError("INVALID", f"{name} must be a number from {lowest} to {highest}, not {value!r}.")
+    return math.ceil(value)
 
 
 def check_range(name: str, value: int, lowest: int, highest: int) -> None:

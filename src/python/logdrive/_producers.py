@@ -32,27 +32,27 @@ class Producers:
         self._transport = transport
         self._idle: OrderedDict[Hashable, list[_Producer]] = OrderedDict()
 
-    def send(self, scope: Hashable, request: Request, count: int = 1) -> Json:
+    async def send(self, scope: Hashable, request: Request, count: int = 1) -> Json:
         """Send an append that uses up `count` sequence numbers."""
-        return self.resume(scope, request, count) or self._send_as(_Producer(), scope, request, count)
+        return await self.resume(scope, request, count) or await self._send_as(_Producer(), scope, request, count)
 
-    def resume(self, scope: Hashable, request: Request, count: int) -> Json | None:
+    async def resume(self, scope: Hashable, request: Request, count: int) -> Json | None:
         """Like `send`, but only as a producer that was used before. Return None, with nothing stored, if none is."""
         producer = self._acquire(scope)
         if producer is None:
             return None
         try:
-            return self._send_as(producer, scope, request, count)
+            return await self._send_as(producer, scope, request, count)
         except LogError as error:
             if error.code != "SEQUENCE_GAP" or error.outcome != "none":
                 raise
         # The cluster has forgotten the producer: it was idle for a week, or its topic or stream was deleted.
         return None
 
-    def _send_as(self, producer: _Producer, scope: Hashable, request: Request, count: int) -> Json:
+    async def _send_as(self, producer: _Producer, scope: Hashable, request: Request, count: int) -> Json:
         numbering = {"Producer-Id": producer.id, "Producer-Epoch": "0", "Producer-Seq": str(producer.sequence)}
         try:
-            result: Json = self._transport.send(
+            result: Json = await self._transport.send(
                 replace(request, headers={**request.headers, **numbering}, idempotent=True)
             )
         except LogError as error:

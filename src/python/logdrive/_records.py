@@ -97,7 +97,7 @@ class Record:
 
     def _parse_data(self) -> Any:
         try:
-            return json.loads(data.decode()) if (data := self.data) else None
+            return json.loads(data.decode("utf-8-sig")) if (data := self.data) else None
         except ValueError as error:
             raise self._not_json() from error
 
@@ -123,6 +123,19 @@ def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
     if headers:
         fields["headers"] = [_set_content({"key": name}, "value", content) for name, content in headers.items()]
     return fields
+
+
+def encode_batch(values: Iterable[Any], key: Key | None, headers: Headers | None) -> list[tuple[Key | None, Json]]:
+    """Return the key and JSON form of each value. A `NewRecord` overrides `key` and `headers`."""
+    check_batch(values)
+
+    def encode(item: NewRecord) -> tuple[Key | None, Json]:
+        own_key = key if item.key is None else item.key
+        return own_key, encode_record(item.value, own_key, headers if item.headers is None else item.headers)
+
+    return [
+        encode(item) if isinstance(item, NewRecord) else (key, encode_record(item, key, headers)) for item in values
+    ]
 
 
 def check_batch(values: Iterable[Any]) -> None:

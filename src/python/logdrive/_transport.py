@@ -2,23 +2,24 @@
 
 import json
 import logging
+import math
 import os
-import random
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from http.client import HTTPException
+from random import SystemRandom
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from ._connections import Address, ConnectionPool, Response, is_loopback, tls_contexts
-from ._errors import LogError, Outcome
+from ._addresses import Trust, is_loopback, parse_servers, unquoted
+from ._errors import LogError, milliseconds
 from ._records import to_json
+from ._runtime import Attempt, Response, Runtime
 
 logger = logging.getLogger("logdrive")
-
-Token = str | Callable[[], str]
+#: The global generator belongs to the application, which may have seeded it.
+random = SystemRandom()
 
 _FIRST_PAUSE = 0.05
 _LONGEST_PAUSE = 1.0
@@ -49,10 +50,22 @@ class Request:
     wait_ms: int = 0
     #: Ends the retries early.
     is_canceled: Callable[[], bool] = lambda: False
+    #: The monotonic time at which the request is given up, however much of its time limit is left.
+    cutoff: float = math.inf
+    #: Whether a node may respond with something other than a JSON object.
+    accepts_any: bool = False
+    #: The monotonic time of the latest attempt, set by the transport.
+    sent_at: float = 0.0
 
     @property
     def is_repeatable(self) -> bool:
         return self.idempotent or self.method == "GET"
+
+
+def custom_request(method: str, path: str, body: Any) -> Request:
+    if not re.fullmatch(r"/[!-~]*", path):
+        raise LogError("INVALID", f"The path must start with a slash and be percent-encoded: {path!r}.")
+    return Request(method.upper(), path, body, accepts_any=True)
 
 
 class Transport:
@@ -60,43 +73,50 @@ class Transport:
 
     def __init__(
         self,
-        servers: Sequence[str],
-        token: Token | None,
+        runtime: Runtime,
+        servers: str | Sequence[str],
+        token: str | Callable[[], object] | None,
         ca: str | os.PathLike[str] | None,
         plaintext: bool,
-        timeout: float,
+        timeout_ms: float,
     ) -> None:
-        prefer_tls = bool(ca or (token and not plaintext))
-        addresses = [Address.parse(server.strip(), prefer_tls=prefer_tls) for server in servers]
-        if not addresses:
-            raise LogError("INVALID", "At least one server is required.")
+        self._timeout = milliseconds("request_timeout_ms", timeout_ms, 1, 86_400_000) / 1000
+        token = unquoted(os.environ.get("LOGDRIVE_TOKEN", "")) if token is None else token
+        ca = ca or unquoted(os.environ.get("LOGDRIVE_CA", "")) or None
+        addresses = parse_servers(servers, prefer_tls=bool(ca or (token and not plaintext)))
         for address in addresses:
             if token and not (address.uses_tls or plaintext or is_loopback(address.host)):
                 advice = "Use https://, or plaintext=True if the network itself is encrypted."
                 raise LogError("INVALID", f"The token would be sent to {address} without TLS. {advice}")
-        tls = tls_contexts(ca) if any(address.uses_tls for address in addresses) else None
-        self._pools = [ConnectionPool(address, tls if address.uses_tls else None) for address in addresses]
+        trust = Trust(ca) if any(address.uses_tls for address in addresses) else None
+        self.runtime = runtime
+        self._pools = [runtime.pool(address, trust if address.uses_tls else None) for address in addresses]
         self._current = 0
         self._token = token
-        self._timeout = timeout
+        self._is_closed = False
 
-    def send(self, request: Request) -> Any:
+    async def send(self, request: Request) -> Any:
         """Return the parsed response. Temporary failures are retried until the time limit."""
         body = _encode_body(request.body)
-        deadline = time.monotonic() + self._timeout
+        deadline = min(time.monotonic() + self._timeout, request.cutoff)
         # Leave a hung node in time to ask another one, but give a cluster that is merely slow longer each time.
         patience = self._timeout / 3
         pause = _FIRST_PAUSE
         doubt: LogError | None = None
+        may_renew_token = callable(self._token)
         while True:
             node = self._current
             try:
-                return _parse(_attempt(self._pools[node], request, body, self._headers(request), patience, deadline))
+                return _parse(await self._attempt(node, request, body, patience, deadline), request)
             except LogError as error:
                 if request.method == "GET":
                     error.outcome = "none"
                 if error.outcome == "unknown":
                     doubt = error
+                # The token may have expired or been revoked during a long poll, and the function may have a new one.
+                if error.code == "UNAUTHENTICATED" and may_renew_token and (doubt is None or request.is_repeatable):
+                    may_renew_token = False
+                    continue
                 if error.code == "INVALID" and request.fallback_path is not None:
                     if doubt is None:
                         request = replace(request, path=request.fallback_path, fallback_path=None, idempotent=False)
@@ -115,67 +135,61 @@ class Transport:
                 logger.debug("Retrying %s %s: %s", request.method, request.path, error)
                 if error.code == "TIMEOUT":
                     patience *= 2
-            time.sleep(delay)
+            await self.runtime.sleep(delay)
             pause = min(2 * pause, _LONGEST_PAUSE)
 
-    def try_send(self, request: Request) -> Any:
+    async def try_send(self, request: Request) -> Any:
         """Like `send`, for loops that outlast an outage: log a temporary failure, pause, and return None."""
         try:
-            return self.send(request)
+            return await self.send(request)
         except LogError as error:
             if not error.retriable:
                 raise
-            if not request.is_canceled():
-                logger.warning("Waiting for the cluster: %s", error)
-                time.sleep(_LONGEST_PAUSE)
+            await self.pause_after(error, request)
             return None
 
-    def close(self) -> None:
+    async def pause_after(self, error: LogError, request: Request) -> None:
+        if not request.is_canceled():
+            logger.warning("Waiting for the cluster: %s", error)
+            await self.runtime.sleep(max(0, min(_LONGEST_PAUSE, request.cutoff - time.monotonic())))
+
+    async def close(self) -> None:
+        self._is_closed = True
         for pool in self._pools:
-            pool.close()
+            await pool.close()
 
-    def _headers(self, request: Request) -> dict[str, str]:
+    async def _attempt(
+        self, node: int, request: Request, body: bytes | None, patience: float, deadline: float
+    ) -> Response:
+        """Send a request once, to one node."""
         headers = dict(request.headers)
-        if request.body is not None:
+        if body is not None:
             headers["Content-Type"] = "application/json"
-        if self._token:
-            token = (self._token() if callable(self._token) else self._token).strip()
-            # http.client would quote a malformed token in its exception.
-            if not re.fullmatch(r"[!-~]+", token):
-                raise LogError("INVALID", "The token is empty, or contains spaces or non-ASCII characters.")
-            headers["Authorization"] = f"Bearer {token}"
-        return headers
-
-
-def _attempt(
-    pool: ConnectionPool,
-    request: Request,
-    body: bytes | None,
-    headers: Mapping[str, str],
-    patience: float,
-    deadline: float,
-) -> Response:
-    """Send a request once, to one node."""
-    if pool.is_closed:
-        raise LogError("CLOSED", "The client was closed.")
-    remaining = max(deadline - time.monotonic(), _FIRST_PAUSE)
-    patience = min(patience, remaining)
-    outcome: Outcome = "none"
-    connection = None
-    try:
-        connection = pool.acquire(patience)
-        outcome = "unknown"
+        if self._token and not self._is_closed:
+            headers["Authorization"] = f"Bearer {await self._get_token(deadline)}"
+        if self._is_closed:
+            raise LogError("CLOSED", "The client was closed.")
+        now = request.sent_at = time.monotonic()
+        remaining = max(deadline - now, _FIRST_PAUSE)
+        patience = min(patience, remaining)
         timeout = (patience if request.is_repeatable else remaining) + request.wait_ms / 1000
-        response = connection.exchange(request.method, request.path, body, headers, timeout)
-    except BaseException as error:
-        if connection is not None:
-            connection.close()
-        if not isinstance(error, (OSError, HTTPException)):
-            raise
-        code = "TIMEOUT" if isinstance(error, TimeoutError) else "CONNECTION"
-        raise LogError(code, f"No response from {pool.address}: {error}", outcome=outcome, retriable=True) from error
-    pool.release(connection)
-    return response
+        timeout = min(timeout, max(request.cutoff - now, _FIRST_PAUSE))
+        return await self._pools[node].exchange(Attempt(request.method, request.path, body, headers, patience, timeout))
+
+    async def _get_token(self, deadline: float) -> str:
+        token: object = self._token
+        if callable(self._token):
+            try:
+                token = await self.runtime.resolve(self._token(), max(deadline - time.monotonic(), _FIRST_PAUSE))
+            except Exception as error:
+                # The exception's own message may contain a secret.
+                message = f"The token function raised {type(error).__name__}."
+                raise LogError("CONNECTION", message, retriable=True) from error
+        # An HTTP library would quote a malformed token in its exception.
+        if not isinstance(token, str) or not re.fullmatch(r"[!-~]+", text := unquoted(token)):
+            message = "The token is not a string, is empty, or contains spaces or non-ASCII characters."
+            raise LogError("INVALID", message, retriable=callable(self._token))
+        return text
 
 
 def _encode_body(body: Any) -> bytes | None:
@@ -185,19 +199,20 @@ def _encode_body(body: Any) -> bytes | None:
         raise LogError("INVALID", "A string contains a lone surrogate, which UTF-8 cannot represent.") from error
 
 
-def _parse(response: Response) -> Any:
+def _parse(response: Response, request: Request) -> Any:
     status, content_type, body = response
     try:
         content = json.loads(body) if body and "json" in content_type else body.decode(errors="replace") or None
     except ValueError as error:
         raise LogError("CONNECTION", "The response is not valid JSON.", outcome="unknown", retriable=True) from error
-    if 200 <= status < 300:
+    if 200 <= status < 300 and (isinstance(content, dict) or status == 204 or request.accepts_any):
         return content
     if isinstance(content, dict) and content.keys() >= _PROBLEM_FIELDS:
         details = {name: value for name, value in content.items() if name not in _PROBLEM_FIELDS}
         outcome, retriable = content["outcome"], content["retriable"]
         raise LogError(content["code"], content["detail"], outcome=outcome, retriable=retriable, details=details)
+    if status == 413:
+        raise LogError("TOO_LARGE", "A proxy refused the request as too large.")
+    # A proxy without a backend may respond with any status, and another address may work.
     message = f"The server responded with status {status}, and is not a logdrive node. Check the address and any proxy."
-    if status >= 500:
-        raise LogError("CONNECTION", message, outcome="unknown", retriable=True)
-    raise LogError("CONNECTION", message, retriable=status in (408, 429))
+    raise LogError("CONNECTION", message, outcome="none" if 300 <= status < 500 else "unknown", retriable=True)

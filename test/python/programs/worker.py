@@ -1,6 +1,7 @@
-"""A worker for the tests: worker.py TOPIC threads|processes. A job's value says what its handler does."""
+"""A worker for the tests: worker.py TOPIC threads|START_METHOD. A job's value says what its handler does."""
 
 import ctypes
+import multiprocessing
 import os
 import sys
 import time
@@ -31,6 +32,6 @@ def handle(job):
 
 if __name__ == "__main__":
     topic, mode = sys.argv[1:]
-    executor = ProcessPoolExecutor(1) if mode == "processes" else None
+    executor = None if mode == "threads" else ProcessPoolExecutor(1, multiprocessing.get_context(mode))
     with logdrive.Client(os.environ["LOGDRIVE_SERVER"]) as client:
         client.work(topic, "jobs", handle, concurrency=1, executor=executor)

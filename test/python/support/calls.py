@@ -1,6 +1,7 @@
 """Calls that many tests make."""
 
 import contextlib
+import json
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -31,6 +32,10 @@ def jobs_in(client, topic, state):
 def is_settled(client, topic):
     partitions = client.request("GET", f"/v1/topics/{topic}/queues/jobs")["partitions"]
     return not any(row["lag"] or row["held"] or row["waiting"] or row["leaving"] for row in partitions)
+
+
+def dead_reasons(client, topic):
+    return [json.loads(letter.headers["logdrive-dead"])["reason"] for letter in client.read(f"{topic}.dead")]
 
 
 def values(records):

@@ -5,7 +5,8 @@ import socket
 import subprocess
 
 import logdrive
-from support.processes import ROOT, eventually, output_of
+from support.processes import DEADLINE, ROOT, eventually, output_of
+from support.relay import Relay
 
 EXECUTABLE = ROOT / "dist/bin/logdrive.cjs"
 
@@ -16,7 +17,10 @@ def free_ports(count):
 
 
 class Cluster:
-    def __init__(self, directory, *, nodes=1, secure=False, executable=EXECUTABLE, flags=()):
+    def __init__(self, directory, *, nodes=1, secure=False, executable=EXECUTABLE, flags=(), can_isolate=False):
+        #: The peer traffic between n1 and the others passes these.
+        self._relays = {f"n{number}": Relay(None) for number in range(1, nodes + 1) if can_isolate}
+        self._exits = contextlib.ExitStack()
         ports = iter(free_ports(2 * nodes))
         self.ports = {f"n{number}": next(ports) for number in range(1, nodes + 1)}
         self.servers = [f"{'https' if secure else 'http'}://127.0.0.1:{port}" for port in self.ports.values()]
@@ -39,6 +43,7 @@ class Cluster:
     def __exit__(self, *_):
         for node in self._processes:
             self.kill(node)
+        self._exits.close()
 
     @property
     def env(self):
@@ -47,10 +52,12 @@ class Cluster:
         return {"LOGDRIVE_SERVER": ",".join(self.servers), **security}
 
     def client(self, **options):
-        return logdrive.Client(self.servers, **{"token": self.token, "ca": self.ca, **options})
+        defaults = {"servers": self.servers, "token": self.token, "ca": self.ca, "request_timeout_ms": DEADLINE * 1_000}
+        return logdrive.Client(**defaults | options)
 
     def start(self, node):
-        peers = ",".join(f"{name}={address}" for name, address in self._peers.items())
+        relayed = {name: relay.address for name, relay in self._relays.items() if (name == "n1") != (node == "n1")}
+        peers = ",".join(f"{name}={address}" for name, address in (self._peers | relayed).items())
         flags = ["--node-id", node, "--data-dir", self._directory / node, "--bootstrap", "--peers", peers]
         flags += ["--listen", f"127.0.0.1:{self.ports[node]}", "--peer-listen", self._peers[node]]
         flags += ["--tls-dir", self._directory / "tls" / node] if self.ca else []
@@ -62,7 +69,13 @@ class Cluster:
         self._processes[node].kill()
         self._processes[node].wait()
 
+    def isolate_first(self):
+        for relay in self._relays.values():
+            relay.cut()
+
     def _bootstrap(self):
+        for node, relay in self._relays.items():
+            self._exits.enter_context(relay).target = int(self._peers[node].rpartition(":")[2])
         if self.ca:
             hosts = [f"{node}=127.0.0.1" for node in self.ports]
             output_of(*self._command, "cert", "create", *hosts, "--out", self._directory / "tls")

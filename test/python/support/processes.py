@@ -2,12 +2,14 @@
 
 import contextlib
 import os
+import re
 import subprocess
 import time
 from pathlib import Path
 
 ROOT = Path(__file__).parents[3]
 PROGRAMS = ROOT / "test/python/programs"
+MANUAL = ROOT / "docs/other-languages.md"
 DEADLINE = 60
 
 
@@ -33,6 +35,13 @@ def running(*command, env=None, **options):
 def output_of(*command, env=None, **options):
     options = {"cwd": ROOT, "text": True, "timeout": 2 * DEADLINE, **options}
     return subprocess.check_output(command, env={**os.environ, **(env or {})}, **options)
+
+
+def save_examples(directory):
+    """Write the files that the manual lists."""
+    manual = MANUAL.read_text()
+    for name, code in re.findall(r"^`(\w+\.\w+)`[^`]*:\n\n```\w+\n(.*?)^```", manual, re.MULTILINE | re.DOTALL):
+        (directory / name).write_text(code)
 
 
 def run_typescript(source, *arguments):

@@ -13,13 +13,13 @@ class Proxy(ThreadingHTTPServer):
         self.address = f"127.0.0.1:{self.server_port}"
         #: The ports of the nodes that get the next POST requests instead, as behind a load balancer.
         self.next_ports = []
-        #: The next so many POST requests reach the node, but their responses are lost.
+        #: The next so many POST or DELETE requests reach the node, but their responses are lost.
         self.responses_to_lose = 0
         #: Whether the response to a refused request is passed on, and does not count as lost.
         self.passes_refusals = False
         #: A status to send in place of a lost response. None closes the connection.
         self.gateway_status = None
-        #: The path and headers of each POST request.
+        #: The path and headers of each POST or DELETE request.
         self.posts = []
 
     def __enter__(self):
@@ -43,7 +43,7 @@ class _Forwarder(BaseHTTPRequestHandler):
             node.request(self.command, self.path, body or None, dict(self.headers))
             response = node.getresponse()
             content = response.read()
-        if self.command == "POST":
+        if self.command in ("POST", "DELETE"):
             proxy.posts.append((self.path, self.headers))
             if proxy.responses_to_lose > 0 and not (proxy.passes_refusals and response.status >= 400):
                 proxy.responses_to_lose -= 1

@@ -1,0 +1,100 @@
+"""Node addresses and trusted CAs, in the spellings that the command line takes."""
+
+import os
+import re
+import ssl
+from base64 import b64decode
+from collections.abc import Sequence
+from ipaddress import ip_address
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+from ._errors import LogError
+
+_DEFAULT_PORTS = {"": 4437, "ws": 4437, "http": 80, "wss": 443, "https": 443}
+_BASE_PATHS = ("", "/", "/v1", "/v1/", "/v1/ws")
+_CERTIFICATE = re.compile(rb"-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]*)(-----END)?")
+
+
+class Address(NamedTuple):
+    host: str
+    port: int
+    uses_tls: bool
+
+    @classmethod
+    def parse(cls, server: str, *, prefer_tls: bool) -> "Address":
+        """Parse `host:port` or a URL. Without a scheme, `prefer_tls` decides, except for this machine."""
+        # The message does not quote the address, which might contain a password.
+        invalid = LogError("INVALID", "A server is host:port, or an http:// or https:// URL without a path or user.")
+        try:
+            url = urlsplit(server if "://" in server else f"//{server}")
+            port = url.port
+        except ValueError:
+            raise invalid from None
+        has_extras = url.path not in _BASE_PATHS or url.query or "@" in url.netloc
+        if not url.hostname or has_extras or url.scheme not in _DEFAULT_PORTS:
+            raise invalid
+        uses_tls = url.scheme in ("https", "wss") if url.scheme else prefer_tls and not is_loopback(url.hostname)
+        return cls(url.hostname, port or _DEFAULT_PORTS[url.scheme], uses_tls)
+
+    def __str__(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+
+def parse_servers(servers: str | Sequence[str], *, prefer_tls: bool) -> list[Address]:
+    text = unquoted(servers) if isinstance(servers, str) else ",".join(servers)
+    addresses = [Address.parse(server, prefer_tls=prefer_tls) for server in re.findall(r"[^\s,;]+", text)]
+    if not addresses:
+        raise LogError("INVALID", "At least one server is required.")
+    return addresses
+
+
+def unquoted(text: str) -> str:
+    """Remove surrounding whitespace, and the quotes that the env file of `docker run` keeps."""
+    text = text.strip()
+    return text[1:-1].strip() if text[:1] in ("'", '"') and text.endswith(text[0]) else text
+
+
+def is_loopback(host: str) -> bool:
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+class Trust:
+    """The CAs of a file, or else those of the system."""
+
+    def __init__(self, ca: str | os.PathLike[str] | None) -> None:
+        try:
+            self._source = ssl.create_default_context() if ca is None else Path(ca).absolute()
+            self.context()
+        except OSError as error:
+            raise LogError("INVALID", f"ca must be the path of a PEM or DER file: {error}") from error
+
+    def context(self) -> ssl.SSLContext:
+        """Return a TLS context, or raise OSError. The file is read again, so that the CA can be rotated."""
+        if isinstance(self._source, ssl.SSLContext):
+            return self._source
+        try:
+            return ssl.create_default_context(cadata=_certificates_in(self._source.read_bytes()))
+        except (ValueError, IndexError) as error:
+            raise OSError(f"{self._source} has no certificate, or a damaged one") from error
+
+
+def _certificates_in(content: bytes) -> bytes:
+    """Return the certificates of a file in DER, at least one: without any, `ssl` would trust the system's."""
+    # Removing zero bytes turns UTF-16 into ASCII. Escaped line ends come from JSON or an environment variable.
+    parts = _CERTIFICATE.findall(re.sub(rb"\\[rn]", b"", content.replace(b"\0", b"")))
+    if not parts and content.startswith(b"\x30"):
+        return content
+    if not parts or not all(end for _, end in parts):
+        raise ValueError("a BEGIN or END line is missing")
+    return b"".join(_first_element(b64decode(body)) for body, _ in parts)
+
+
+def _first_element(der: bytes) -> bytes:
+    """Cut off the trust settings that follow a TRUSTED CERTIFICATE."""
+    start = 2 + (der[1] & 0x7F)
+    return der[: start + int.from_bytes(der[2:start], "big")]

@@ -1,0 +1,291 @@
+"""Consumer groups.
+
+One task keeps the membership and saves positions, so the body of the caller's loop may take as long as it needs. Each
+owned partition has a task that fetches one page ahead.
+"""
+
+import os
+import secrets
+import threading
+import time
+from collections import deque
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from ._errors import LogError, milliseconds
+from ._readers import POLL_MS, FollowingCursor, Limits, Start
+from ._records import Json, Record
+from ._runtime import Mailbox, Task
+from ._transport import Request, Transport, logger, route
+
+_SAVE_INTERVAL_MS = 1_000
+#: Interval of checks while a partition waits to be handed over, or the session to be renewed.
+_SHORT_WAIT_MS = 50
+_POSITIONS_PER_REQUEST = 400
+#: With more partitions than this, only so many have a full page fetched ahead. The others have one record.
+_PAGES_AHEAD = 4
+
+
+@dataclass(eq=False)
+class _Claim:
+    """This consumer's ownership of one partition."""
+
+    partition: int
+    grant: int
+    #: Gets an item when the caller's loop begins a page, so that the next one may be fetched.
+    demand: Mailbox[None]
+    fetcher: Task | None = None
+    #: The claim of an expired session. The records that it handled are not delivered again.
+    predecessor: "_Claim | None" = None
+    #: The offset after the last record that was handled.
+    position: int | None = None
+    saved: int | None = None
+    #: The position of the last save, which may have taken effect without a response.
+    sent: int | None = None
+    #: The caller's loop is handling a record of this partition.
+    is_busy: bool = False
+    is_revoked: bool = False
+
+    def revoke(self) -> None:
+        self.is_revoked = True
+        self.demand.put(None)
+        if self.fetcher is not None:
+            self.fetcher.interrupt()
+
+
+class _Page(NamedTuple):
+    claim: _Claim
+    #: The records that have not been delivered yet.
+    records: deque[Record]
+    next_offset: int
+
+
+class Member:
+    """A member of a consumer group. A record counts as handled when the caller asks for the next one."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        topic: str,
+        group: str,
+        start: Literal["earliest", "latest"],
+        session_ms: float,
+        limits: Limits,
+    ) -> None:
+        if start not in ("earliest", "latest"):
+            raise LogError("INVALID", f'start must be "earliest" or "latest", not {start!r}.')
+        self._transport = transport
+        self._runtime = transport.runtime
+        self._limits = limits
+        self._topic = topic
+        self._group = group
+        self._start = start
+        self._session_ms = milliseconds("session_ms", session_ms, 1_000, 3_600_000)
+        self._name = f"python-{secrets.token_hex(8)}"
+        self._path = route("groups", group, "consumers", self._name)
+        self._claims: dict[tuple[int, int, int], _Claim] = {}
+        #: The claims of an expired session, by topic id and partition, until the next assignment.
+        self._expired: dict[tuple[int, int], _Claim] = {}
+        #: Makes "not revoked, so now busy" atomic, so a partition is never released while its record is handled.
+        self._lock = threading.Lock()
+        #: Pages and failures for the caller's loop. None only wakes it.
+        self._inbox: Mailbox[_Page | Exception | None] = self._runtime.mailbox()
+        #: The page that is being delivered.
+        self._page: _Page | None = None
+        self._page_permits: Mailbox[None] = self._runtime.mailbox()
+        for _ in range(_PAGES_AHEAD):
+            self._page_permits.put(None)
+        self._session_end = 0.0
+        self._is_draining = False
+        self._is_closed = False
+        self._membership: Task | None = None
+        #: The process that joined. A forked child must not act for it.
+        self._pid: int | None = None
+
+    def join(self) -> None:
+        if self._is_closed or self._membership is not None:
+            raise LogError("CLOSED", "A subscription can be iterated only once. Subscribe again.")
+        self._pid = os.getpid()
+        self._membership = self._runtime.spawn("logdrive-group", self._keep_membership())
+
+    async def next_records(self) -> Iterator[Record] | None:
+        """Wait for more records. Return None at the end."""
+        if self._pid != os.getpid():
+            raise LogError("CLOSED", "The subscription belongs to the parent process. Subscribe again.")
+        self._limits.begin_wait()
+        while not self._is_ending():
+            page = self._page = self._page or await self._receive()
+            if page is None:
+                self._limits.check_timeout()
+            elif page.claim.is_revoked or not page.records:
+                # A revoked claim may have left a page unfinished, and an empty page must not skip the rest of it.
+                if not page.claim.is_revoked:
+                    page.claim.position = page.next_offset
+                self._page = None
+            elif time.monotonic() <= self._session_end:
+                return self._deliver(page)
+            else:
+                self._limits.check_timeout()
+                await self._runtime.sleep(_SHORT_WAIT_MS / 1000)
+        return None
+
+    def drain(self) -> None:
+        self._is_draining = True
+        self._inbox.put(None)
+
+    async def leave(self) -> None:
+        """Save the positions of handled records and leave the group."""
+        was_closed, self._is_closed = self._is_closed, True
+        if was_closed or self._membership is None or self._pid != os.getpid():
+            return
+        self.drain()
+        self._membership.interrupt()
+        await self._membership.join()
+        for claim in self._claims.values():
+            claim.revoke()
+        try:
+            await self._save()
+            await self._transport.send(Request("DELETE", self._path, idempotent=True))
+        except LogError as error:
+            # An exception here would hide the one that ended the loop.
+            logger.warning("Could not leave group %s cleanly, so records may be repeated: %s", self._group, error)
+
+    def _is_ending(self) -> bool:
+        return self._is_draining or self._limits.is_stopped()
+
+    async def _receive(self) -> _Page | None:
+        page = await self._inbox.get(self._limits.wait_ms() / 1000)
+        if isinstance(page, Exception):
+            raise page
+        if page is not None:
+            page.claim.demand.put(None)
+            # The predecessor may have finished one more record after this page was requested.
+            predecessor, page.claim.predecessor = page.claim.predecessor, None
+            while predecessor and page.records and page.records[0].offset < (predecessor.position or 0):
+                page.claim.position = page.records.popleft().offset + 1
+        return page
+
+    def _deliver(self, page: _Page) -> Iterator[Record]:
+        claim, records, _ = page
+        # Once the session has run out, another consumer may own the partition.
+        while records and time.monotonic() <= self._session_end and not self._is_ending():
+            with self._lock:
+                if claim.is_revoked:
+                    return
+                record = records.popleft()
+                claim.is_busy = True
+                claim.position = record.offset
+            yield record
+            claim.position = record.offset + 1
+            claim.is_busy = False
+
+    async def _fetch(self, claim: _Claim, start: Start) -> None:
+        cursor = FollowingCursor(self._transport, self._topic, claim.partition, start)
+        has_backlog = False
+        try:
+            while not claim.is_revoked:
+                if has_backlog:
+                    await self._page_permits.get()
+                    try:
+                        has_backlog = not claim.is_revoked and await self._fetch_page(claim, cursor, 0, None)
+                    finally:
+                        self._page_permits.put(None)
+                else:
+                    # A long poll holds no permit, because idle partitions would starve the others.
+                    limit = 1 if len(self._claims) > _PAGES_AHEAD else None
+                    has_backlog = await self._fetch_page(claim, cursor, POLL_MS, limit)
+        except Exception as error:
+            if not claim.is_revoked:
+                self._inbox.put(error)
+
+    async def _fetch_page(self, claim: _Claim, cursor: FollowingCursor, wait_ms: int, limit: int | None) -> bool:
+        """Fetch a page, wait until the caller's loop begins it, and tell whether more records follow."""
+        path, wait_ms = cursor.next_path(wait_ms, limit)
+        page = await cursor.send(Request("GET", path, wait_ms=wait_ms, is_canceled=lambda: claim.is_revoked))
+        if page is None:
+            return False
+        self._inbox.put(_Page(claim, deque(cursor.records_of(page)), page["nextOffset"]))
+        await claim.demand.get()
+        return bool(page["nextOffset"] < page["tail"])
+
+    async def _keep_membership(self) -> None:
+        seen = 0
+        try:
+            while not self._is_closed:
+                seen = await self._sync(seen)
+        except Exception as error:
+            self._assign([])
+            self._inbox.put(error)
+
+    async def _sync(self, seen: int) -> int:
+        """Save positions, hand over revoked partitions, and renew the session. Return the next `seen`."""
+        with self._lock:
+            leaving = [claim for claim in self._claims.values() if claim.is_revoked]
+            released = [self._identify(claim) for claim in leaving if not claim.is_busy]
+        try:
+            await self._save()
+        except LogError as error:
+            if not error.retriable and error.code != "CONSUMER_FENCED":
+                raise
+            logger.warning("Could not save the positions of group %s: %s", self._group, error)
+            released = []
+        wait_ms = _SHORT_WAIT_MS if leaving else min(_SAVE_INTERVAL_MS, self._session_ms // 3)
+        body = {"topics": [self._topic], "sessionMs": self._session_ms, "seen": seen, "released": released}
+        request = Request("POST", self._path, {**body, "waitMs": wait_ms}, idempotent=True, wait_ms=wait_ms)
+        request.is_canceled = lambda: self._is_closed
+        sent = time.monotonic()
+        try:
+            assignment = await self._transport.try_send(request)
+        except LogError as error:
+            if error.code != "CONSUMER_FENCED":
+                raise
+            logger.warning("The session in group %s has expired. Joining again.", self._group)
+            self._expired |= {key[:2]: claim.predecessor or claim for key, claim in self._claims.items()}
+            self._assign([])
+            return 0
+        if assignment is None:
+            return seen
+        self._assign(assignment["partitions"])
+        if assignment["seen"]:
+            self._expired.clear()
+        self._session_end = sent + self._session_ms / 1000
+        return int(assignment["seen"])
+
+    def _assign(self, rows: list[Json]) -> None:
+        owned = {(row["topicId"], row["partition"], row["grant"]): row for row in rows}
+        for key in self._claims.keys() - owned.keys():
+            self._claims.pop(key).revoke()
+        added = {key: self._claim(row) for key, row in owned.items() if key not in self._claims}
+        self._claims |= added
+        for claim in added.values():
+            start = self._start if claim.position is None else claim.position
+            claim.fetcher = self._runtime.spawn("logdrive-fetch", self._fetch(claim, start))
+        for key, row in owned.items():
+            if row["isLeaving"]:
+                self._claims[key].revoke()
+
+    def _claim(self, row: Json) -> _Claim:
+        saved = None if row["position"] is None else row["position"]["next"]
+        claim = _Claim(row["partition"], row["grant"], self._runtime.mailbox(), position=saved, saved=saved, sent=saved)
+        # If nobody has moved the position, the handled records still count. Otherwise one that stalls the process for
+        # longer than the session would be repeated forever.
+        expired = self._expired.get((row["topicId"], row["partition"]))
+        if expired is not None and saved in (expired.saved, expired.sent):
+            claim.predecessor, claim.position = expired, expired.position
+        return claim
+
+    async def _save(self) -> None:
+        unsaved = [(claim, claim.position) for claim in self._claims.values() if claim.position != claim.saved]
+        for first in range(0, len(unsaved), _POSITIONS_PER_REQUEST):
+            some = unsaved[first : first + _POSITIONS_PER_REQUEST]
+            positions = [{**self._identify(claim), "next": position} for claim, position in some]
+            for claim, position in some:
+                claim.sent = position
+            body = {"consumer": self._name, "positions": positions}
+            await self._transport.send(Request("PUT", route("groups", self._group, "positions"), body, idempotent=True))
+            for claim, position in some:
+                claim.saved = position
+
+    def _identify(self, claim: _Claim) -> Json:
+        return {"topic": self._topic, "partition": claim.partition, "grant": claim.grant}

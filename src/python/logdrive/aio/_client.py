@@ -1,0 +1,246 @@
+"""The asyncio client."""
+
+import asyncio
+import os
+import weakref
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from datetime import datetime
+from typing import Any, Literal
+
+from .. import _admin
+from .._errors import LogError
+from .._jobs import Job
+from .._member import Member
+from .._producers import Producers
+from .._readers import BoundedCursor, FollowingCursor, Limits, Reader, Start, StreamCursor
+from .._records import Headers, Json, Key, Record, encode_batch, encode_record
+from .._streams import BaseStream, StreamAck, Version
+from .._topics import Ack, BaseLater, Topics, delivery_time
+from .._transport import Transport, custom_request
+from .._worker import Worker
+from ._runtime import AsyncioRuntime
+from ._subscription import Subscription
+from ._tasks import TaskRunner, supervise
+
+#: Further appends wait, because each one in flight needs a connection and a producer.
+_APPENDS_MAX = 100
+
+
+class Later(BaseLater):
+    """A delayed record that the cluster has accepted."""
+
+    __slots__ = ()
+
+    async def cancel(self) -> bool:
+        """Cancel the record. Return False if it is too late."""
+        return await self._cancel()
+
+
+class Stream(BaseStream):
+    """One stream of a topic, from `Client.stream`. The first append creates it."""
+
+    def __init__(
+        self, transport: Transport, producers: Producers, topic: str, name: str, append_slots: asyncio.Semaphore
+    ) -> None:
+        super().__init__(transport, producers, topic, name)
+        self._append_slots = append_slots
+
+    async def append(
+        self, value: Any, *, if_version: Version | None = None, headers: Headers | None = None, close: bool = False
+    ) -> StreamAck:
+        """Append a value: bytes as they are, anything else as JSON."""
+        return await self.append_batch([value], if_version=if_version, headers=headers, close=close)
+
+    async def append_batch(
+        self,
+        values: Iterable[Any],
+        *,
+        if_version: Version | None = None,
+        headers: Headers | None = None,
+        close: bool = False,
+    ) -> StreamAck:
+        """Append all of the values or none. The options are those of `append`."""
+        async with self._append_slots:
+            return await self._append(values, if_version, headers, close)
+
+    def read(
+        self,
+        *,
+        after: int | None = None,
+        follow: bool = True,
+        stop: asyncio.Event | None = None,
+        timeout_ms: float | None = None,
+    ) -> AsyncIterator[Record]:
+        """Yield the records after an offset, then new ones until the stream is closed."""
+        cursor = StreamCursor(self._transport, self.topic, self.name, after, follow)
+        return _iterate(Reader(cursor, Limits(stop, timeout_ms)))
+
+    async def version(self) -> Version:
+        """Return the current version, for `if_version`: the offset of the last record, or "new"."""
+        return await self._version()
+
+    async def close(self) -> None:
+        """Close the stream: it takes no more records, and its readers end. Fails with NOT_FOUND if it has no record."""
+        await self._close()
+
+
+class Client:
+    """A client of one cluster. It connects on first use, and then belongs to that event loop.
+
+    Its arguments and calls are those of `logdrive.Client`, which describes them. `token` may also be an `async def`
+    function. Any call may be canceled. A canceled append is stored once or not at all.
+    """
+
+    def __init__(
+        self,
+        servers: str | Sequence[str],
+        *,
+        token: str | Callable[[], str | Awaitable[str]] | None = None,
+        ca: str | os.PathLike[str] | None = None,
+        plaintext: bool = False,
+        request_timeout_ms: float = 10_000,
+    ) -> None:
+        self._transport = Transport(AsyncioRuntime(), servers, token, ca, plaintext, request_timeout_ms)
+        self._producers = Producers(self._transport)
+        self._topics = Topics(self._transport, self._producers)
+        self._append_slots = asyncio.Semaphore(_APPENDS_MAX)
+        self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
+
+    async def __aenter__(self) -> "Client":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Close the subscriptions and connections. Further requests fail with CLOSED."""
+        try:
+            await asyncio.gather(*[subscription.close() for subscription in self._subscriptions])
+        finally:
+            await self._transport.close()
+
+    async def ensure_topic(self, name: str, **settings: Any) -> Json:
+        """Create a topic unless it exists, and return its description."""
+        return await _admin.ensure_topic(self._transport, name, settings)
+
+    async def ensure_queue(self, topic: str, name: str, **settings: Any) -> Json:
+        """Create a work queue unless it exists, and return its description."""
+        return await _admin.ensure_queue(self._transport, topic, name, settings)
+
+    async def append(
+        self,
+        topic: str,
+        value: Any,
+        *,
+        key: Key | None = None,
+        headers: Headers | None = None,
+        partition: int | None = None,
+    ) -> Ack:
+        """Append a record, and return once a majority has flushed it. Retries never store a copy."""
+        async with self._append_slots:
+            [ack] = await self._topics.append(topic, [(key, encode_record(value, key, headers))], partition)
+        return ack
+
+    async def append_batch(
+        self,
+        topic: str,
+        values: Iterable[Any],
+        *,
+        key: Key | None = None,
+        headers: Headers | None = None,
+        partition: int | None = None,
+    ) -> list[Ack]:
+        """Append many values, and return an `Ack` for each partition that they went to."""
+        async with self._append_slots:
+            return await self._topics.append(topic, encode_batch(values, key, headers), partition)
+
+    async def append_later(
+        self,
+        topic: str,
+        value: Any,
+        *,
+        after_ms: float | None = None,
+        at: datetime | None = None,
+        key: Key | None = None,
+        headers: Headers | None = None,
+        partition: int | None = None,
+    ) -> Later:
+        """Have the cluster append a record after a delay or at a time, at most 90 days from now."""
+        when = delivery_time(after_ms, at)
+        record = encode_record(value, key, headers)
+        async with self._append_slots:
+            return await self._topics.append_later(Later, topic, key, record, partition, when)
+
+    def read(
+        self,
+        topic: str,
+        partition: int = 0,
+        offset: Start = "earliest",
+        *,
+        follow: bool = False,
+        stop: asyncio.Event | None = None,
+        timeout_ms: float | None = None,
+    ) -> AsyncIterator[Record]:
+        """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
+        cursor = (FollowingCursor if follow else BoundedCursor)(self._transport, topic, partition, offset)
+        return _iterate(Reader(cursor, Limits(stop, timeout_ms)))
+
+    def subscribe(
+        self,
+        topic: str,
+        *,
+        group: str,
+        start: Literal["earliest", "latest"] = "earliest",
+        session_ms: float = 30_000,
+        stop: asyncio.Event | None = None,
+        timeout_ms: float | None = None,
+    ) -> Subscription:
+        """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
+        subscription = Subscription(Member(self._transport, topic, group, start, session_ms, Limits(stop, timeout_ms)))
+        self._subscriptions.add(subscription)
+        return subscription
+
+    def stream(self, topic: str, name: str) -> Stream:
+        """Return a stream of a topic that has streams. This sends no request."""
+        return Stream(self._transport, self._producers, topic, name, self._append_slots)
+
+    async def work(
+        self,
+        topic: str,
+        queue: str,
+        handler: Callable[[Job], Awaitable[object]],
+        *,
+        concurrency: int = 10,
+        timeout_ms: float = 600_000,
+        partition: int | None = None,
+        stop: asyncio.Event | None = None,
+    ) -> None:
+        """Run `await handler(job)` in a task for each job of a work queue. Signals are left to the application.
+
+        A timeout or a lost lease cancels the handler. Setting `stop` lets running jobs finish. Canceling this call
+        cancels them, and returns them to the queue.
+        """
+        if not callable(handler):
+            raise LogError("INVALID", "The handler must be an `async def` function.")
+        runner = TaskRunner(handler)
+        worker = Worker(
+            self._transport,
+            topic,
+            queue,
+            runner,
+            concurrency=concurrency,
+            timeout_ms=timeout_ms,
+            partition=partition,
+            stop=stop,
+        )
+        await supervise(worker, runner)
+
+    async def request(self, method: str, path: str, body: Any = None) -> Any:
+        """Send any request of the HTTP API, and return its parsed response."""
+        return await self._transport.send(custom_request(method, path, body))
+
+
+async def _iterate(reader: Reader) -> AsyncIterator[Record]:
+    while (records := await reader.next_records()) is not None:
+        for record in records:
+            yield record

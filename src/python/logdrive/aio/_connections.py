@@ -1,0 +1,94 @@
+"""The connections of the asyncio client, on aiohttp."""
+
+import asyncio
+import io
+
+import aiohttp
+from yarl import URL
+
+from .._addresses import Address, Trust
+from .._errors import LogError, no_response
+from .._runtime import Attempt, Response
+
+#: aiohttp writes a larger body in pieces only if it is a file.
+_WHOLE_BODY_BYTES = 256 * 1024
+
+
+class SessionPool:
+    """A session for one node. After a failure it is replaced, and closed once its other requests have ended."""
+
+    def __init__(self, address: Address, trust: Trust | None) -> None:
+        self._address = address
+        self._origin = str(URL(f"{'https' if trust else 'http'}://{address}"))
+        self._trust = trust
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._current: aiohttp.ClientSession | None = None
+        #: The number of requests in flight for each open session.
+        self._in_flight: dict[aiohttp.ClientSession, int] = {}
+
+    async def exchange(self, attempt: Attempt) -> Response:
+        session = self._session()
+        self._in_flight[session] += 1
+        try:
+            return await self._send(session, attempt)
+        except (aiohttp.ClientError, OSError, asyncio.TimeoutError) as error:
+            # A network that has silently dropped this connection has probably dropped the others.
+            if session is self._current:
+                self._current = None
+            is_timeout = isinstance(error, asyncio.TimeoutError)
+            was_sent = not isinstance(error, (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError))
+            # aiohttp's exceptions may hold the request's headers, and with them the token.
+            raise no_response(self._address, error, is_timeout=is_timeout, was_sent=was_sent) from None
+        finally:
+            self._in_flight[session] -= 1
+            if session is not self._current and not self._in_flight[session]:
+                del self._in_flight[session]
+                await session.close()
+
+    async def close(self) -> None:
+        for session in list(self._in_flight):
+            await session.close()
+
+    def _session(self) -> aiohttp.ClientSession:
+        loop = asyncio.get_running_loop()
+        if self._loop not in (None, loop):
+            raise LogError("INVALID", "The client was used in another event loop. Create one client for each loop.")
+        self._loop = loop
+        if self._current is None:
+            try:
+                context = self._trust and self._trust.context()
+            except OSError as error:
+                raise no_response(self._address, error, is_timeout=False, was_sent=False) from error
+            self._current = aiohttp.ClientSession(
+                # With a limit on connections, long polls would block other requests.
+                connector=aiohttp.TCPConnector(limit=0, ssl=context or True),
+                cookie_jar=aiohttp.DummyCookieJar(),
+                headers={"Accept-Encoding": "identity"},
+                middlewares=(_send_once,),
+            )
+            self._in_flight[self._current] = 0
+        return self._current
+
+    async def _send(self, session: aiohttp.ClientSession, attempt: Attempt) -> Response:
+        method, path, body, headers, connect_timeout, read_timeout = attempt
+        # The read timeout starts once the body is sent, so only a total limit ends a blocked upload.
+        total = None if body is None else connect_timeout + 2 * read_timeout
+        async with session.request(
+            method,
+            URL(self._origin + path, encoded=True),
+            data=io.BytesIO(body) if body and len(body) > _WHOLE_BODY_BYTES else body,
+            headers=headers,
+            allow_redirects=False,
+            timeout=aiohttp.ClientTimeout(total=total, connect=connect_timeout, sock_read=read_timeout),
+        ) as response:
+            return Response(response.status, response.headers.get("content-type", ""), await response.read())
+
+
+async def _send_once(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+    """Keep aiohttp from repeating a PUT or DELETE on its own, which would hide that the outcome is unknown."""
+    try:
+        return await send(request)
+    except aiohttp.ClientConnectorError:
+        raise
+    except (aiohttp.ClientOSError, aiohttp.ServerDisconnectedError) as error:
+        raise aiohttp.ClientConnectionError(str(error)) from error

@@ -1,0 +1,29 @@
+"""Creating topics and queues unless they exist."""
+
+from support.calls import create_topic, fails_with
+
+
+def test_ensure_topic_creates_a_topic_once_although_the_response_is_lost(node, client, proxy, caplog):
+    settings = {"partitions": 2, "replicas": 1, "streams": False, "retention": {"max_age_ms": 3_600_000}}
+    proxy.responses_to_lose = 1
+    with node.client(servers=proxy.address) as proxied:
+        topic = proxied.ensure_topic("ensured", **settings)
+    assert (len(topic["partitions"]), topic["retention"]["maxAgeMs"]) == (2, 3_600_000)
+    assert client.ensure_topic("ensured", **settings)["id"] == topic["id"]
+    assert caplog.messages == []
+
+
+def test_ensure_topic_enables_streams_and_warns_of_other_differences(client, caplog):
+    topic = create_topic(client)
+    assert client.ensure_topic(topic, partitions=2, streams=True)["streams"]
+    assert caplog.messages == [f"Topic {topic} exists with partitions 1, not 2."]
+    with fails_with("INVALID"):
+        client.ensure_topic(topic, partitons=2)
+
+
+def test_ensure_queue_refuses_other_settings(client):
+    topic = create_topic(client)
+    for _ in range(2):
+        assert client.ensure_queue(topic, "jobs", max_deliveries=3, from_="latest")["maxDeliveries"] == 3
+    with fails_with("QUEUE_EXISTS"):
+        client.ensure_queue(topic, "jobs", max_deliveries=4)

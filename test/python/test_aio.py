@@ -1,0 +1,228 @@
+"""What the asyncio client adds to the shared protocol: its calls, cancellation, and handlers as tasks."""
+
+import asyncio
+import functools
+import inspect
+import threading
+
+import pytest
+
+import logdrive
+from logdrive import aio
+from support.calls import create_queue, create_topic, dead_reasons, fails_with, is_settled, values
+from support.cluster import free_ports
+from support.processes import DEADLINE, eventually
+
+
+def on_loop(test):
+    @functools.wraps(test)
+    def run(**fixtures):
+        asyncio.run(asyncio.wait_for(test(**fixtures), 2 * DEADLINE))
+
+    return run
+
+
+def connect(servers, **options):
+    return aio.Client(servers, **{"request_timeout_ms": DEADLINE * 1_000, **options})
+
+
+async def until(condition):
+    return await asyncio.to_thread(eventually, condition)
+
+
+async def collect(records):
+    return [record.value async for record in records]
+
+
+async def cancel(task):
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+
+
+@pytest.fixture
+def patient_handover(monkeypatch):
+    for module in (aio._tasks, aio._subscription):
+        monkeypatch.setattr(module, "HANDOVER_TIME", DEADLINE)
+
+
+@pytest.mark.parametrize("name", aio.__all__)
+def test_both_clients_have_the_same_calls_and_defaults(name):
+    def calls(kind):
+        return {
+            call: [
+                (p.name, p.kind, p.default) for p in inspect.signature(f).parameters.values() if p.name != "executor"
+            ]
+            for call, f in inspect.getmembers(kind, inspect.isfunction)
+            if not call.startswith("_")
+        }
+
+    assert calls(getattr(aio, name)) == calls(getattr(logdrive, name))
+
+
+@on_loop
+async def test_records_streams_and_delayed_records_work(node):
+    async with connect(node.servers) as client:
+        topic = (await client.ensure_topic("aio", streams=True))["name"]
+        assert (await client.ensure_queue(topic, "jobs", hold_ms=5_000))["holdMs"] == 5_000
+        acks = await asyncio.gather(*[client.append(topic, number) for number in range(150)])
+        await client.append_batch(topic, ["x" * 300_000])
+        *stored, large = await collect(client.read(topic))
+        assert ([stored[ack.offset] for ack in acks], len(large)) == (list(range(150)), 300_000)
+        with fails_with("TOO_LARGE"):
+            await client.append(topic, "x" * 2**21)
+        assert await (await client.append_later(topic, 1, after_ms=3_600_000)).cancel()
+        stream = client.stream(topic, "a/b%2F ü")
+        assert (await stream.append(1, if_version="new")).version == await stream.version()
+        with fails_with("TIMEOUT"):
+            await collect(stream.read(timeout_ms=50))
+        await stream.close()
+        assert [(record.key, record.value) async for record in stream.read()] == [(stream.name, 1)]
+    with fails_with("CLOSED"):
+        await client.append(topic, 1)
+
+
+@on_loop
+async def test_the_outcome_says_whether_a_request_was_sent(client, proxy):
+    async with connect(f"127.0.0.1:{free_ports(1)[0]}", request_timeout_ms=200) as unreachable:
+        with pytest.raises(logdrive.LogError) as raised:
+            await unreachable.append("orders", 1, partition=0)
+        assert raised.value.outcome == "none"
+    async with connect(proxy.address) as proxied:
+        later = await proxied.append_later(create_topic(client), 1, after_ms=3_600_000)
+        proxy.responses_to_lose = 1
+        with fails_with("CONNECTION", "unknown"):
+            await later.cancel()
+
+
+@on_loop
+async def test_a_canceled_append_neither_duplicates_nor_loses_a_later_one(client, proxy):
+    topic = create_topic(client)
+    async with connect(proxy.address) as proxied:
+        await proxied.append(topic, "first")
+        proxy.responses_to_lose = 1_000
+        append = asyncio.create_task(proxied.append(topic, "canceled"))
+        await until(lambda: proxy.responses_to_lose < 1_000)
+        await cancel(append)
+        proxy.responses_to_lose = 0
+        await proxied.append(topic, "next")
+    assert values(client.read(topic)) == ["first", "canceled", "next"]
+
+
+@on_loop
+async def test_canceled_calls_end_without_a_response_and_free_their_connections(relay):
+    relay.cut()
+    async with connect(relay.address, request_timeout_ms=3_600_000) as client:
+        reads = [client.read("t"), client.stream("t", "s").read(), client.subscribe("t", group="g")]
+        calls = [*map(collect, reads), client.append("t", 1), client.work("t", "q", asyncio.sleep)]
+        tasks = [asyncio.create_task(call) for call in calls]
+        await until(lambda: len(relay.links) == len(tasks))
+        await asyncio.gather(*map(cancel, tasks))
+        await until(lambda: not relay.links)
+
+
+@on_loop
+async def test_idle_readers_need_no_threads_and_block_no_append(node, client):
+    topic = create_topic(client, streams=True)
+    threads = set(threading.enumerate())
+    async with connect(node.servers) as own:
+        stream = own.stream(topic, "chat")
+        readers = asyncio.gather(*[collect(stream.read()) for _ in range(150)])
+        await asyncio.sleep(0.1)
+        await stream.append("end", close=True)
+        assert await readers == [["end"]] * 150
+        assert set(threading.enumerate()) <= threads
+
+
+@on_loop
+async def test_one_dead_connection_retires_the_idle_ones(client, relay):
+    async with connect(relay.address) as own:
+        await asyncio.gather(*[own.request("GET", "/v1/topics") for _ in range(20)])
+        relay.forget()
+        with fails_with("TIMEOUT"):
+            await collect(own.read("any", timeout_ms=1))
+        await until(lambda: not any(link.is_forgotten for link in list(relay.links)))
+        assert (await own.append(create_topic(client), 1)).offset == 0
+
+
+@on_loop
+async def test_a_canceled_consumer_saves_what_it_handled_and_leaves(node, client, patient_handover):
+    topic = create_topic(client, partitions=6)
+    for partition in range(6):
+        client.append_batch(topic, range(10 * partition, 10 * partition + 10), partition=partition)
+    seen = []
+
+    async def consume():
+        async with own.subscribe(topic, group=topic, session_ms=600_000) as records:
+            async for record in records:
+                seen.append(record.value)
+                if len(seen) == 25:
+                    await asyncio.Event().wait()
+                if len(set(seen)) == 60:
+                    records.drain()
+
+    async with connect(node.servers) as own:
+        consumer = asyncio.create_task(consume())
+        await until(lambda: len(seen) == 25)
+        await cancel(consumer)
+        await consume()
+    assert sorted(seen) == sorted([*range(60), seen[24]])
+
+
+@on_loop
+async def test_handlers_run_on_the_callers_loop_and_their_failures_count(node, client):
+    topic = create_queue(client, maxDeliveries=1, holdMs=600_000)
+    client.append_batch(topic, ["fine", "task", "canceled", "exit"])
+    loops, stop = set(), asyncio.Event()
+
+    async def fail():
+        raise KeyError("in a task")
+
+    async def handle(job):
+        loops.add(asyncio.get_running_loop())
+        if job.value in ("canceled", "exit"):
+            raise asyncio.CancelledError if job.value == "canceled" else SystemExit
+        return asyncio.create_task(fail()) if job.value == "task" else None
+
+    async with connect(node.servers) as own:
+        worker = asyncio.create_task(own.work(topic, "jobs", handle, stop=stop))
+        await until(lambda: is_settled(client, topic))
+        stop.set()
+        await worker
+        with fails_with("QUEUE_NOT_FOUND"):
+            await own.work(topic, "missing", handle)
+    assert loops == {asyncio.get_running_loop()}
+    names = sorted(reason.split()[0] for reason in dead_reasons(client, topic))
+    assert names == ["KeyError:", "SystemExit", "asyncio.exceptions.CancelledError"]
+
+
+@pytest.mark.parametrize("cause", ["timeout", "drop", "outage", "shutdown"])
+@on_loop
+async def test_a_handler_is_canceled_when_its_job_is_lost(client, relay, patient_handover, cause):
+    topic = create_queue(client, holdMs=1_000 if cause == "outage" else 600_000, maxDeliveries=100)
+    client.append(topic, 1)
+    began, ended = asyncio.Queue(), asyncio.Event()
+
+    async def handle(job):
+        began.put_nowait(job)
+        try:
+            await asyncio.Event().wait()
+        finally:
+            ended.set()
+
+    async with connect(relay.address, request_timeout_ms=3_600_000) as own:
+        worker = asyncio.create_task(own.work(topic, "jobs", handle, timeout_ms=50 if cause == "timeout" else 600_000))
+        job = await began.get()
+        if cause == "drop":
+            await own.request("POST", f"/v1/topics/{topic}/queues/jobs/drop", {"job": job.id})
+        elif cause == "outage":
+            relay.cut()
+        elif cause == "shutdown":
+            await cancel(worker)
+        await ended.wait()
+        assert job.lost.is_set()
+        relay.respond_with(None)
+        await cancel(worker)
+    if cause == "shutdown":
+        take = ("POST", f"/v1/topics/{topic}/queues/jobs/take", {"worker": "other"})
+        assert [each["id"] for each in eventually(lambda: client.request(*take)["jobs"])] == [job.id]

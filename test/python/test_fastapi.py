@@ -1,0 +1,50 @@
+"""The FastAPI example of the manual, under uvicorn."""
+
+import contextlib
+import json
+import re
+import socket
+import sys
+import time
+from http.client import HTTPConnection
+
+from support.processes import DEADLINE, MANUAL, eventually, running, save_examples
+
+
+def test_the_service_streams_progress_outlasts_its_visitors_and_stops(relay, tmp_path):
+    save_examples(tmp_path)
+    command = re.search(r"^uvicorn .*", MANUAL.read_text(), re.MULTILINE)[0].split()
+    with contextlib.ExitStack() as stack:
+        listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        flags = ["--fd", str(listener.fileno()), "--no-access-log"]
+        log = stack.enter_context((tmp_path / "log").open("w"))
+        options = {"env": {"LOGDRIVE_SERVER": relay.address}, "pass_fds": [listener.fileno()], "stderr": log}
+        service = stack.enter_context(running(sys.executable, "-m", *command, *flags, cwd=tmp_path, **options))
+
+        @contextlib.contextmanager
+        def visit(method, path):
+            with contextlib.closing(HTTPConnection(*listener.getsockname(), timeout=DEADLINE)) as connection:
+                connection.request(method, path)
+                with connection.getresponse() as response:
+                    assert response.status == 200
+                    yield response
+
+        for _ in range(20):
+            with contextlib.ExitStack() as visitors:
+                for _ in range(50):
+                    visitors.enter_context(visit("GET", "/reports/idle/events"))
+        # What remains are the worker's connection and idle ones, which expire.
+        eventually(lambda: len(relay.links) <= 50)
+
+        with visit("POST", "/reports?pages=2") as response:
+            events = json.load(response)["events"]
+        with visit("GET", events) as response:
+            data = re.findall(r"^data: (.*)", response.read().decode(), re.MULTILINE)
+        assert list(dict.fromkeys(data)) == ['{"page":1}', '{"page":2}', "done"]
+
+        with visit("GET", "/reports/idle/events"):
+            signaled = time.monotonic()
+            service.terminate()
+            service.wait(DEADLINE)
+            print(f"uvicorn exited {time.monotonic() - signaled:.2f} s after SIGTERM")
+    assert "Application shutdown complete" in (tmp_path / "log").read_text()

@@ -1,0 +1,84 @@
+"""How unusual results and exceptions of a handler settle its job."""
+
+import asyncio
+import builtins
+import logging
+import pickle
+import sys
+import threading
+from concurrent.futures import Future
+from multiprocessing.pool import ThreadPool
+
+import pytest
+
+from logdrive import Job, Reject, Retry
+from logdrive._runners import run_handler
+
+
+def settle(handler):
+    return run_handler(handler, Job("t", {"partition": 0, "offset": 0, "id": "1-0-0", "deliveries": 1, "grant": 1}))
+
+
+def throw(error):
+    raise error
+
+
+def later(finish, argument):
+    future = Future()
+    threading.Timer(0.01, finish, (future, argument)).start()
+    return future
+
+
+def test_a_job_ends_with_the_futures_that_its_handler_returns():
+    assert settle(lambda _: later(Future.set_result, [1, "text"])) == {}
+    assert settle(lambda _: later(Future.set_exception, KeyError()))["reason"].startswith("KeyError")
+    assert settle(lambda _: [1, later(Future.set_result, later(Future.set_exception, Reject()))])["how"] == "reject"
+    with ThreadPool(1) as pool:
+        assert settle(lambda _: pool.apply_async(throw, [Reject()]))["how"] == "reject"
+
+
+def test_the_future_of_a_lost_job_is_canceled():
+    future = Future()
+    settle(lambda job: job.lost.set() or future)
+    assert future.cancelled()
+
+
+def test_an_awaitable_fails_the_job_of_a_synchronous_worker():
+    class Query:
+        def __await__(self):
+            yield
+
+    for handler in (lambda _: Query(), lambda _: asyncio.sleep(0)):
+        assert "its work was not done" in settle(handler)["reason"]
+
+
+@pytest.mark.parametrize("method", ["__str__", "__repr__", "__getattr__", "__bool__"])
+@pytest.mark.parametrize(("base", "how"), [(Exception, "retry"), (Reject, "reject")])
+def test_an_exception_that_cannot_be_formatted_still_settles_its_job(method, base, how):
+    kind = type("ApiError", (base,), {method: lambda *_: throw(KeyError())})
+    settlement = settle(lambda _: throw(kind()))
+    assert settlement["how"] == how
+    assert "ApiError" in settlement["reason"]
+
+
+def test_a_log_filter_that_raises_does_not_end_the_worker(monkeypatch):
+    monkeypatch.setattr(logging.getLogger("logdrive"), "filters", [lambda _: throw(KeyError())])
+    assert settle(lambda _: throw(ValueError("no image")))["reason"].startswith("ValueError: no image")
+
+
+def test_retry_survives_pickling():
+    copy = pickle.loads(pickle.dumps(Retry("busy", after_ms=1_499.5)))
+    assert (type(copy), str(copy), copy.after_ms) == (Retry, "busy", 1_500)
+
+
+if sys.version_info >= (3, 11):
+
+    def test_a_group_of_nothing_but_decisions_is_a_decision():
+        def settle_group(*members):
+            group = builtins.ExceptionGroup("outer", [builtins.ExceptionGroup("inner", members)])
+            settlement = settle(lambda _: throw(group))
+            return settlement["how"], settlement.get("afterMs")
+
+        assert settle_group(Retry(after_ms=1), Reject()) == ("reject", None)
+        assert settle_group(Retry(after_ms=1), Retry(after_ms=2)) == ("retry", 2)
+        assert settle_group(Reject(), KeyError()) == ("retry", None)

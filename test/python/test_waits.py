@@ -1,0 +1,45 @@
+"""Every blocking read ends at its stop event or timeout."""
+
+import threading
+
+import pytest
+
+import logdrive
+from support.calls import create_topic, fails_with, values
+
+READS = {
+    "partition": lambda client, topic, **limits: client.read(topic, follow=True, **limits),
+    "stream": lambda client, topic, **limits: client.stream(topic, "chat").read(**limits),
+    "group": lambda client, topic, **limits: client.subscribe(topic, group=topic, **limits),
+}
+
+
+@pytest.fixture
+def topic(client):
+    return create_topic(client, streams=True)
+
+
+@pytest.mark.parametrize("kind", READS)
+def test_stop_ends_a_read_within_a_page(client, topic, kind):
+    client.stream(topic, "chat").append_batch([1, 2])
+    stop = threading.Event()
+    assert [stop.set() or record.value for record in READS[kind](client, topic, stop=stop)] == [1]
+
+
+@pytest.mark.parametrize("kind", READS)
+def test_stop_ends_a_read_that_waits(client, topic, kind):
+    stop = threading.Event()
+    threading.Timer(0.05, stop.set).start()
+    assert values(READS[kind](client, topic, stop=stop)) == []
+
+
+@pytest.mark.parametrize("kind", READS)
+def test_a_read_times_out_without_records(client, topic, kind):
+    with fails_with("TIMEOUT"):
+        values(READS[kind](client, topic, timeout_ms=50))
+
+
+def test_a_read_times_out_although_its_node_hangs(relay):
+    relay.cut()
+    with logdrive.Client(relay.address, request_timeout_ms=3_600_000) as client, fails_with("TIMEOUT"):
+        values(client.read("any", follow=True, timeout_ms=50))
