@@ -29,8 +29,8 @@ export function withoutCopies(listener: (signal: NodeJS.Signals) => void): (sign
 }
 
 /**
- * Calls `stop` at the first of these signals, with the exit code of a program that it ends. A second request to stop, as
- * withoutCopies() counts them, finds no listener and so ends the process at once.
+ * Calls `stop` at the first of these signals, with the exit code of a program that it ends. A second request to stop,
+ * as withoutCopies() counts them, finds no listener and so ends the process at once.
  * @returns a function that removes the listeners.
  */
 export function onStopSignal(
