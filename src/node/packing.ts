@@ -1,3 +1,7 @@
+/**
+ * Packs the sealed segments of this node once they are old enough (storage/log/pack.ts): one segment at a time, the
+ * partitions in round robin, at a limited rate. Each replica packs its own files; nothing replicated changes.
+ */
 import { sleep } from '../base/sleep.ts';
 import type { Partition } from '../partition/index.ts';
 import type { NodeContext } from './context.ts';
