@@ -1,6 +1,7 @@
 /**
  * One worker serves an urgent and a bulk queue during the faults, within one concurrency limit. Afterward, the same
- * worker must skip the urgent queue while it is paused, and work off a backlog in the documented order.
+ * worker must skip the urgent queue while it is paused, work off a backlog in the documented order, and give the
+ * urgent queue its rate.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
 import type { SimClient } from '../clients/client-world.ts';
@@ -19,6 +20,9 @@ const BACKLOG = { urgent: 3 * JOBS_PER_TURN, bulk: 6 };
 const BUSY_MS = 1_500;
 /** An election after the faults can make a queue unavailable, so a wrong order counts only if it is repeated. */
 const BACKLOGS_MAX = 2;
+/** For how long a rate is measured, and how long a bulk job takes meanwhile. */
+const RATE_MS = 4_000;
+const BULK_MS = 100;
 
 type TopicName = (typeof TOPICS)[number];
 
@@ -27,6 +31,7 @@ export const PRIORITIES: Workload = {
   chance: 0.04,
   // Backoff relies on the wall clocks of the nodes.
   excludes: ['clock-jump'],
+  settleMs: 60_000,
   create: (context) => ({ run: (it) => new Mailer(it, context).run() }),
 };
 
@@ -45,6 +50,7 @@ class Mailer {
   #running = 0;
   /** While it is set, handlers do not end. */
   #isBlocked = false;
+  #bulkMs = 0;
 
   constructor(it: SimClient, { fail }: WorkloadContext) {
     this.#it = it;
@@ -71,6 +77,7 @@ class Mailer {
     await untilOver(it);
     await this.#checkPause();
     await this.#checkOrder();
+    await this.#checkRate();
     await worker.drain().catch(none);
   }
 
@@ -81,6 +88,7 @@ class Mailer {
     if (this.#running > this.#concurrency) {
       this.#fail(new Violation(`${this.#running} jobs run in a worker with a concurrency of ${this.#concurrency}`));
     }
+    if (topic === 'bulk' && this.#bulkMs > 0) await it.sleep(this.#bulkMs);
     do await it.sleep(this.#isBlocked ? 100 : it.random.below(20));
     while (this.#isBlocked);
     this.#running -= 1;
@@ -128,6 +136,26 @@ class Mailer {
     }
     const worker = `a worker with strict: ${this.#isStrict}`;
     throw new Violation(`${worker} has started urgent and bulk jobs in the orders ${orders.join(' and ')}`);
+  }
+
+  async #checkRate(): Promise<void> {
+    const it = this.#it;
+    const ratePerSecond = it.random.pick([1, 2, 3]);
+    const expected = (ratePerSecond * RATE_MS) / 1_000;
+    await retry(it, [], () => it.sdk.admin.setQueue('urgent', QUEUE, { ratePerSecond }));
+    this.#bulkMs = BULK_MS;
+    const counts: number[] = [];
+    while (counts.length < BACKLOGS_MAX) {
+      await this.#fill('bulk', (this.#concurrency * RATE_MS) / BULK_MS);
+      await this.#fill('urgent', 2 * expected);
+      const first = this.#started.length;
+      await it.sleep(RATE_MS);
+      const count = this.#started.slice(first).filter((topic) => topic === 'urgent').length;
+      // Each end of the period may gain a job.
+      if (count >= 0.7 * expected && count <= expected + 2) return;
+      counts.push(count);
+    }
+    throw new Violation(`beside bulk jobs, ${counts.join(' and ')} urgent jobs have started instead of ${expected}`);
   }
 
   /** Fills both queues while all slots are occupied, and returns the order in which those jobs then start. */

@@ -3,6 +3,7 @@ import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
 import { FAILED_ATTEMPTS } from './failed-attempts.ts';
+import { LEASES } from './leases.ts';
 import { ON_CALL } from './on-call.ts';
 import { PRIORITIES } from './priorities.ts';
 import { QUEUE_EXPIRY } from './queue-expiry.ts';
@@ -18,4 +19,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   FAILED_ATTEMPTS,
   ON_CALL,
   PRIORITIES,
+  LEASES,
 ];

@@ -38,7 +38,7 @@ export class LeaseDurations {
   grant(leaseMs: number): Promise<void> | undefined {
     this.#grantedMs.set(leaseMs, this.#parts.nowMs());
     if (leaseMs <= this.#storedMs) return undefined;
-    return this.#storing?.then(() => this.grant(leaseMs)) ?? this.#store(leaseMs);
+    return this.#storing?.then(() => this.grant(leaseMs)) ?? this.#store(this.longestMs);
   }
 
   /** @param holdMs The current setting. @returns the work that was started, if any. */

@@ -1,6 +1,7 @@
 /** Mistakes in work queues and their dead letters: in the state machine, in its leader, in the relay and in the
  *  client. */
 import type { Mutant, TestedMutant } from '../mutant.ts';
+import { LEASE_MUTANTS } from './leases.ts';
 
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
@@ -63,9 +64,17 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     mistake: 'A queue earns no turns from the jobs of earlier queues.',
     edits: [{ file: PRIORITIES, from: 'lane.credit + 1 : 0', to: '0 : 0' }],
   },
+  ...LEASE_MUTANTS,
 ];
 
 export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
+  {
+    // Only one seed in thousands delays an ack until its job is dead.
+    id: 'late-ack-of-a-dead-job',
+    mistake: 'The `ack()` of a dead job resolves, although a redrive runs the job again.',
+    test: 'test/features/queues/leases.test.ts',
+    edits: [{ file: LEADER, from: "settlement.kind === 'ack' ? notCompleted(", to: 'false ? notCompleted(' }],
+  },
   {
     // Only one seed in thousands trims a running job while the next one of its key waits.
     id: 'removed-job-frees-its-key',

@@ -1,0 +1,52 @@
+/** Mistakes in the leases of workers, their budgets, and the rates of their queues. */
+import type { Mutant } from '../mutant.ts';
+
+const LEASES = 'src/features/queues/leader/leases.ts';
+const LEADER = 'src/features/queues/leader/queue-leader.ts';
+const WORKER = 'src/features/queues/leader/worker.ts';
+const CLIENT = 'src/client/queue/partition-jobs.ts';
+
+export const LEASE_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'lease-follows-the-setting',
+    mistake: 'A lower `holdMs` shortens the leases that workers already have.',
+    edits: [
+      { file: LEASES, from: 'Math.max(worker.untilMs, nowMs + settings.holdMs)', to: 'nowMs' },
+      { file: LEASES, from: 'isSilent(worker.untilMs, 0, nowMs)', to: 'isSilent(worker.untilMs, holdMs, nowMs)' },
+    ],
+  },
+  {
+    id: 'lease-duration-forgotten',
+    mistake: 'A new leader assumes that all leases last for the current `holdMs`.',
+    edits: [{ file: LEASES, from: 'log.state?.leaseMs ?? 0', to: '0' }],
+  },
+  {
+    id: 'given-up-job-not-reported',
+    mistake: 'A worker stops listing a started job that it has given up, and so gets the same delivery again.',
+    edits: [{ file: CLIENT, from: 'if (job.isBegun) this.#pending', to: 'if (false) this.#pending' }],
+  },
+  {
+    id: 'unlisted-job-always-resent',
+    mistake: 'A worker that restarts under its name gets its jobs again, and no delivery is counted.',
+    edits: [{ file: LEASES, from: 'mayResend === true || !this.#hasLevel', to: 'true' }],
+  },
+  {
+    id: 'free-handlers-cut-first',
+    mistake: 'A request above the limit of a worker loses its free handlers instead of its prefetching.',
+    edits: [{ file: 'src/protocol/leases.ts', from: 'Math.max(0, ahead - excess)', to: 'ahead' }],
+  },
+  {
+    id: 'budget-per-request',
+    mistake: 'Each concurrent request of a worker may lease as many jobs as the worker may have.',
+    edits: [
+      { file: WORKER, from: 'limit - this.#dispatched - this.#chosen', to: 'WORKER_JOBS_MAX - countOf(held)' },
+      { file: CLIENT, from: ' - held.length - this.#requested', to: ' - held.length' },
+      { file: 'src/client/queue/settlements.ts', from: 'sent.length < WORKER_JOBS_MAX', to: 'true' },
+    ],
+  },
+  {
+    id: 'surplus-uses-the-rate',
+    mistake: 'A job that a full worker returns has used up its slot of the rate.',
+    edits: [{ file: LEADER, from: 'jobs.isSurplus === true', to: 'false' }],
+  },
+];
