@@ -1,6 +1,6 @@
 /** Leases and budgets, as the requests of workers see them on a simulated cluster. */
 import { describe, expect, test } from 'vitest';
-import { WORKERS_MAX } from '../../../src/features/queues/leader/leases.ts';
+import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import { countOf } from '../../../src/features/queues/machine/index.ts';
 import { WORKER_JOBS_MAX } from '../../../src/protocol/index.ts';
 import { THREE } from '../../broker/support/clients.ts';
@@ -123,9 +123,9 @@ test('a leader forgets idle workers beyond its limit, but none that has a job', 
   const cluster = await withQueue(1, { holdMs: 3_600_000 });
   const on = await leaderOf(cluster);
   const { taken: held } = await cluster.wait(take(cluster, A));
-  const names = Array.from({ length: WORKERS_MAX + 50 }, (_, at) => `${at}`.padStart(32, '0'));
+  const names = Array.from({ length: QUEUE_LIMITS.workers + 50 }, (_, at) => `${at}`.padStart(32, '0'));
   while (names.length > 0) await cluster.wait(Promise.all(names.splice(0, 500).map((id) => take(cluster, id, { on }))));
   await cluster.time.advance(1_000);
-  expect((await describeQueue(cluster)).workers).toBe(WORKERS_MAX);
+  expect((await describeQueue(cluster)).workers).toBe(QUEUE_LIMITS.workers);
   expect((await cluster.wait(take(cluster, A, { held }))).notHeld).toEqual([]);
 });

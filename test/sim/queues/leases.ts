@@ -16,23 +16,26 @@ import { LeaseOracle } from './lease-oracle.ts';
 import { PlainWorker } from './plain-worker.ts';
 import { isStopped, listOf, none, settle, untilOver } from './settling.ts';
 
-const TOPIC = 'leased';
+/** The queue of this topic has tiny internal limits. */
+const CRAMPED_TOPIC = 'leased-cramped';
 const QUEUE = 'render';
 const DAY_MS = 24 * 3_600_000;
 /** The upper end for settings that have no documented maximum. */
 const COUNT_MAX = 2 ** 31 - 1;
 /** The longest lease of workers that crash, because the run has to outlast it. */
 const CRASHING_HOLD_MS_MAX = 8_000;
+const SHORT_JOB_MS = 50;
 const LONG_JOB_MS = 4_000;
 const SETTLE_MS = 60_000;
-const FAN_OUT = 'fan-out';
+/** The values of jobs: one appends many short ones, and long ones run while `holdMs` is lowered. */
+const [FAN_OUT, SHORT, LONG] = ['fan-out', 's', 'long'];
 const FAN_OUT_JOBS = 2.2 * WORKER_JOBS_MAX;
 const UNLIMITED = { paused: false, ratePerSecond: null, ratePerKey: null, holdMs: SESSION_MS_MIN, backoffMs: [0] };
 
 /**
  * - `crashing`: workers die, leave and restart, one of them under a fixed name.
  * - `steady`: workers only pause, so leases may be as long as the maximum.
- * - `flood`: one worker with the highest concurrency and instant handlers reaches its limit of jobs.
+ * - `flood`: one worker with the highest concurrency and fast handlers reaches its limit of jobs.
  */
 const MODES = ['crashing', 'crashing', 'crashing', 'steady', 'steady', 'flood'] as const;
 
@@ -43,6 +46,11 @@ export const LEASES: Workload = {
   excludes: ['clock-jump', 'upgrade'],
   settleMs: 2 * SETTLE_MS,
   shape: () => ({ chaosMsMin: 6_000 }),
+  options(random) {
+    const small = (): number => within(random, 1, 6);
+    const limits = { open: small(), ahead: small(), workerJobs: small(), workers: small() };
+    return { queueLimits: new Map([[CRAMPED_TOPIC, limits]]) };
+  },
   create: (context) => ({ run: (it) => new ChangingQueue(it, context).run() }),
 };
 
@@ -55,6 +63,7 @@ class ChangingQueue {
   readonly #it: SimClient;
   readonly #context: WorkloadContext;
   readonly #mode: (typeof MODES)[number];
+  readonly #topic: string;
   readonly #isAtMostOnce: boolean;
   readonly #oracle: LeaseOracle;
   readonly #workers: SimClient[] = [];
@@ -63,6 +72,7 @@ class ChangingQueue {
     this.#it = it;
     this.#context = context;
     this.#mode = it.random.pick(MODES);
+    this.#topic = this.#mode !== 'flood' && it.random.chance(0.4) ? CRAMPED_TOPIC : 'leased';
     this.#isAtMostOnce = this.#mode !== 'flood' && it.random.chance(0.3);
     this.#oracle = new LeaseOracle(this.#isAtMostOnce, context.fail);
   }
@@ -73,16 +83,16 @@ class ChangingQueue {
     const [isFlood, isCrashing] = [this.#mode === 'flood', this.#mode === 'crashing'];
     const partitions = isFlood ? 1 : random.pick([1, 2]);
     const first = { holdMs: this.#holdMs(), maxDeliveries: this.#isAtMostOnce ? 1 : 8, deadLetters: false } as const;
-    await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, partitions }));
-    await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, ...first }));
+    await retry(it, [], () => sdk.admin.ensureTopic({ name: this.#topic, partitions }));
+    await retry(it, [], () => sdk.admin.ensureQueue({ topic: this.#topic, name: QUEUE, ...first }));
     const slots = isFlood ? ['renderer1'] : ['renderer1', 'renderer2'];
     const members = new Members({ it, slots, newClient: this.#context.newClient, workOf: (own) => this.#workOf(own) });
     members.startAll();
     const end = new AbortController();
-    if (isCrashing) new PlainWorker(it, this.#oracle, TOPIC, QUEUE).run(end.signal).catch(this.#context.fail);
+    if (isCrashing) new PlainWorker(it, this.#oracle, this.#topic, QUEUE).run(end.signal).catch(this.#context.fail);
     await Promise.all([
       this.#duringFaults(400, () => this.#append(it, 'page', 1 + random.below(3))),
-      this.#duringFaults(1_500, () => sdk.admin.setQueue(TOPIC, QUEUE, this.#change())),
+      this.#duringFaults(1_500, () => sdk.admin.setQueue(this.#topic, QUEUE, this.#change())),
       this.#duringFaults(6_000, async () => this.#pause()),
       isCrashing && members.disturbUntilHealed(),
     ]);
@@ -92,12 +102,21 @@ class ChangingQueue {
       return this.#unfinished();
     };
     await settle(it, drained, SETTLE_MS);
-    if (isFlood) {
-      await retry(it, [], () => this.#append(it, FAN_OUT, 1));
-      await settle(it, drained);
-    }
+    await (isFlood ? retry(it, [], () => this.#append(it, FAN_OUT, 1)) : this.#lowerHoldMs());
+    await settle(it, drained, SETTLE_MS);
     end.abort();
     await members.drain();
+  }
+
+  /** During the faults, a lease rarely lasts long enough for this. New key rules also replace the queue's leader. */
+  async #lowerHoldMs(): Promise<void> {
+    const it = this.#it;
+    const set = (change: QueueChanges) => retry(it, [], () => it.sdk.admin.setQueue(this.#topic, QUEUE, change));
+    await set({ holdMs: this.#holdMsMax, order: 'none', perKey: null });
+    await it.sleep(SESSION_MS_MIN / 2);
+    await retry(it, [], () => this.#append(it, LONG, 2));
+    await it.sleep(it.random.below(SESSION_MS_MIN));
+    await set({ holdMs: SESSION_MS_MIN, perKey: it.random.pick([null, 2]) });
   }
 
   async #duringFaults(pauseMsMax: number, act: () => Promise<unknown>): Promise<void> {
@@ -111,11 +130,15 @@ class ChangingQueue {
 
   #append({ sdk, random }: SimClient, value: string, count: number): Promise<unknown> {
     const key = random.pick(['a', 'b', 'c', 'd']);
-    return sdk.topic(TOPIC, utf8).appendBatch(Array.from({ length: count }, () => ({ key, value })));
+    return sdk.topic(this.#topic, utf8).appendBatch(Array.from({ length: count }, () => ({ key, value })));
   }
 
   #holdMs(): number {
-    return within(this.#it.random, SESSION_MS_MIN, this.#mode === 'crashing' ? CRASHING_HOLD_MS_MAX : SESSION_MS_MAX);
+    return within(this.#it.random, SESSION_MS_MIN, this.#holdMsMax);
+  }
+
+  get #holdMsMax(): number {
+    return this.#mode === 'crashing' ? CRASHING_HOLD_MS_MAX : SESSION_MS_MAX;
   }
 
   #change(): QueueChanges {
@@ -157,7 +180,7 @@ class ChangingQueue {
     const onFailure = (error: unknown): void => {
       if (!LogError.is(error) || !error.retriable) this.#context.fail(new Violation(`a worker has ended: ${error}`));
     };
-    const queue = sdk.topic(TOPIC, utf8).queue(QUEUE);
+    const queue = sdk.topic(this.#topic, utf8).queue(QUEUE);
     return {
       run: () => queue.work((job) => this.#handle(own, job), options).closed.catch(onFailure),
       drain: () => stopping.abort(),
@@ -170,8 +193,10 @@ class ChangingQueue {
     let isOver = false;
     const isRunning = (): boolean => !isOver && !signal.aborted && !isStopped(own);
     this.#oracle.started({ worker, partition, offset, grant, isReported: true, isRunning });
-    if (job.value === FAN_OUT) await this.#append(own, '', FAN_OUT_JOBS).catch(none);
+    if (job.value === FAN_OUT) await this.#append(own, SHORT, FAN_OUT_JOBS).catch(none);
     if (this.#mode !== 'flood' && !world.isOver) await own.sleep(random.below(random.pick([10, LONG_JOB_MS])));
+    if (job.value === SHORT) await own.sleep(SHORT_JOB_MS);
+    if (job.value === LONG && job.deliveries === 1) await own.sleep(LONG_JOB_MS);
     isOver = true;
     if (!world.isOver && random.chance(0.2)) throw new Error('The renderer is busy.');
   }
@@ -179,11 +204,11 @@ class ChangingQueue {
   /** Lifts the limits, which a delayed change may bring back, and ends long delays. @returns what is left to do. */
   async #unfinished(): Promise<string | undefined> {
     const { admin } = this.#it.sdk;
-    await admin.setQueue(TOPIC, QUEUE, UNLIMITED).catch(none);
-    const postponed = await listOf(admin.listJobs(TOPIC, QUEUE, { state: 'postponed' })).catch(none);
-    for (const { job } of postponed ?? []) await admin.runJob(TOPIC, QUEUE, job).catch(none);
+    await admin.setQueue(this.#topic, QUEUE, UNLIMITED).catch(none);
+    const postponed = await listOf(admin.listJobs(this.#topic, QUEUE, { state: 'postponed' })).catch(none);
+    for (const { job } of postponed ?? []) await admin.runJob(this.#topic, QUEUE, job).catch(none);
     await this.#it.sleep(500);
-    const { partitions } = (await admin.describeQueue(TOPIC, QUEUE).catch(none)) ?? {};
+    const { partitions } = (await admin.describeQueue(this.#topic, QUEUE).catch(none)) ?? {};
     if (partitions?.every(({ held, waiting, leaving, lag }) => held + waiting + leaving + lag === 0)) return undefined;
     return `a queue with workers has unfinished jobs: ${JSON.stringify(partitions?.map(({ jobs }) => jobs))}`;
   }

@@ -8,8 +8,6 @@ import {
   DELIVERIES_DEFAULT,
   type JobDemand,
   type JobRange,
-  QUEUE_AHEAD_MAX,
-  QUEUE_OPEN_MAX,
   type TakenRange,
   withinBudget,
 } from '../../../protocol/index.ts';
@@ -26,6 +24,7 @@ import { RateLimit } from '../rate.ts';
 import { Candidates } from './candidates.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import { letterCopies } from './letter-copies.ts';
+import { limitsOf, type QueueLimits } from './limits.ts';
 import { OrderBarrier } from './order-barrier.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
@@ -51,6 +50,7 @@ export class Dispatcher {
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
+  readonly #limits: QueueLimits;
   readonly #reader: RangeReader;
   readonly #poisonJobs: PoisonJobs;
   readonly #rate: RateLimit;
@@ -67,6 +67,7 @@ export class Dispatcher {
     this.#context = context;
     this.#queue = queue;
     this.#log = log;
+    this.#limits = limitsOf(context, queue.topic);
     this.#onLogClosed = onLogClosed;
     const { env, time, nextTick } = context;
     const { rules, topicId, name } = queue;
@@ -75,7 +76,7 @@ export class Dispatcher {
     const parts = { nextTick, queue: state, found: (nonJobs: readonly OffsetRange[]) => this.#found(nonJobs) };
     const barrier = OrderBarrier.of(context, queue, log, () => this.candidates.tick(true, env.clock.nowMs()));
     this.#barrier = barrier;
-    const keyed = { ...parts, reads, barrier, indexedMax: context.options.keyIndexMax };
+    const keyed = { ...parts, reads, barrier, limits: this.#limits, indexedMax: context.options.keyIndexMax };
     this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...keyed, rules });
     const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
     this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });
@@ -96,9 +97,9 @@ export class Dispatcher {
     if (this.#barrier?.holdsAll === true) {
       return 'jobs of this new partition wait until those before them in other partitions are settled';
     }
-    if (this.#isFull()) return `${QUEUE_OPEN_MAX} records are open: only these are delivered`;
-    if ((this.#log.state?.ahead.runCount ?? 0) < QUEUE_AHEAD_MAX) return this.candidates.blockedReason;
-    return `${QUEUE_AHEAD_MAX} ranges of records were delivered ahead of others: the oldest go first`;
+    if (this.#isFull()) return `${this.#limits.open} records are open: only these are delivered`;
+    if ((this.#log.state?.ahead.runCount ?? 0) < this.#limits.ahead) return this.candidates.blockedReason;
+    return `${this.#limits.ahead} ranges of records were delivered ahead of others: the oldest go first`;
   }
 
   /** Ends the long polls. The log must have been ended first. */
@@ -391,7 +392,7 @@ export class Dispatcher {
   }
 
   #isFull(): boolean {
-    return (this.#log.state?.open.size ?? 0) >= QUEUE_OPEN_MAX;
+    return (this.#log.state?.open.size ?? 0) >= this.#limits.open;
   }
 
   /** How many jobs may be dispatched now. */

@@ -8,11 +8,12 @@
  */
 import { Fifo } from '../../../base/fifo.ts';
 import type { TopicLog } from '../../../node/index.ts';
-import { firstLeftBy, markerIn, QUEUE_AHEAD_MAX, QUEUE_OPEN_MAX } from '../../../protocol/index.ts';
+import { firstLeftBy, markerIn } from '../../../protocol/index.ts';
 import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from '../machine/index.ts';
 import { Candidates, type CandidatesParts, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { unsettledOffsets } from './jobs.ts';
+import { QUEUE_LIMITS, type QueueLimits } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
@@ -50,6 +51,7 @@ export interface KeyedParts extends CandidatesParts {
   readonly reads: TopicLog['reads'];
   /** See OrderBarrier. */
   readonly barrier?: { holds(keyHash: number): boolean } | undefined;
+  readonly limits?: QueueLimits;
   /** Overrides INDEXED_MAX. */
   readonly indexedMax?: number | undefined;
 }
@@ -116,6 +118,10 @@ export class KeyedCandidates extends Candidates {
       });
     }
     return this.#hasNew ? undefined : this.#reading;
+  }
+
+  get #limits(): QueueLimits {
+    return this.#parts.limits ?? QUEUE_LIMITS;
   }
 
   get #isIndexFull(): boolean {
@@ -234,7 +240,7 @@ export class KeyedCandidates extends Candidates {
   override takeNew(max: number): readonly WantedRange[] {
     const queue = this.#parts.queue();
     if (queue === undefined || max <= 0) return [];
-    const isLimited = queue.ahead.runCount >= QUEUE_AHEAD_MAX;
+    const isLimited = queue.ahead.runCount >= this.#limits.ahead;
     const chosen: WantedRange[] = [];
     for (const key of isLimited ? this.#oldest(queue, max) : this.#next()) {
       const offset = this.#firstOf(key, queue);
@@ -547,9 +553,9 @@ export class KeyedCandidates extends Candidates {
     const queue = this.#parts.queue();
     if (!key.favorsNew || queue === undefined || this.#freeSlots(key) !== 1) return false;
     const offset = this.#firstOf(key, queue);
-    if (offset === undefined || queue.open.size >= QUEUE_OPEN_MAX || !this.#mayDispatch(key, queue)) return false;
+    if (offset === undefined || queue.open.size >= this.#limits.open || !this.#mayDispatch(key, queue)) return false;
     // With too many gaps, only the oldest record is certain to be chosen.
-    if (queue.ahead.runCount >= QUEUE_AHEAD_MAX && offset !== queue.next) return false;
+    if (queue.ahead.runCount >= this.#limits.ahead && offset !== queue.next) return false;
     this.#ready.add(key);
     // The next tick offers the retry again, in case the new job is dropped meanwhile.
     this.#touched.add(key);

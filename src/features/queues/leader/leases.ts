@@ -1,7 +1,7 @@
 /** The workers of one queue in one partition, as its leader knows them. It renews their leases, and revokes them. */
 import { isSilent } from '../../../broker/running-time.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
-import { firstChars, type TakenRange, WORKER_JOBS_MAX } from '../../../protocol/index.ts';
+import { firstChars, type TakenRange } from '../../../protocol/index.ts';
 import { expiredAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
@@ -16,19 +16,20 @@ import {
 } from '../machine/index.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { LeaseDurations } from './lease-durations.ts';
+import { limitsOf, type QueueLimits } from './limits.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { RemovedLeases } from './removed-leases.ts';
 import type { Leased, Resend } from './unlisted-jobs.ts';
 import { Worker } from './worker.ts';
 
-/** Beyond this number of workers, those without a job or a request are forgotten before their leases end. */
-export const WORKERS_MAX = 10_000;
 const WORKER_NAME_CHARS_MAX = 100;
 
 export interface Renewal {
   readonly worker: Worker;
   /** The jobs that the request does not list, and that are to be sent again. */
   readonly missing: readonly TakenRange[];
+  /** See Worker.budgetOf(). */
+  readonly budget: () => number;
   /** Set if the response must wait until the duration of the lease is stored. */
   readonly storing: Promise<void> | undefined;
 }
@@ -38,6 +39,7 @@ export class Leases {
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
   readonly #dispatcher: Dispatcher;
+  readonly #limits: QueueLimits;
   readonly #durations: LeaseDurations;
   readonly #workers = new Map<string, Worker>();
   readonly #removed = new RemovedLeases();
@@ -50,6 +52,7 @@ export class Leases {
     this.#context = context;
     this.#queue = queue;
     this.#log = log;
+    this.#limits = limitsOf(context, queue.topic);
     this.#dispatcher = dispatcher;
     const storedMs = log.state?.leaseMs ?? 0;
     this.#unknownUntilMs = context.time.nowMs + storedMs;
@@ -92,8 +95,9 @@ export class Leases {
     worker.endPoll?.();
     this.#removed.onRequest(request);
     const resend = this.#resendFor(request, settings);
-    const missing = worker.unlisted.update(state.leasedBy(id), request, resend, WORKER_JOBS_MAX - countOf(held), nowMs);
-    return { worker, missing, storing: this.#durations.grant(settings.holdMs) };
+    const room = this.#limits.workerJobs - countOf(held);
+    const missing = worker.unlisted.update(state.leasedBy(id), request, resend, room, nowMs);
+    return { worker, missing, budget: worker.budgetOf(room), storing: this.#durations.grant(settings.holdMs) };
   }
 
   tick(state: Queue, holdMs: number): void {
@@ -113,7 +117,7 @@ export class Leases {
       } else if (hasJobs) {
         const expired = worker.unlisted.expired(leased, leaseMs, nowMs);
         if (expired.size > 0) this.#track(id, this.#revokeUnlisted(worker, expired));
-      } else if (this.#workers.size > WORKERS_MAX && worker.request === undefined && !this.#removed.has(id)) {
+      } else if (this.#workers.size > this.#limits.workers && worker.request === undefined && !this.#removed.has(id)) {
         this.#unknownUntilMs = Math.max(this.#unknownUntilMs, worker.untilMs);
         this.forget(id);
       }

@@ -142,7 +142,7 @@ export class QueueLeader {
 
   async #serve(
     request: TakeRequest,
-    { worker, missing, storing }: Renewal,
+    { worker, missing, budget, storing }: Renewal,
     settings: CatalogQueue,
     signal: AbortSignal | undefined,
   ): Promise<TakeAnswer> {
@@ -150,7 +150,7 @@ export class QueueLeader {
     const { holdMs } = settings;
     const { env } = this.#context;
     const settled = this.#storeAndSettle(settle, settings, worker);
-    const capacity = { recordsMax: recordsMax - countOf(missing), ahead, bytesMax, budget: worker.budgetOf(request) };
+    const capacity = { recordsMax: recordsMax - countOf(missing), ahead, bytesMax, budget };
     const released = isLeaving ? this.#release(worker, settle) : undefined;
     const dispatching = isLeaving ? NOTHING : this.#dispatcher.dispatch(worker, capacity, settings);
     const revoked = revokedJobs(this.#log.state, request);

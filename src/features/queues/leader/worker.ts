@@ -1,7 +1,7 @@
 /** What the leader of a queue's partition keeps in memory about a worker, and how it compares their views of leases. */
-import { type JobRange, WORKER_JOBS_MAX } from '../../../protocol/index.ts';
+import type { JobRange } from '../../../protocol/index.ts';
 import type { TakeRequest } from '../calls.ts';
-import { countOf, type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
+import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
 import { UnlistedJobs } from './unlisted-jobs.ts';
 
 /** A worker starts or returns a prefetched job within this time. */
@@ -36,10 +36,11 @@ export class Worker {
   /**
    * The budget of the request that has just renewed the lease. It is shared with the worker's other requests, so that
    * their responses together never bring more jobs than the next request may list.
+   * @param room How many jobs the worker may have beside those that the request lists as held.
    * @returns a function that tells how many more jobs may be chosen.
    */
-  budgetOf({ held }: TakeRequest): () => number {
-    const limit = this.#dispatched + WORKER_JOBS_MAX - countOf(held) - this.unlisted.size;
+  budgetOf(room: number): () => number {
+    const limit = this.#dispatched + room - this.unlisted.size;
     return () => limit - this.#dispatched - this.#chosen;
   }
 

@@ -39,7 +39,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     id: 'budget-per-request',
     mistake: 'Each concurrent request of a worker may lease as many jobs as the worker may have.',
     edits: [
-      { file: WORKER, from: 'limit - this.#dispatched - this.#chosen', to: 'WORKER_JOBS_MAX - countOf(held)' },
+      { file: WORKER, from: 'limit - this.#dispatched - this.#chosen', to: 'room - this.unlisted.size' },
       { file: CLIENT, from: ' - held.length - this.#requested', to: ' - held.length' },
       { file: 'src/client/queue/settlements.ts', from: 'sent.length < WORKER_JOBS_MAX', to: 'true' },
     ],
