@@ -92,7 +92,8 @@ export class Plan {
     const without = [...(options.without ?? []), ...this.workloads.flatMap(({ workload }) => workload.excludes ?? [])];
     const random = new Prng(seed);
     this.random = random;
-    const shape: Shape = Object.assign({}, ...this.workloads.map(({ workload, random }) => workload.shape?.(random)));
+    const shapes = this.workloads.map(({ workload, random }) => workload.shape?.(random));
+    const shape: Shape = Object.assign({}, ...shapes);
     const size = Math.max(random.pick([3, 3, 3, 3, 5]), shape.nodesMin ?? 0);
     const nodeIds = Array.from({ length: Math.min(size, options.nodes ?? size) }, (_, at) => `n${at + 1}`);
     // Features that were added later use streams of their own, so that older seeds stay the same runs where these are
@@ -152,7 +153,7 @@ export class Plan {
       .filter((name) => !without.includes(name))
       // Owners of a lock and workers measure their silence themselves.
       .filter((name) => name === 'groups' || name === 'streams' || !hasDrift);
-    const chaosMs = Math.max(random.pick([1_500, 3_000, 6_000]), shape.chaosMsMin ?? 0);
+    const chaosMs = Math.max(random.pick([1_500, 3_000, 6_000]), ...shapes.map((each) => each?.chaosMsMin ?? 0));
     this.chaosMs = options.chaosMs ?? chaosMs;
     this.paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
     this.clusterSeed = random.below(2 ** 31);

@@ -88,7 +88,7 @@ describe('a worker that may have started a job that it does not list', () => {
       await cluster.time.advance(500);
     }
     expect(deliveries).toEqual(expected);
-    expect((await describeQueue(cluster)).partitions).toMatchObject([{ held: 0, dead: 1 }]);
+    expect(await describeQueue(cluster)).toMatchObject({ partitions: [{ held: 0, dead: 1 }] });
   });
 
   test('keeps the job if a later request lists it', async () => {
@@ -126,6 +126,6 @@ test('a leader forgets idle workers beyond its limit, but none that has a job', 
   const names = Array.from({ length: QUEUE_LIMITS.workers + 50 }, (_, at) => `${at}`.padStart(32, '0'));
   while (names.length > 0) await cluster.wait(Promise.all(names.splice(0, 500).map((id) => take(cluster, id, { on }))));
   await cluster.time.advance(1_000);
-  expect((await describeQueue(cluster)).workers).toBe(QUEUE_LIMITS.workers);
+  expect(await describeQueue(cluster)).toMatchObject({ workers: QUEUE_LIMITS.workers });
   expect((await cluster.wait(take(cluster, A, { held }))).notHeld).toEqual([]);
 });

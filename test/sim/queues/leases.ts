@@ -5,6 +5,7 @@
 import type { QueueChanges } from '../../../src/client/admin.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
+import { LEASES_LEVEL } from '../../../src/features/queues/machine/index.ts';
 import { LogError, SESSION_MS_MAX, SESSION_MS_MIN, WORKER_JOBS_MAX } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { SimClient } from '../clients/client-world.ts';
@@ -42,8 +43,9 @@ const MODES = ['crashing', 'crashing', 'crashing', 'steady', 'steady', 'flood'] 
 export const LEASES: Workload = {
   name: 'worker-leases',
   chance: 0.1,
-  // Backoff relies on the wall clocks of the nodes, and durations of leases are stored from feature level 11.
-  excludes: ['clock-jump', 'upgrade'],
+  // Backoff relies on the wall clocks of the nodes.
+  excludes: ['clock-jump'],
+  levelMin: LEASES_LEVEL,
   settleMs: 2 * SETTLE_MS,
   shape: () => ({ chaosMsMin: 6_000 }),
   options(random) {
