@@ -3,11 +3,13 @@ import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
 import { FAILED_ATTEMPTS } from './failed-attempts.ts';
+import { GROWING_ORDER } from './growing-order.ts';
 import { LEASES } from './leases.ts';
 import { ON_CALL } from './on-call.ts';
 import { PRIORITIES } from './priorities.ts';
 import { QUEUE_EXPIRY } from './queue-expiry.ts';
 import { QUEUE_SETTINGS } from './queue-settings.ts';
+import { REDRIVES } from './redrives.ts';
 
 /** The workloads of schedules, steps and the administration of queues. */
 export const JOB_WORKLOADS: readonly Workload[] = [
@@ -17,6 +19,8 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   DROP_JOBS,
   QUEUE_EXPIRY,
   FAILED_ATTEMPTS,
+  REDRIVES,
+  GROWING_ORDER,
   ON_CALL,
   PRIORITIES,
   LEASES,

@@ -86,7 +86,19 @@ export class OrderWorker implements Work {
         if (winner !== undefined) this.#oracle.answered(story, name, winner);
         return this.#oracle.raceEnded(story, name, winner ?? 'the sleep');
       }
+      default:
+        await this.#nest(attempt, part, name);
+        await this.#step(attempt, `${name}a`);
+        return await this.#step(attempt, `${name}b`);
     }
+  }
+
+  #nest(attempt: Attempt, part: 'deadline' | 'quorum' | 'both', name: string): Promise<unknown> {
+    const [answer, never] = [name, `${name} canceled`].map((each) => this.#waitFor(attempt, each));
+    const sleep = attempt.job.sleep(name, this.#it.random.below(LIMIT_MS_MAX));
+    if (part === 'deadline') return Promise.race([Promise.all([answer, never]), sleep]);
+    if (part === 'quorum') return Promise.race([Promise.all([answer, sleep]), never]);
+    return Promise.all([Promise.race([never, sleep]), answer]);
   }
 
   /** People seldom answer close to a deadline, so the worker sends answers itself, at a timeout and after it. */

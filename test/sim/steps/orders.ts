@@ -10,6 +10,7 @@ export const QUEUE = 'ship';
  * - `fallback`: a step whose failure is caught, and then an answer.
  * - `nap`: the job is postponed for a moment. `park`: it is postponed beyond the end of the run.
  * - `sleep`: a sleep. `timeout`: an answer with a timeout. `remind`: an answer and a sleep in Promise.race().
+ * - `deadline`, `quorum`: an all() that loses or wins a race(). `both`: a race() in an all().
  */
 export type Part =
   | 'step'
@@ -22,7 +23,10 @@ export type Part =
   | 'park'
   | 'sleep'
   | 'timeout'
-  | 'remind';
+  | 'remind'
+  | 'deadline'
+  | 'quorum'
+  | 'both';
 
 export interface Order {
   readonly name: string;
@@ -30,8 +34,9 @@ export interface Order {
 }
 
 const WAITING: readonly Part[] = ['wait', 'either', 'beside', 'fallback'];
-const ASKING: readonly Part[] = [...WAITING, 'park', 'timeout', 'remind'];
-export const TIMED: readonly Part[] = ['sleep', 'timeout', 'remind'];
+const NESTED: readonly Part[] = ['deadline', 'quorum', 'both'];
+const ASKING: readonly Part[] = [...WAITING, 'park', 'timeout', 'remind', ...NESTED];
+export const TIMED: readonly Part[] = ['sleep', 'timeout', 'remind', ...NESTED];
 const PARTS: readonly Part[] = [...WAITING, 'parallel', 'nap', 'park'];
 
 /** A run uses only some kinds of parts, so that these meet each other more often. */
@@ -39,7 +44,7 @@ export function someParts(random: Prng): readonly Part[] {
   return ['step', 'wait', ...PARTS.filter((part) => random.chance(part === 'park' ? 0.25 : 0.5))];
 }
 
-/** The names under which people answer. Nobody gives the other answer of `either`. */
+/** The names under which people answer. Nobody gives the other answer of `either` or a nested part. */
 export function questionsOf({ parts }: Order): readonly string[] {
   return parts.flatMap((part, at) => (ASKING.includes(part) ? [`${part}${at}`] : []));
 }

@@ -1,0 +1,66 @@
+/** Mistakes that lose, merge or block unfinished jobs. */
+import type { Mutant } from '../mutant.ts';
+
+const QUEUES = 'src/features/queues';
+const KEYED = `${QUEUES}/leader/keyed-candidates.ts`;
+
+export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'letter-of-open-job-expires',
+    mistake: 'Retention by age removes the dead letter of a redriven job.',
+    edits: [{ file: 'src/node/maintenance.ts', from: 'await this.#parts.release(partition, before)', to: 'before' }],
+  },
+  {
+    id: 'erased-job-ignores-letter',
+    mistake: 'A redriven job whose record was erased is skipped, although its dead letter has the record.',
+    edits: [
+      {
+        file: `${QUEUES}/leader/range-reader.ts`,
+        from: 'this.#copies.isOpen(offset)',
+        to: 'offset < this.#reads.earliest && this.#copies.isOpen(offset)',
+      },
+    ],
+  },
+  {
+    id: 'idle-stream-takes-its-jobs',
+    mistake: 'An idle stream is deleted with its unfinished jobs.',
+    edits: [{ file: `${QUEUES}/unfinished-streams.ts`, from: 'after < last', to: 'false' }],
+  },
+  {
+    id: 'job-id-in-headers',
+    mistake: 'A redriven job has its id in a header, which its handler forwards to other jobs.',
+    edits: [`${QUEUES}/leader/letter-copies.ts`, 'src/client/queue/client-job.ts'].map((file) => ({
+      file,
+      from: 'producerHeaders(record.headers)',
+      to: 'record.headers',
+    })),
+  },
+  {
+    id: 'order-barrier-inferred',
+    mistake: 'The order barrier of an added partition is not stored, and blocks all keys.',
+    edits: [
+      {
+        file: `${QUEUES}/leader/order-barrier.ts`,
+        from: 'this.#context.host.catalog.level >= BARRIER_LEVEL',
+        to: 'false',
+      },
+    ],
+  },
+  {
+    id: 'order-barrier-holds-no-key',
+    mistake: 'A job in an added partition overtakes an older job of its key.',
+    edits: [{ file: KEYED, from: 'this.#parts.barrier?.holds(key.keyHash) === true', to: 'false' }],
+  },
+  {
+    id: 'postponed-keys-fill-index',
+    mistake: 'The keys of postponed jobs stay in the read-ahead index until it is full.',
+    edits: [{ file: KEYED, from: 'if (!isIdle) return;', to: 'if (!isIdle || !mayDispatch) return;' }],
+  },
+  {
+    id: 'nested-race-loser-blocks',
+    mistake: 'A wait that has lost a nested race still blocks its job.',
+    edits: [
+      { file: 'src/client/queue/attempt.ts', from: 'this.#closed === undefined && group.mayContinue', to: 'false' },
+    ],
+  },
+];
