@@ -182,7 +182,7 @@ export interface JobExport {
   readonly originalPartitions: number;
   /** The next redrive searches the dead-letter topic for letters of jobs below this offset. */
   readonly unscannedBelow?: number | undefined;
-  /** In an added partition of an ordered queue: for each earlier partition, the offset below which its jobs go first. */
+  /** For each partition before an added one of an ordered queue, the offset below which its jobs go first. */
   readonly orderBarrier?: readonly number[] | undefined;
   /** `from` of the next page. Absent on the last page. */
   readonly next?: number | undefined;

@@ -43,7 +43,7 @@ export class DeadJobPruner {
     );
   }
 
-  /** Gives up the dead letters that retention is about to remove, except those of redriven jobs. See LetterRetention. */
+  /** Gives up dead letters that are about to expire, except those of redriven jobs. See LetterRetention. */
   async release(
     jobs: Jobs,
     { letterGroup, from, before }: CallOf<'release-letters', QueueCalls>,
