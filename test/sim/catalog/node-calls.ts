@@ -104,9 +104,17 @@ export class NodeCalls {
     const it = this.#it;
     const { scheduler } = it.process;
     const endMs = scheduler.nowMs + EFFECT_MS;
-    while ((await holds()) !== true) {
-      if (scheduler.nowMs >= endMs) return this.#anomalies.add(kind, `${problem} at ${scheduler.nowMs}`);
-      await it.sleep(100);
+    // The calls overlap, because one that needs the broken link takes until its time limit.
+    const polls: Promise<void>[] = [];
+    let hasHeld = false;
+    const poll = async (): Promise<void> => {
+      if ((await holds()) === true) hasHeld = true;
+    };
+    while (!hasHeld && scheduler.nowMs < endMs) {
+      polls.push(poll());
+      await it.sleep(150);
     }
+    if (!hasHeld) this.#anomalies.add(kind, `${problem} at ${scheduler.nowMs}`);
+    await Promise.all(polls);
   }
 }

@@ -40,13 +40,16 @@ const recreateTopic: Scenario = async (admin, { random, anomalies, view, isCalm 
   const isDelayed = random.chance(0.3);
   return {
     async run(it, calls) {
-      // The other two calls race the deletion.
-      const deleting = calls.change('deleted the topic', remove, 'TOPIC_NOT_FOUND');
-      const racing = [create, pause].map((call, at) =>
-        it.sleep((at + 1) * random.next()).then(() => calls.onAny(call)),
-      );
+      const racing: Promise<unknown>[] = [];
+      // The other two calls follow through the same node, while the deletion is in flight.
+      const removeInRace = (api: BrokerApi): Promise<object> => {
+        const calling = racing.length === 0 ? [create, pause] : [];
+        racing.push(...calling.map((call, at) => it.sleep(0.1 * (at + 1)).then(() => calls.on(api.nodeId, call))));
+        return remove(api);
+      };
+      const deleted = await calls.change('deleted the topic', removeInRace, 'TOPIC_NOT_FOUND');
       await Promise.all([
-        calls.expectObeyed(await deleting, 'deleted-topic', isForOldTopic),
+        calls.expectObeyed(deleted, 'deleted-topic', isForOldTopic),
         calls.change('created the topic', create, 'TOPIC_EXISTS'),
         ...racing,
       ]);
