@@ -1,12 +1,12 @@
 /** `mirror status` never shows an old report as the present. */
 // @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
 import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { logdrive } from '../../support/command.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { copy, HOUR_MS, intercepted, Mirror, QUICK, Region, until } from './support.ts';
 
 let eu: Region;

@@ -1,6 +1,5 @@
 /** Jobs that wait for an answer, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { foundClustersAt } from '../../support/initial-level.ts';
 import { AnswerWatcher } from '../../../src/features/queues/leader/answer-watcher.ts';
 import { awaitedIn } from '../../../src/features/queues/leader/awaited-names.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
@@ -13,6 +12,7 @@ import {
 } from '../../../src/protocol/index.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { A, B, leaderOf, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);

@@ -36,7 +36,7 @@ import {
   type TopicRef,
 } from '../../../src/protocol/index.ts';
 
-type Operations = Handlers<typeof TOPIC_OPERATIONS & Omit<typeof NODE_OPERATIONS, 'overview'>>;
+type Operations = Handlers<typeof TOPIC_OPERATIONS & Omit<typeof NODE_OPERATIONS, 'overview' | 'upgradeCluster'>>;
 
 interface FakeTopic {
   readonly name: string;
