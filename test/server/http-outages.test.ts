@@ -35,7 +35,8 @@ test('a partial take gets the jobs of other partitions, and says which settlemen
   const { partitions } = await cluster.wait(dependencies.broker.run('describeTopic', { topic: 'mails' }));
   const appendTo = (node: string, value: string) => {
     const where = { topic: { name: 'mails' }, partition: partitions.findIndex(({ leader }) => leader === node) };
-    return cluster.wait(dependencies.broker.append({ ...where, batch: batchOf([value]), redirect: false }));
+    const request = { ...where, batch: batchOf([value]), producer: undefined, redirect: false };
+    return cluster.wait(dependencies.broker.append(request));
   };
   await appendTo('n3', 'first');
   const [{ partition, offset, grant }] = (await take({})).jobs;
