@@ -38,7 +38,7 @@ test.each([
   { settings: { ratePerSecond: 2 }, partitions: 1, concurrency: 1, bulkMs: 220, least: 16 },
   { settings: { ratePerSecond: 2 }, partitions: 1, concurrency: 1, bulkMs: 1_400, least: 7 },
   { settings: { ratePerKey: 2 }, partitions: 1, concurrency: 4, bulkMs: 30, least: 17 },
-])('a queue gets its rate beside a busy queue of lower priority: %j', async (scene) => {
+])('a queue gets its rate beside a busy queue of lower priority: %j', { tags: 'slow' }, async (scene) => {
   const { settings, partitions, concurrency, bulkMs, least } = scene;
   await using broker = await testBroker();
   const client = broker.client();

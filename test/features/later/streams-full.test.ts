@@ -26,7 +26,7 @@ const fates: readonly Fate[] = ['done', 'killed before', 'killed after', 'failed
 const steps: readonly Step[] = ['accept', 'begin-batch', 'append', 'delivered', 'other'];
 const cases = steps.flatMap((step) => fates.flatMap((fate) => [1, 2].map((nth) => [step, fate, nth] as const)));
 
-test.each(cases)('other keys pass, each once and in order, when "%s" is %s at time %i', async (step, fate, nth) => {
+test.each(cases)('other keys pass, each once and in order, when "%s" is %s at time %i', { tags: 'slow' }, async (step, fate, nth) => {
   const logs = await full();
   const lists = [['ann 1'], ['new 1'], ['bob 1'], ['new 2', 'ann 2'], ['ann 3', 'cem 1'], ['cem 2'], ['bob 2']];
   const atMs = logs.nowMs + 2_000;

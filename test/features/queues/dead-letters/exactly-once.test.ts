@@ -24,7 +24,7 @@ const numbersIn = (logs: TwoLogs): number[] => logs.letters.map((letter) => Numb
 
 describe('every rejected record is a dead letter once', () => {
   const cases = STEPS.flatMap((step) => FATES.flatMap((fate) => [1, 2].map((nth) => [step, fate, nth] as const)));
-  test.each(cases)('when step "%s" is %s, in batch %i', async (step, fate, nth) => {
+  test.each(cases)('when step "%s" is %s, in batch %i', { tags: 'slow' }, async (step, fate, nth) => {
     const logs = new TwoLogs();
     logs.reject(values(0, 6, LARGE));
     let count = 0;
