@@ -68,7 +68,7 @@ describe('a record is the same through every interface', () => {
   beforeAll(async () => {
     cluster = await LiveCluster.start({ nodes: ['n1'], storage: 'memory' });
     client = await connect(cluster.urls);
-  }, 30_000);
+  });
   afterAll(async () => {
     await (client as Client | undefined)?.close();
     await (cluster as LiveCluster | undefined)?.stop();

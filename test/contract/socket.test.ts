@@ -2,6 +2,7 @@
  * The suite every socket of the client passes: over a real WebSocket on loopback, and in memory. Both are opened
  * towards a far end the test holds.
  */
+
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, test, vi } from 'vitest';
@@ -10,6 +11,7 @@ import type { SocketLike } from '../../src/client/connection/socket.ts';
 import { openNodeSocket } from '../../src/client/connection/socket-node.ts';
 import { SUBPROTOCOL } from '../../src/protocol/index.ts';
 import { MemorySocket } from '../client/support/memory-socket.ts';
+import { eventually } from '../support/eventually.ts';
 
 /** The far end of a socket under test. */
 interface FarEnd {
@@ -109,17 +111,6 @@ function farEndOf(peer: WebSocket): FarEnd {
   return far;
 }
 
-const DEADLINE_MS = 5_000;
-
-/** Turns of the event loop until the condition holds; real sockets answer when they answer. */
-async function until(isReached: () => boolean): Promise<void> {
-  const endMs = performance.now() + DEADLINE_MS;
-  while (!isReached()) {
-    if (performance.now() > endMs) throw new Error('not reached in time');
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-}
-
 /** Everything a socket calls, in order. */
 function record(socket: SocketLike): { readonly calls: string[]; readonly messages: Uint8Array[] } {
   const calls: string[] = [];
@@ -149,8 +140,8 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     const { socket, far, end } = await implementation.open();
     ends.push(end);
     const recorded = record(socket);
-    await until(() => recorded.calls.includes('open'));
-    await until(() => far() !== undefined);
+    await eventually(() => recorded.calls.includes('open'), { what: 'the socket event' });
+    await eventually(() => far() !== undefined, { what: 'the socket event' });
     return { socket, far: far(), ...recorded };
   }
 
@@ -164,10 +155,10 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     async (length) => {
       const { socket, far, messages } = await opened();
       socket.send([bytesOf(length)]);
-      await until(() => far.received.length === 1);
+      await eventually(() => far.received.length === 1, { what: 'the socket event' });
       expect(Buffer.compare(far.received[0]!, bytesOf(length))).toBe(0);
       far.send(bytesOf(length, 1));
-      await until(() => messages.length === 1);
+      await eventually(() => messages.length === 1, { what: 'the socket event' });
       expect(Buffer.compare(messages[0]!, bytesOf(length, 1))).toBe(0);
     },
   );
@@ -176,14 +167,16 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     const { socket, far, messages } = await opened();
     const beforeBytes = socket.receivedBytes ?? 0;
     far.sendPart?.(bytesOf(1_000));
-    await until(() => far.sendPart === undefined || (socket.receivedBytes ?? 0) >= beforeBytes + 1_000);
+    await eventually(() => far.sendPart === undefined || (socket.receivedBytes ?? 0) >= beforeBytes + 1_000, {
+      what: 'the socket event',
+    });
     expect(messages).toEqual([]);
   });
 
   test('joins the chunks of one send into one message and keeps the order of messages', async () => {
     const { socket, far } = await opened();
     for (let i = 0; i < 50; i++) socket.send([Uint8Array.of(i), bytesOf(i), Uint8Array.of(255)]);
-    await until(() => far.received.length === 50);
+    await eventually(() => far.received.length === 50, { what: 'the socket event' });
     far.received.forEach((message, i) => {
       expect(message).toEqual(Uint8Array.of(i, ...bytesOf(i), 255));
     });
@@ -193,7 +186,7 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     const { socket, far } = await opened();
     const chunk = bytesOf(100_000);
     socket.send([Uint8Array.of(1), chunk]);
-    await until(() => far.received.length === 1);
+    await eventually(() => far.received.length === 1, { what: 'the socket event' });
     expect(Buffer.compare(chunk, bytesOf(100_000))).toBe(0);
     expect(socket.bufferedBytes).toBe(0);
   });
@@ -205,7 +198,7 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     one.fill(0);
     socket.send([Uint8Array.of(1), large]);
     large.fill(0);
-    await until(() => far.received.length === 2);
+    await eventually(() => far.received.length === 2, { what: 'the socket event' });
     expect(Buffer.compare(far.received[0]!, bytesOf(300))).toBe(0);
     expect(Buffer.compare(far.received[1]!.subarray(1), bytesOf(1_000_000))).toBe(0);
   });
@@ -215,7 +208,7 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     const large = (n: number): Uint8Array => new Uint8Array(70_000 * (1 + (n % 3))).fill(n);
     for (let n = 0; n < 30; n++) {
       socket.send([Uint8Array.of(n), large(n)]);
-      if (n % 5 === 4) await until(() => far.received.length === n + 1);
+      if (n % 5 === 4) await eventually(() => far.received.length === n + 1, { what: 'the socket event' });
     }
     far.received.forEach((message, n) => {
       expect(Buffer.compare(message, Buffer.concat([Uint8Array.of(n), large(n)]))).toBe(0);
@@ -226,7 +219,9 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     const { socket, far, calls } = await opened();
     socket.send([bytesOf(200_000)]);
     socket.close(1000, 'done');
-    await until(() => far.closed !== undefined && calls.some((call) => call.startsWith('close')));
+    await eventually(() => far.closed !== undefined && calls.some((call) => call.startsWith('close')), {
+      what: 'the socket event',
+    });
     expect(far.received.map(({ length }) => length)).toEqual([200_000]);
     expect(far.closed).toEqual({ code: 1000 });
     socket.close(1000, 'again');
@@ -238,20 +233,20 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
   test("hears the other side's close with its code", async () => {
     const { far, calls } = await opened();
     far.close(4408, 'slow consumer');
-    await until(() => calls.includes('close 4408'));
+    await eventually(() => calls.includes('close 4408'), { what: 'the socket event' });
     expect(calls.at(-1)).toBe('close 4408');
   });
 
   test('a connection that breaks is closed with 1006', async () => {
     const { far, calls } = await opened();
     far.cut();
-    await until(() => calls.includes('close 1006'));
+    await eventually(() => calls.includes('close 1006'), { what: 'the socket event' });
     expect(calls.filter((call) => call.startsWith('close'))).toEqual(['close 1006']);
   });
 
   test('an address where nobody listens is an error, then a close, and never an open', async () => {
     const { calls } = record(await implementation.openNowhere());
-    await until(() => calls.some((call) => call.startsWith('close')));
+    await eventually(() => calls.some((call) => call.startsWith('close')), { what: 'the socket event' });
     expect(calls).toEqual(['error', 'close 1006']);
   });
 });
@@ -264,11 +259,13 @@ describe('a socket over ws', () => {
   test('joins large messages in a buffer it has made before, once that one has left', async () => {
     const { socket, far, end } = await overWs.open();
     const { calls } = record(socket);
-    await until(() => calls.includes('open') && far() !== undefined);
+    await eventually(() => calls.includes('open') && far() !== undefined, { what: 'the socket event' });
     const made = vi.spyOn(Buffer, 'allocUnsafeSlow');
     for (let n = 0; n < 20; n++) {
       socket.send([Uint8Array.of(n), bytesOf(300_000 + n)]);
-      await until(() => far().received.length === n + 1 && socket.bufferedBytes === 0);
+      await eventually(() => far().received.length === n + 1 && socket.bufferedBytes === 0, {
+        what: 'the socket event',
+      });
     }
     expect(made.mock.calls.filter(([bytes]) => bytes >= 300_000)).toHaveLength(1);
     socket.close(1000, '');

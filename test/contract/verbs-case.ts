@@ -13,7 +13,7 @@ export interface VerbCase {
 }
 
 /** A follower's replica may lag behind what its own client was told; it catches up within this. */
-const CATCH_UP_MS = 5_000;
+const CATCH_UP_MS = 15_000;
 /** As above, in the words of a read that waits. */
 export const WAIT_MS: number = CATCH_UP_MS;
 

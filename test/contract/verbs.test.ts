@@ -81,7 +81,7 @@ function contract(nodes: Place['nodes'], listeners: Place['listeners']): void {
   beforeAll(async () => {
     cluster = await LiveCluster.start({ nodes, storage: 'memory' });
     for (const [face, node] of listeners) verbs.set(`${face} ${node}`, await open(cluster, face, node));
-  }, 30_000);
+  });
 
   afterAll(async () => {
     await Promise.all(all().map((one) => one.close()));

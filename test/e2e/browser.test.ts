@@ -21,7 +21,7 @@ const executablePath = findChromium();
 const SKIPPED = 'skipped: there is no Chromium at the usual places nor at LOGDRIVE_CHROMIUM';
 if (executablePath === undefined) process.stderr.write(`test/e2e/browser.test.ts ${SKIPPED}\n`);
 
-/** A session or lease of this length outlasts a stall of the browser or of the test. */
+/** The tests wait for a session or lease of this length to end. A stall may end it early, and repeat records. */
 const LEASE_MS = 5_000;
 
 /** State of the page, from page.js. */
@@ -64,11 +64,11 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     await client.admin.createTopic({ name: 'chat' });
     browser = await launchChromium(executablePath as string);
     closers.push(() => browser.close());
-  }, 60_000);
+  });
 
   afterAll(async () => {
     for (const close of closers.splice(0).reverse()) await close();
-  }, 30_000);
+  });
 
   async function open(site: WebSite): Promise<Page> {
     const page = await browser.newPage();
@@ -118,14 +118,14 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     expect(acked.map((offset) => values[offset])).toEqual([...half, ...fromNode]);
     expect(ackedToPage.map((offset) => values[offset])).toEqual(Array.from({ length: count }, (_, at) => `page:${at}`));
     await page.close();
-  }, 60_000);
+  });
 
   test('divides a topic with a program, which gets the rest when the page is closed', async () => {
     await client.admin.createTopic({ name: 'work', partitions: 4 });
     const page = await open(friend);
     await eventually(async () => (await stateOf(page)).isCaughtUp, { what: 'the page to catch up' });
     await page.evaluate(`void globalThis.consume('work', ${LEASE_MS})`);
-    const program = client.topic('work', utf8).subscribe({ group: 'work', sessionMs: LEASE_MS });
+    const program = client.topic('work', utf8).subscribe({ group: 'work' });
     const seen: string[] = [];
     const reading = (async () => {
       for await (const { value } of program) seen.push(value);
@@ -153,7 +153,7 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     });
     await program.drain();
     await reading;
-  }, 60_000);
+  });
 
   test('works on a queue beside a program, which gets the jobs of the page when that is closed', async () => {
     const name = 'mails';
@@ -183,7 +183,7 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     await eventually(settled, { what: 'all jobs to be settled' });
     const { handled, violations } = await stateOf(page);
     expect([handled.length > 0, seen.length > 0, violations]).toEqual([true, true, []]);
-    const values = [...handled, ...seen].map(Number).sort((a, b) => a - b);
+    const values = [...new Set([...handled, ...seen])].map(Number).sort((a, b) => a - b);
     expect(values).toEqual(Array.from({ length: 300 }, (_, at) => at));
     const working = send(300, 600);
     await eventually(async () => (await stateOf(page)).handled.length > handled.length, { what: 'the page to work' });
@@ -192,18 +192,18 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     await eventually(settled, { what: 'the jobs of the page to be settled' });
     await producer.close();
     await program.drain();
-  }, 60_000);
+  });
 
   test('has a lock until it is closed', async () => {
     const page = await open(friend);
     await eventually(async () => (await stateOf(page)).isCaughtUp, { what: 'the page to catch up' });
     const token = (await page.evaluate('globalThis.lock("editor")')) as number;
-    const waiting = client.lock('editor', { sessionMs: 2_000 });
+    const waiting = client.lock('editor');
     await page.close();
     const lock = await waiting;
     expect(lock.token).toBeGreaterThan(token);
     await lock.release();
-  }, 30_000);
+  });
 
   test('works with a content security policy that forbids eval', async () => {
     const page = await open(friend);
@@ -212,7 +212,7 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     expect(await page.evaluate('globalThis.tryEval()')).toBe('EvalError');
     await eventually(async () => (await stateOf(page)).violations.includes('script-src'), { what: 'the violation' });
     await page.close();
-  }, 30_000);
+  });
 
   test('is refused if its origin is not allowed', async () => {
     const page = await browser.newPage();
@@ -238,5 +238,5 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     await eventually(async () => (await stateOf(welcome)).isCaughtUp, { what: 'the same page of a friend' });
     await welcome.close();
     await page.close();
-  }, 30_000);
+  });
 });

@@ -48,11 +48,11 @@ describe.skipIf(executablePath === undefined)('an EventSource in Chromium', () =
     page = await browser.newPage();
     // Pages from the node's own address are allowed.
     await page.goto(`http://127.0.0.1:${relay.port}/version`);
-  }, 60_000);
+  });
 
   afterAll(async () => {
     for (const close of closers.splice(0).reverse()) await close();
-  }, 30_000);
+  });
 
   test('gets every record once and in order, also after lost connections', async () => {
     const each = 200;
@@ -85,5 +85,5 @@ describe.skipIf(executablePath === undefined)('an EventSource in Chromium', () =
       expect(own.map(({ offset }) => offset)).toEqual(log.map((_, offset) => offset));
       expect(own.map(({ value }) => value)).toEqual(log);
     }
-  }, 60_000);
+  });
 });

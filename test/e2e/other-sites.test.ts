@@ -58,11 +58,11 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
       '--host-resolver-rules=MAP rebound.example 127.0.0.1, MAP n1.internal 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1';
     browser = await launchChromium(executablePath as string, [names]);
     closers.push(() => browser.close());
-  }, 60_000);
+  });
 
   afterAll(async () => {
     for (const close of closers.splice(0).reverse()) await close();
-  }, 30_000);
+  });
 
   async function open(markup: string): Promise<Page> {
     body = `<!doctype html><title>Another site</title>${markup}`;
@@ -86,7 +86,7 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
     await eventually(async () => ((await reads())['403'] ?? 0) >= 9, { what: 'the refusals' });
     expect((await reads())['200']).toBe(before['200']);
     await page.close();
-  }, 30_000);
+  });
 
   test('may link to the node', async () => {
     const page = await open(`<a href="${node}${RECORDS}">records</a>`);
@@ -94,21 +94,21 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
     await page.waitForURL(`${node}${RECORDS}`);
     expect(await page.textContent('body')).toContain('first order');
     await page.close();
-  }, 30_000);
+  });
 
   test('may read if its origin is listed', async () => {
     const page = await open('');
     const text = await page.evaluate(`fetch('${node}${RECORDS}').then((response) => response.text())`);
     expect(text).toContain('first order');
     await page.close();
-  }, 30_000);
+  });
 
   test('cannot use a name that leads to this machine', async () => {
     const page = await browser.newPage();
     const answer = await page.goto(`http://rebound.example:${new URL(node).port}${RECORDS}`);
     expect([answer?.status(), (await page.textContent('body'))?.includes('first order')]).toEqual([403, false]);
     await page.close();
-  }, 30_000);
+  });
 
   test('cannot use a name that leads to a node with a certificate for other names', async () => {
     await using certificates = await testCertificates({ n1: 'n1.internal' });
@@ -135,7 +135,7 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
     } finally {
       await server.stop();
     }
-  }, 30_000);
+  });
 
   test('records are shown in no frame and kept in no cache, not even of the node itself', async () => {
     const page = await browser.newPage();
@@ -151,5 +151,5 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
     await eventually(() => ![undefined, '', 'about:blank'].includes(frameUrl()), { what: 'the frame' });
     expect(frameUrl()).toBe('chrome-error://chromewebdata/');
     await page.close();
-  }, 30_000);
+  });
 });

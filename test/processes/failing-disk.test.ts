@@ -30,7 +30,7 @@ describe('a write that fails although the disk has space', () => {
     expect(words.match(/failing a write/g)!.length).toBeLessThanOrEqual(2);
     leader.start();
     await leader.ready();
-    const records = await readAll(await cluster.leaderOf(TOPIC), TOPIC, 'linearizable');
+    const records = await eventually(() => readAll(leader, TOPIC, 'linearizable'), { what: 'a linearizable read' });
     expect(records).toHaveLength(2);
   });
 });

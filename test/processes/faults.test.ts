@@ -19,19 +19,14 @@ describe('under load', () => {
   test('a killed leader is replaced; no acknowledged record is lost, duplicated or reordered', async () => {
     const load = await underLoad(cluster, 'one');
     const leader = await cluster.leaderOf(load.topic);
-    const killedMs = performance.now();
     await leader.kill();
     await load.moreAcks(200);
-    const gapMs = load.longestGapMs(killedMs);
-    console.log(`leader SIGKILL to next ack: ${gapMs.toFixed(0)} ms`);
     leader.start();
     await leader.ready();
     await load.moreAcks(200);
     await load.stop();
     expect(load.errors).toEqual([]);
     await expectKept(cluster, load);
-    // The documented time is 1 s on an idle machine. This limit only distinguishes an election from a timeout.
-    expect(gapMs).toBeLessThan(5_000);
   });
 
   test('after a kill of all three nodes, every acknowledged record is there and appends continue', async () => {

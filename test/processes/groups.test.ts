@@ -1,8 +1,14 @@
 /** Consumer groups of real processes, which are killed, paused and started again. */
+
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { eventually } from '../support/eventually.ts';
 import { runGroupJob } from './support/group-job.ts';
 import { GroupScene } from './support/group-scene.ts';
+import { whilePaused } from './support/paused.ts';
 import { TestCluster } from './support/test-cluster.ts';
+
+/** A session that outlasts a test. The default one is short, and may also end in a stall. */
+const LASTING_MS = 120_000;
 
 let cluster: TestCluster;
 
@@ -20,29 +26,29 @@ test('each record is handled, and repeated only if its consumer was killed befor
 
 test('a consumer that was paused for longer than its session loses its partitions, saves nothing, and goes on', async () => {
   await using scene = await GroupScene.create(cluster, 'paused', 4);
-  const [paused, other] = [scene.start({ sessionMs: 5_000 }), scene.start({ sessionMs: 20_000 })];
+  const [paused, other] = [scene.start(), scene.start({ sessionMs: LASTING_MS })];
   await scene.divided(2, 2);
   const working = scene.busy(paused);
   await scene.append(2_000);
   await working;
-  paused.signal('SIGSTOP');
-  await scene.divided(2, 4);
-  const takingOver = scene.busy(other);
-  await scene.append(1_000);
-  await takingOver;
-  expect(paused.isFenced).toBe(false);
-  paused.signal('SIGCONT');
+  await whilePaused(paused, async () => {
+    await eventually(() => other.look().partitions.size === 4, { what: 'the takeover' });
+    const takingOver = scene.busy(other);
+    await scene.append(1_000);
+    await takingOver;
+  });
   await scene.divided(2, 2);
   expect([paused.isFenced, other.isFenced]).toEqual([true, false]);
   const again = scene.busy(paused);
   await scene.append(1_000);
   await again;
+  await scene.saved();
   expect(await scene.finish()).toMatchObject({ skipped: [], repeated: [], lag: 0, failures: [] });
 });
 
 test('a consumer with an instance that restarts within its session moves no partitions of others', async () => {
   await using scene = await GroupScene.create(cluster, 'static', 6);
-  const start = (instance: string) => scene.start({ instance, sessionMs: 20_000 });
+  const start = (instance: string) => scene.start({ instance, sessionMs: LASTING_MS });
   const others = [start('a'), start('b')];
   let restarted = start('c');
   await scene.divided(2, 2, 2);

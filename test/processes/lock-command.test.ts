@@ -1,15 +1,17 @@
 /** `logdrive lock` against a real node: one program at a time, and what happens when a part of it is killed. */
+
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { RunningTime, TICK_MS } from '../../src/broker/running-time.ts';
+import { nodePlatform } from '../../src/client/index.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
-import { MEASURED } from '../support/measured.ts';
 import { Running, runProgram } from './support/command-line.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
-/** A session of this length outlasts a stall of three seconds. */
-const SESSION_MS = 5_000;
+/** Only tests that wait for the end of a session use the short one, because a stall can end it too. */
+const [SHORT_MS, LASTING_MS] = [5_000, 300_000];
 let cluster: TestCluster;
 
 beforeAll(async () => {
@@ -20,20 +22,20 @@ afterAll(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
-const wordsOf = (name: string, ...words: readonly string[]): string[] => {
-  return ['lock', '-s', cluster.servers, '--session', `${SESSION_MS}ms`, name, ...words];
-};
+function wordsWith(sessionMs: number, name: string, ...words: readonly string[]): string[] {
+  return ['lock', '-s', cluster.servers, '--session', `${sessionMs}ms`, name, ...words];
+}
+
+const wordsOf = (name: string, ...words: readonly string[]): string[] => wordsWith(LASTING_MS, name, ...words);
 
 /**
- * Starts a program that prints its process id first. Resolves when it has the lock. The command counts as finished when
+ * Starts a program, and resolves when it has the lock. The command counts as finished when
  * all processes that have its output are gone.
  */
-async function started(name: string, script: string): Promise<{ running: Running; pid: number }> {
-  const running = new Running(wordsOf(name, '--', 'sh', '-c', `echo $$; ${script}`));
-  const pid = await eventually(async () => Number.parseInt(running.stdout.toString(), 10) || undefined, {
-    what: 'the program',
-  });
-  return { running, pid };
+async function started(name: string, script: string, sessionMs = LASTING_MS): Promise<Running> {
+  const running = new Running(wordsWith(sessionMs, name, '--', 'sh', '-c', `echo started; ${script}`));
+  await eventually(() => running.stdout.length > 0, { what: 'the program' });
+  return running;
 }
 
 test('the program gets its arguments, the input and a growing token; its exit code is passed on', async () => {
@@ -63,18 +65,17 @@ test('a program is not taken for the name of the lock', async () => {
 });
 
 test('the next command gets the lock when the first one has ended, also when it was killed', async () => {
-  const { running: first } = await started('line', 'exec sleep 60');
+  const first = await started('line', 'exec sleep 60');
   const late = await runProgram(wordsOf('line', '--wait', '1s', '--', 'echo', 'no'));
   expect([late.code, late.stdout.toString()]).toEqual([6, '']);
   expect(late.stderr).toContain('Another process has the lock "line".');
 
-  const second = started('line', 'exec sleep 60');
+  // This program ends with its command, because nothing else could stop it after the kill.
+  const second = started('line', 'while kill -0 $PPID; do sleep 0.05; done', SHORT_MS);
   first.process.kill('SIGTERM');
   expect((await first.finished()).code).toBe(128 + 15);
-  const { running, pid } = await second;
+  const running = await second;
   running.process.kill('SIGKILL');
-  // Nothing else is left that could stop its program.
-  process.kill(pid);
   await running.finished();
   const third = await runProgram(wordsOf('line', '--wait', '30s', '--', 'echo', 'third'));
   expect(third.stdout.toString()).toBe('third\n');
@@ -82,7 +83,7 @@ test('the next command gets the lock when the first one has ended, also when it 
 
 test('signals without a meaning for the command reach the program, which keeps the lock', async () => {
   const script = "trap 'echo got USR2' USR2; echo ready; while :; do sleep 0.05; done";
-  const { running } = await started('signals', script);
+  const running = await started('signals', script);
   await eventually(() => running.stdout.includes('ready'), { what: 'the program to listen' });
   running.process.kill('SIGUSR2');
   await eventually(() => running.stdout.includes('got USR2'), { what: 'the signal at the program' });
@@ -91,7 +92,7 @@ test('signals without a meaning for the command reach the program, which keeps t
 });
 
 test('a command that is stopped while it waits leaves the line', async () => {
-  const { running: first } = await started('queue', 'exec sleep 60');
+  const first = await started('queue', 'exec sleep 60');
   const waiting = new Running(wordsOf('queue', '--', 'echo', 'no'));
   const consumers = async (): Promise<number> => {
     const { consumers: line } = (await cluster.nodes[0]!.get('/v1/groups/queue')) as { consumers: unknown[] };
@@ -124,15 +125,18 @@ test('a consumer group is no lock', async () => {
   expect([code, stderr]).toEqual([8, expect.stringContaining('WRONG_KIND')]);
 });
 
-test('without contact to the cluster the program is stopped before its session ends', MEASURED, async () => {
+test('without contact to the cluster the program is stopped before its session ends', async () => {
   // Neither the script nor the process that it has started ends by SIGTERM.
   const script = 'trap "" TERM; sleep 60 & wait; sleep 60';
-  const { running } = await started('lost', script);
-  const killedMs = performance.now();
+  const running = await started('lost', script, SHORT_MS);
+  // This clock omits stalls.
+  const sinceKill = new RunningTime(nodePlatform.clock);
+  const ticker = setInterval(() => sinceKill.tick(), TICK_MS);
+  onTestFinished(() => clearInterval(ticker));
   await cluster.nodes[0]!.kill();
   const { code, stderr } = await running.finished();
   expect([code, stderr]).toEqual([8, expect.stringContaining('CONSUMER_FENCED')]);
   // The last answer may be a third of a session old, and a busy machine is late.
-  expect(performance.now() - killedMs).toBeLessThan(SESSION_MS + 2_000);
+  expect(sinceKill.nowMs).toBeLessThan(SHORT_MS + 2_000);
   await cluster.start();
 });

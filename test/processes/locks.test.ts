@@ -1,14 +1,16 @@
 /** Locks of real processes, which are killed and paused. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
+import { whilePaused } from './support/paused.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 const PROGRAM = fileURLToPath(new URL('./support/lock-holder.mjs', import.meta.url));
-/** A session of this length outlasts a stall of three seconds. */
-const SESSION_MS = 5_000;
+/** A stall may end a short session early, and its process then lines up again. A lasting one outlasts the test. */
+const [SHORT_MS, LASTING_MS] = [2_000, 120_000];
 
 let cluster: TestCluster;
 const started: ChildProcess[] = [];
@@ -29,8 +31,8 @@ interface Holder {
   readonly has: () => Promise<number>;
 }
 
-function start(name: string): Holder {
-  const words = [PROGRAM, cluster.servers, name, String(SESSION_MS)];
+function start(name: string, sessionMs: number): Holder {
+  const words = [PROGRAM, cluster.servers, name, String(sessionMs)];
   const child = spawn(process.execPath, words, { stdio: ['pipe', 'pipe', 'inherit'] });
   started.push(child);
   let text = '';
@@ -47,36 +49,36 @@ function start(name: string): Holder {
   return { process: child, lines, has };
 }
 
-test('the lock of a process that is killed, paused or stopped goes to the next one, with a higher token', async () => {
-  const first = start('nightly');
-  const tokens = [await first.has()];
-  const second = start('nightly');
-  await inLine(2);
-  const third = start('nightly');
-  await inLine(3);
-
+test('the lock of a killed process goes to the next one, with a higher token', async () => {
+  const first = start('killed', SHORT_MS);
+  const token = await first.has();
+  const second = start('killed', LASTING_MS);
+  await inLine('killed', 2);
   first.process.kill('SIGKILL');
-  tokens.push(await second.has());
+  expect(await second.has()).toBeGreaterThan(token);
+});
 
-  second.process.kill('SIGSTOP');
-  tokens.push(await third.has());
-  second.process.kill('SIGCONT');
-  await eventually(() => second.lines().length === 2, { what: 'the process to notice that it was paused' });
-  expect(second.lines()[1]).toBe('lost CONSUMER_FENCED');
+test('a paused process loses its lock, and gets it again when the next one stops', async () => {
+  const first = start('paused', SHORT_MS);
+  const token = await first.has();
+  const second = start('paused', LASTING_MS);
+  await inLine('paused', 2);
+  const next = await whilePaused({ signal: (signal) => first.process.kill(signal) }, second.has);
+  expect(next).toBeGreaterThan(token);
+  await eventually(() => first.lines().at(-1) === 'lost CONSUMER_FENCED', { what: 'the process to notice its loss' });
+  await inLine('paused', 2);
 
-  await inLine(2);
-  const ended = once(third.process, 'exit');
-  third.process.kill('SIGTERM');
-  tokens.push(await second.has());
+  const ended = once(second.process, 'exit');
+  second.process.kill('SIGTERM');
+  await eventually(async () => (await first.has()) > next, { what: 'a higher token' });
   expect(await ended).toEqual([0, null]);
-  expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
 });
 
 /** Waits until so many processes have the lock or wait for it. */
-async function inLine(count: number): Promise<void> {
+async function inLine(name: string, count: number): Promise<void> {
   await eventually(
     async () => {
-      const answer = (await cluster.nodes[0]!.get('/v1/groups/nightly')) as { consumers: readonly unknown[] };
+      const answer = (await cluster.nodes[0]!.get(`/v1/groups/${name}`)) as { consumers: readonly unknown[] };
       return answer.consumers.length === count;
     },
     { what: `${count} processes in line` },

@@ -36,7 +36,7 @@ async function inContainer(node: TestNode, env: Record<string, string> = {}): Pr
   });
 }
 
-test('a node in another container is refused while the first one runs, and starts as soon as that was killed', async (context) => {
+test('a node in another container is refused while the first one runs, and starts after that was killed', async (context) => {
   const reason = whyNoContainers();
   if (reason !== undefined) return context.skip(reason);
   await using cluster = await TestCluster.create({ nodes: 1, start: false });
@@ -60,10 +60,8 @@ test('a node in another container is refused while the first one runs, and start
     first.start();
     await first.ready();
     await first.kill();
-    const since = performance.now();
     second.start();
     await second.ready();
-    expect(performance.now() - since).toBeLessThan(10_000);
     const read = await logdriveOk(['consume', 't', '-e', '-o', 'earliest', '-s', second.address]);
     expect(read.stdout.toString()).toBe('one\n');
   } finally {

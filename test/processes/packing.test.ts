@@ -60,8 +60,15 @@ test('three nodes pack, show both sizes, serve every reader, and repair a flippe
   expect(diskBytes).toBeLessThan(storedBytes! / 3);
   const info = await logdriveOk(['topic', 'info', 'lines', '-s', cluster.servers]);
   expect(info.stdout.toString()).toMatch(/SIZE +ON DISK\n.* ok +[\d.]+ \w+ +[\d.]+ \w+\n/);
-  const leader = await cluster.leaderOf('lines');
-  const metrics = await (await fetch(`http://${leader.address}/metrics`)).text();
+  // Only the leader reports the sizes, and a stall may change the leader.
+  const { leader, metrics } = await eventually(
+    async () => {
+      const leader = await cluster.leaderOf('lines');
+      const metrics = await (await fetch(`http://${leader.address}/metrics`)).text();
+      return metrics.includes('logdrive_topic_disk_bytes{topic="lines"}') && { leader, metrics };
+    },
+    { what: 'the metrics of the leader' },
+  );
   const gauge = (name: string): number =>
     Number(new RegExp(`^${name}\\{topic="lines"\\} (\\d+)`, 'm').exec(metrics)![1]);
   expect(gauge('logdrive_topic_disk_bytes')).toBeLessThan(gauge('logdrive_topic_stored_bytes') / 3);

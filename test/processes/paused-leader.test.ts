@@ -3,8 +3,12 @@
  * know yet that it was deposed, and handles requests that arrived meanwhile. It must not answer a linearizable read
  * with old data.
  */
+
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { logdriveOk } from '../support/command.ts';
+import { eventually } from '../support/eventually.ts';
+import { whilePaused } from './support/paused.ts';
 import { TestCluster } from './support/test-cluster.ts';
 import type { TestNode } from './support/test-node.ts';
 
@@ -28,21 +32,18 @@ describe('a leader that was paused and deposed', () => {
     await logdriveOk(['topic', 'create', TOPIC, '-s', cluster.servers]);
     await logdriveOk(['produce', TOPIC, '-s', cluster.servers], { stdin: 'before\n' });
     const paused = await cluster.leaderOf(TOPIC);
-    expect(await recordsOn(paused)).toBe(1);
-    paused.signal('SIGSTOP');
-    try {
-      // The kernel accepts these requests, and the process reads them when it continues, before or after its first
-      // tick.
-      const asked = Array.from({ length: ASKED_BEFORE }, () => recordsOn(paused));
+    expect(await eventually(() => recordsOn(paused), { what: 'a linearizable read' })).toBe(1);
+    const asked = await whilePaused(paused, async () => {
       const others = cluster.others(paused).map(({ address }) => address);
       await logdriveOk(['produce', TOPIC, '-s', others.join(',')], { stdin: 'meanwhile\n' });
-      paused.signal('SIGCONT');
-      for (let i = 0; i < ASKED_AFTER; i += 1) asked.push(recordsOn(paused));
-      const found = await Promise.all(asked);
-      expect(found.filter((count) => count !== undefined && count !== 2)).toEqual([]);
-    } finally {
-      paused.signal('SIGCONT');
-    }
+      // The kernel accepts these requests, and the resumed process reads them before or after its first tick.
+      const early = Array.from({ length: ASKED_BEFORE }, () => recordsOn(paused));
+      await sleep(100);
+      return early;
+    });
+    for (let i = 0; i < ASKED_AFTER; i += 1) asked.push(recordsOn(paused));
+    const found = await Promise.all(asked);
+    expect(found.filter((count) => count !== undefined && count !== 2)).toEqual([]);
     const { stdout } = await logdriveOk(
       ['consume', TOPIC, '-s', paused.address, '-o', 'earliest', '-e', '--level', 'linearizable'],
       {},

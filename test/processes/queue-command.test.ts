@@ -153,7 +153,7 @@ test('the exit code of a program decides about the job, and dead letters can be 
 });
 
 test('a signal lets programs end that run, and a second one stops them', async () => {
-  await withQueue('signals', '--hold 5s', ['a', 'b', 'c']);
+  await withQueue('signals', '--hold 5m', ['a', 'b', 'c']);
   const file = join(folder, 'finish');
   const script = `cat; while ! test -e ${file}; do sleep 0.05; done; echo done`;
   const first = start(words('queue work signals work', '--', 'sh', '-c', script));

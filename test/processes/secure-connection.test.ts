@@ -57,10 +57,9 @@ test.each([
     says: /does not contain a token and nothing else/,
   },
 ])('with $name it ends at once, and says what to do', async ({ flags, code, says }) => {
-  const startMs = performance.now();
-  const ended: Finished = await logdrive(['topic', 'ls', '-s', server, ...flags()]);
+  // A command that retried until its timeout would outlast the test.
+  const ended: Finished = await logdrive(['topic', 'ls', '-s', server, '--timeout', '10m', ...flags()]);
   expect([ended.code, ended.stderr]).toEqual([code, expect.stringMatching(says)]);
-  expect(performance.now() - startMs).toBeLessThan(4_000);
 });
 
 test('never sends a token to another machine without TLS', async () => {

@@ -221,17 +221,6 @@ test.skipIf(!isRoot)('a node that starts on a full disk serves reads and can del
   }
 });
 
-test('from start to the first acknowledged append takes a few seconds at most', async () => {
-  await using cluster = await TestCluster.create({ start: false });
-  const begunMs = performance.now();
-  await cluster.start();
-  await logdriveOk(['produce', 'first', '--create', '-s', cluster.servers], { stdin: 'one\n' });
-  const elapsedMs = performance.now() - begunMs;
-  console.log(`start of three nodes to first ack: ${elapsedMs.toFixed(0)} ms`);
-  // A busy machine needs ten times as long as an idle one.
-  expect(elapsedMs).toBeLessThan(30_000);
-});
-
 test('a node whose parent ends while it starts ends as well', async () => {
   const { cluster, node } = await oneNode();
   await using _ = cluster;

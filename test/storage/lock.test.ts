@@ -14,10 +14,9 @@ import fs, {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type DiskLock, NodeDisk, type StorageError } from '../../storage/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { MEASURED } from '../support/measured.ts';
 
 const temporary: string[] = [];
 const disk = new NodeDisk();
@@ -56,15 +55,22 @@ async function killedHolder(file: string): Promise<string> {
   return readFileSync(file, 'utf8');
 }
 
-describe('a lock', MEASURED, () => {
+/** @returns a function that counts the waits for a possibly living holder, which take three seconds, from now on. */
+function countTakeoverWaits(): () => number {
+  const timers = vi.spyOn(globalThis, 'setTimeout');
+  onTestFinished(() => timers.mockRestore());
+  return () => timers.mock.calls.filter(([, ms]) => ms === 3_000).length;
+}
+
+describe('a lock', () => {
   test('of a killed process is acquired immediately, since its socket proves that it is dead', {
     tags: 'slow',
   }, async () => {
     const path = temporaryPath();
     await killedHolder(join(path, 'lock'));
-    const since = performance.now();
+    const waits = countTakeoverWaits();
     const taken = await lock(join(path, 'lock'));
-    expect(performance.now() - since).toBeLessThan(2_000);
+    expect(waits()).toBe(0);
     expect(readdirSync(path)).toHaveLength(2);
     await taken.release();
     expect(readdirSync(path)).toEqual([]);
@@ -78,6 +84,7 @@ describe('a lock', MEASURED, () => {
     const [pid, boot, start] = stamp.trim().split(' ');
     const stale = [stamp, `${pid} 00000000-0000-0000-0000-000000000000 ${start}\n`, '', 'no stamp at all'];
     if (process.platform === 'linux') stale.push(`${process.pid} ${boot} ${Number(start) - 1}\n`);
+    const waits = countTakeoverWaits();
     const taking = stale.map(async (text) => {
       const file = join(temporaryPath(), 'lock');
       writeFileSync(file, text);
@@ -88,19 +95,20 @@ describe('a lock', MEASURED, () => {
       await taken.release();
     });
     await Promise.all(taking);
+    expect(waits()).toBe(stale.length);
   });
 
   test('that is stale goes to one of many processes', { tags: 'slow' }, async () => {
     const [path, kept] = [temporaryPath(), temporaryPath()];
     await killedHolder(join(kept, 'lock'));
+    const waits = countTakeoverWaits();
     for (let round = 0; round < 10; round++) {
       for (const name of readdirSync(kept)) linkSync(join(kept, name), join(path, name));
-      const since = performance.now();
       const tries = await Promise.allSettled(Array.from({ length: 8 }, () => lock(join(path, 'lock'))));
       const taken = tries.filter((one) => one.status === 'fulfilled');
       expect(taken).toHaveLength(1);
       // All sockets are proven dead, also those of the processes that gave up.
-      expect(performance.now() - since).toBeLessThan(2_900);
+      expect(waits()).toBe(0);
       await taken[0]!.value.release();
       expect(readdirSync(path)).toEqual([]);
     }

@@ -8,7 +8,6 @@ const REAL_TIME: readonly string[] = [
   'test/bench/run.long.test.ts',
   'test/bin/cli/child-program.test.ts',
   'test/bin/client-package.test.ts',
-  'test/bin/mirror/impaired-source.test.ts',
   'test/bin/mirror/released.test.ts',
   'test/client/entry-points.test.ts',
   'test/crash-lab/free-ports.test.ts',
@@ -43,7 +42,6 @@ const REAL_TIME: readonly string[] = [
   // The sockets, timers and disks of the operating system
   'test/bin/commands/disk-timing.test.ts',
   'test/bin/doctor/checks.test.ts',
-  'test/partition/streams/log-streams.test.ts',
   'test/server/connection-limits.test.ts',
   'test/client/platform-node.test.ts',
   'test/contract/',

@@ -15,7 +15,6 @@ const SLOWEST: readonly string[] = [
   'test/storage/crash-states.test.ts',
   'test/storage/damage.test.ts',
   'test/broker/full-disk.test.ts',
-  'test/bin/commands/dead-partition.test.ts',
   'test/e2e/browser.test.ts',
   'test/contract/verbs.test.ts',
   'test/processes/groups.test.ts',
@@ -23,7 +22,7 @@ const SLOWEST: readonly string[] = [
   'test/processes/change-to-tls.long.test.ts',
   'test/processes/dev.test.ts',
   'test/processes/startup.test.ts',
-  'test/processes/turns.test.ts',
+  'test/processes/turns.long.test.ts',
 ];
 
 export class SlowestFirst extends BaseSequencer {

@@ -36,7 +36,7 @@ test.each([
   'keeps a stream although a damaged replica reports too early a start of the streams: the target $target',
   { timeout: 120_000 },
   async ({ target, damaged, streamsFrom }) => {
-    await using cluster = await TestCluster.create({ nodes: 1 });
+    await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
     const node = cluster.nodes[0]!;
     {
       await using client = await connect(node.address);
@@ -73,7 +73,7 @@ test.each([
 );
 
 test('fails back without a flag once a damaged target knows where its streams begin', async () => {
-  await using cluster = await TestCluster.create({ nodes: 1 });
+  await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
   const node = cluster.nodes[0]!;
   await using us = await Region.start();
   {

@@ -785,9 +785,12 @@ describe('the log of a topic that is switched', () => {
     await replica.lead();
     for (let at = 0; at < 20; at += 1) await replica.wait(append(replica, [[`old ${at}`, 'x']]));
     replica.partition.beginStreams();
-    const limit = setInterval(() => replica.partition.limitStreams(true), 0);
+    let limit = setImmediate(function inEveryTick() {
+      replica.partition.limitStreams(true);
+      limit = setImmediate(inEveryTick);
+    });
     await replica.settle(50);
-    clearInterval(limit);
+    clearImmediate(limit);
     expect(replica.troubles).toEqual(['the topic has too many streams']);
     await replica.wait(
       append(replica, [

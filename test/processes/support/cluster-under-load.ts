@@ -20,7 +20,7 @@ export async function underLoad(cluster: TestCluster, topic: string): Promise<Lo
 export async function expectKept(cluster: TestCluster, load: Load): Promise<Counts> {
   const { topic } = load;
   const leader = await cluster.leaderOf(topic);
-  const expected = await readAll(leader, topic, 'linearizable');
+  const expected = await eventually(() => readAll(leader, topic, 'linearizable'), { what: 'a linearizable read' });
   hold(load, leader.id, expected);
   for (const follower of cluster.others(leader)) {
     const records = await eventually(

@@ -40,5 +40,6 @@ export async function runGroupJob(
     }
   }
   await down?.ready();
+  await scene.saved();
   return await scene.finish();
 }

@@ -61,6 +61,15 @@ export class GroupScene implements AsyncDisposable {
     await eventually(() => run.look().handled.length >= target, { what: `a consumer of ${this.name} to work` });
   }
 
+  /** Waits until all positions are saved. A consumer whose short session has just ended cannot save when it stops. */
+  async saved(): Promise<void> {
+    await eventually(async () => (await this.#lag()) === 0, {
+      what: 'all positions to be saved',
+      timeoutMs: 45_000,
+      pollMs: 100,
+    });
+  }
+
   /** Waits until each record was handled, and ends the consumers. */
   async finish(): Promise<GroupReport> {
     const missing = new Set(this.appended);

@@ -25,8 +25,8 @@ export interface LoadOptions {
 
 export class Load {
   readonly history: Recorder = new Recorder();
-  /** performance.now() of each ack, in order. */
-  readonly ackTimesMs: number[] = [];
+  /** The number of acknowledged records. */
+  acked = 0;
   /** The codes of all errors. */
   readonly errors: string[] = [];
   readonly #options: LoadOptions;
@@ -40,10 +40,6 @@ export class Load {
 
   get topic(): string {
     return this.#options.topic;
-  }
-
-  get acked(): number {
-    return this.ackTimesMs.length;
   }
 
   start(): void {
@@ -63,12 +59,6 @@ export class Load {
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all(this.#writers);
-  }
-
-  /** The longest time between two acks after `sinceMs`. */
-  longestGapMs(sinceMs: number): number {
-    const times = [sinceMs, ...this.ackTimesMs.filter((timeMs) => timeMs >= sinceMs)];
-    return Math.max(0, ...times.slice(1).map((timeMs, at) => timeMs - times[at]!));
   }
 
   async #write(writer: string): Promise<void> {
@@ -97,7 +87,7 @@ export class Load {
     try {
       const ack = await producer.send({ value: Buffer.from(value) });
       this.history.end(op, { kind: 'acked', offset: ack.offset ?? null });
-      this.ackTimesMs.push(performance.now());
+      this.acked++;
       this.#wake();
     } catch (error) {
       if (!LogError.is(error)) throw error;
