@@ -12,6 +12,7 @@ import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { LEVEL_MUTANTS } from './list/levels.ts';
 import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
 import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
+import { OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
@@ -53,6 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,
   ...JOB_MUTANTS,
+  ...OPEN_JOB_MUTANTS,
   ...ATTEMPT_MUTANTS,
   ...WAIT_MUTANTS,
   ...REGION_MUTANTS,
