@@ -124,7 +124,7 @@ async function importJobs(
     await admin.run('importJobs', { ...fields, orderBarrier: tails }).catch((error: unknown) => {
       if (!isUnknownField(error, 'orderBarrier') && !isRefusal(error, 'UNSUPPORTED')) throw error;
       const what = `jobs of queue ${queue} in partition ${partition} may overtake older jobs of their keys`;
-      context.warn(`${topic}: ${what}, because the cluster is below feature level 11.`);
+      context.warn(`${topic}: ${what} while a node runs a version before 0.5.0.`);
     });
   });
   await admin.run('setQueue', { topic, queue, paused, expiresAfterMs, ifCopy: condition });

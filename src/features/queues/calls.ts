@@ -125,7 +125,7 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // The keys of the unfinished jobs below an offset, for the barrier of an added partition. Needs feature level 11.
+  // The keys of the unfinished jobs below an offset, for the barrier of an added partition. Unknown to 0.4.0.
   'unfinished-keys': {
     method: 'take',
     form: 'keysBefore',

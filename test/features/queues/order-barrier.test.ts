@@ -89,3 +89,15 @@ test('a queue that is exported and imported keeps its barrier', async () => {
   await append(1, ['ann 2', 'bob 2']);
   expect(await work()).toEqual(['bob 2']);
 });
+
+test('below feature level 11, an imported job does not count as proof that the barrier was passed', async () => {
+  foundClustersAt(10);
+  const { admin, append, work } = await scene(['ann sleeps']);
+  await append(1, ['bob 1', 'ann 2', 'bob 2']);
+  const queue = { topic: 'orders', queue: 'ship' };
+  await admin.deleteQueue('orders', 'ship');
+  await admin.run('createQueue', { ...queue, order: 'key', paused: true, originalPartitions: 1 });
+  await admin.run('importJobs', { ...queue, partition: 1, dispatched: [{ first: 0, last: 0 }] });
+  await admin.setQueue('orders', 'ship', { paused: false });
+  expect(await work()).toEqual(['bob 2']);
+});

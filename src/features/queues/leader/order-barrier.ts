@@ -7,6 +7,7 @@
  * A queue without stored tails takes the current ones. That is safe, because they are no lower.
  *
  * Below feature level 11 nothing is stored. All keys wait, so that a dispatched job shows that the barrier was passed.
+ * An imported job shows no such thing, because its source may have held back single keys. Those are looked up again.
  */
 import { Background } from '../../../base/background.ts';
 import { REQUEST_MS } from '../../../broker/leader-requests.ts';
@@ -34,6 +35,8 @@ export class OrderBarrier {
   readonly #cleared = new Set<number>();
   /** The ticks since the last check, minus one for each extra page that it took. */
   #ticks = 0;
+  /** Whether only an import suggests that the barrier was passed. */
+  readonly #isInDoubt: boolean;
 
   /** Returns undefined unless the queue is ordered and the partition was added. @param onLowered Fewer keys wait. */
   static of(
@@ -54,7 +57,8 @@ export class OrderBarrier {
     this.#checks = new Background(context.env.logger, 'the older jobs of an added partition are unknown; retrying');
     const { state } = log;
     const isPassed = this.#isStored ? state?.barrier?.isPassed : state?.isDispatched(queue.log.reads.earliest);
-    if (isPassed === true) this.#keys = new Set();
+    this.#isInDoubt = isPassed === true && !this.#isStored && log.settings?.originalPartitions !== undefined;
+    if (isPassed === true && !this.#isInDoubt) this.#keys = new Set();
   }
 
   get holdsAll(): boolean {
@@ -88,10 +92,18 @@ export class OrderBarrier {
     const { topicId, partition } = this.#queue;
     const earlier = this.#context.host.catalog.topicById(topicId)?.partitions.slice(0, partition);
     if (earlier === undefined) return;
-    const keys = this.#isStored ? await this.#olderKeys(earlier) : await this.#noneIfSettled(earlier);
+    const keys = await this.#waitingKeys(earlier);
     if (keys === undefined || keys.size === this.#keys?.size) return;
     this.#keys = keys;
     this.#onLowered();
+  }
+
+  async #waitingKeys(earlier: readonly CatalogPartition[]): Promise<ReadonlySet<number> | undefined> {
+    if (this.#isStored) return await this.#olderKeys(earlier);
+    if (!this.#isInDoubt) return await this.#noneIfSettled(earlier);
+    // An older node cannot list keys, and would itself take the barrier as passed.
+    const hasOlderNode = this.#context.peers.list.some((peer) => peer.isUp && (peer.featureLevel ?? 0) < BARRIER_LEVEL);
+    return hasOlderNode ? new Set() : await this.#olderKeys(earlier);
   }
 
   async #noneIfSettled(earlier: readonly CatalogPartition[]): Promise<ReadonlySet<number> | undefined> {
@@ -109,10 +121,10 @@ export class OrderBarrier {
     const { name: queue } = this.#queue;
     if (this.#log.state?.barrier === undefined) {
       this.#tails ??= (await describeAll(this.#context, earlier, queue)).map(({ tail = 0 }) => tail);
-      await this.#store(false);
+      if (this.#isStored) await this.#store(false);
     }
     const keys = new Set<number>();
-    for (const [at, keysBefore] of (this.#log.state?.barrier?.tails ?? []).entries()) {
+    for (const [at, keysBefore] of (this.#log.state?.barrier?.tails ?? this.#tails ?? []).entries()) {
       if (this.#cleared.has(at)) continue;
       const { groupId } = earlier[at]!;
       let isClear = true;
