@@ -3,7 +3,7 @@
 node=${NODE:-node}
 
 # Most objects die young, and the rest at the end of their seed, so full collections can be rare.
-flags='--min-semi-space-size=32 --max-semi-space-size=64 --initial-old-space-size=768'
+flags='--min-semi-space-size=32 --max-semi-space-size=64 --initial-old-space-size=384'
 flags="$flags --no-memory-reducer --no-allocation-site-pretenuring"
 # Other jobs use the other cores, and later seeds need the code of rare workloads again.
 flags="$flags --single-threaded-gc --no-flush-bytecode --use-largepages=silent"
