@@ -66,7 +66,8 @@ function partition(groupId: number, replicas: string[], more: Partial<PlanPartit
 
 describe('a run', () => {
   test.each([1, 3])(
-    'in %i zones makes the fewest moves, evens out replicas and leaders, and leaves nothing', { tags: 'slow' },
+    'in %i zones makes the fewest moves, evens out replicas and leaders, and leaves nothing',
+    { tags: 'slow' },
     (zones) => {
       for (const seed of SEEDS) {
         const random = new Prng(seed);
@@ -87,7 +88,9 @@ describe('a run', () => {
     },
   );
 
-  test('ends, overfills no disk and leaves nothing, whatever the zones, machines and disks are', { tags: 'slow' }, () => {
+  test('ends, overfills no disk and leaves nothing, whatever the zones, machines and disks are', {
+    tags: 'slow',
+  }, () => {
     for (const seed of SEEDS) {
       const random = new Prng(seed);
       const cluster = grownCluster(random, { before: 3 + random.below(4), after: 9, zones: 1, partitions: 80 });
