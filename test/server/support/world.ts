@@ -3,6 +3,7 @@
 import type { Clock, Env, LogFields, Logger, TimerHandle, Timers } from '../../../src/base/env.ts';
 import type { MetricLabels, MetricName, Metrics } from '../../../src/base/metrics.ts';
 import { nodeEnv } from '../../../src/server/node-env.ts';
+import { SimTime } from '../../../src/testing/sim-time.ts';
 import { eventually } from '../../support/eventually.ts';
 
 export interface Line {
@@ -71,60 +72,39 @@ function key(name: string, labels: MetricLabels): string {
 
 /** Time that moves when a test says so; `soon` stays real, because sockets are. */
 export class HandTimers implements Timers, Clock {
-  #nowMs = 1_000_000;
-  #due: { atMs: number; periodMs: number | undefined; fn: () => void }[] = [];
+  readonly #time = new SimTime(1_000_000);
 
   nowMs(): number {
-    return this.#nowMs;
+    return this.#time.nowMs;
   }
 
   monotonicMs(): number {
-    return this.#nowMs;
+    return this.#time.nowMs;
   }
 
   after(delayMs: number, fn: () => void): TimerHandle {
-    return this.#add({ atMs: this.#nowMs + delayMs, periodMs: undefined, fn });
+    return this.#time.add(delayMs, undefined, fn);
   }
 
   every(periodMs: number, fn: () => void): TimerHandle {
-    return this.#add({ atMs: this.#nowMs + periodMs, periodMs, fn });
+    return this.#time.add(periodMs, periodMs, fn);
   }
 
   soon(fn: () => void): void {
     setImmediate(fn);
   }
 
-  /** Moves time on, calling what falls due in order. */
+  /** Advances the time, and runs the due timers in order. */
   advance(ms: number): void {
-    const endMs = this.#nowMs + ms;
-    for (;;) {
-      const next = this.#due.filter(({ atMs }) => atMs <= endMs).sort((a, b) => a.atMs - b.atMs)[0];
-      if (next === undefined) break;
-      this.#nowMs = next.atMs;
-      if (next.periodMs === undefined) this.#due = this.#due.filter((each) => each !== next);
-      else next.atMs += next.periodMs;
-      next.fn();
-    }
-    this.#nowMs = endMs;
+    const endMs = this.#time.nowMs + ms;
+    while (this.#time.runNext(endMs));
+    this.#time.nowMs = endMs;
   }
 
-  /** As after a pause of the process: what fell due meanwhile is called once, late. */
+  /** Simulates a process pause: each overdue timer fires once, late. */
   stall(ms: number): void {
-    this.#nowMs += ms;
-    for (const timer of this.#due.filter(({ atMs }) => atMs <= this.#nowMs)) {
-      if (timer.periodMs === undefined) this.#due = this.#due.filter((each) => each !== timer);
-      else timer.atMs = this.#nowMs + timer.periodMs;
-      timer.fn();
-    }
-  }
-
-  #add(timer: { atMs: number; periodMs: number | undefined; fn: () => void }): TimerHandle {
-    this.#due.push(timer);
-    return {
-      cancel: () => {
-        this.#due = this.#due.filter((each) => each !== timer);
-      },
-    };
+    this.#time.nowMs += ms;
+    this.advance(0);
   }
 }
 
