@@ -62,7 +62,7 @@ test('consumers get the records at their offsets and nothing else, from every re
   await client.admin.snapshot('gaps', 0);
 });
 
-test('a batch that begins below the tail is cut, and one that ends there is left out', async () => {
+test('a batch that overlaps the tail is shortened, and one that ends there is skipped', async () => {
   await copyOf({ name: 'cut', firstOffsets: [11] }, [stored(5, 'xy'), stored(10, 'abc.e.'), stored(16, 'f')]);
   expect(await contents('cut')).toEqual(['11b', '12c', '14e', '16f']);
 });
@@ -92,7 +92,7 @@ test('a gap is appended at its own offset or not at all, and only by the mirror'
   expect((await client.topic('refused').tail()).offset).toBe(5);
 });
 
-test('a writer that has lost its place fails, and stays failed', async () => {
+test('a writer that has lost its position fails permanently', async () => {
   await copyOf({ name: 'late' }, []);
   const [first, late] = [await openWriter(client, 'late'), await openWriter(client, 'late')];
   await first.write(stored(3, 'a'));

@@ -13,7 +13,7 @@ import { eventually } from '../support/eventually.ts';
 
 let made: TestCertificates;
 let cluster: LiveCluster;
-/** Of a user with all rights on the topic "orders". */
+/** The token of a user with all permissions on the topic "orders". */
 let token: string;
 /** In the process of a node, so it is an administrator. */
 let owner: Client;
@@ -110,7 +110,7 @@ describe('a client with a token and the authority of the cluster', () => {
     });
   });
 
-  test('fails for good when its token is fixed and revoked', async () => {
+  test('fails permanently when its token is fixed and revoked', async () => {
     const { id, token: fixed } = await owner.admin.createToken('shop');
     await connected({ ca: made.ca, auth: { token: fixed } }, async (client) => {
       const next = client.topic('orders').subscribe({ from: 'latest' })[Symbol.asyncIterator]().next();

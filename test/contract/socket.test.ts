@@ -19,7 +19,7 @@ interface FarEnd {
   /** What it was closed with; undefined while open. */
   closed: { readonly code: number } | undefined;
   send(bytes: Uint8Array): void;
-  /** Of a message of which more is to come; undefined where messages come whole. */
+  /** Sends part of a message; undefined if the transport delivers only whole messages. */
   readonly sendPart?: (bytes: Uint8Array) => void;
   close(code: number, reason: string): void;
   /** Breaks the connection without a goodbye. */
@@ -163,7 +163,7 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     },
   );
 
-  test('tells of a message that is on its way, unless messages come whole', async () => {
+  test('reports a partly received message, unless the transport delivers only whole ones', async () => {
     const { socket, far, messages } = await opened();
     const beforeBytes = socket.receivedBytes ?? 0;
     far.sendPart?.(bytesOf(1_000));
@@ -203,7 +203,7 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     expect(Buffer.compare(far.received[1]!.subarray(1), bytesOf(1_000_000))).toBe(0);
   });
 
-  test('large messages, in one turn and one after the other, arrive each as it was sent', async () => {
+  test('large messages, in one tick and one after the other, arrive each as it was sent', async () => {
     const { socket, far } = await opened();
     const large = (n: number): Uint8Array => new Uint8Array(70_000 * (1 + (n % 3))).fill(n);
     for (let n = 0; n < 30; n++) {
@@ -215,7 +215,7 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     });
   });
 
-  test('what was sent before close still arrives; both ends hear of the close, once', async () => {
+  test('messages sent before a close still arrive, and each end is notified once', async () => {
     const { socket, far, calls } = await opened();
     socket.send([bytesOf(200_000)]);
     socket.close(1000, 'done');
@@ -230,7 +230,7 @@ describe.each([overWs, inMemory])('a socket $name', (implementation) => {
     expect(calls).toEqual(['open', 'close 1000']);
   });
 
-  test("hears the other side's close with its code", async () => {
+  test("receives the peer's close code", async () => {
     const { far, calls } = await opened();
     far.close(4408, 'slow consumer');
     await eventually(() => calls.includes('close 4408'), { what: 'the socket event' });

@@ -1,4 +1,4 @@
-/** A case of the verbs' contract, and what the cases share. */
+/** One case of the contract for client operations, and shared helpers. */
 import { LogError } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import type { Face, Incoming, Start, Verbs } from './verbs.ts';
@@ -6,7 +6,7 @@ import type { Face, Incoming, Start, Verbs } from './verbs.ts';
 export interface VerbCase {
   /** A sentence about what every face does. */
   readonly title: string;
-  /** Faces that have no word for it, each with the reason. */
+  /** Interfaces that lack this operation, each with the reason. */
   readonly skip?: Partial<Readonly<Record<Face, string>>>;
   /** @param topic A name nobody has used; the case creates it if it needs it. */
   readonly run: (verbs: Verbs, topic: string) => Promise<void>;

@@ -24,7 +24,7 @@ test('each record is handled, and repeated only if its consumer was killed befor
   expect(report).toMatchObject({ skipped: [], repeated: [], lag: 0, failures: [] });
 });
 
-test('a consumer that was paused for longer than its session loses its partitions, saves nothing, and goes on', async () => {
+test('a consumer that was paused for longer than its session loses its partitions, saves nothing, and continues', async () => {
   await using scene = await GroupScene.create(cluster, 'paused', 4);
   const [paused, other] = [scene.start(), scene.start({ sessionMs: LASTING_MS })];
   await scene.divided(2, 2);

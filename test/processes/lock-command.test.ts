@@ -64,7 +64,7 @@ test('a program is not taken for the name of the lock', async () => {
   expect([code, stderr]).toEqual([2, expect.stringContaining('missing argument')]);
 });
 
-test('the next command gets the lock when the first one has ended, also when it was killed', async () => {
+test('the next command gets the lock when the first one has ended, even when it was killed', async () => {
   const first = await started('line', 'exec sleep 60');
   const late = await runProgram(wordsOf('line', '--wait', '1s', '--', 'echo', 'no'));
   expect([late.code, late.stdout.toString()]).toEqual([6, '']);

@@ -14,7 +14,7 @@ import { TestCluster } from './support/test-cluster.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'logdrive-queues-'));
 let cluster: TestCluster;
-/** They would work for ever if a test fails. */
+/** They would work forever if a test fails. */
 const workers: Running[] = [];
 
 beforeAll(async () => {

@@ -31,7 +31,7 @@ async function valuesFrom(client: ReturnType<Broker['client']>, count: number): 
 }
 
 describe('a broker in this process', () => {
-  test('takes records and gives them back, without a socket', async () => {
+  test('appends and reads records without a socket', async () => {
     const embedded = await broker();
     expect([embedded.url, embedded.status]).toEqual([undefined, 'ready']);
     const client = embedded.client();
@@ -71,7 +71,7 @@ describe('a broker in this process', () => {
     expect(inline.mock.calls.length > 0).toBe(inlineFlush === true);
   });
 
-  test('copies what it is given, as a socket would', async () => {
+  test('copies its input, as a socket would', async () => {
     const embedded = await broker();
     const client = embedded.client();
     await client.admin.createTopic({ name: 't' });

@@ -23,7 +23,7 @@ async function start(): Promise<{ node: NodeServer; port: number }> {
   return { node, port: Number(new URL(node.httpUrl ?? '').port) };
 }
 
-/** The most answers that came in one turn of the event loop: what the node writes in one turn arrives in one. */
+/** The most answers that came in one tick of the event loop: what the node writes in one tick arrives in one. */
 async function mostInOneTurn(wanted: number, answers: () => number): Promise<number> {
   let most = 0;
   for (let before = 0; before < wanted; ) {
@@ -48,7 +48,7 @@ function chargeReads(): void {
 }
 
 test.each(['/v1/topics/t/records?limit=1000', '/v1/topics/t/streams/s?limit=1000'])(
-  'reads of many connections are spread over turns of the event loop: %s',
+  'reads of many connections are spread over ticks of the event loop: %s',
   async (path) => {
     const { node, port } = await start();
     const post = (path: string, type: string, body: string): Promise<Response> =>
@@ -59,7 +59,7 @@ test.each(['/v1/topics/t/records?limit=1000', '/v1/topics/t/streams/s?limit=1000
     const records = Array.from({ length: 1_000 }, () => ({ value: 'x'.repeat(100) }));
     expect((await post('/t/streams/s', 'application/json', JSON.stringify({ records }))).status).toBe(200);
 
-    // Accepted and served once, so that all of them are read from in one turn.
+    // Accepted and served once, so that all of them are read from in one tick.
     const clients = await Promise.all(
       Array.from({ length: CLIENTS }, () => {
         const client = connect(port, '127.0.0.1');
@@ -76,7 +76,7 @@ test.each(['/v1/topics/t/records?limit=1000', '/v1/topics/t/streams/s?limit=1000
   },
 );
 
-test('of the requests that a client sends ahead, each has a turn of its own', async () => {
+test('of the requests that a client sends ahead, each has a tick of its own', async () => {
   const { port } = await start();
   const client = connect(port, '127.0.0.1');
   closeLater(() => void client.destroy());

@@ -65,7 +65,7 @@ describe('a worker', () => {
     expect(answer).toMatchObject({ status: 200, json: { jobs: [], notHeld: [], holdMs: 1_500 } });
   });
 
-  test('waits for the first record, whichever partition it comes to', { tags: 'slow' }, async () => {
+  test('waits for the first record in any partition', { tags: 'slow' }, async () => {
     for (const partition of [0, 1, 2]) {
       const waiting = take('w1', { waitMs: 10_000 });
       // An answer without a job ends a wait after a third of the hold.

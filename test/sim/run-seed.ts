@@ -4,7 +4,7 @@ import { Plan } from './plan.ts';
 import { RegionsPlan } from './regions/plan.ts';
 import { simulateRegions } from './regions/simulation.ts';
 import { LivenessFailure, type Report, type SimulationOptions, simulate } from './simulation.ts';
-import { onFreshTurn } from './world/scheduler.ts';
+import { onNewTick } from './world/scheduler.ts';
 
 /** How a run can fail: the code threw an error, made no progress, or broke a promise. */
 export type FailureKind = 'crash' | 'liveness' | 'safety';
@@ -29,7 +29,7 @@ export async function runSeed(options: SimulationOptions): Promise<Outcome> {
 }
 
 function attempt(options: SimulationOptions, hasStacks: boolean): Promise<Outcome> {
-  return onFreshTurn(() => {
+  return onNewTick(() => {
     const { stackTraceLimit } = Error;
     if (!hasStacks) Error.stackTraceLimit = 0;
     try {

@@ -1,7 +1,7 @@
 /**
  * One run of the simulator: it takes a seed and returns a report, or throws the first broken promise. Clients work
  * while faults occur, and the invariants check every step. Then some nodes recover and must make progress, then all. At
- * the end the judge checks what clients saw, and all replicas are compared (docs/simulation.md).
+ * the end the history checker examines what clients saw, and all replicas are compared (docs/simulation.md).
  */
 
 import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../bin/crash-lab/history/index.ts';
@@ -72,7 +72,7 @@ export interface Report {
   readonly simulatedMs: number;
   readonly nodes: number;
   readonly acked: number;
-  /** The counts of the judge. A run with two clusters has none. */
+  /** The counts of the history checker. A run with two clusters has none. */
   readonly refused?: number;
   readonly unknown?: number;
   readonly reads?: number;
@@ -91,7 +91,7 @@ const KEPT_TOPICS = [CONSUMED_TOPIC, JOBS_TOPIC, DEAD_TOPIC];
 /** Topics whose records no workload reads back. */
 const DISPOSABLE = /^(topics-\d+|grown|tuned|\.coordinator|(delayed|outbox|catalog)-(growing|recreated))$/;
 
-/** Runs a seed to its end, synchronously; to be called on a fresh turn (scheduler.ts). */
+/** Runs a seed to its end, synchronously. It must be called in a new event-loop tick (scheduler.ts). */
 export function simulate(options: SimulationOptions): Report {
   const simulation = new Simulation(options);
   return quietProcess(simulation.scheduler, () =>
@@ -238,9 +238,9 @@ class Simulation {
     this.#trace(() => 'the faults have ended');
     this.#healQuorum();
     this.#healAll();
-    this.#judge();
+    this.#checkReplicas();
     for (const { run } of this.#workloads) run.check?.();
-    const { compacted, forgotten, ...verdict } = this.#judgeClients();
+    const { compacted, forgotten, ...verdict } = this.#checkClients();
     return {
       seed: this.#options.seed,
       traceHash: scheduler.traceHash,
@@ -555,9 +555,9 @@ class Simulation {
     }
   }
 
-  // Judging.
+  // Final checks.
 
-  #judge(): void {
+  #checkReplicas(): void {
     let isDone = false;
     const isLost = (node: string): boolean => node === this.#harm.unlucky && this.#damageReports.lost().length > 0;
     const isDamaged = (node: string): boolean => this.#cluster.node(node).faults.isDamaged;
@@ -570,7 +570,7 @@ class Simulation {
     this.#until(() => isDone, 'every replica can be read', RECOVERY_MS);
   }
 
-  #judgeClients(): Omit<Counts, 'seen'> {
+  #checkClients(): Omit<Counts, 'seen'> {
     const { anomalies, counts } = checkHistory(this.#world.recorder.events);
     if (anomalies.length > 0) throw new Violation(`what clients saw breaks promises:\n${describeAnomalies(anomalies)}`);
     const { seen: _, ...others } = counts;
@@ -640,7 +640,7 @@ class Simulation {
 
   #line(process: SimProcess, line: LogLine): void {
     this.#trace(() => `${process.name} ${lineText(line)}`);
-    // The process may have been ended by its disk in this turn.
+    // The process may have been ended by its disk in this tick.
     if (process.isOver) return;
     if (line.message === LEADS)
       this.#directChanges?.elected(process.name, (line.fields as { readonly group: number }).group);

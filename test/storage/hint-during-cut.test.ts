@@ -1,6 +1,6 @@
 /**
  * A follower truncates its log, appends the leader's entries and learns that they are committed, all before the files
- * are cut. Until then the files hold other entries at those indexes, which a stored commit hint must not cover.
+ * are truncated. Until then the files hold other entries at those indexes, which a stored commit hint must not cover.
  */
 import { expect, test } from 'vitest';
 import type { Log } from '../../storage/index.ts';

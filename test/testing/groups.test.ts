@@ -38,7 +38,7 @@ test.each([1, 3] as const)('with %i nodes, days that pass at once end no session
   await done;
 });
 
-test('a consumer goes on when the leaders die, and another takes over when it dies itself', async () => {
+test('a consumer continues when the leaders die, and another takes over when it dies itself', async () => {
   await using broker = await testBroker({ nodes: 3 });
   const client = broker.client();
   await client.admin.createTopic({ name: 'orders' });

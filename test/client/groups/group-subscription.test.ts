@@ -76,7 +76,7 @@ describe('consumers of a group', () => {
     expect(second.subscription.partitions).toEqual([0, 1, 2, 3, 4, 5]);
   });
 
-  test('go on from the saved positions after a restart', { tags: 'slow' }, async () => {
+  test('continue from the saved positions after a restart', { tags: 'slow' }, async () => {
     const topic = await topicWith(3, 100);
     const first = consume(topic);
     await eventually(() => first.seen.length === 100, { what: 'all are handled' });

@@ -90,7 +90,7 @@ describe('a worker', () => {
 });
 
 describe('a loop', () => {
-  test('has no more jobs in hand than it wants, over all partitions', async () => {
+  test('holds no more jobs than it requested, across all partitions', async () => {
     const topic = await queueWith(60, {}, 6);
     const inHand: Job<string, string>[] = [];
     const end = new AbortController();
@@ -124,7 +124,7 @@ describe('a loop', () => {
   });
 });
 
-test('a worker goes on with a queue that was made anew', async () => {
+test('a worker continues after its queue is recreated', async () => {
   const topic = await queueWith(1, {}, 1);
   const { admin } = connect();
   const seen: string[] = [];

@@ -145,7 +145,7 @@ describe('workers', () => {
     await worker.drain();
   });
 
-  test('reject what was appended without being records, and go on', { tags: 'slow' }, async () => {
+  test('reject what was appended without being records, and continue', { tags: 'slow' }, async () => {
     const topic = await queueWith(1, {}, 1);
     const client = connect();
     const malformed = encodeRecordBatch([{ value: Buffer.from('b') }, { value: Buffer.from('c') }], {
@@ -266,7 +266,7 @@ test('a worker ends when no node answers', { tags: 'slow' }, async () => {
   await expect(worker.drain()).rejects.toMatchObject({ retriable: true });
 });
 
-test('a handler need not wait for its settlement, also when the client is closed', { tags: 'slow' }, async () => {
+test('a handler need not wait for its settlement, even when the client is closed', { tags: 'slow' }, async () => {
   const topic = await queueWith(2, {}, 1);
   const unhandled: unknown[] = [];
   const note = (error: unknown): void => void unhandled.push(error);
@@ -288,7 +288,7 @@ test('a handler need not wait for its settlement, also when the client is closed
   }
 });
 
-test('a worker goes on whatever its handler throws', async () => {
+test('a worker continues whatever its handler throws', async () => {
   const thrown = [undefined, Object.create(null), Object.assign(new Error(), { message: 7 }), new Error('half \ud83d')];
   const topic = await queueWith(thrown.length, { maxDeliveries: 1 }, 1);
   let begun = 0;

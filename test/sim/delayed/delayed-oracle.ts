@@ -105,16 +105,16 @@ export class DelayedOracle {
   }
 
   /** @param calmMs From this time on all nodes were up and knew the final number of partitions. */
-  judge(calmMs: number): void {
+  checkAtEnd(calmMs: number): void {
     for (const { id, dueMs, records } of this.missing()) {
       const { topic, value } = records.find((record) => this.#arrivals.of(record.value) === undefined)!;
       this.#anomalies.add('lost-record', `${shortValue(value)} (${id}, due at ${dueMs}) never arrived in ${topic}`);
     }
     for (const call of this.#calls)
-      if (call.arrivedMs !== undefined) this.#judgeArrived(call, call.leaderMs ?? call.arrivedMs, calmMs);
+      if (call.arrivedMs !== undefined) this.#checkArrived(call, call.leaderMs ?? call.arrivedMs, calmMs);
   }
 
-  #judgeArrived(call: DelayedCall, arrivedMs: number, calmMs: number): void {
+  #checkArrived(call: DelayedCall, arrivedMs: number, calmMs: number): void {
     const lastOffsets = new Map<string, number>();
     for (const record of call.records) {
       const arrival = this.#arrivals.of(record.value);

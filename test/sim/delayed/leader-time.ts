@@ -1,4 +1,4 @@
-/** The time by which P22 judges whether a record is early: that of the leaders of `.later`. */
+/** The time by which P22 decides whether a record is early: that of the leaders of `.later`. */
 import { LATER_TOPIC } from '../../../src/features/later/later-topic.ts';
 import type { Invariant, View } from '../invariants/view.ts';
 

@@ -47,7 +47,7 @@ export const DELAYED: Workload = {
       const calmMs = trueTimeMs(scheduler);
       scheduler.skippedMs += Math.max(0, oracle.lastDueMs - calmMs);
       await it.waitFor(() => oracle.missing().length === 0, DELIVERY_MS);
-      oracle.judge(calmMs);
+      oracle.checkAtEnd(calmMs);
     };
     return { invariants: [leaderTime.invariant, arrivals.invariant], run, check: () => anomalies.check() };
   },

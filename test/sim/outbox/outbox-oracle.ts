@@ -124,7 +124,7 @@ export class OutboxOracle {
     return missing;
   }
 
-  judge(): void {
+  checkAtEnd(): void {
     for (const [kind, text] of this.missing()) this.#anomalies.add(kind, text);
     for (const { ref, attempts } of this.#transactions.values()) {
       const arrived = attempts.filter((attempt) => this.#hasArrived(attempt));

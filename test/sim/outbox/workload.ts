@@ -40,7 +40,7 @@ export const OUTBOX_WORKLOAD: Workload = {
       const { scheduler } = it.process;
       if (scheduler.hasClockJumped && oracle.missing().length > 0) scheduler.skippedMs += CLOCK_ERROR_MS_MAX;
       await it.waitFor(() => oracle.missing().length === 0, DELIVERY_MS);
-      oracle.judge();
+      oracle.checkAtEnd();
     };
     return { invariants: [arrivals.invariant], run, check: () => anomalies.check() };
   },

@@ -62,7 +62,7 @@ async function dropJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
     return isEmpty === true ? undefined : `queue ${QUEUE} has open jobs: ${JSON.stringify(partitions)}`;
   });
   await worker.drain().catch(none);
-  oracle.judge();
+  oracle.checkAtEnd();
 }
 
 async function failJob(it: SimClient, oracle: DropOracle, job: Job<string, string>): Promise<void> {

@@ -72,7 +72,7 @@ export class DropOracle {
   }
 
   /** @throws Violation */
-  judge(): void {
+  checkAtEnd(): void {
     const gone = [...this.#jobs].filter(([, { append, isDone }]) => append !== undefined && !isDone);
     const effective = this.#drops.filter(({ result }) => result?.dropped !== 0);
     const calls = effective.map(({ filter, result }) => `${JSON.stringify(filter)}: ${result?.dropped ?? 'unknown'}`);

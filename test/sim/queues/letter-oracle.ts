@@ -53,7 +53,7 @@ export class LetterOracle {
   }
 
   /** @param endOf What became of the record at a place; undefined: it is not settled yet. */
-  judge(endOf: (place: string) => 'done' | 'dead' | 'trimmed' | undefined): void {
+  checkAtEnd(endOf: (place: string) => 'done' | 'dead' | 'trimmed' | undefined): void {
     for (const [place, { letters }] of this.#jobs) {
       const [partition, offset] = place.split('/').map(Number);
       const deaths = this.#groups.reopensOf(partition!, offset!) + (endOf(place) === 'dead' ? 1 : 0);

@@ -21,7 +21,7 @@ interface Story {
   grant: number;
   /** Why it was given out again, by grant. */
   readonly freed: Map<number, 'lost' | 'retried' | 'returned' | 'redriven'>;
-  /** Of a retry, in ms since the epoch. */
+  /** The due time of a retry, in ms since the epoch. */
   dueMs: number;
   end: End | undefined;
 }
@@ -76,7 +76,7 @@ export class QueueOracle {
   readonly #values = new Map<string, string>();
   /** By partition, offset and grant. */
   readonly #deliveries = new Set<string>();
-  /** Work that goes on, by partition and offset. */
+  /** Work that continues, by partition and offset. */
   readonly #work = new Map<string, Working>();
   /** Those that a worker has settled, and was answered. */
   readonly #acked = new Set<string>();
@@ -230,7 +230,7 @@ export class QueueOracle {
   }
 
   /** @throws Violation unless each acknowledged record was settled. */
-  judge(): void {
+  checkAtEnd(): void {
     for (const place of this.#values.keys()) {
       if (this.endOf(place) !== undefined) continue;
       const [partition, offset] = placeOf(place);

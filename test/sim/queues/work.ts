@@ -64,8 +64,8 @@ export async function useQueue(
     await members.drain();
     isQuiet = oracle.sentBack === sentBack && oracle.late === late;
   }
-  oracle.judge();
-  letters.judge((place) => oracle.endOf(place));
+  oracle.checkAtEnd();
+  letters.checkAtEnd((place) => oracle.endOf(place));
   for (const [name, count] of Object.entries(oracle.counts)) it.world.done[`job ${name}`] = count;
   it.world.done['job sent back'] = oracle.sentBack;
   if (rules.order !== undefined) it.world.done['job in order'] = oracle.counts.done;

@@ -1,6 +1,6 @@
 /**
  * The script of a run with two clusters. The applications work in one region, and the operator moves them to the other
- * one as docs/losing-a-region.md and docs/operations.md say. After each move the oracles compare and go on.
+ * one as docs/losing-a-region.md and docs/operations.md say. After each move the oracles compare and continue.
  */
 import { restoreBackup } from '../../../bin/backup/restore.ts';
 import { saveBackup } from '../../../bin/backup/save.ts';
@@ -262,7 +262,7 @@ export class Operator {
   /** The faults end, and the applications have to finish all their work. */
   async #finish(): Promise<void> {
     const world = this.#world;
-    // After a loss, the applications would wait in vain.
+    // After a loss, the applications would wait forever.
     world.anomalies.check();
     world.allowFaults(0);
     for (const id of this.#standby.nodeIds) this.#standby.powerOff(id);
@@ -271,7 +271,7 @@ export class Operator {
     for (const application of this.#applications.values()) await world.settle(() => application.remaining?.());
     await this.#deployment!.stop();
     await this.#lineage.moveTo(this.#active, this.#topics, world.nowMs);
-    for (const application of this.#applications.values()) application.judge?.();
+    for (const application of this.#applications.values()) application.checkAtEnd?.();
   }
 
   #say(line: string): void {

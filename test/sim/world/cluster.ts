@@ -368,7 +368,7 @@ export class SimCluster {
         crashIn.calls -= 1;
         if (crashIn.calls > 0) return undefined;
         node.crashIn = undefined;
-        // After this turn, because the call itself never returns.
+        // After this tick, because the call itself never returns.
         this.#later(0, () => {
           if (node.process === process) this.restart(node.id, crashIn.how, crashIn.downMs);
         });

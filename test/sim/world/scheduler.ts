@@ -4,7 +4,7 @@
  * the history of a seed repeatable.
  *
  * Everything runs synchronously. Promises are drained in the way that Node.js drains them between two callbacks, so
- * run() must be called from a callback and never from inside a promise: see `onFreshTurn`.
+ * run() must be called from a callback and never from inside a promise: see `onNewTick`.
  */
 import { DueQueue } from '../../../src/base/due-queue.ts';
 import type { SimProcess } from './process.ts';
@@ -111,7 +111,7 @@ export class Scheduler {
 }
 
 /** Runs synchronous work in a callback of its own, in which promises can be drained. */
-export function onFreshTurn<T>(work: () => T): Promise<T> {
+export function onNewTick<T>(work: () => T): Promise<T> {
   return new Promise((resolve, reject) => {
     setImmediate(() => {
       try {

@@ -93,7 +93,7 @@ class Log {
 }
 
 describe('a job', () => {
-  test('that is postponed has no attempt more, also if that is said twice, and one that failed has', () => {
+  test('that is postponed uses no attempt, even if postponed twice, but one that failed does', () => {
     const log = new Log();
     const grant = log.take(0, 1);
     const failed = { kind: 'fail', dueMs: 90, error: 'no route', worker: 'host-1' } as const;

@@ -41,7 +41,7 @@ export interface Application {
   /** The work that keeps the run from ending. */
   remaining?(): string | undefined;
   /** The last check. */
-  judge?(): void;
+  checkAtEnd?(): void;
 }
 
 /** Runs workers or consumers, which die and stall until `isHealed`, and shuts them down at `isOver`. */

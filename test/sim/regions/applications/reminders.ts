@@ -96,10 +96,10 @@ export class Reminders implements Application {
     return call && `${call.records[0]!.value} (${call.id}) has not arrived`;
   }
 
-  judge(): void {
+  checkAtEnd(): void {
     const { world } = this.#context;
     this.#collect();
-    this.#oracle.judge(world.nowMs);
+    this.#oracle.checkAtEnd(world.nowMs);
     for (const [value, arrivals] of this.#arrivals) {
       if (arrivals.length > (this.#allowed.get(value) ?? 1))
         world.anomalies.add('duplicate', `${value} is at the offsets ${arrivals.map(({ offset }) => offset)}`);
