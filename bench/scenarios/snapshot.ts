@@ -213,11 +213,11 @@ async function openParts(directory: DataDirectory): Promise<Parts> {
   const snapshot = log.latestSnapshot;
   if (snapshot !== undefined) state.adopt(snapshot, await runInChunks(state.decode(snapshot.state), TURNS));
   await applyAll(log, state);
-  const onFailure = (error: Error): never => {
+  const onFailure = (error: unknown): never => {
     throw error;
   };
   const parts = { log, state, timers: TURNS, createMachine: undefined, onTrimmed: () => undefined, onFailure };
-  return { log, state, snapshots: new Snapshots(parts) };
+  return { log, state, snapshots: new Snapshots({ ...parts, onBroken: onFailure }) };
 }
 
 async function applyAll(log: Log, state: PartitionState): Promise<void> {

@@ -127,7 +127,7 @@ export class Sender<Batch> {
   readonly #source: Source<Batch>;
   readonly #backoff = new Backoff(RETRY_MS_MIN, RETRY_MS_MAX);
   #stall: Stall | undefined;
-  /** The running task. It never rejects with a LogError. */
+  /** The running task. It never rejects. */
   #task: Promise<unknown> | undefined;
   #retryAtMs = 0;
 
@@ -160,7 +160,7 @@ export class Sender<Batch> {
           this.#stall = undefined;
           this.#backoff.reset();
         },
-        onLogError((error) => this.#onFailure(error)),
+        (error: unknown) => this.#onFailure(LogError.is(error) ? error : this.#unexpected(error)),
       )
       .finally(() => {
         this.#task = undefined;
@@ -275,6 +275,12 @@ export class Sender<Batch> {
     const topic = this.#context.catalog().topicOfGroup(this.#target);
     if (topic === undefined) throw new LogError('NOT_YET', 'This node does not know the topic yet.');
     return topic;
+  }
+
+  /** Stored records may have caused the error, so it stalls this sender instead of ending one leader after another. */
+  #unexpected(cause: unknown): LogError {
+    this.#context.env.logger.error({ group: this.#target, err: cause }, 'a delivery failed unexpectedly');
+    return new LogError('INTERNAL', 'The delivery failed unexpectedly. See the log of its node.', { cause });
   }
 
   #onFailure(error: LogError): void {

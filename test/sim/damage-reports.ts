@@ -13,6 +13,7 @@ const OPERATOR_MS = 400;
 const LOST = 'the log of a replica is lost: it has no vote until it has rejoined';
 const DAMAGED = 'stored entries are damaged: they are repaired from other replicas';
 const STOPPED = 'a partition is stopped on this node; other partitions continue';
+const BROKEN = ['a delivery failed unexpectedly', 'a partition failed while it was being closed'];
 
 interface AlarmFields {
   readonly group: number;
@@ -43,6 +44,7 @@ export class DamageReports {
 
   check(node: string, { message, fields }: LogLine): void {
     if (message === STOPPED) this.#partitionStopped(node, fields as AlarmFields);
+    if (BROKEN.includes(message)) this.#parts.fail(new Violation(`${node}: ${message}: ${(fields as AlarmFields).err}`));
     if (message === DAMAGED) this.#damageFound(node, fields);
     if (message === LOST) this.#logLost(node, fields as AlarmFields);
   }

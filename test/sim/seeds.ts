@@ -185,6 +185,8 @@ const EFFECTS = [
   'change interrupted',
   'leader-cut-off',
   'damaged-cut-off',
+  'end-damage',
+  'torn-blackout',
   'call to deposed leader',
   'trim ahead of deposed leader',
   'compaction pass',

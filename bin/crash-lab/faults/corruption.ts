@@ -4,7 +4,6 @@
  */
 import { createHash } from 'node:crypto';
 import { appendFile, copyFile, open, readFile, rename, rm, stat, truncate } from 'node:fs/promises';
-import { setTimeout as delay } from 'node:timers/promises';
 import { eventually } from '../eventually.ts';
 import { listedSegments, segmentsOf, TOPIC_LOG } from '../files.ts';
 import type { Lab, LabNode } from '../lab.ts';
@@ -17,8 +16,6 @@ const SEALED_MIN = 6;
 /** Number of damaged files on one node. */
 const FILES_DAMAGED = 3;
 const FILLED_WITHIN_MS = 60_000;
-/** Long enough for several elections. */
-const ELECTIONS_MS = 3_000;
 
 type Damage = (file: string, lab: Lab) => Promise<string>;
 
@@ -182,7 +179,6 @@ async function damagedEnd(lab: Lab): Promise<Evidence> {
     what: 'the report of a waiting partition',
     timeoutMs: FILLED_WITHIN_MS,
   });
-  await delay(ELECTIONS_MS);
   return { tookEffect: true, detail: `${victim.node.id} ${short(file)}: zeros from ${from} to ${written}` };
 }
 
