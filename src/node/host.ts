@@ -21,6 +21,7 @@ import {
   type PartitionOptions,
   type RecoveringLog,
   type Replica,
+  refusalAsDamaged,
   SnapshotPace,
   type StreamsSize,
   type TickRate,
@@ -208,7 +209,11 @@ export class Host {
       return;
     }
     if (hosted?.kind === 'broken' || (hosted === undefined && this.catalog.hasAssigned(groupId))) return;
-    this.#earlyMessages.keep(groupId, { from, bytes });
+    // Only a leader can rule out a damaged entry that no peer has, so replicas in doubt must not wait for this vote.
+    const needsLeader = this.lostEntry(groupId)?.unreachable.length === 0;
+    const refusal = needsLeader ? refusalAsDamaged(bytes, this.#options.nodeId, from) : undefined;
+    if (refusal === undefined) this.#earlyMessages.keep(groupId, { from, bytes });
+    else this.#dependencies.peers.send(from, 'control', groupId, refusal);
   }
 
   tick(): void {

@@ -109,6 +109,20 @@ test('replicas with torn ends do not wait for one that reports the loss of its l
   await expectRecovered(cluster, THREE);
 });
 
+test('a replica with a torn end does not wait for one whose uncommitted entry is damaged', async () => {
+  const cluster = await withoutFollowers();
+  await expect(append(cluster, 'n1', 'uncommitted')).rejects.toMatchObject({ outcome: 'unknown' });
+  await cluster.crash('n1');
+  await change(cluster, 'n1', (bytes) => {
+    bytes[Buffer.from(bytes).indexOf('uncommitted')]! ^= 1;
+    return bytes;
+  });
+  await change(cluster, 'n2', tear);
+  await cluster.startAll();
+  await cluster.time.advance(5_000);
+  await expectRecovered(cluster, THREE);
+});
+
 test('the last leader is elected again with a doubtful vote, if it has kept running', async () => {
   const cluster = await withoutFollowers();
   await cluster.time.advance(3_000);

@@ -5,7 +5,11 @@ import { type LogLine, SimTime, simEnv } from './support/sim-env.ts';
 test('a broken invariant in the source stalls its sender and is logged', async () => {
   const [time, lines, broken] = [new SimTime(), [] as LogLine[], new Error('a stored batch is missing')];
   const context = { env: simEnv(time, 1, lines), catalog: () => ({ isDeleted: () => false }), isEnded: () => false };
-  const source: Partial<Source<never>> = { state: () => undefined, next: () => Promise.reject(broken), onStall: () => undefined };
+  const source: Partial<Source<never>> = {
+    state: () => undefined,
+    next: () => Promise.reject(broken),
+    onStall: () => undefined,
+  };
   const sender = new Sender(context as unknown as SenderContext, 7, source as Source<never>);
   sender.send();
   await time.advance(10);

@@ -44,7 +44,8 @@ export class DamageReports {
 
   check(node: string, { message, fields }: LogLine): void {
     if (message === STOPPED) this.#partitionStopped(node, fields as AlarmFields);
-    if (BROKEN.includes(message)) this.#parts.fail(new Violation(`${node}: ${message}: ${(fields as AlarmFields).err}`));
+    if (BROKEN.includes(message))
+      this.#parts.fail(new Violation(`${node}: ${message}: ${(fields as AlarmFields).err}`));
     if (message === DAMAGED) this.#damageFound(node, fields);
     if (message === LOST) this.#logLost(node, fields as AlarmFields);
   }

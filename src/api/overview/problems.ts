@@ -42,8 +42,7 @@ function memberProblems({ cluster: { nodes, catalogLeader }, reports }: Facts): 
   for (const { id } of down)
     problems.push({ severity: 'error', kind: 'node-down', text: `Node ${id} is down.`, node: id });
   if (catalogLeader === undefined) {
-    const text =
-      'The catalog has no leader, because too few nodes are connected: start the others.';
+    const text = 'The catalog has no leader, because too few nodes are connected: start the others.';
     problems.push({ severity: 'error', kind: 'no-majority', text });
   }
   for (const { id, state } of nodes) {
