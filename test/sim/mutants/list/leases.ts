@@ -3,7 +3,6 @@ import type { Mutant } from '../mutant.ts';
 
 const LEASES = 'src/features/queues/leader/leases.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
-const WORKER = 'src/features/queues/leader/worker.ts';
 const CLIENT = 'src/client/queue/partition-jobs.ts';
 
 export const LEASE_MUTANTS: readonly Mutant[] = [
@@ -34,15 +33,6 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     id: 'free-handlers-cut-first',
     mistake: 'A request above the limit of a worker loses its free handlers instead of its prefetching.',
     edits: [{ file: 'src/protocol/leases.ts', from: 'Math.max(0, ahead - excess)', to: 'ahead' }],
-  },
-  {
-    id: 'budget-per-request',
-    mistake: 'Each concurrent request of a worker may lease as many jobs as the worker may have.',
-    edits: [
-      { file: WORKER, from: 'limit - this.#dispatched - this.#chosen', to: 'room - this.unlisted.size' },
-      { file: CLIENT, from: ' - held.length - this.#requested', to: ' - held.length' },
-      { file: 'src/client/queue/settlements.ts', from: 'sent.length < WORKER_JOBS_MAX', to: 'true' },
-    ],
   },
   {
     id: 'surplus-uses-the-rate',

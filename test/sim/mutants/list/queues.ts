@@ -5,6 +5,7 @@ import { LEASE_MUTANTS } from './leases.ts';
 
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
+const WORKER = 'src/features/queues/leader/worker.ts';
 const KEYED = 'src/features/queues/leader/keyed-candidates.ts';
 const INHERITED = 'src/features/queues/leader/inherited-jobs.ts';
 const PRIORITIES = 'src/client/queue/prioritized-jobs.ts';
@@ -68,6 +69,13 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
 ];
 
 export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
+  {
+    // The simulated workers keep to the budget by themselves.
+    id: 'budget-per-request',
+    mistake: 'Each concurrent request of a worker may lease as many jobs as the worker may have.',
+    test: 'test/features/queues/leases.test.ts',
+    edits: [{ file: WORKER, from: 'limit - this.#dispatched - this.#chosen', to: 'room - this.unlisted.size' }],
+  },
   {
     // Only one seed in thousands delays an ack until its job is dead.
     id: 'late-ack-of-a-dead-job',
