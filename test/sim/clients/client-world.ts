@@ -50,7 +50,7 @@ export class SimClient {
     const platform = { ...platformOf(cluster, this.process), ...change?.(this.process) };
     return createClient(platform, servers, {
       clientId: this.name,
-      ...(token !== undefined && { auth: { token } }),
+      ...(token !== undefined && { auth: { token }, plaintext: true }),
       requestTimeoutMs: this.random.pick([1_000, 3_000, 10_000]),
       connectTimeoutMs: 1_000,
       heartbeatMs: 2_000,

@@ -13,6 +13,8 @@ import type { TargetRecord, Targets } from './targets.ts';
 
 const TIMEOUT_MS = 500;
 const ATTEMPTS = 3;
+/** Other clients than ours may send any timestamp. */
+const TIMESTAMPS_MS = [EPOCH_MS, -1, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER];
 
 /** Sends delayed records to several partitions under one producer id, with a sequence for each partition. */
 export async function delayWithOneProducer(it: SimClient, oracle: DelayedOracle, targets: Targets): Promise<void> {
@@ -80,7 +82,7 @@ function append(
   it.countOperation();
   const batch = encodeRecordBatch(
     records.map(({ key, value }) => ({ key: key === undefined ? key : Buffer.from(key), value: Buffer.from(value) })),
-    { nowMs: EPOCH_MS, crc32c: crc32cPortable },
+    { nowMs: it.random.pick(TIMESTAMPS_MS), crc32c: crc32cPortable, isStored: true },
   );
   const whole = { ...request, topic: { name: records[0]!.topic }, batch, redirect: false, timeoutMs: TIMEOUT_MS };
   return new Promise((resolve, reject) => {

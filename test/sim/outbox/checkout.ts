@@ -4,7 +4,7 @@
  */
 import type { Outbox, Prepared } from '../../../src/client/outbox.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import type { LogError, Verdict } from '../../../src/protocol/index.ts';
+import { CHECK_MS_MAX, type LogError, type Verdict } from '../../../src/protocol/index.ts';
 import { failure, isRefusal, orUndefined, type SimClient } from '../clients/client-world.ts';
 import type { Targets } from '../delayed/targets.ts';
 import type { Attempt, OutboxOracle } from './outbox-oracle.ts';
@@ -29,7 +29,8 @@ export class Checkout {
     this.#oracle = oracle;
     this.#targets = targets;
     this.#refs = refs;
-    this.#outbox = it.sdk.outbox(OUTBOX, { check: (ref) => this.#check(ref), checkAfterMs: CHECK_AFTER_MS });
+    const checkAfterMs = it.random.pick([1, CHECK_AFTER_MS, CHECK_AFTER_MS, CHECK_MS_MAX]);
+    this.#outbox = it.sdk.outbox(OUTBOX, { check: (ref) => this.#check(ref), checkAfterMs });
   }
 
   async run(): Promise<void> {

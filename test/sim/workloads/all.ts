@@ -3,6 +3,7 @@ import { CATALOG_WORKLOADS } from '../catalog/workloads.ts';
 import { DELAYED } from '../delayed/workload.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
+import { SHARED_NAMES } from './shared-names.ts';
 import type { Workload } from './workload.ts';
 
 /** All workloads. Each has a random stream of its own, so a new one does not change the runs without it. */
@@ -12,4 +13,5 @@ export const WORKLOADS: readonly Workload[] = [
   OUTBOX_WORKLOAD,
   ...JOB_WORKLOADS,
   BALANCING,
+  SHARED_NAMES,
 ];

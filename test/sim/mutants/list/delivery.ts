@@ -1,10 +1,31 @@
-/** Mistakes that release 0.3.0 had in the delivery of delayed records and of outbox transactions. */
+/** Mistakes that earlier releases had in the delivery of delayed, prepared and scheduled records. */
 import type { Mutant } from '../mutant.ts';
 
 const LEADER = 'src/features/later/leader.ts';
 const OUTBOX = 'src/features/later/outbox/leader.ts';
 
 export const DELIVERY_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'verdict-without-permission',
+    mistake: 'Any user with `names` on an outbox may decide its transactions.',
+    edits: [{ file: OUTBOX, from: 'return forbidden === undefined;', to: 'return true;' }],
+  },
+  {
+    id: 'schedule-producer-per-user',
+    mistake: 'Users with stream permissions append the record of a run as different producers.',
+    edits: [{ file: 'src/api/access/permissions.ts', from: 'isSharedId(producer.id)', to: 'false' }],
+  },
+  {
+    id: 'merged-timestamps-overflow',
+    mistake: "A merged batch always counts its timestamps from the first record's.",
+    edits: [
+      {
+        file: 'src/protocol/record-batch-builder.ts',
+        from: '!Number.isSafeInteger(timestampMs - baseTimestampMs)',
+        to: 'false',
+      },
+    ],
+  },
   {
     id: 'late-cancel-marks-bucket',
     mistake: 'A late cancel marks a time bucket as read while records that are due in it are still being appended.',

@@ -1,0 +1,83 @@
+/** Schedules whose handler fails for a long time, and schedules that could never run. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { createBroker } from '../../../src/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+
+const MINUTE_MS = 60_000;
+
+async function start() {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const advance = async (steps: number, stepMs: number) => {
+    for (let step = 0; step < steps; step += 1) await broker.advance(stepMs);
+  };
+  const database = { isDown: true, attempted: new Set<number>(), done: [] as number[] };
+  const handler = ({ dueMs }: { dueMs: number }) => {
+    database.attempted.add(dueMs);
+    if (database.isDown) throw new Error('the database is down');
+    database.done.push(dueMs);
+  };
+  return { client, advance, database, handler };
+}
+
+test('the back-off after failures holds up no later run', async () => {
+  const { client, advance, database, handler } = await start();
+  await client.schedule('poll', { everyMs: 20_000 }, handler);
+  await advance(10, 20_000);
+  expect(database.attempted.size).toBe(10);
+});
+
+test.each([
+  [{}, 6],
+  [{ abandonAfterMs: 2.5 * MINUTE_MS }, 5],
+])("with missed: 'all' and %j, %i of 6 runs survive an outage of five intervals", async (options, runs) => {
+  const { client, advance, database, handler } = await start();
+  await client.schedule('report', { everyMs: MINUTE_MS, missed: 'all', ...options }, handler);
+  await advance(5, MINUTE_MS);
+  database.isDown = false;
+  await advance(1, MINUTE_MS);
+  expect(database.done).toHaveLength(runs);
+});
+
+test('abandonAfterMs is refused where it would have no effect', async () => {
+  const { client, handler } = await start();
+  const options = { everyMs: MINUTE_MS, abandonAfterMs: 0 };
+  await expect(client.schedule('s', options, handler)).rejects.toThrow('applies only');
+  const record = { topic: 'jobs', value: 'run' };
+  await expect(client.schedule('s', { ...options, missed: 'all' }, record)).rejects.toThrow('applies only');
+});
+
+test('a name that is too long for its lock is refused, and the longest other one runs', async () => {
+  const { client, advance, database, handler } = await start();
+  database.isDown = false;
+  await expect(client.schedule('x'.repeat(192), { everyMs: MINUTE_MS }, handler)).rejects.toThrow('at most 191');
+  await client.schedule('x'.repeat(191), { everyMs: MINUTE_MS }, handler);
+  await advance(1, MINUTE_MS);
+  expect(database.done).toHaveLength(1);
+});
+
+test('a change of times that leaves no room for a run is refused, and the stored times still run', async () => {
+  const limits = { recordBytesMax: 1_024 };
+  await using broker = await createBroker({ storage: 'memory', listen: false, limits, log: { level: 'silent' } });
+  const client = broker.client();
+  const define = (version: number) =>
+    client.schedule(
+      'tick',
+      { everyMs: 5_000 + version, timeZone: 'Europe/Berlin', missed: 'all' },
+      { topic: 'jobs', value: 'tick' },
+    );
+  let versions = 0;
+  const redefine = async () => {
+    for (; versions <= 8; versions += 1) {
+      await (await define(versions)).stop();
+      await sleep(5_100);
+    }
+  };
+  await expect(redefine()).rejects.toThrow('keep the stored times');
+  await client.admin.createTopic({ name: 'jobs' });
+  await define(versions - 1);
+  await sleep(1_000);
+  expect((await client.topic('jobs').tail()).offset).toBe(versions);
+});
