@@ -31,12 +31,13 @@ export function reportedAttempts(
     if (how !== 'retry' && how !== 'reject') return [];
     const isGivenUp = how === 'retry' && settlement.reason === LEASE_EXPIRED_REASON && settlement.error === undefined;
     const report = isGivenUp ? `${grant} expired` : `${grant}`;
-    const error = isGivenUp ? LEASE_EXPIRED : errorOf(settlement, base);
+    let error = isGivenUp ? LEASE_EXPIRED : undefined;
     return offsetsOf([settlement]).flatMap((offset) => {
       const job = state?.find(offset);
       if (job?.grant !== grant || job.reason !== undefined) return [];
       // A rejection still takes effect after the lease has expired.
       if (job.worker === undefined && how === 'retry') return [];
+      error ??= errorOf(settlement, base);
       return [{ offset, report, ...reporter, delivery: job.deliveries, error }];
     });
   });
