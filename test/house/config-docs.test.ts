@@ -24,7 +24,9 @@ describe('the configuration', () => {
   test('names the unit of every number', () => {
     const numbers = CONFIG_KEYS.filter(({ type }) => type === 'integer').map(({ key }) => key);
     expect(
-      numbers.filter((key) => !/(Ms|Level|Bytes|BytesPerSecond)(Min|Max)?$|Percent$|(connections|topics)Max$/.test(key)),
+      numbers.filter(
+        (key) => !/(Ms|Level|Bytes|BytesPerSecond)(Min|Max)?$|Percent$|(connections|topics)Max$/.test(key),
+      ),
     ).toEqual([]);
   });
 

@@ -111,10 +111,7 @@ export const DISKS: readonly SurvivalRow[] = [
       'a majority': {
         kept: 'kept; appends are slow, and none is acknowledged early',
         tests: [
-          ...held(
-            SLOW_DISK,
-            'on two of three nodes delays votes beyond an election timeout, but appends continue',
-          ),
+          ...held(SLOW_DISK, 'on two of three nodes delays votes beyond an election timeout, but appends continue'),
           ...hanging,
         ],
       },
