@@ -11,7 +11,7 @@ import { LATER_OPERATIONS, NEW_OPERATIONS, OPERATIONS } from './clients/operator
 import { FAULT_GENERATIONS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
 import { LASTING_FAULTS } from './faults/lasting-faults.ts';
-import { COORDINATED, type CoordinatedKind, GROUPS_LEVEL } from './groups/kinds.ts';
+import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
 import { LEVEL_KINDS, type LevelPlan, planLevels } from './levels/plan.ts';
 import {
   brokerOptions,
@@ -173,10 +173,7 @@ export class Plan {
       flushMs: random.pick([0.3, 2, 8]),
     };
     this.unlucky = random.pick(nodeIds);
-    const levelMin = Math.max(
-      this.coordinated.includes('groups') ? GROUPS_LEVEL : 0,
-      ...this.workloads.map(({ workload }) => workload.levelMin ?? 0),
-    );
+    const levelMin = Math.max(0, ...this.workloads.map(({ workload }) => workload.levelMin ?? 0));
     this.levels = planLevels(namedStream(seed, 'levels'), nodeIds, levelMin, without);
   }
 

@@ -312,7 +312,9 @@ class Simulation {
     if (levels.kinds.includes('upgrade'))
       this.#startClient('upgrade', (it) => this.#upgrade.run(it, chaosMs), levels.random);
     if (coordinated.includes('groups'))
-      this.#startClient('group', (it) => useGroup(it, this.#groupOracle, (name) => this.#newClient(name, it.random)));
+      this.#startClient('group', (it) =>
+        useGroup(it, this.#groupOracle, levels.initialLevel, (name) => this.#newClient(name, it.random)),
+      );
     if (coordinated.includes('locks'))
       this.#startClient('lock', (it) => useLock(it, (name) => this.#newClient(name, it.random)));
     if (coordinated.includes('queues'))

@@ -18,6 +18,7 @@ export const GROUP = 'workers';
 export async function useGroup(
   it: SimClient,
   oracle: GroupOracle,
+  initialLevel: number,
   newClient: (name: string) => SimClient,
 ): Promise<void> {
   await retry(it, ['TOPIC_EXISTS'], () => it.sdk.admin.createTopic({ name: TOPIC, partitions: PARTITIONS[0] }));
@@ -32,7 +33,15 @@ export async function useGroup(
     workOf(client, slot) {
       const instance = instances.get(slot) ?? client.random.pick([slot, undefined]);
       instances.set(slot, instance);
-      return new Consumer({ it: client, oracle, group: GROUP, topic: TOPIC, instance, sessionMs: SESSION_MS });
+      return new Consumer({
+        it: client,
+        oracle,
+        group: GROUP,
+        topic: TOPIC,
+        instance,
+        sessionMs: SESSION_MS,
+        initialLevel,
+      });
     },
   });
   members.startAll();

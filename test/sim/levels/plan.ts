@@ -5,7 +5,7 @@ import type { Prng } from '../../raft/support/prng.ts';
 export const LEVEL_KINDS = ['upgrade', 'held-level', 'interrupted-founding'] as const;
 
 /** The levels of the earlier releases, weighted toward the first and the latest. */
-const EARLIER_LEVELS = [0, 0, 5, 9, 10, 10];
+export const EARLIER_LEVELS: readonly number[] = [0, 0, 5, 9, 10, 10];
 
 export interface LevelPlan {
   readonly kinds: readonly (typeof LEVEL_KINDS)[number][];

@@ -18,7 +18,6 @@ const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 3, backoffMs: [50] };
 export const FAILED_ATTEMPTS: Workload = {
   name: 'failed-attempts',
   chance: 0.04,
-  levelMin: ATTEMPTS_TOPIC.level,
   // Retention and backoff rely on the wall clocks of the nodes.
   excludes: ['clock-jump'],
   create: (context) => ({ run: (it) => failJobs(it, context) }),
@@ -30,9 +29,14 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
   await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, partitions: 1 }));
   await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, name: QUEUE, ...SETTINGS }));
   const topic = sdk.topic(TOPIC, utf8);
+  const hasLevel = (): boolean =>
+    [...world.cluster.running()].every(
+      ({ broker }) => (broker.api.cluster().featureLevel ?? 0) >= ATTEMPTS_TOPIC.level,
+    );
   const worker = topic.queue(QUEUE).work(async (job) => {
     const reason = oracle.failed(job.offset, job.deliveries);
-    if (!world.isOver) throw new Error(reason);
+    // A thrown error raises the feature level at which attempts are stored, and retry() does not.
+    if (!world.isOver || !hasLevel()) throw new Error(reason);
     await job.retry({ reason }).then(() => oracle.mustBeStored(reason), none);
   });
   const read = async (): Promise<readonly ExportedJob[] | undefined> => {
@@ -46,6 +50,11 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
     if (random.chance(0.1)) await read();
   }
   await untilOver(it);
+  await settle(it, async () => {
+    if (hasLevel()) return undefined;
+    await topic.append({ value: 'charge' }).catch(none);
+    return 'thrown errors have not raised the feature level';
+  });
   let last = 0;
   await retry(it, [], async () => {
     last = (await topic.append({ value: 'last' })).offset ?? 0;

@@ -2,10 +2,12 @@
  * The script of a run with two clusters. The applications work in one region, and the operator moves them to the other
  * one as docs/losing-a-region.md and docs/operations.md say. After each move the oracles compare and continue.
  */
+
 import { restoreBackup } from '../../../bin/backup/restore.ts';
 import { saveBackup } from '../../../bin/backup/save.ts';
 import { promote } from '../../../bin/mirror/promotion.ts';
 import { switchOver } from '../../../bin/mirror/switch.ts';
+import { TIMELINES_LEVEL } from '../../../src/machines/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { APPLICATIONS } from './applications/all.ts';
@@ -69,6 +71,7 @@ export class Operator {
     for (const move of world.plan.moves) {
       await this.#workAndStopMirror();
       await this.#start(this.#standby);
+      if (move === 'restore' && this.#standby.nodeIds.length > 1) await this.#raiseLevel();
       this.#say(`${move} from ${this.#active.name} to ${this.#standby.name}`);
       const moves = { restore: this.#restore, promote: this.#promote, switch: this.#switch };
       await this.#continueInStandby(await moves[move].call(this));
@@ -89,6 +92,21 @@ export class Operator {
       await it.sdk.admin.ensureTopic({ name: DRILL_TOPIC });
       for (const application of this.#applications.values()) await application.setUp(it);
     });
+  }
+
+  /**
+   * P26 needs feature level 10 in the target. A restore goes on without it if a node is down, so the operator raises
+   * the level of an upgraded cluster beforehand, by creating a copy.
+   */
+  async #raiseLevel(): Promise<void> {
+    if (this.#standby.view.catalog.level >= TIMELINES_LEVEL) return;
+    const [name, clusterId] = ['probe', '0'.repeat(32)];
+    const mirror = { source: name, clusterId, topicId: 1, epoch: 1 };
+    const spec = { name, mirror, timelines: [{ clusterId, number: 1, firstOffsets: [] }] };
+    await this.#world.command(this.#standby, 'setup', (it) =>
+      retry(it, ['TOPIC_EXISTS'], () => it.sdk.admin.createTopic(spec)),
+    );
+    await this.#deleteInStandby(name);
   }
 
   /** Creates a topic in the second cluster whose settings differ from those in the first. */

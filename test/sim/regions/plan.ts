@@ -1,9 +1,10 @@
 /** What a seed with two clusters switches on. It shares no random stream with the same seed on one cluster. */
-import { TIMELINES_LEVEL } from '../../../src/machines/index.ts';
+import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { Fault } from '../faults/fault.ts';
 import { NETWORK_FAULTS } from '../faults/network-faults.ts';
 import { PROCESS_FAULTS } from '../faults/process-faults.ts';
+import { EARLIER_LEVELS } from '../levels/plan.ts';
 import { namedStream, type PlanOptions } from '../plan.ts';
 import type { ClusterSettings } from '../world/cluster.ts';
 import { APPLICATIONS } from './applications/all.ts';
@@ -71,8 +72,7 @@ export class RegionsPlan {
       name,
       nodeIds: Array.from({ length: Math.min(nodes, random.pick([1, 1, 1, 3])) }, (_, at) => `${name}${at + 1}`),
       broker: {
-        // P26 needs this level in the target.
-        ...(this.stream(`level of ${name}`).chance(0.3) && { initialLevel: TIMELINES_LEVEL }),
+        initialLevel: initialLevelOf(this.stream(`level of ${name}`)),
         tickMs: 20,
         timing: { electionTicksMin: 10, electionTicksMax: 20, heartbeatTicks: 2 },
         segmentBytes: 8 * 1024,
@@ -94,4 +94,8 @@ export class RegionsPlan {
   stream(name: string): Prng {
     return namedStream(this.#seed, `regions ${name}`);
   }
+}
+
+function initialLevelOf(random: Prng): number {
+  return random.chance(0.3) ? random.pick(EARLIER_LEVELS) : FEATURE_LEVEL;
 }

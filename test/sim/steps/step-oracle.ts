@@ -22,6 +22,8 @@ export interface Attempt {
   readonly story: OrderStory;
   /** The result of `nodesThatWake` when the attempt began. */
   readonly nodes: string | undefined;
+  /** The result of `storesDelays` when the attempt began. */
+  readonly isDelayStored: boolean;
   /** The handler and the steps that are running. */
   running: number;
   isPostponed: boolean;
@@ -62,10 +64,15 @@ export interface OrderStory {
 export class StepOracle {
   readonly #fail: (error: unknown) => void;
   readonly #nodesThatWake: () => string | undefined;
+  readonly #storesDelays: () => boolean;
   readonly #stories = new Map<string, OrderStory>();
 
-  /** @param nodesThatWake Names the running nodes if all of them guarantee the wake-up of a waiting job. */
-  constructor(fail: (error: unknown) => void, nodesThatWake: () => string | undefined) {
+  /**
+   * @param nodesThatWake Names the running nodes if all of them guarantee the wake-up of a waiting job.
+   * @param storesDelays Whether the cluster has the feature level at which a postponement outlasts its leader.
+   */
+  constructor(fail: (error: unknown) => void, nodesThatWake: () => string | undefined, storesDelays = () => true) {
+    this.#storesDelays = storesDelays;
     this.#fail = fail;
     this.#nodesThatWake = nodesThatWake;
   }
@@ -96,12 +103,14 @@ export class StepOracle {
       other !== undefined && other.job.grant < job.grant;
     const busy = attempts.find((other) => isAfter(other) && isUnderWay(other));
     if (busy !== undefined) this.#violated(story, `begins again while its attempt in ${busy.worker.name} still runs`);
-    if (isAfter(parkedBy)) this.#violated(story, 'begins again long before the end of its postpone()');
+    if (isAfter(parkedBy) && parkedBy.isDelayStored)
+      this.#violated(story, 'begins again long before the end of its postpone()');
     if (isAfter(waitsAfter) && ![...waitsAfter.awaited].some((name) => story.questions.get(name)?.sent.size)) {
       this.#violated(story, `waits for ${[...waitsAfter.awaited]}, and begins again without an answer`);
     }
     const nodes = this.#nodesThatWake();
-    const attempt = { worker, job, story, nodes, running: 1, isPostponed: false, awaited: new Set<string>() };
+    const progress = { running: 1, isPostponed: false, awaited: new Set<string>() };
+    const attempt = { worker, job, story, nodes, isDelayStored: this.#storesDelays(), ...progress };
     attempts.push(attempt);
     return attempt;
   }
@@ -111,8 +120,9 @@ export class StepOracle {
   }
 
   parked(attempt: Attempt): void {
+    const { job, story } = attempt;
     // A worker that has lost the job may have postponed nothing.
-    if (!attempt.job.signal.aborted) attempt.story.parkedBy ??= attempt;
+    if (!job.signal.aborted && story.parkedBy?.isDelayStored !== true) story.parkedBy = attempt;
   }
 
   /** The queue lists the job as waiting. That is the work of an attempt that has begun by now. */

@@ -25,7 +25,6 @@ const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 10_000, backoffMs: [10, 10
 export const STEPS: Workload = {
   name: 'steps',
   chance: 0.1,
-  levelMin: JOBS_LEVEL,
   // Workers measure their lease themselves, and the oracle of compaction knows no skipped time.
   excludes: ['clock-drift', 'compaction'],
   create: (context) => ({ run: (it) => new Shop(it, context).run() }),
@@ -43,7 +42,8 @@ class Shop {
   constructor(it: SimClient, context: WorkloadContext) {
     this.#it = it;
     this.#context = context;
-    this.#oracle = new StepOracle(context.fail, () => this.#nodesThatWake());
+    const storesDelays = (): boolean => context.view().catalog.level >= JOBS_LEVEL;
+    this.#oracle = new StepOracle(context.fail, () => this.#nodesThatWake(), storesDelays);
   }
 
   async run(): Promise<void> {
