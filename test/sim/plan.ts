@@ -173,8 +173,8 @@ export class Plan {
       flushMs: random.pick([0.3, 2, 8]),
     };
     this.unlucky = random.pick(nodeIds);
-    const levelMin = Math.max(0, ...this.workloads.map(({ workload }) => workload.levelMin ?? 0));
-    this.levels = planLevels(namedStream(seed, 'levels'), nodeIds, levelMin, without);
+    const levelNeeds = this.workloads.map(({ workload }) => workload);
+    this.levels = planLevels(namedStream(seed, 'levels'), nodeIds, levelNeeds, without);
   }
 
   /** The kinds of this run that can be left out. */

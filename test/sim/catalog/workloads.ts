@@ -7,11 +7,14 @@ import { SCENARIOS, type ScenarioRun } from './scenarios.ts';
 
 /** Workloads that restart nodes or move replicas. */
 const DISRUPTIVE = ['delayed', 'outbox', 'balancing'];
+/** The scenarios create users before the faults begin. */
+const USERS_LEVEL = 4;
 
 export const CATALOG_WORKLOADS: readonly Workload[] = [
   {
     name: 'catalog',
     chance: 0.08,
+    preparedLevel: USERS_LEVEL,
     shape: () => ({ chaosMsMin: 5_000, lastingFaultChance: 0.7 }),
     // The two workloads would share their topics.
     create: (context) => changeCatalog(context, context.kinds.includes('calm-catalog') ? [] : SCENARIOS, false),
@@ -20,6 +23,7 @@ export const CATALOG_WORKLOADS: readonly Workload[] = [
     name: 'calm-catalog',
     chance: 0.03,
     excludes: [...FAULT_GENERATIONS.flat().map(({ name }) => name), 'member-changes', 'direct-changes'],
+    preparedLevel: USERS_LEVEL,
     shape: () => ({ chaosMsMin: 11_000, lastingFaultChance: 1 }),
     create: (context) => changeCatalog(context, SCENARIOS, !DISRUPTIVE.some((name) => context.kinds.includes(name))),
   },

@@ -1,6 +1,7 @@
 /** What a seed decides about the feature level of its cluster. */
 import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
+import type { Workload } from '../workloads/workload.ts';
 
 export const LEVEL_KINDS = ['upgrade', 'held-level', 'interrupted-founding'] as const;
 
@@ -16,16 +17,16 @@ export interface LevelPlan {
   readonly random: Prng;
 }
 
-/** @param levelMin The lowest level at which the promises hold that the run checks. */
 export function planLevels(
   random: Prng,
   nodeIds: readonly string[],
-  levelMin: number,
+  workloads: readonly Pick<Workload, 'levelMin' | 'preparedLevel'>[],
   without: readonly string[],
 ): LevelPlan {
   const [isUpgraded, isHeld, isInterrupted] = LEVEL_KINDS.map((kind) => random.chance(0.35) && !without.includes(kind));
   const [earlier, holder] = [random.pick(EARLIER_LEVELS), random.pick(nodeIds)];
-  const initialLevel = isUpgraded ? Math.max(earlier, levelMin) : FEATURE_LEVEL;
+  const needed = workloads.map(({ levelMin = 0, preparedLevel = 0 }) => Math.max(levelMin, isHeld ? preparedLevel : 0));
+  const initialLevel = isUpgraded ? Math.max(earlier, ...needed) : FEATURE_LEVEL;
   const isOn = {
     upgrade: initialLevel < FEATURE_LEVEL,
     'held-level': initialLevel < FEATURE_LEVEL && isHeld,
