@@ -6,6 +6,7 @@ import { framesOf } from '../sim/faults/disk-faults.ts';
 import { THREE, valuesOn } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';
 import { fileBytes, putFile, segmentsOf } from './support/files.ts';
+import { Growing } from './support/growth.ts';
 import { append } from './support/records.ts';
 import { SimCluster } from './support/sim-cluster.ts';
 
@@ -22,8 +23,8 @@ const DAMAGES = {
 } satisfies Record<string, Damage>;
 const tear: Damage = (bytes) => Buffer.concat([bytes, Buffer.from('torn')]);
 
-async function change(cluster: SimCluster, id: string, damage: Damage): Promise<void> {
-  const path = (await segmentsOf(cluster, id, LOG)).at(-1)!;
+async function change(cluster: SimCluster, id: string, damage: Damage, log = LOG): Promise<void> {
+  const path = (await segmentsOf(cluster, id, log)).at(-1)!;
   await putFile(cluster, id, path, damage(await fileBytes(cluster, id, path)));
 }
 
@@ -141,6 +142,32 @@ test('a leader ends the doubt of a follower without an election', async () => {
   await change(cluster, 'n2', tear);
   await cluster.start('n2');
   await expectRecovered(cluster, THREE);
+});
+
+test.each([
+  ['a topic', LOG],
+  ['the catalog', '/data/logs/0000000000'],
+])('the first replica of %s does not lead alone again after it has grown to three', async (_, log) => {
+  const cluster = await Growing.of(1, { replicas: 1 });
+  await cluster.append();
+  for (const id of ['n2', 'n3']) await cluster.add(id);
+  await cluster.run('setReplicas', { topic: 't', replicas: 3 });
+  await cluster.run('startBalance', {});
+  await cluster.done();
+  await cluster.createTopic('other', { replicas: 3 });
+  await cluster.append();
+  await cluster.time.advance(1_000);
+  await cluster.crash('n1');
+  await change(cluster, 'n1', (bytes) => bytes.fill(0, framesOf(bytes).slice(0, 3).at(-1)! + 8), log);
+  await cluster.start('n1', { nodeIds: THREE });
+  await cluster.time.advance(3_000);
+  await cluster.append();
+  await append(cluster, 'n1', 'new', 'other');
+  expect(cluster.acked.map(({ offset }) => offset)).toEqual([0, 1, 2]);
+  for (const id of THREE) {
+    expect(await cluster.missing(id)).toEqual([]);
+    expect(cluster.damageOn(id)).toBe('no damage known');
+  }
 });
 
 test('after a damaged end was accepted, the old leader stops only that partition, and keeps its records', async () => {

@@ -65,6 +65,8 @@ export class Snapshots {
   #work: Promise<void> = Promise.resolve();
   /** The log start at the last trim. */
   #seenLogStart: Offset | undefined;
+  /** The entries up to this index are known to be outside the active segment. */
+  #sealedIndex: LogIndex = 0;
   #isTrimQueued = false;
   #isSealing = false;
   #isStopped = false;
@@ -82,6 +84,7 @@ export class Snapshots {
   /** The applied index or the log start moved. Called for every commit, so it looks at segments only after a change. */
   applied(): void {
     const { state } = this.#parts;
+    if (state.growthIndex > this.#sealedIndex) this.#sealGrowth();
     const hasDue = this.#due[0] !== undefined && this.#due[0].last.index <= state.appliedIndex;
     if (hasDue) this.#takeDue();
     if (!hasDue && this.#seenLogStart === state.logStart) return;
@@ -144,6 +147,16 @@ export class Snapshots {
   /** Resolves when no work is left. */
   async settled(): Promise<void> {
     await this.#work;
+  }
+
+  /**
+   * Keeps an entry that added voters out of the end of the log, which recovery may cut. A minority of the new voters can
+   * be a majority of the old ones, and would elect its own leader if it lost that entry. Each commit repeats the attempt.
+   */
+  #sealGrowth(): void {
+    const { log, state, onBroken } = this.#parts;
+    this.#sealedIndex = log.segments().at(-1)!.firstIndex - 1;
+    if (state.growthIndex > this.#sealedIndex && !log.isFull) this.seal().catch(onBroken);
   }
 
   #takeDue(): void {

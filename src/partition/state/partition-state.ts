@@ -15,7 +15,7 @@ import type { EntryHeader, LogIndex, Offset } from '../../../storage/index.ts';
 import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
 import type { Chunked } from '../../base/chunks.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../machines/index.ts';
-import type { Membership } from '../../raft/index.ts';
+import { isJoint, type Membership } from '../../raft/index.ts';
 import { decodeControl, decodeMembershipEntry } from './control.ts';
 import { parseMembershipText } from './membership-text.ts';
 import type { ProducerRows } from './producer-rows.ts';
@@ -58,6 +58,7 @@ export class PartitionState {
   #keyCheckAtMs: number | undefined;
   #appliedIndex: LogIndex = 0;
   #membership: Membership | undefined;
+  #growthIndex: LogIndex = 0;
   /**
    * Markers of rejoining replicas, by node, at most one for each member, as applied since this replica was opened. They
    * are not replicated state: a replica sends another request when its own is missing.
@@ -105,6 +106,11 @@ export class PartitionState {
    */
   get membership(): Membership | undefined {
     return this.#membership;
+  }
+
+  /** The last entry that increased the number of voters, among those applied since the log was opened, or 0. */
+  get growthIndex(): LogIndex {
+    return this.#growthIndex;
   }
 
   /** See StateMachine.keepFrom. */
@@ -177,6 +183,8 @@ export class PartitionState {
   #applyMembership(header: EntryHeader, payload: Uint8Array): unknown {
     const { membership, birth } = decodeMembershipEntry(payload);
     this.#membership = membership;
+    const { voters, votersOutgoing } = membership;
+    if (isJoint(membership) && voters.length > votersOutgoing.length) this.#growthIndex = header.index;
     return birth === undefined ? undefined : this.#machine?.apply(birth, header);
   }
 
