@@ -95,7 +95,7 @@ export class Fetch implements LocalReads {
     const { routes, shedding } = this.#parts;
     shedding.expect('new subscriptions');
     const route = routes.partition(request.topic, request.partition);
-    if (!routes.isHosted(route.partition)) return this.#remoteReader(route, request, caller);
+    if (!this.#isServedHere(route)) return this.#remoteReader(route, request, caller);
     const source = this.#source(route);
     const level = await this.#parts.levels.reach(source, request, 0);
     // The wait is short, because a resuming client finds another replica faster than a lagging one catches up.
@@ -140,11 +140,18 @@ export class Fetch implements LocalReads {
     return new WithBytes(answer, batches);
   }
 
-  /** While the local replica is being opened, reads go to another one if any is reachable. */
-  #isReadHere({ partition }: Route): boolean {
+  /** A stopped replica leaves its readers to another one if any is reachable. */
+  #isServedHere({ partition }: Route): boolean {
     const { host, routes } = this.#parts;
+    return routes.isHosted(partition) && (host.breakage(partition.groupId) === undefined || !routes.replica(partition));
+  }
+
+  /** While the local replica is being opened, reads go to another one if any is reachable. */
+  #isReadHere(route: Route): boolean {
+    const { host, routes } = this.#parts;
+    const { partition } = route;
     const { groupId } = partition;
-    if (!routes.isHosted(partition)) return false;
+    if (!this.#isServedHere(route)) return false;
     return host.readable(groupId) !== undefined || !host.opening.includes(groupId) || !routes.replica(partition);
   }
 
