@@ -5,10 +5,16 @@
  * An unfinished wait throws, and from then on blocks the job. If another wait of its group is over, it may have lost a
  * race that cannot be seen from here. So its error is withheld while the handler makes progress. A handler that ends
  * meanwhile has not needed the wait, and cannot have swallowed its error.
+ *
+ * A handler that goes on long after the error was thrown has either caught it, or was busy outside of steps. Both look
+ * the same, so the job waits, but wakes at once for an attempt that withholds the error for longer. A busy handler
+ * finishes in that attempt. One that catches the error does so again, and keeps waiting.
  */
-import type { Env, TimerHandle } from '../../base/env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { LogError, type WaitEvent, waitingReasonOf } from '../../protocol/index.ts';
+import type { Platform } from '../connection/platform.ts';
 import { type Races, WaitGroup } from './races.ts';
+import type { JobSteps } from './steps.ts';
 import type { WaitResult } from './waits.ts';
 
 export type Outcome = { readonly kind: 'done' } | { readonly kind: 'failed'; readonly error: unknown } | Waiting;
@@ -44,13 +50,21 @@ interface Withheld {
   release(): void;
 }
 
-/** A handler that runs no step or wait for this long is taken to await a withheld miss. */
+type AttemptEnv = Pick<Platform, 'clock' | 'timers' | 'warn'>;
+type StallStore = Pick<JobSteps, 'stallMs' | 'storeStall'>;
+
+/** At first, a handler that runs no step or wait for this long is taken to await a withheld miss. */
 const STALL_MS = 1_000;
+/** The factor by which a raised limit exceeds the time that the handler has needed. */
+const STALL_MARGIN = 4;
+/** A handler that reacts to an error within this many microtasks has awaited it. */
+const REACTION_MICROTASKS = 100;
 /** How deep a thrown value is searched for the error of a waitFor(). */
 const CAUSES_MAX = 8;
 
 export class Attempt {
-  readonly #env: Pick<Env, 'clock' | 'timers'>;
+  readonly #env: AttemptEnv;
+  readonly #store: StallStore;
   readonly #endsMs: number | undefined;
   /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
@@ -67,11 +81,15 @@ export class Attempt {
   readonly #enclosing = new Map<WaitGroup, ReadonlySet<unknown>>();
   readonly #withheld = new Set<Withheld>();
   #stallTimer: TimerHandle | undefined;
-  /** The error for a handler that goes on although it was taken to await a nested Promise.all(). */
-  #misjudged: LogError | undefined;
+  /** When withheld misses began to block the job. */
+  #releasedMs: number | undefined;
+  /** How long after that the handler went on without them. */
+  #overrunMs: number | undefined;
+  #wakesAtOnce = false;
 
   /** @param endsMs When the handler times out. Undefined in a loop over jobs(), where nothing is withheld. */
-  constructor(env: Pick<Env, 'clock' | 'timers'>, endsMs: number | undefined) {
+  constructor(env: AttemptEnv, store: StallStore, endsMs: number | undefined) {
+    this.#store = store;
     this.#env = env;
     this.#endsMs = endsMs;
   }
@@ -95,10 +113,14 @@ export class Attempt {
     return this.#openMisses.length > 0;
   }
 
-  /** A miss does not count if an alternative in the same Promise.any() or Promise.race() has an answer. */
   get #openMisses(): readonly Miss[] {
-    const isWon = (race: unknown): boolean => this.#answered.some(({ races }) => races.has(race));
-    return this.#misses.filter(({ races }) => ![...races].some(isWon));
+    return this.#misses.filter((miss) => this.#isOpen(miss));
+  }
+
+  /** A miss does not count if an alternative in the same Promise.any() or Promise.race() has an answer. */
+  #isOpen({ races }: Miss): boolean {
+    const isWon = (race: unknown): boolean => this.#answered.some((wait) => wait.races.has(race));
+    return ![...races].some(isWon);
   }
 
   isMiss(error: unknown): boolean {
@@ -106,7 +128,7 @@ export class Attempt {
   }
 
   async step<T>(run: () => Promise<T>): Promise<T> {
-    if (this.#misjudged !== undefined) this.#hiddenFailure ??= { kind: 'failed', error: this.#misjudged };
+    this.#noteOverrun();
     const refusal = this.#openMisses[0]?.error ?? this.#closed;
     if (refusal !== undefined) throw refusal;
     const watched = run().catch((error: unknown) => {
@@ -141,14 +163,39 @@ export class Attempt {
     const open = this.#openMisses;
     const needsAll = this.#misses.some((miss) => thrown.includes(miss.error) && !open.includes(miss));
     if (!needsAll && open.length === 0) return () => end;
-    if (this.#misjudged !== undefined && !thrown.some((error) => this.isMiss(error))) {
-      return () => ({ kind: 'failed', error: this.#misjudged });
+    if (!thrown.some((error) => this.isMiss(error))) this.#noteOverrun();
+    if (this.#overrunMs !== undefined && this.#closed === undefined) {
+      void tracked(this.#running, this.#raiseStallLimit(STALL_MS + this.#overrunMs));
     }
     return () => {
       const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];
       // The step that failed may be the one that asks for the answer.
-      return this.#hiddenFailure ?? waitingFor(misses);
+      return this.#hiddenFailure ?? { ...waitingFor(misses), ...(this.#wakesAtOnce && { dueMs: 0 }) };
     };
+  }
+
+  #noteOverrun(): void {
+    if (this.#releasedMs !== undefined) this.#overrunMs ??= this.#env.clock.monotonicMs() - this.#releasedMs;
+  }
+
+  /** The limit at least doubles, so a handler that catches the error soon stops raising it. */
+  async #raiseStallLimit(neededMs: number): Promise<void> {
+    const stallMs = Math.ceil(STALL_MARGIN * neededMs);
+    let remedy = 'Do not catch the error of a wait. After a nested Promise.race(), move slow work into a step.';
+    try {
+      if (stallMs >= 2 * this.#stallMs) {
+        await this.#store.storeStall(stallMs);
+        this.#wakesAtOnce = true;
+        return;
+      }
+    } catch (error) {
+      remedy += ` The steps of the job cannot be written: ${String(error)}`;
+    }
+    this.#env.warn(`logdrive: A job still ${reasonOf(this.#misses)}, although its handler went on. ${remedy}`);
+  }
+
+  get #stallMs(): number {
+    return this.#store.stallMs ?? STALL_MS;
   }
 
   /** @returns the answer, or the promise of a withheld miss, which no longer counts as running. */
@@ -166,7 +213,7 @@ export class Attempt {
     await Promise.allSettled(this.#lookups);
     const error = new LogError('NOT_HELD', `The job ${reasonOf([wait])}: this attempt is over.`);
     const miss = { ...wait, dueMs: answer.dueMs, error };
-    if (this.#endsMs !== undefined && this.#closed === undefined && group.mayContinue) {
+    if (this.#endsMs !== undefined && this.#closed === undefined && group.mayContinue && this.#isOpen(miss)) {
       const result = new Promise((_, reject) =>
         this.#withheld.add({ miss, earlierErrors, release: () => reject(error) }),
       );
@@ -190,14 +237,14 @@ export class Attempt {
       if (this.#withheld.size === 0) return;
       const { clock, timers } = this.#env;
       // The job must begin to wait before its handler times out.
-      const stallMs = Math.min(STALL_MS, Math.max(0, this.#endsMs! - clock.monotonicMs()) / 2);
-      this.#stallTimer = timers.after(stallMs, () => this.#releaseStalled());
+      const stallMs = Math.min(this.#stallMs, Math.max(0, this.#endsMs! - clock.monotonicMs()) / 2);
+      this.#stallTimer = timers.after(stallMs, () => void this.#releaseStalled());
     };
     tracked(this.#running, call).then(restartTimer, restartTimer);
     return call;
   }
 
-  #releaseStalled(): void {
+  async #releaseStalled(): Promise<void> {
     const running = [...this.#running];
     const stalled = [...this.#withheld].filter(({ miss }) =>
       running.every((call) => this.#enclosing.get(miss.group)!.has(call)),
@@ -206,15 +253,10 @@ export class Attempt {
       this.#release(withheld);
       this.#keepFailureSince(withheld.earlierErrors);
     }
-    const nested = this.#openMisses.filter(({ group }) => group.mayContinue && group.hasNestedAll);
-    if (nested.length === 0) return;
-    // A handler that did await these waits gets their error before the next event-loop tick.
-    this.#env.timers.soon(() => {
-      if (this.#closed !== undefined) return;
-      const what = 'After a Promise.all() inside a Promise.race(), the handler spent too long outside of steps';
-      const doubt = `so it is unknown whether the job still ${reasonOf(nested)}`;
-      this.#misjudged = new LogError('INVALID', `${what}, ${doubt}. Move that work into a step.`);
-    });
+    if (stalled.length === 0) return;
+    // The next event-loop tick would be too late: the work of a busy handler may end before it.
+    for (let left = REACTION_MICROTASKS; left > 0; left -= 1) await Promise.resolve();
+    this.#releasedMs ??= this.#env.clock.monotonicMs();
   }
 
   #release(withheld: Withheld): void {

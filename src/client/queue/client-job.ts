@@ -203,7 +203,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get #ownAttempt(): Attempt {
-    this.#attempt ??= new Attempt(this.#origin.host.platform, this.handlerEndsMs);
+    this.#attempt ??= new Attempt(this.#origin.host.platform, this.#ownSteps, this.handlerEndsMs);
     return this.#attempt;
   }
 

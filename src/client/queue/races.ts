@@ -15,7 +15,7 @@ interface Combinator {
 
 /** Waits that began together, before the handler yielded. */
 export class WaitGroup {
-  /** The combinators by their reject function, innermost first. */
+  /** The combinators by their reject function. */
   readonly #combinators = new Map<unknown, Combinator>();
   readonly #over = new Set<Races>();
   #mayContinue: boolean | undefined;
@@ -48,11 +48,6 @@ export class WaitGroup {
       alls.some((waits) => waits.every((wait) => this.#over.has(wait))) ||
       [...this.#over].some((wait) => !inAll.has(wait) || wait.size > 1);
     return this.#mayContinue;
-  }
-
-  /** Whether a Promise.all() is followed by another combinator, which may contain it. */
-  get hasNestedAll(): boolean {
-    return [...this.#combinators.values()].slice(0, -1).some(isAll);
   }
 }
 

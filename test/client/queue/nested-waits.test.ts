@@ -77,7 +77,6 @@ const raceAndBob: Flow = (job) => Promise.all([Promise.race([job.waitFor('ann'),
 test.each<[string, Flow]>([
   ['race() in all()', raceAndBob],
   ['race() in all() in a step', (job) => job.step('ask', () => raceAndBob(job))],
-  ['race() in all() with a slow catch', (job) => raceAndBob(job).catch(() => pause(20))],
   ['all() in all() with a catch', (job) => Promise.all([both(job), job.sleep('now', 0)]).catch(() => undefined)],
 ])('%s keeps waiting for the missing answer', async (_, flow) => {
   const { queue, id, results, failures, reaches } = await scene(flow, ['ann']);
@@ -92,14 +91,42 @@ test('race() in all() begins to wait before a short timeoutMs ends the handler',
   expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
 });
 
-test('slow work outside of steps after all() in race() fails with an error that names the combination', async () => {
-  const { results, failures, reaches } = await scene(async (job) => {
-    const loser = both(job);
+test.each<[string, Flow]>([
+  ['race() in all()', raceAndBob],
+  ['all() in all()', (job) => Promise.all([both(job), job.sleep('now', 0)])],
+])('%s with a slow catch keeps waiting, without failing or spinning', async (_, flow) => {
+  let caught = 0;
+  const swallow = (): Promise<void> => {
+    caught += 1;
+    return pause(20);
+  };
+  const { queue, id, results, failures, reaches } = await scene((job) => flow(job).catch(swallow), ['ann']);
+  await pause(30_000);
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
+  expect([caught, results, failures]).toEqual([2, [], []]);
+  await queue.answer(id, 'bob', 'bob');
+  await reaches('completed');
+});
+
+test.each(RACES.flatMap(([name, flow]) => [1_000, 1_001, 12_000].map((ms) => [name, ms, flow] as const)))(
+  '%s ends although %i ms of work outside of steps follow',
+  async (_, ms, flow) => {
+    const { results, failures, reaches } = await scene((job) => flow(job).then(() => pause(ms)), ['ann', 'bob']);
+    await pause(2 * ms + 1_000);
+    expect([results.length, failures]).toEqual([1, []]);
+    await reaches('completed');
+  },
+);
+
+test('the loser of a plain race throws at once', async () => {
+  let caught: unknown;
+  await scene(async (job) => {
+    const loser = job.waitFor('ann');
     await Promise.race([loser, job.sleep('now', 0)]);
-    await loser.catch(() => pause(20));
+    caught = await loser.catch((error: unknown) => error);
   });
-  await reaches('postponed');
-  expect([results, failures]).toEqual([[], [expect.stringContaining('Promise.all() inside a Promise.race()')]]);
+  await pause(500);
+  expect(caught).toMatchObject({ code: 'NOT_HELD' });
 });
 
 test('an answer reaches its job under an id with leading zeros', async () => {
