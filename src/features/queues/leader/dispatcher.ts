@@ -45,6 +45,9 @@ export interface Dispatched {
 
 export const NOTHING: Dispatched = { taken: [], batches: [] };
 
+/** How long operators are told of a dead letter that could not be read. */
+const UNAVAILABLE_MS = 2_000;
+
 export class Dispatcher {
   readonly candidates: Candidates;
   readonly #context: QueueContext;
@@ -58,6 +61,9 @@ export class Dispatcher {
   #favorsNew = false;
   /** The long polls, oldest first: the function that wakes each one, and the id of its worker. */
   readonly #polls = new Map<() => void, string>();
+  /** Redriven jobs whose dead letters could not be read. They become candidates again at the next tick. */
+  readonly #unavailable: number[] = [];
+  #unavailableMs = Number.NEGATIVE_INFINITY;
   #watch: { cancel(): void } | undefined;
   #dueTimer: TimerHandle | undefined;
   readonly #barrier: OrderBarrier | undefined;
@@ -97,6 +103,9 @@ export class Dispatcher {
     if (this.#barrier?.holdsAll === true) {
       return 'jobs of this new partition wait until those before them in other partitions are settled';
     }
+    if (this.#context.time.nowMs - this.#unavailableMs < UNAVAILABLE_MS) {
+      return 'redriven jobs wait until their dead letters can be read';
+    }
     if (this.#isFull()) return `${this.#limits.open} records are open: only these are delivered`;
     if ((this.#log.state?.ahead.runCount ?? 0) < this.#limits.ahead) return this.candidates.blockedReason;
     return `${this.#limits.ahead} ranges of records were delivered ahead of others: the oldest go first`;
@@ -112,6 +121,7 @@ export class Dispatcher {
 
   /** @param isTrimmed Whether retention has removed unsettled records since the last tick. */
   tick(isTrimmed: boolean): void {
+    for (const offset of this.#unavailable.splice(0)) this.candidates.add(offset);
     this.candidates.tick(isTrimmed, this.#context.env.clock.nowMs());
     this.#barrier?.tick();
   }
@@ -130,16 +140,16 @@ export class Dispatcher {
   /** Reads jobs that the worker already leases, in order to send them again. */
   async resend(jobs: readonly TakenRange[], bytesMax: number): Promise<Dispatched> {
     if (jobs.length === 0) return NOTHING;
-    const { batches, ranges, erased } = await this.#reader.read(jobs, bytesMax);
-    if (erased.length > 0) {
-      // These records were erased during the lease. The others are read again without them.
-      await this.#skipErased(erased);
-      const isErased = (offset: number): boolean => offsetsOf(erased).includes(offset);
+    const { batches, ranges, erased, unavailable } = await this.#reader.read(jobs, bytesMax);
+    if (erased.length > 0) await this.#skipErased(erased);
+    const unread = new Set([...offsetsOf(erased), ...unavailable]);
+    if (unread.size > 0) {
+      // The others are read again without them.
       const single = jobs.flatMap((range) =>
         offsetsOf([range]).map((offset) => ({ ...range, first: offset, last: offset })),
       );
       return this.resend(
-        single.filter(({ first }) => !isErased(first)),
+        single.filter(({ first }) => !unread.has(first)),
         bytesMax,
       );
     }
@@ -251,8 +261,10 @@ export class Dispatcher {
     this.#rate.use(countOf(chosen));
     worker.beginDispatch(countOf(chosen));
     let taken: readonly TakenRange[] = [];
+    let unavailable: readonly number[] = [];
     try {
       const found = await this.#read(chosen, capacity.bytesMax);
+      unavailable = found.unavailable;
       if (found.erased.length > 0) await this.#skipErased(found.erased);
       if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
       if (found.ranges.length === 0) return NOTHING;
@@ -269,7 +281,7 @@ export class Dispatcher {
       return { batches, taken };
     } finally {
       worker.finishDispatch(countOf(chosen), countOf(taken));
-      this.#finishDispatch(worker.id, chosen, taken);
+      this.#finishDispatch(worker.id, chosen, taken, unavailable);
     }
   }
 
@@ -369,11 +381,22 @@ export class Dispatcher {
   }
 
   /** Puts back the chosen jobs that were not leased. */
-  #finishDispatch(id: string, chosen: readonly WantedRange[], taken: readonly OffsetRange[]): void {
+  #finishDispatch(
+    id: string,
+    chosen: readonly WantedRange[],
+    taken: readonly OffsetRange[],
+    unavailable: readonly number[],
+  ): void {
     const isDispatched = (offset: number): boolean =>
       taken.some(({ first, last }) => first <= offset && offset <= last);
     this.#poisonJobs.finishDispatch(id, chosen, isDispatched);
-    this.candidates.finishDispatch(chosen, isDispatched);
+    this.candidates.finishDispatch(chosen, (offset) => isDispatched(offset) || unavailable.includes(offset));
+    for (const offset of unavailable) {
+      this.#rate.refund();
+      this.candidates.refund(offset);
+      this.#unavailable.push(offset);
+      this.#unavailableMs = this.#context.time.nowMs;
+    }
     if (countOf(chosen) !== countOf(taken)) this.wake();
   }
 

@@ -13,19 +13,23 @@ export interface RangeRead {
   readonly isFull: boolean;
   /** Offsets whose records are gone, and have no copy. */
   readonly erased: readonly OffsetRange[];
+  /** Offsets whose records are gone, and whose copies cannot be read now. */
+  readonly unavailable: readonly number[];
   /** The complete offset gaps that the read has encountered. In a mirror, one gap may span billions of offsets. */
   readonly gaps: readonly OffsetRange[];
 }
 
 /** The jobs of a batch are dispatched one after the other, so recent batches are cached. */
 const BATCHES_CACHED = 8;
+/** Each copy takes a round trip, and the response must reach the worker well within its lease. */
+const COPIES_MAX = 20;
 
 /** The fallback for records that are trimmed or erased. */
 export interface Copies {
   /** Whether the record was dispatched and is unsettled. Only such a record can have a copy. */
   isOpen(offset: number): boolean;
   /** Reads the copy as a batch. Undefined if there is none. */
-  read(offset: number): Promise<Uint8Array | undefined>;
+  read(offset: number): Promise<Uint8Array | 'unavailable' | undefined>;
 }
 
 export class RangeReader {
@@ -52,8 +56,10 @@ export class RangeReader {
     const batches: Uint8Array[] = [];
     const found: OffsetRange[] = [];
     const erased: OffsetRange[] = [];
+    const unavailable: number[] = [];
     const gaps: OffsetRange[] = [];
     let bytes = 0;
+    let copies = 0;
     let isFull = false;
     let left = ranges;
     while (left.length > 0 && bytes < bytesMax) {
@@ -65,10 +71,16 @@ export class RangeReader {
       if (batch === undefined) break;
       const missing = this.#firstOpenMissingIn(batch, left);
       if (missing === head) {
+        if (copies - unavailable.length === COPIES_MAX) break;
+        copies += 1;
         const copy = await this.#copies.read(head);
-        if (copy !== undefined) batches.push(copy);
-        bytes += copy?.length ?? 0;
-        (copy === undefined ? erased : found).push({ first: head, last: head });
+        if (copy === undefined) erased.push({ first: head, last: head });
+        else if (copy === 'unavailable') unavailable.push(head);
+        else {
+          batches.push(copy);
+          bytes += copy.length;
+          found.push({ first: head, last: head });
+        }
         left = head === headLast ? left.slice(1) : [{ first: head + 1, last: headLast }, ...left.slice(1)];
         continue;
       }
@@ -107,7 +119,7 @@ export class RangeReader {
           : left.slice(at);
     }
     isFull ||= left.length > 0 && bytes >= bytesMax;
-    return { batches, ranges: found, isFull, erased, gaps };
+    return { batches, ranges: found, isFull, erased, unavailable, gaps };
   }
 
   /** The first open job up to the end of a batch or gap whose record is gone. */

@@ -4,6 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, utf8 } from '../../../../src/client/index.ts';
 import { DeadJobPruner } from '../../../../src/features/queues/dead-job-pruner.ts';
+import { DeadLetters } from '../../../../src/features/queues/dead-letters/dead-letters.ts';
+import { LogError } from '../../../../src/protocol/index.ts';
 import { testBroker } from '../../../../src/testing/index.ts';
 import { listOf } from '../../../support/copies.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -89,6 +91,53 @@ test('a redriven job whose record was erased runs from its letter, whose idle st
   await redrive();
   await passDays();
   expect(await work()).toMatchObject([{ id, value: 'book' }, { value: 'pen' }]);
+});
+
+test.each([
+  [0, {}],
+  [9_000, {}],
+  [0, { order: 'key' }],
+  [9_000, { order: 'key' }],
+] as const)('a letter whose read fails after %i ms holds back only its own job, with %o', async (ms, settings) => {
+  const { admin, orders, id, trim, redrive } = await scene();
+  await admin.setQueue('orders', 'ship', { holdMs: 1_000, ...settings });
+  await trim('orders');
+  await redrive();
+  await orders.appendBatch(['bob', 'cyd'].map((key) => ({ key, value: key })));
+  const { readRecord } = DeadLetters.prototype;
+  const spy = vi.spyOn(DeadLetters.prototype, 'readRecord');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(() => sleep(ms).then(() => Promise.reject(new LogError('NO_LEADER'))));
+  const done: Job<string, string>[] = [];
+  orders.queue('ship').work((job) => sleep(2_000).then(() => done.push(job)), { concurrency: 10 });
+  await sleep(4_000);
+  expect(done).toMatchObject(['bob', 'cyd'].map((value) => ({ value, deliveries: 1 })));
+  expect(JSON.stringify(await admin.describeQueue('orders', 'ship'))).toContain('until their dead letters can be read');
+  // The partition returns, but stays slow.
+  spy.mockImplementation(function (this: DeadLetters, copy) {
+    return sleep(300).then(() => readRecord.call(this, copy));
+  });
+  await sleep(ms + 5_000);
+  expect(done.slice(2)).toMatchObject([{ id, value: 'book', deliveries: 1 }]);
+});
+
+test('a large redrive from letters does not outlast the shortest lease', async () => {
+  const { admin, orders, work, redrive } = await scene();
+  await orders.appendBatch(Array.from({ length: 199 }, () => ({ value: 'pen' })));
+  await work((job) => job.reject('a bug'));
+  await admin.setQueue('orders', 'ship', { holdMs: 1_000 });
+  await admin.run('trim', { topic: 'orders', partition: 0, before: 200 });
+  expect(await redrive()).toBe(200);
+  const { readRecord } = DeadLetters.prototype;
+  const spy = vi.spyOn(DeadLetters.prototype, 'readRecord');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(function (this: DeadLetters, copy) {
+    return sleep(8).then(() => readRecord.call(this, copy));
+  });
+  const deliveries: number[] = [];
+  orders.queue('ship').work((job) => deliveries.push(job.deliveries), { concurrency: 200 });
+  await sleep(10_000);
+  expect(deliveries).toEqual(Array(200).fill(1));
 });
 
 test('a new leader does not skip a dead job with the erased records around it', async () => {
