@@ -402,10 +402,21 @@ export class Dispatcher {
 
   /** See CandidatesParts.found(). */
   #found(nonJobs: readonly OffsetRange[]): void {
-    const ranges = this.#withoutJobs(nonJobs);
+    const ranges = inLogOrder([...this.#withoutJobs(nonJobs), ...this.#lostJobsIn(nonJobs)]);
     // If the command fails, the next leader finds these records again.
-    if (ranges.length > 0) this.#log.inBackground(this.skip(ranges));
+    if (ranges.length > 0) this.#log.inBackground(this.#skipErased(ranges));
     this.wake();
+  }
+
+  /** The waiting jobs in gaps that have no dead letter to run from. They would block their keys until they are due. */
+  #lostJobsIn(gaps: readonly OffsetRange[]): readonly OffsetRange[] {
+    const { state } = this.#log;
+    if (state === undefined) return [];
+    const isLost = (offset: number): boolean => {
+      const { worker, reason, copy } = state.find(offset)!;
+      return worker === undefined && reason === undefined && copy === undefined;
+    };
+    return gaps.flatMap((gap) => state.unsettledIn(gap).filter(isLost)).map((first) => ({ first, last: first }));
   }
 
   /** Whether there are jobs for the worker, but none may be dispatched. If so, time slots are being requested. */
@@ -424,7 +435,7 @@ export class Dispatcher {
   }
 }
 
-function inLogOrder(ranges: readonly WantedRange[]): readonly WantedRange[] {
+function inLogOrder<Range extends OffsetRange>(ranges: readonly Range[]): readonly Range[] {
   return ranges.toSorted((a, b) => a.first - b.first);
 }
 
