@@ -4,11 +4,12 @@
  * run to run is replaced by its name; of an error only what programs match on counts.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { type Broker, createBroker } from '../../src/index.ts';
 import { LiveCluster } from '../e2e/support/live-cluster.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
 
 const GOLDEN = new URL('../golden/protocol/http-answers.txt', import.meta.url);
 
@@ -121,7 +122,9 @@ let cluster: LiveCluster;
 let fourth: Broker;
 let fourthAddress: string;
 
-beforeAll(async () => {
+async function start(): Promise<void> {
+  // From level 10 on, replicas are placed differently, and nodes have more fields.
+  foundClustersAt(0);
   cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
   const ports = await freePorts(2);
   fourthAddress = `127.0.0.1:${ports[0]}`;
@@ -138,7 +141,7 @@ beforeAll(async () => {
     bootstrap: false,
     log: { level: 'silent' },
   });
-}, 60_000);
+}
 
 afterAll(async () => {
   await fourth?.stop();
@@ -165,6 +168,7 @@ function withoutChance(text: string): string {
       .replaceAll(/"(id|term|index|nextOffset|timestamp|partitionsLed)":\d+/g, '"$1":0')
       // Members that came later are no change to programs written before.
       .replaceAll(/,"(featureLevel|storedBytes|diskBytes)":\d+/g, '')
+      .replace(/,"upgrade":\{[^}]*\}/, '')
       .replaceAll(/"(url|peerAddress|clusterId|diskUuid|version|token|catalogLeader)":"[^"]*"/g, '"$1":"..."')
       .replaceAll(/("partition":\d+,"leader":)(?:"n\d"|null)(,"term")/g, '$1"..."$2')
       .replaceAll(/("tail":\d+,"state":)"(?:ok|unknown)"/g, '$1"..."')
@@ -185,6 +189,7 @@ async function atRest(): Promise<void> {
 }
 
 test('the HTTP routes of topics and nodes answer as they did in 0.1.0', async () => {
+  await start();
   const lines: string[] = [];
   for (const call of CALLS) {
     if (call[1].startsWith('/v1/cluster')) await atRest();
