@@ -161,7 +161,7 @@ export class DataDirectory {
       if (found?.isWhole === false) await repairIdentity(disk, path, identity);
       await openStandings(disk, path);
       await removeLeftovers(disk, path);
-      const directory = new DataDirectory(disk, path, options, lock, identity, await Witness.load(disk, path));
+      const directory = new DataDirectory(disk, path, options, lock, identity, await loadWitness(disk, path));
       // The rest is reserved by refillReserve(): a start does not wait for so many bytes.
       await directory.#reserve.ensure(RESERVE_BYTES_MIN);
       return directory;
@@ -468,6 +468,11 @@ export class DataDirectory {
   #assertOpen(): void {
     if (this.#isClosed) throw new StorageError('CLOSED', 'the data directory is closed');
   }
+}
+
+export async function loadWitness(disk: Disk, path: string): Promise<Witness> {
+  const groups = (await disk.list(logsPath(path))).flatMap(({ name }) => groupIdOf(name) ?? []);
+  return Witness.load(disk, path, groups);
 }
 
 /** A full disk must not prevent a start: one intact copy is enough, and a later start repairs the other. */

@@ -2,10 +2,11 @@
  * The file `witness` of a data directory records the last flushed entry of each log. Zeros that begin at a frame
  * boundary look like unused space, so only a record outside the log can show that it once was longer.
  *
- *   one slot of 64 bytes per log: envelope 'LDWITNS ', body: u32 group id, u64 segment id, u64 index
+ *   one slot of 64 bytes per log: envelope 'LDWITNS ', body: u32 group id, u64 segment id, u64 index; empty if free
  *
- * A log keeps its slot, and no slot crosses a sector, so an interrupted write leaves each slot old or new. A damaged
- * slot counts as free. An outdated slot can at worst raise a needless doubt (doubt.ts), so nothing waits for this file.
+ * A log keeps its slot, and no slot crosses a sector, so an interrupted write leaves each slot old or new. An outdated
+ * slot can at worst raise a needless doubt (doubt.ts), so nothing waits for this file. A damaged slot may have belonged
+ * to any log that has no intact one, so all of those are in doubt.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envelope.ts';
@@ -18,6 +19,10 @@ import type { GroupId, LogIndex } from '../types.ts';
 export const WITNESS_NAME = 'witness';
 const KIND: EnvelopeKind = { magic: 'LDWITNS ', version: 1, bodyBytesMax: 20 };
 const SLOT_BYTES = 64;
+/** Free slots have a checksum too, so that zeros count as damage. */
+const FREE_SLOT = encodeEnvelope(KIND, new Uint8Array(0));
+/** Replaces a lost slot until its log is opened. Every log ends before it. */
+const UNKNOWN_END: LogEnd = { segmentId: Number.MAX_SAFE_INTEGER, index: 0 };
 
 /** The active segment and its last flushed entry. A truncation starts a new segment, so this never moves backward. */
 export interface LogEnd {
@@ -31,16 +36,37 @@ interface Witnessed {
   readonly encoded: Uint8Array;
 }
 
-export function decodeWitness(bytes: Uint8Array, file: string): Map<GroupId, Witnessed> {
+interface Slots {
+  readonly logs: Map<GroupId, Witnessed>;
+  readonly count: number;
+  /** A slot is invalid, or repeats another one, as after a misdirected write. */
+  readonly isDamaged: boolean;
+}
+
+export function decodeWitness(bytes: Uint8Array, file: string): Slots {
   const logs = new Map<GroupId, Witnessed>();
-  for (let slot = 0; slot * SLOT_BYTES < bytes.length; slot += 1) {
+  // A full disk can leave a part of a new slot.
+  const count = Math.floor(bytes.length / SLOT_BYTES);
+  let free = 0;
+  for (let slot = 0; slot < count; slot += 1) {
     const encoded = bytes.subarray(slot * SLOT_BYTES, (slot + 1) * SLOT_BYTES);
     const body = decodeEnvelope(KIND, encoded, file);
     if (body === undefined) continue;
     const fields = new FieldReader(body);
-    logs.set(fields.u32(), { slot, end: { segmentId: fields.u64(), index: fields.u64() }, encoded });
+    if (body.length === 0) free += 1;
+    else logs.set(fields.u32(), { slot, end: { segmentId: fields.u64(), index: fields.u64() }, encoded });
   }
-  return logs;
+  return { logs, count, isDamaged: logs.size + free < count };
+}
+
+async function readSlots(disk: Disk, path: string): Promise<Slots> {
+  try {
+    return decodeWitness((await disk.stat(path)) === undefined ? new Uint8Array(0) : await readWhole(disk, path), path);
+  } catch (error) {
+    // An unreadable sector must not keep the node from starting.
+    if (!isUnreadable(error)) throw error;
+    return { logs: new Map(), count: 0, isDamaged: true };
+  }
 }
 
 export class Witness {
@@ -49,27 +75,25 @@ export class Witness {
   readonly #logs: Map<GroupId, Witnessed>;
   readonly #freeSlots: number[];
   readonly #writes = new Semaphore(1);
-  #isChanged = false;
+  #isChanged: boolean;
   #isNameDurable = false;
 
-  private constructor(disk: Disk, directory: string, bytes: Uint8Array) {
+  private constructor(disk: Disk, directory: string, { logs, count, isDamaged }: Slots) {
     this.#disk = disk;
     this.#directory = directory;
-    this.#logs = decodeWitness(bytes, joinPath(directory, WITNESS_NAME));
-    const used = new Set([...this.#logs.values()].map(({ slot }) => slot));
-    const slots = Array.from({ length: Math.ceil(bytes.length / SLOT_BYTES) }, (_, slot) => slot);
-    this.#freeSlots = slots.filter((slot) => !used.has(slot));
+    this.#logs = logs;
+    this.#isChanged = isDamaged;
+    const used = new Set([...logs.values()].map(({ slot }) => slot));
+    this.#freeSlots = Array.from({ length: count }, (_, slot) => slot).filter((slot) => !used.has(slot));
   }
 
-  static async load(disk: Disk, directory: string): Promise<Witness> {
-    const path = joinPath(directory, WITNESS_NAME);
-    try {
-      if ((await disk.stat(path)) !== undefined) return new Witness(disk, directory, await readWhole(disk, path));
-    } catch (error) {
-      // An unreadable sector is treated like damaged slots, and must not keep the node from starting.
-      if (!isUnreadable(error)) throw error;
-    }
-    return new Witness(disk, directory, new Uint8Array(0));
+  /** @param groups The groups that have a log in this directory. */
+  static async load(disk: Disk, directory: string, groups: readonly GroupId[]): Promise<Witness> {
+    const slots = await readSlots(disk, joinPath(directory, WITNESS_NAME));
+    const witness = new Witness(disk, directory, slots);
+    const lost = slots.isDamaged ? groups.filter((groupId) => !slots.logs.has(groupId)) : [];
+    for (const groupId of lost) witness.note(groupId, UNKNOWN_END);
+    return witness;
   }
 
   endOf(groupId: GroupId): LogEnd | undefined {
@@ -115,6 +139,7 @@ export class Witness {
   async #write(): Promise<void> {
     const bytes = new Uint8Array((this.#logs.size + this.#freeSlots.length) * SLOT_BYTES);
     for (const { slot, encoded } of this.#logs.values()) bytes.set(encoded, slot * SLOT_BYTES);
+    for (const slot of this.#freeSlots) bytes.set(FREE_SLOT, slot * SLOT_BYTES);
     const path = joinPath(this.#directory, WITNESS_NAME);
     const exists = (await this.#disk.stat(path)) !== undefined;
     this.#isNameDurable &&= exists;

@@ -1,8 +1,7 @@
 /** Declares the end of a log complete, for `logdrive wal accept-end`. The caller must hold the lock. */
 import { type Disk, joinPath } from '../disk/disk.ts';
-import { groupName, logsPath } from '../log/data-directory.ts';
+import { groupName, loadWitness, logsPath } from '../log/data-directory.ts';
 import { hasDoubt, removeDoubt } from '../log/doubt.ts';
-import { Witness } from '../log/witness.ts';
 import type { GroupId } from '../types.ts';
 
 /** Removes the doubt that a start has recorded, durably. Returns false if there is none. */
@@ -10,7 +9,7 @@ export async function acceptEnd(disk: Disk, path: string, groupId: GroupId): Pro
   const home = { disk, directory: joinPath(logsPath(path), groupName(groupId)) };
   if (!(await hasDoubt(home))) return false;
   // The witness changes first, or it could raise the same doubt at the next start.
-  const witness = await Witness.load(disk, path);
+  const witness = await loadWitness(disk, path);
   witness.forget(groupId);
   await witness.save();
   await removeDoubt(home);

@@ -127,7 +127,7 @@ async function* verifyTop(disk: Disk, path: string): AsyncGenerator<FileReport> 
     else if (name === ADMIN_NAME) yield reportOn({ ...facts, kind: 'admin' }, []);
     // The content of the reserve has no meaning: it only occupies space.
     else if (name === RESERVE_NAME) yield reportOn({ ...facts, kind: 'reserve' }, []);
-    // A node ignores damaged slots of the witness, and writes them again.
+    // A node replaces damaged slots of the witness by itself.
     else if (name === WITNESS_NAME) yield reportOn({ ...facts, kind: 'witness' }, []);
     else yield uncountedFile(file, isTemporary(name) || name.startsWith('lock.'), undefined, bytes);
   }

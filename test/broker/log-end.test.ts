@@ -80,6 +80,17 @@ test.each(Object.entries(DAMAGES))('after %s, the partition waits and loses noth
   await expectRecovered(cluster, THREE);
 });
 
+test('zeros over both the witness and the end of a log lose nothing', async () => {
+  const cluster = await withoutFollowers();
+  await cluster.crash('n1');
+  await change(cluster, 'n2', DAMAGES['zeros from a frame boundary']);
+  await putFile(cluster, 'n2', '/data/witness', (await fileBytes(cluster, 'n2', '/data/witness')).fill(0));
+  for (const id of ['n2', 'n3']) await cluster.start(id);
+  await cluster.time.advance(4_000);
+  await cluster.start('n1');
+  await expectRecovered(cluster, THREE);
+});
+
 test('a waiting partition reports the reason and the remedy', async () => {
   const cluster = await waiting(tear);
   const report = /1 \(in doubt on n2 of n1, n2, n3\): start .* `logdrive wal accept-end DIR`/;

@@ -4,14 +4,14 @@ import { ModelDisk } from '../support/model-disk.ts';
 
 async function saved(groups: readonly number[]): Promise<{ disk: ModelDisk; witness: Witness }> {
   const disk = new ModelDisk();
-  const witness = await Witness.load(disk, '/');
+  const witness = await Witness.load(disk, '/', []);
   for (const group of groups) witness.note(group, { segmentId: 1, index: 10 * group });
   await witness.save();
   return { disk, witness };
 }
 
 async function indexesOn(disk: ModelDisk): Promise<(number | undefined)[]> {
-  const witness = await Witness.load(disk.afterCrash(1), '/');
+  const witness = await Witness.load(disk.afterCrash(1), '/', [1, 2, 3, 4]);
   return [1, 2, 3, 4].map((group) => witness.endOf(group)?.index);
 }
 
@@ -24,10 +24,24 @@ test('a new log reuses the slot of a removed one, and a save survives a power cu
   expect(disk.peek('/witness')).toHaveLength(3 * 64);
 });
 
-test('a damaged slot does not affect the others', async () => {
-  const { disk } = await saved([1, 2, 3]);
-  disk.damage('/witness', (bytes) => bytes.fill(7, 90, 91));
+test('a free slot is not damage', async () => {
+  const { disk, witness } = await saved([1, 2, 3]);
+  witness.forget(2);
+  await witness.save();
   expect(await indexesOn(disk)).toEqual([10, undefined, 30, undefined]);
+});
+
+test.each<[string, (bytes: Uint8Array) => Uint8Array]>([
+  ['a wrong byte', (bytes) => bytes.fill(7, 90, 91)],
+  ['zeros', (bytes) => bytes.fill(0, 64, 128)],
+  ['a copy of another', (bytes) => bytes.copyWithin(64, 0, 64)],
+])('a slot with %s puts only its own log in doubt, also after the next save', async (_, damage) => {
+  const { disk } = await saved([1, 2, 3]);
+  disk.damage('/witness', damage);
+  await (await Witness.load(disk, '/', [1, 2, 3])).save();
+  const witness = await Witness.load(disk.afterCrash(1), '/', [1, 2, 3, 4]);
+  const segments = [1, 2, 3, 4].map((group) => witness.endOf(group)?.segmentId);
+  expect(segments).toEqual([1, Number.MAX_SAFE_INTEGER, 1, undefined]);
 });
 
 test('a save that found the disk full is repeated without a further change', async () => {

@@ -5,6 +5,8 @@ import { decodeManifest, MANIFEST_NAME, type Manifest } from '../../../storage/l
 import { SEGMENT_HEADER_BYTES } from '../../../storage/log/segment-header.ts';
 import { segmentIdOf, segmentPath } from '../../../storage/log/stored-segment.ts';
 import { decodeWitness, WITNESS_NAME } from '../../../storage/log/witness.ts';
+import type { Prng } from '../../raft/support/prng.ts';
+import { spoil } from '../../support/spoil.ts';
 import type { SimNode } from '../world/cluster.ts';
 import type { Harm } from './harm.ts';
 
@@ -18,6 +20,11 @@ export function logFiles({ disk }: SimNode, groups: readonly number[], suffix: s
     .files()
     .filter((path) => path.endsWith(suffix) && groups.includes(Number(path.split('/').at(-2))))
     .sort();
+}
+
+/** The path of the witness, unless it is missing or empty. */
+function witnessFile({ disk }: SimNode): string | undefined {
+  return disk.files().find((path) => path.endsWith(`/${WITNESS_NAME}`) && disk.peek(path).length > 0);
 }
 
 function manifestBeside({ disk }: SimNode, file: string): Manifest | undefined {
@@ -59,6 +66,13 @@ export function damageFile(harm: Harm, node: SimNode, path: string, change: (byt
   });
 }
 
+export function damageWitness(node: SimNode, random: Prng): void {
+  const path = witnessFile(node);
+  if (path === undefined) return;
+  node.faults.isDamaged = true;
+  node.disk.damage(path, (bytes) => spoil(bytes, random));
+}
+
 /** Where the chain of intact frame headers ends, and the index of the last entry before that position. */
 function endOfFrames(
   bytes: Uint8Array,
@@ -76,9 +90,10 @@ function endOfFrames(
 }
 
 /** The last entry of a segment that the witness records. 0 while the process runs, since a write may be in progress. */
-function witnessedIndex({ disk, process }: SimNode, groupId: number, segmentId: number): number {
-  const path = disk.files().find((file) => file.endsWith(`/${WITNESS_NAME}`));
+function witnessedIndex(node: SimNode, groupId: number, segmentId: number): number {
+  const { disk, process } = node;
+  const path = witnessFile(node);
   if (path === undefined || process !== undefined) return 0;
-  const end = decodeWitness(disk.peek(path), path).get(groupId)?.end;
+  const end = decodeWitness(disk.peek(path), path).logs.get(groupId)?.end;
   return end?.segmentId === segmentId ? end.index : 0;
 }
