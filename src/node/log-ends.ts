@@ -10,8 +10,8 @@ const PERIOD_MS = 500;
 const REPORT_AFTER_MS = 2_000;
 const GROUPS_LISTED_MAX = 10;
 const REMEDY =
-  'start or reconnect the other replicas; if one is lost for good, stop each node in doubt and run ' +
-  '`logdrive wal accept-end DIR` on it, which may lose acknowledged records';
+  'start or reconnect the other replicas; if one is lost for good or cannot use its log, stop each node in doubt ' +
+  'and run `logdrive wal accept-end DIR` on it, which may lose acknowledged records';
 
 interface Wait {
   readonly sinceMs: number;
