@@ -44,8 +44,8 @@ class Operator {
   readonly #hasMemberChanges: boolean;
   /** By group: the node that its last move left. */
   readonly #left = new Map<number, string>();
-  /** The topics that were reduced from three replicas to two at least once. */
-  readonly #reduced = new Set<string>();
+  /** The topics that were asked to go from three replicas to two, with the number of unconfirmed requests. */
+  readonly #reduced = new Map<string, number>();
 
   constructor(it: SimClient, oracle: MoveOracle, view: View, hasMemberChanges: boolean) {
     this.#it = it;
@@ -133,22 +133,35 @@ class Operator {
     );
     const { name, partitions } = topic;
     if (replicasWanted(partitions[0]!, topic) !== 3) {
+      if (this.#reduced.get(name) === 0) for (const { groupId } of partitions) this.#endReduction(groupId);
       if (this.#reduced.has(name)) this.#ask('setReplicas', { topic: name, replicas: 3 });
       return;
     }
     // One of two replicas that has lost its log cannot rejoin, because the other one is no majority.
     if ([...world.cluster.nodes.values()].some(({ faults }) => faults.mayLackData)) return;
     for (const { groupId } of partitions) this.#view.reducedGroups.add(groupId);
-    this.#reduced.add(name);
-    this.#ask('reduceReplicas', { topic: name, replicas: 2, force: true });
+    const count = (change: number): void => void this.#reduced.set(name, (this.#reduced.get(name) ?? 0) + change);
+    count(1);
+    this.#ask('reduceReplicas', { topic: name, replicas: 2, force: true }, () => count(-1));
+  }
+
+  /** Once a group has two voters, its membership alone decides when damage may resume. */
+  #endReduction(groupId: number): void {
+    const replicas = [...(this.#view.groups.get(groupId)?.replicas.values() ?? [])];
+    if (replicas.some(({ membership }) => membership?.voters.length === 2 && membership.votersOutgoing.length === 0))
+      this.#view.reducedGroups.delete(groupId);
   }
 
   /** Asks any node in its own process, and does not wait: requests overlap, as those of several operators would. */
-  #ask<Name extends OperationName>(name: Name, fields: FieldsOf<Name>): void {
+  #ask<Name extends OperationName>(name: Name, fields: FieldsOf<Name>, onDone?: () => void): void {
     const running = [...this.#it.world.cluster.running()];
     if (running.length === 0) return;
     const { process, broker } = this.#it.random.pick(running);
     this.#it.countOperation();
-    process?.in(0, 'client', () => void broker.api.run(name, fields).then(() => this.#it.count(name), failure));
+    const done = (): void => {
+      this.#it.count(name);
+      onDone?.();
+    };
+    process?.in(0, 'client', () => void broker.api.run(name, fields).then(done, failure));
   }
 }

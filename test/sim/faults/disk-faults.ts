@@ -3,6 +3,7 @@ import { decodeEnvelope } from '../../../storage/disk/envelope.ts';
 import { FRAME_MAGIC } from '../../../storage/log/frame.ts';
 import { SEGMENT_HEADER_BYTES } from '../../../storage/log/segment-header.ts';
 import type { Prng } from '../../raft/support/prng.ts';
+import type { SimNode } from '../world/cluster.ts';
 import { awhile, type Fault, type FaultWorld } from './fault.ts';
 import { activeSegments, damageFile, logFiles } from './log-files.ts';
 
@@ -21,25 +22,22 @@ export function framesOf(bytes: Uint8Array): number[] {
   return frames;
 }
 
-/** Files of the unlucky machine whose groups can lose its replica. */
-function spareFiles({ cluster, harm }: FaultWorld, suffix: string): string[] {
-  return logFiles(cluster.node(harm.unlucky), harm.spareGroups(), suffix);
-}
-
 /** Active segments of the unlucky machine whose groups can lose its replica. */
 export function spareSegments({ cluster, harm }: FaultWorld): string[] {
   return activeSegments(cluster.node(harm.unlucky), harm.spareGroups());
 }
 
+/** @param filesOf The files to choose from, given the groups that can lose their replica on that machine. */
 function damage(
-  world: FaultWorld,
+  { cluster, harm, nodeIds }: FaultWorld,
   random: Prng,
   change: (bytes: Uint8Array) => void,
-  files: readonly string[] = spareFiles(world, '.segment'),
+  filesOf = (node: SimNode, groups: readonly number[]): string[] => logFiles(node, groups, '.segment'),
 ): boolean {
-  const { cluster, harm } = world;
+  const node = cluster.node(harm.victim(nodeIds, random));
+  const files = filesOf(node, harm.spareGroups(node.id));
   if (files.length === 0) return false;
-  damageFile(harm, cluster.node(harm.unlucky), random.pick(files), change);
+  damageFile(harm, node, random.pick(files), change);
   return true;
 }
 
@@ -63,13 +61,13 @@ export const DISK_FAULTS: readonly Fault[] = [
     name: 'active-damage',
     everyMs: 900,
     strike(world, random) {
-      const { disk } = world.cluster.node(world.harm.unlucky);
       const flip = (bytes: Uint8Array): void => {
         const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
         bytes[SEGMENT_HEADER_BYTES + random.below(end - SEGMENT_HEADER_BYTES)]! ^= 1 << random.below(8);
       };
-      const files = spareSegments(world).filter((path) => framesOf(disk.peek(path)).length > 0);
-      return damage(world, random, flip, files);
+      return damage(world, random, flip, (node, groups) =>
+        activeSegments(node, groups).filter((path) => framesOf(node.disk.peek(path)).length > 0),
+      );
     },
   },
   {
@@ -77,12 +75,12 @@ export const DISK_FAULTS: readonly Fault[] = [
     name: 'vote-damage',
     everyMs: 500,
     strike(world, random) {
-      const { disk } = world.cluster.node(world.harm.unlucky);
       const flip = (bytes: Uint8Array): void => {
         bytes[random.below(2) * PAGE + random.below(64)]! ^= 1 << random.below(8);
       };
-      const files = spareFiles(world, '/hard-state').filter((path) => hasBothVotes(disk.peek(path), path));
-      return damage(world, random, flip, files);
+      return damage(world, random, flip, (node, groups) =>
+        logFiles(node, groups, '/hard-state').filter((path) => hasBothVotes(node.disk.peek(path), path)),
+      );
     },
   },
   {

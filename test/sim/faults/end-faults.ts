@@ -3,7 +3,7 @@ import { PAGE_BYTES } from '../../../storage/disk/disk.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { framesOf } from './disk-faults.ts';
 import { awhile, type Fault } from './fault.ts';
-import { activeSegments, damageFile } from './log-files.ts';
+import { activeSegments, damageFile, damageWitness } from './log-files.ts';
 
 /** Zeroes the last page, or everything from a frame boundary or from any byte on, or flips a bit in the last frame. */
 function damageEnd(bytes: Uint8Array, random: Prng): void {
@@ -38,6 +38,7 @@ export const END_FAULTS: readonly Fault[] = [
           for (const path of activeSegments(node, harm.spareGroups(id))) {
             damageFile(harm, node, path, (bytes) => damageEnd(bytes, random));
           }
+          if (random.chance(0.4)) damageWitness(node, random);
           // A second crash must not erase the evidence.
           if (random.chance(0.3)) later(100 + random.below(150), () => void cluster.restart(id, 'power', 5));
         }

@@ -4,6 +4,7 @@
  * ignored flushes and a disk that is set back, wait until every other replica holds the data (isRedundant()).
  */
 import type { EntryHeader, Log } from '../../../storage/index.ts';
+import type { Prng } from '../../raft/support/prng.ts';
 import type { GroupView, View } from '../invariants/view.ts';
 
 export class Harm {
@@ -30,6 +31,13 @@ export class Harm {
     if (nodeIds.length < 5) return [this.unlucky];
     this.#second ??= nodeIds.find((id) => id !== this.unlucky)!;
     return [this.unlucky, this.#second];
+  }
+
+  /** The machine for the next damage. */
+  victim(nodeIds: readonly string[], random: Prng): string {
+    const [, second] = this.minority(nodeIds);
+    if (second === undefined || !nodeIds.includes(second) || this.spareGroups(second).length === 0) return this.unlucky;
+    return random.pick([this.unlucky, second]);
   }
 
   /** Groups without a forged entry that can lose the unlucky machine's replica, and also the one on `node`. */
@@ -86,7 +94,9 @@ export class Harm {
       !this.#view.hasForgedEntry(this.unlucky, id) &&
       !this.#view.reducedGroups.has(id) &&
       present.length >= 3 &&
-      memberships.every(({ voters, votersOutgoing }) => isLeft(voters) && votersOutgoing.length === 0)
+      memberships.every(
+        ({ voters, votersOutgoing }) => isLeft(voters) && (votersOutgoing.length === 0 || isLeft(votersOutgoing)),
+      )
     );
   }
 

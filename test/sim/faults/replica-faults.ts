@@ -1,12 +1,12 @@
 /**
  * Faults that may remove everything a replica acknowledged: damage in the files that record its promises, and a disk
- * that is set back. They affect the unlucky machine while it is down. A disk that is set back leaves no evidence, so
+ * that is set back. They affect an unlucky machine while it is down. A disk that is set back leaves no evidence, so
  * that happens only while the other replicas hold everything that it acknowledged (harm.ts).
  */
 import { spoil } from '../../support/spoil.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { awhile, type Fault, type FaultWorld } from './fault.ts';
-import { damageFile } from './log-files.ts';
+import { damageFile, damageWitness } from './log-files.ts';
 
 /** In a longer time, votes and groups nearly always change. */
 const COPY_AGE_MS_MAX = 600;
@@ -20,13 +20,13 @@ function promises({ harm }: FaultWorld, node: SimNode): string {
 
 export const REPLICA_FAULTS: readonly Fault[] = [
   {
-    // Damages any file of a log or about it: term and vote, manifest, active segment.
+    // Damages any file of a log or about it: term and vote, manifest, active segment, witness.
     name: 'damage-while-down',
     everyMs: 1_500,
-    strike({ cluster, harm }, random) {
-      const node = cluster.node(harm.unlucky);
+    strike({ cluster, harm, nodeIds }, random) {
+      const node = cluster.node(harm.victim(nodeIds, random));
       if (node.process === undefined) return false;
-      const names = harm.spareGroups().map((group) => String(group).padStart(10, '0'));
+      const names = harm.spareGroups(node.id).map((group) => String(group).padStart(10, '0'));
       cluster.restart(node.id, 'kill', awhile(random));
       const files = node.disk.files().filter((path) => names.some((name) => path.includes(name)));
       const kept = files.filter((path) => node.disk.peek(path).length > 0);
@@ -34,6 +34,7 @@ export const REPLICA_FAULTS: readonly Fault[] = [
       for (let count = 1 + random.below(2); count > 0; count -= 1) {
         damageFile(harm, node, random.pick(kept), (bytes) => spoil(bytes, random));
       }
+      if (random.chance(0.3)) damageWitness(node, random);
       return true;
     },
   },

@@ -142,7 +142,7 @@ interface CompactionCount {
 
 export class View implements ObserverEvents {
   readonly groups: Map<number, GroupView> = new Map();
-  /** Groups that an operator has asked to have two replicas. From then on no fault may cost them one. */
+  /** Groups that may be reduced to two replicas at any moment, so that no fault may cost them one. */
   readonly reducedGroups: Set<number> = new Set();
   /** The state of the catalog on the replica that has applied most of it. */
   #catalog: PartitionState | undefined;
