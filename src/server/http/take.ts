@@ -6,7 +6,7 @@
  */
 
 import type { BrokerApi, ReadScheduler } from '../../api/index.ts';
-import type { Env, TimerHandle } from '../../base/env.ts';
+import type { Env, TimerHandle, Timers } from '../../base/env.ts';
 import { captureError, ERROR_BYTES_MAX, shortReason, summarizeError } from '../../base/error-info.ts';
 import { parseJson } from '../../base/json.ts';
 import {
@@ -39,6 +39,8 @@ const PARTITION_MS = 1_000;
 const LEASE_FRACTION = 1 / 3;
 /** The errors of one request share this many bytes, so that it can be forwarded to a leader. */
 const ERRORS_BYTES_MAX = 2 * 1024 * 1024;
+/** How many errors are cut to their share in one event-loop tick. Each can take half a millisecond. */
+const ERRORS_PER_TICK = 20;
 
 export interface TakeDependencies {
   readonly broker: BrokerApi;
@@ -91,7 +93,7 @@ export async function takeJobs(
   signal: AbortSignal,
 ): Promise<string> {
   const { broker, env, turns, onRead } = dependencies;
-  const fields = fieldsOf(body);
+  const fields = await fieldsOf(body, env.timers);
   const { partition, waitMs } = fields;
   const { clusterId, id: topicId, partitions: count } = await broker.findTopic(topic, fields.topicId);
   const all = partition === undefined ? Array.from({ length: count }, (_, at) => at) : [partition];
@@ -142,6 +144,8 @@ class Taking {
    */
   readonly #unavailable = new Set<number>();
   readonly #taken = new Map<string, TakenJob>();
+  /** The deliveries that were returned as surplus. The call that ended their long poll may still bring them again. */
+  readonly #returned = new Set<string>();
   /** The lost jobs, each once, although every call to their partition reports them. */
   readonly #notHeld = new Map<string, JobRef>();
   readonly #batches: { readonly source: JobSource; readonly batch: Uint8Array }[] = [];
@@ -223,6 +227,7 @@ class Taking {
     for (const [key, job] of surplus) {
       this.#taken.delete(key);
       this.#held.delete(key);
+      this.#returned.add(deliveryOf(job));
       this.#unsettled.push({ ...job, how: 'return', isSurplus: true });
     }
     await this.settle();
@@ -301,9 +306,10 @@ class Taking {
       bytesMax: Math.max(1, this.#bytesLeft),
     });
     this.#holdMs = Math.min(holdMs, this.#holdMs ?? holdMs);
-    for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(`${keyOf(job)}-${job.grant}`, job);
+    for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(deliveryOf(job), job);
     for (const { deliveries, ...range } of taken) {
       for (const job of jobsIn(partition, [range])) {
+        if (this.#returned.has(deliveryOf(job))) continue;
         this.#held.set(keyOf(job), job);
         this.#taken.set(keyOf(job), { ...job, deliveries });
       }
@@ -316,6 +322,7 @@ class Taking {
 }
 
 const keyOf = ({ partition, offset }: Omit<JobRef, 'grant'>): string => `${partition}-${offset}`;
+const deliveryOf = (job: JobRef): string => `${keyOf(job)}-${job.grant}`;
 const rangeOf = ({ offset, grant }: JobRef): JobRange => ({ first: offset, last: offset, grant });
 
 function jobsIn(partition: number, ranges: readonly JobRange[]): JobRef[] {
@@ -329,36 +336,53 @@ const SETTLEMENT = [...JOB_FIELDS, 'how', 'afterMs', 'reason', 'error'] as const
 const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return'];
 
 /** @throws LogError INVALID */
-function fieldsOf(body: unknown): TakeFields {
+async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
   const allowed = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs', 'partial', 'resend'];
   const given = objectOf(parseJson(bytes), allowed, 'the body');
   const { worker, topicId, partition, held, settle, max, waitMs, partial, resend } = given;
   const workerName = FIELD_CHECKS.text(worker, 'worker');
-  const settled = listOf(settle, 'settle').map((job) => objectOf(job, SETTLEMENT, 'each of settle'));
-  const failures = settled.filter(({ reason, error }) => (reason ?? error) !== undefined).length;
-  const errorBytesMax = Math.min(ERROR_BYTES_MAX, Math.floor(ERRORS_BYTES_MAX / failures));
   return {
     worker: idOf(workerName),
     workerName,
     topicId: topicId === undefined ? undefined : integerOf(topicId, 'topicId', 0),
     partition: partition === undefined ? undefined : integerOf(partition, 'partition', 0),
     held: listOf(held, 'held').map((job) => jobRefOf(objectOf(job, JOB_FIELDS, 'each of held'), 'held')),
-    settle: settled.map((fields) => {
-      const { how = 'ack', afterMs } = fields;
-      const known = HOWS.find((name) => name === how);
-      if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
-      return {
-        ...jobRefOf(fields, 'settle'),
-        how: known,
-        delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
-        ...failureIn(fields, known, errorBytesMax),
-      };
-    }),
+    settle: await settlementsOf(settle, timers),
     max: max === undefined ? 1 : integerOf(max, 'max', 0),
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
     partial: partial !== undefined && FIELD_CHECKS.flag(partial, 'partial'),
     mayResend: resend !== undefined && FIELD_CHECKS.flag(resend, 'resend'),
+  };
+}
+
+async function settlementsOf(settle: unknown, timers: Timers): Promise<readonly Settlement[]> {
+  const settled = listOf(settle, 'settle').map((job) => objectOf(job, SETTLEMENT, 'each of settle'));
+  const failures = settled.filter(({ reason, error }) => (reason ?? error) !== undefined).length;
+  const errorBytesMax = Math.min(ERROR_BYTES_MAX, Math.floor(ERRORS_BYTES_MAX / failures));
+  const settlements: Settlement[] = [];
+  let errors = 0;
+  for (const fields of settled) {
+    if (errors === ERRORS_PER_TICK) {
+      await new Promise<void>((resolve) => timers.soon(resolve));
+      errors = 0;
+    }
+    const settlement = settlementOf(fields, errorBytesMax);
+    if (settlement.error !== undefined) errors += 1;
+    settlements.push(settlement);
+  }
+  return settlements;
+}
+
+function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
+  const { how = 'ack', afterMs } = fields;
+  const known = HOWS.find((name) => name === how);
+  if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
+  return {
+    ...jobRefOf(fields, 'settle'),
+    how: known,
+    delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
+    ...failureIn(fields, known, errorBytesMax),
   };
 }
 
