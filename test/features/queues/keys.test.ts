@@ -9,7 +9,7 @@ import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { simEnv } from '../../broker/support/sim-env.ts';
-import { A, acked, B, leaderOf, type Taken, take, withQueue, withSlowCommit } from './workers.ts';
+import { A, acked, B, changeLeader, leaderOf, type Taken, take, withQueue, withSlowCommit } from './workers.ts';
 
 afterEach(crashAll);
 
@@ -303,6 +303,53 @@ test.each(['trimmed', 'dropped'] as const)('a running job that is %s blocks its 
   expect(await valuesForB(cluster, 600)).toEqual([]);
   await cluster.wait(take(cluster, A, { max: 0 }));
   expect(await valuesForB(cluster, 0)).toEqual(['a2']);
+});
+
+describe.each([
+  ['the leader', changeLeader],
+  ['the key rules', orderByKey],
+])('after a change of %s, a removed job', (_, change) => {
+  test.each(['trimmed', 'dropped'] as const)('that was %s blocks its key until it stops', async (how) => {
+    const [cluster, held] = await withRemovedJob(how, { perKey: 1, holdMs: 60_000 });
+    await change(cluster);
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+    expect((await cluster.wait(take(cluster, A, { held, max: 0 }))).notHeld).toHaveLength(1);
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+    await cluster.wait(take(cluster, A, { max: 0 }));
+    expect(await valuesForB(cluster, 0)).toEqual(['a2']);
+  });
+
+  test('frees its key with the next request of a worker that was told before', async () => {
+    const [cluster, held] = await withRemovedJob('dropped', { perKey: 1, holdMs: 60_000 });
+    await cluster.wait(take(cluster, A, { held, max: 0, sequence: 5 }));
+    await change(cluster);
+    await cluster.wait(take(cluster, A, { max: 0, sequence: 4 }));
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+    await cluster.wait(take(cluster, A, { max: 0, sequence: 6 }));
+    expect(await valuesForB(cluster, 0)).toEqual(['a2']);
+  });
+
+  test('frees its key when its worker stays silent', async () => {
+    const [cluster] = await withRemovedJob('dropped', { perKey: 1, holdMs: 4_000 });
+    await change(cluster);
+    expect(await valuesForB(cluster, 3_000)).toEqual([]);
+    expect(await valuesForB(cluster, 2_500)).toEqual(['a2']);
+  });
+
+  test('that has stopped does not block its key again', async () => {
+    const [cluster, held] = await withRemovedJob('dropped', { perKey: 1, holdMs: 60_000 });
+    await cluster.wait(take(cluster, A, { settle: acked(held), max: 0 }));
+    await cluster.time.advance(500);
+    await change(cluster);
+    expect(await valuesForB(cluster, 600)).toEqual(['a2']);
+  });
+});
+
+test('a removed job of a key without a limit blocks that key once the queue is ordered', async () => {
+  const [cluster] = await withRemovedJob('dropped', { share: 'key', holdMs: 60_000 });
+  await cluster.time.advance(500);
+  await orderByKey(cluster);
+  expect(await valuesForB(cluster, 600)).toEqual([]);
 });
 
 test('a removed job counts toward the limit of its key until its worker settles it', async () => {

@@ -3,9 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import { countOf } from '../../../src/features/queues/machine/index.ts';
 import { WORKER_JOBS_MAX } from '../../../src/protocol/index.ts';
-import { THREE } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
-import { A, acked, B, leaderOf, take, withQueue } from './workers.ts';
+import { A, acked, B, changeLeader, leaderOf, take, withQueue } from './workers.ts';
 
 const QUEUE = { topic: 'mails', queue: 'send' };
 const PLAIN = { mayResend: false };
@@ -13,12 +12,6 @@ const PLAIN = { mayResend: false };
 const setQueue = (cluster: SimCluster, change: object): Promise<unknown> =>
   cluster.wait(cluster.broker('n1').run('setQueue', { ...QUEUE, ...change }));
 const describeQueue = (cluster: SimCluster) => cluster.wait(cluster.broker('n1').run('describeQueue', QUEUE));
-
-async function changeLeader(cluster: SimCluster): Promise<void> {
-  const leader = await leaderOf(cluster);
-  const to = THREE.find((id) => id !== leader)!;
-  await cluster.wait(cluster.broker('n1').run('transferLeader', { topic: 'mails', partition: 0, to }));
-}
 
 /** What worker B gets after this time. */
 async function takenAfter(cluster: SimCluster, ms: number): Promise<readonly string[]> {

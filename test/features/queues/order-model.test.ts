@@ -42,18 +42,11 @@ interface Job {
   ranBeforeOrder?: boolean;
 }
 
-interface Run extends TakenRange {
-  /** The earliest step in which the job can have been leased. */
-  readonly sinceStep: number;
-}
-
 interface Worker {
   readonly id: string;
-  running: Run[];
+  running: TakenRange[];
   /** The settlements that the queue has not confirmed yet. */
   settle: JobSettlement[];
-  /** The step after that of the last response. */
-  sinceStep: number;
 }
 
 class Model {
@@ -62,12 +55,10 @@ class Model {
   /** The jobs by offset. */
   readonly #jobs: Job[] = [];
   readonly #workers: Worker[] = ['a', 'b', 'c'].map((id) => {
-    return { id: id.repeat(32), running: [], settle: [], sinceStep: 0 };
+    return { id: id.repeat(32), running: [], settle: [] };
   });
   #isOrdered = true;
   #step = 0;
-  /** The last step in which the leader or the key rules changed. */
-  #restartStep = -1;
 
   constructor(cluster: SimCluster, seed: number) {
     this.#cluster = cluster;
@@ -124,12 +115,11 @@ class Model {
     for (const { first, how } of settle.filter(isHeld)) this.#jobs[first]!.isAcked ||= how === 'ack';
     worker.settle = [];
     worker.running = held.filter(isHeld);
-    for (const job of singleJobs(response.taken)) this.#start(worker, { ...job, sinceStep: worker.sinceStep });
-    worker.sinceStep = this.#step + 1;
+    for (const job of singleJobs(response.taken)) this.#start(worker, job);
   }
 
   /** Checks the promises about a delivery. */
-  #start(worker: Worker, run: Run): void {
+  #start(worker: Worker, run: TakenRange): void {
     const job = this.#jobs[run.first]!;
     const others = this.#workers.flatMap(({ running }) => running);
     expect(job.isAcked, `job ${run.first} runs after its acknowledgment`).not.toBe(true);
@@ -148,12 +138,12 @@ class Model {
   }
 
   /** The two exceptions that the manual makes. */
-  #mayOverlap({ first, sinceStep }: Run): boolean {
+  #mayOverlap({ first }: TakenRange): boolean {
     const { hasDied = false, ranBeforeOrder = false, isRemoved = false } = this.#jobs[first]!;
-    return (hasDied && ranBeforeOrder) || (isRemoved && sinceStep <= this.#restartStep);
+    return ranBeforeOrder && (hasDied || isRemoved);
   }
 
-  #finish(worker: Worker, run: Run): void {
+  #finish(worker: Worker, run: TakenRange): void {
     const { first, last, grant } = run;
     const how = (['ack', 'ack', 'ack', 'retry', 'return', 'reject'] as const)[this.#below(6)]!;
     worker.running = worker.running.filter((other) => other !== run);
@@ -190,7 +180,6 @@ class Model {
 
   /** New key rules make the leader start over from the replicated state. */
   async #restart(rules: { order?: 'key' | 'none'; ratePerKey?: number | null }): Promise<void> {
-    this.#restartStep = this.#step;
     await this.#cluster.broker('n1').run('setQueue', { ...QUEUE, ...rules });
   }
 
@@ -204,7 +193,6 @@ class Model {
   /** Pauses the leader while requests are in flight, until another one is elected. */
   async #replaceLeader(): Promise<void> {
     const leader = await leaderOf(this.#cluster);
-    this.#restartStep = this.#step + 1;
     this.#cluster.time.add(this.#below(5), undefined, () => this.#cluster.pause(leader, 1_000));
     await this.#cluster.wait(this.#work());
     await this.#cluster.time.advance(1_500);

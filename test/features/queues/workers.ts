@@ -23,6 +23,12 @@ export async function leaderOf(cluster: SimCluster): Promise<string> {
   return partitions[0]!.leader!;
 }
 
+export async function changeLeader(cluster: SimCluster): Promise<void> {
+  const leader = await leaderOf(cluster);
+  const to = THREE.find((id) => id !== leader)!;
+  await cluster.wait(cluster.broker('n1').run('transferLeader', { topic: 'mails', partition: 0, to }));
+}
+
 /** Keeps the entries of the partition's leader from being committed for a tick, which is too short for an election. */
 export async function withSlowCommit<T>(cluster: SimCluster, request: (on: string) => Promise<T>): Promise<T> {
   const leader = await leaderOf(cluster);

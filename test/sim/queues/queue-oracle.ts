@@ -5,7 +5,7 @@
  * - Two workers have a record at a time only if one of them is paused, or ignores the signal of its job.
  * - When a settlement resolves, it was applied. After `ack()` resolved, no worker begins the job again.
  * - With an order or a limit by key, no more workers have records of a key at a time. The exception is a job that
- *   was removed while it ran, of which a later leader knows nothing.
+ *   was removed while it ran below feature level 11, of which a later leader knows nothing.
  * - In the end each record was settled, by a worker or as a dead letter. The exceptions are those that were trimmed
  *   before.
  */
@@ -24,6 +24,8 @@ interface Story {
   /** The due time of a retry, in ms since the epoch. */
   dueMs: number;
   end: End | undefined;
+  /** Whether its queue had used feature level 11 when it ended. */
+  hadLeasesLevel?: boolean;
 }
 
 /** Trimmed: also with its stream, which was deleted. */
@@ -125,7 +127,7 @@ export class QueueOracle {
     const alike = [...this.#work].filter(([, each]) => each.key !== undefined && each.key === work.key);
     const running = alike.filter(([, each]) => isUnderWay(each));
     const isForgotten = (job: Working): boolean =>
-      job.story.end === 'trimmed' && running.some(([, later]) => later.term > job.term);
+      job.story.end === 'trimmed' && !job.story.hadLeasesLevel && running.some(([, later]) => later.term > job.term);
     const places = running.filter(([, each]) => !isForgotten(each)).map(([each]) => each);
     if (places.length > (order === undefined ? perKey : 1)) throw new Violation(`${what}, and workers have ${places}`);
   }
@@ -173,7 +175,11 @@ export class QueueOracle {
         story.end ??= 'trimmed';
       }
     }
-    for (const offset of openBefore?.keys() ?? []) if (!open.has(offset)) this.#end(partition, offset, change);
+    for (const offset of openBefore?.keys() ?? []) {
+      if (open.has(offset)) continue;
+      this.#end(partition, offset, change);
+      partition.records.get(offset)!.hadLeasesLevel = queue.leaseMs > 0;
+    }
   }
 
   #reopen(place: string, story: Story): void {

@@ -205,9 +205,9 @@ export class Candidates {
 
   /**
    * Counts a job that is no longer in the state toward the limit of its key.
-   * @returns a function that ends this, or undefined if no limit applies.
+   * @returns a function that ends this, or undefined if no key rules apply.
    */
-  reserveKey(_offset: number, _record: OpenRecord): (() => void) | undefined {
+  reserveKey(_offset: number, _storedKeyHash: number): (() => void) | undefined {
     return undefined;
   }
 

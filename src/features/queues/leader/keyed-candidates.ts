@@ -347,9 +347,9 @@ export class KeyedCandidates extends Candidates {
     };
   }
 
-  override reserveKey(offset: number, record: OpenRecord): (() => void) | undefined {
-    const keyHash = this.#inherited.loadedKeyHashOf(offset) ?? record.keyHash;
-    if (keyHash === 0 || this.#parts.rules.perKey === 0) return undefined;
+  override reserveKey(offset: number, storedKeyHash: number): (() => void) | undefined {
+    const keyHash = this.#inherited.loadedKeyHashOf(offset) ?? storedKeyHash;
+    if (keyHash === 0) return undefined;
     const key = this.#keyState(keyHash);
     const job = { offset, keyHash };
     key.removed += 1;

@@ -7,22 +7,25 @@ import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import {
   countOf,
+  deliveryKey,
   LEASES_LEVEL,
   type OffsetRange,
-  type OpenRecord,
   type Queue,
   type QueueCommand,
+  type RemovedJob,
   rangesOf,
 } from '../machine/index.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { LeaseDurations } from './lease-durations.ts';
 import { limitsOf, type QueueLimits } from './limits.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
-import { RemovedLeases } from './removed-leases.ts';
+import { isIn, RemovedLeases } from './removed-leases.ts';
 import type { Leased, Resend } from './unlisted-jobs.ts';
 import { Worker } from './worker.ts';
 
 const WORKER_NAME_CHARS_MAX = 100;
+/** The number of jobs in one `stopped` command. */
+const STOPPED_AT_ONCE = 2_000;
 
 export interface Renewal {
   readonly worker: Worker;
@@ -43,6 +46,9 @@ export class Leases {
   readonly #durations: LeaseDurations;
   readonly #workers = new Map<string, Worker>();
   readonly #removed = new RemovedLeases();
+  /** The removed jobs that may still be running, by deliveryKey(). */
+  readonly #running = new Set<string>();
+  #isStoringStopped = false;
   /** The revocations in progress, by worker. */
   readonly #revoking = new Map<string, Promise<unknown>>();
   /** The running time until which an unknown worker may have a lease: from an earlier leader, or a forgotten one. */
@@ -61,6 +67,10 @@ export class Leases {
       nowMs: () => context.time.nowMs,
       store: (leaseMs) => (this.#hasLevel ? log.propose({ kind: 'lease', queue: queue.name, leaseMs }) : undefined),
     });
+    for (const job of log.state?.removed.all ?? []) {
+      this.#add(job.worker, storedMs);
+      this.onRemoved(job);
+    }
   }
 
   get workers(): ReadonlyMap<string, Worker> {
@@ -100,6 +110,18 @@ export class Leases {
     return { worker, missing, budget: worker.budgetOf(room), storing: this.#durations.grant(settings.holdMs) };
   }
 
+  /**
+   * Stores that the worker has received its removed jobs. It stops listing them after the response, so the
+   * next leader would take them to be in transit. @returns a promise if the response must wait.
+   */
+  storeListed({ worker, held, settle, sequence = 0 }: TakeRequest): Promise<unknown> | undefined {
+    const jobs = this.#log.state?.removed.all.filter(
+      (job) => job.worker === worker && job.listedIn === undefined && (isIn(job, held) || isIn(job, settle)),
+    );
+    if (jobs === undefined || jobs.length === 0) return undefined;
+    return this.#log.propose({ kind: 'listed', queue: this.#queue.name, sequence, jobs });
+  }
+
   tick(state: Queue, holdMs: number): void {
     const { nowMs } = this.#context.time;
     const storing = this.#durations.tick(holdMs);
@@ -123,19 +145,33 @@ export class Leases {
       }
     }
     this.#removed.expire(leaseMs, nowMs);
+    const stopped = state.removed.all.filter((job) => !this.#running.has(deliveryKey(job)));
+    if (stopped.length > 0 && !this.#isStoringStopped) this.#log.inBackground(this.#storeStopped(stopped));
+  }
+
+  /** If this fails, a later tick repeats it. The next leader would only reserve the keys for longer than necessary. */
+  async #storeStopped(jobs: readonly RemovedJob[]): Promise<void> {
+    this.#isStoringStopped = true;
+    try {
+      await this.#log.propose({ kind: 'stopped', queue: this.#queue.name, jobs: jobs.slice(0, STOPPED_AT_ONCE) });
+    } finally {
+      this.#isStoringStopped = false;
+    }
   }
 
   /** Keeps the key of a leased job reserved, after a trim or an operator has removed the job. */
-  onRemoved(offset: number, id: string, record: OpenRecord): void {
-    const freeKey = this.#dispatcher.candidates.reserveKey(offset, record);
+  onRemoved(job: RemovedJob): void {
+    const { offset, grant, worker: id, keyHash } = job;
+    const freeKey = this.#dispatcher.candidates.reserveKey(offset, keyHash);
     if (freeKey === undefined) return;
+    this.#running.add(deliveryKey(job));
     const release = (): void => {
+      this.#running.delete(deliveryKey(job));
       freeKey();
       this.#dispatcher.wake();
     };
-    const { grant } = record;
     const worker = this.#workers.get(id);
-    const listedIn = worker?.unlisted.wasListed(offset, grant) === true ? worker.sequence : undefined;
+    const listedIn = worker?.unlisted.wasListed(offset, grant) === true ? worker.sequence : job.listedIn;
     this.#removed.add({ worker: id, offset, grant, removedMs: this.#context.time.nowMs, release }, listedIn);
   }
 

@@ -90,7 +90,7 @@ export class QueueLeader {
     this.#completed = new Meter(env.clock.monotonicMs());
     // Earlier leaders have reported the records that were trimmed in their terms.
     log.state?.takeTrimmed();
-    if (log.state !== undefined) log.state.onLeaseRemoved = (...lease) => this.#leases.onRemoved(...lease);
+    if (log.state !== undefined) log.state.onLeaseRemoved = (job) => this.#leases.onRemoved(job);
   }
 
   get dispatcher(): Dispatcher {
@@ -181,6 +181,8 @@ export class QueueLeader {
     if (!isCommitted && (this.#log.isEnded || !(await this.#queue.log.isLeading()))) throw new LogError('NOT_LEADER');
     // An operator may have dropped jobs during the poll. After a later request, they may just have been settled.
     const revokedByNow = worker.request === request ? revokedJobs(this.#log.state, request) : revoked;
+    const listing = this.#leases.storeListed(request);
+    if (listing !== undefined) await listing;
     return {
       taken: [...resent.taken, ...dispatched.taken],
       batches: [...resent.batches, ...dispatched.batches],

@@ -1,10 +1,11 @@
 /**
  * The jobs that a trim or an operator has removed while they were leased. Their handlers run until a response tells the
- * worker, so each job still counts toward the limit of its key. This is the leader's memory, and ends with its term.
+ * worker, so each job still counts toward the limit of its key. The next leader starts from the state's RemovedJobs.
  */
 import { isSilent } from '../../../broker/running-time.ts';
 import type { JobRange } from '../../../protocol/index.ts';
 import type { TakeRequest } from '../calls.ts';
+import type { GrantedJob } from '../machine/index.ts';
 import { LEASE_PERIODS_MAX } from './unlisted-jobs.ts';
 
 export interface RemovedLease {
@@ -77,6 +78,6 @@ export class RemovedLeases {
   }
 }
 
-function isIn({ offset, grant }: RemovedLease, ranges: readonly JobRange[]): boolean {
+export function isIn({ offset, grant }: GrantedJob, ranges: readonly JobRange[]): boolean {
   return ranges.some((range) => range.grant === grant && range.first <= offset && offset <= range.last);
 }

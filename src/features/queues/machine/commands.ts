@@ -3,7 +3,16 @@ import { MalformedBytes } from '../../../base/byte-fields.ts';
 import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
 import { EXPORTED_STATES, type ExportedState } from '../../../protocol/index.ts';
 import type { OffsetRange } from './offset-set.ts';
-import type { Adopted, Barrier, DeadLetterRef, ImportedJob, QueueCommand, Settlement, WantedRange } from './types.ts';
+import type {
+  Adopted,
+  Barrier,
+  DeadLetterRef,
+  GrantedJob,
+  ImportedJob,
+  QueueCommand,
+  Settlement,
+  WantedRange,
+} from './types.ts';
 
 export const WORKER_ID: Layout<string> = { write: (to, id) => to.hex(id, 16), read: (from) => from.hex(16) };
 
@@ -38,6 +47,7 @@ export const BARRIER: Layout<Barrier> = struct<Barrier>(barrier);
 
 const copy = struct<DeadLetterRef>({ group: varint, offset: varint });
 const dead = struct<Adopted>({ offset: varint, timeMs: varint, deliveries: varint, share: varint, copy, reason: text });
+const granted = list(varint, struct<GrantedJob>({ offset: varint, grant: varint }));
 const batch = { queue: text, target: varint, epoch: varint, sequence: varint };
 
 const optionalCopy: Layout<DeadLetterRef | undefined> = {
@@ -102,6 +112,8 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   barrier: [17, { queue: text, ...barrier }],
   lease: [20, { queue: text, leaseMs: varint }],
   expire: [21, { queue: text, worker: WORKER_ID, ranges: RANGES }],
+  stopped: [22, { queue: text, jobs: granted }],
+  listed: [23, { queue: text, sequence: varint, jobs: granted }],
 });
 
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {

@@ -3,4 +3,5 @@ export * from './commands.ts';
 export * from './offset-set.ts';
 export * from './queue.ts';
 export * from './queues.ts';
+export { deliveryKey } from './removed-jobs.ts';
 export type * from './types.ts';

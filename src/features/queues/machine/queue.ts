@@ -8,6 +8,7 @@ import { firstChars } from '../../../protocol/index.ts';
 import { type JobRow, JobTable } from './job-table.ts';
 import { type Note, Notes } from './notes.ts';
 import { type OffsetRange, OffsetSet, offsetsOf } from './offset-set.ts';
+import { RemovedJobs } from './removed-jobs.ts';
 import type {
   Adopted,
   Barrier,
@@ -16,6 +17,7 @@ import type {
   DispatchedRange,
   OpenRecord,
   QueueCommand,
+  RemovedJob,
   Settlement,
   WantedRange,
 } from './types.ts';
@@ -60,8 +62,9 @@ export class Queue {
   barrier: Barrier | undefined;
   /** The longest lease that a worker may be relying on, or 0 if unknown. */
   leaseMs = 0;
+  removed: RemovedJobs = new RemovedJobs();
   /** Tells the leader of a leased record that a trim or a `skip` removes. Not part of the state. */
-  onLeaseRemoved: ((offset: number, worker: string, record: OpenRecord) => void) | undefined;
+  onLeaseRemoved: ((job: RemovedJob) => void) | undefined;
   /** The records leased to each worker. */
   readonly #leased = new Map<string, Map<number, OpenRecord>>();
   /** The number of leased records, by key hash. */
@@ -238,7 +241,11 @@ export class Queue {
   #remove(offset: number): void {
     const record = this.#open.get(offset);
     this.set(offset, undefined);
-    if (record?.worker !== undefined) this.onLeaseRemoved?.(offset, record.worker, record);
+    if (record?.worker === undefined) return;
+    const job = { offset, grant: record.grant, worker: record.worker, keyHash: record.keyHash, listedIn: undefined };
+    // Only a command of feature level 11 sets `leaseMs`, so older logs lead to the state that they always did.
+    if (this.leaseMs > 0 && job.keyHash !== 0) this.removed.add(job);
+    this.onLeaseRemoved?.(job);
   }
 
   #forget(dead: number): void {
@@ -526,6 +533,7 @@ export class Queue {
     copy.usedAtMs = this.usedAtMs;
     copy.barrier = this.barrier;
     copy.leaseMs = this.leaseMs;
+    copy.removed = new RemovedJobs(this.removed.all);
     return copy;
   }
 

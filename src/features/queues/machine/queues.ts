@@ -17,7 +17,7 @@ export const WAITS_LEVEL = 10;
 export const IMPORT_LEVEL = 10;
 /** The feature level at which the order barrier of an added partition is stored. */
 export const BARRIER_LEVEL = 11;
-/** The feature level of the commands `lease` and `expire`. */
+/** The feature level of the commands `lease`, `expire`, `listed` and `stopped`. */
 export const LEASES_LEVEL = 11;
 
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
@@ -112,6 +112,12 @@ export class Queues implements StateMachine {
         return DONE;
       case 'expire':
         queue.expire(command.worker, command.ranges);
+        return DONE;
+      case 'listed':
+        queue.removed.markListed(command.jobs, command.sequence);
+        return DONE;
+      case 'stopped':
+        queue.removed.delete(command.jobs);
         return DONE;
       case 'barrier': {
         const { tails, isPassed } = queue.barrier ?? command;

@@ -5,7 +5,7 @@
  *
  * Version 1 is a version byte and then, for each queue: name, id, next, ahead, workers, leases, open records and
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
- * Version 4 adds the duration of leases and the order barrier.
+ * Version 4 adds the duration of leases, the removed jobs and the order barrier.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
@@ -15,6 +15,7 @@ import { UnsupportedEntry } from '../../../machines/index.ts';
 import { BARRIER, RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet } from './offset-set.ts';
 import { Queue } from './queue.ts';
+import { RemovedJobs } from './removed-jobs.ts';
 import type { DeliveryState, OpenRecord } from './types.ts';
 
 const FIRST_VERSION = 1;
@@ -50,6 +51,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     if (version >= VERSION_WITH_WAITS) yield* queue.waits.encode(writer);
     if (version < VERSION_WITH_LEASES) continue;
     writer.varint(queue.leaseMs);
+    queue.removed.encode(writer);
     writer.u8(queue.barrier === undefined ? 0 : 1);
     if (queue.barrier !== undefined) BARRIER.write(writer, queue.barrier);
   }
@@ -81,6 +83,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
     if (version >= VERSION_WITH_WAITS) yield* queue.decodeWaits(reader);
     if (version >= VERSION_WITH_LEASES) {
       queue.leaseMs = reader.varint();
+      queue.removed = RemovedJobs.decode(reader);
       if (reader.u8() === 1) queue.barrier = BARRIER.read(reader);
     }
     queues.push(queue);

@@ -22,6 +22,20 @@ export interface OpenRecord {
   readonly copy?: DeadLetterRef | undefined;
 }
 
+/** One delivery of a job. */
+export interface GrantedJob {
+  readonly offset: number;
+  readonly grant: number;
+}
+
+/** A job that was dropped or trimmed while it was leased, and may still be running. */
+export interface RemovedJob extends GrantedJob {
+  readonly worker: string;
+  readonly keyHash: number;
+  /** The sequence number of a request in which the worker has listed the job. Until then, it may be in transit. */
+  readonly listedIn: number | undefined;
+}
+
 /** Where a dead letter is stored: the Raft group of its partition, and its offset there. */
 export interface DeadLetterRef {
   readonly group: number;
@@ -180,6 +194,10 @@ export type QueueCommand =
       readonly worker: string;
       readonly ranges: readonly OffsetRange[];
     }
+  /** A worker has listed these removed jobs in the request with this sequence number. Needs feature level 11. */
+  | { readonly kind: 'listed'; readonly queue: string; readonly sequence: number; readonly jobs: readonly GrantedJob[] }
+  /** These removed jobs can no longer be running. Needs feature level 11. */
+  | { readonly kind: 'stopped'; readonly queue: string; readonly jobs: readonly GrantedJob[] }
   /** Stores the order barrier. Its first tails stay, and it stays passed. Needs feature level 11. */
   | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */

@@ -95,6 +95,10 @@ const LEASE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'barrier', queue, tails: [9, 2 ** 41], isPassed: true },
   { kind: 'open', queue: 'waiting', next: 0 },
   { kind: 'barrier', queue: 'waiting', tails: [3], isPassed: false },
+  { kind: 'take', queue, worker: B, perKey: 0, ranges: [{ first: 4, last: 6, keyHash: 2 ** 50, after: -1 }] },
+  { kind: 'skip', queue, ranges: [{ first: 4, last: 6 }] },
+  { kind: 'listed', queue, sequence: 7, jobs: [{ offset: 4, grant: 11 }] },
+  { kind: 'stopped', queue, jobs: [{ offset: 5, grant: 11 }] },
 ];
 
 function hexOf(bytes: Uint8Array): string {
@@ -124,4 +128,13 @@ test.each([
   expect(hexOf(encodeMachine(copy))).toBe(hexOf(stored.at(-1)!));
   expect([...copy.get(queue)!.targets]).toEqual([...machine.get(queue)!.targets]);
   expect(copy.get(queue)!.unsent).toEqual(machine.get(queue)!.unsent);
+});
+
+test('a removed job leaves no state in a log without the commands of feature level 11', () => {
+  const machine = new Queues();
+  const commands = LEASE_COMMANDS.filter(({ kind }) => ['open', 'take', 'skip'].includes(kind));
+  for (const [index, command] of commands.entries())
+    machine.apply(encodeQueueCommand(command), { index, appendTimeMs: 0 });
+  expect(machine.get(queue)!.removed.all).toEqual([]);
+  expect(encodeMachine(machine)[0]).toBe(1);
 });
