@@ -60,12 +60,15 @@ export function decodeWitness(bytes: Uint8Array, file: string): Slots {
 }
 
 async function readSlots(disk: Disk, path: string): Promise<Slots> {
+  let bytes = 0;
   try {
-    return decodeWitness((await disk.stat(path)) === undefined ? new Uint8Array(0) : await readWhole(disk, path), path);
+    bytes = (await disk.stat(path))?.bytes ?? 0;
+    return decodeWitness(bytes === 0 ? new Uint8Array(0) : await readWhole(disk, path), path);
   } catch (error) {
     // An unreadable sector must not keep the node from starting.
     if (!isUnreadable(error)) throw error;
-    return { logs: new Map(), count: 0, isDamaged: true };
+    // The next write must cover every slot, or an outdated one could become readable again and hide the current one.
+    return { logs: new Map(), count: Math.floor(bytes / SLOT_BYTES), isDamaged: true };
   }
 }
 

@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { StorageError } from '../../storage/index.ts';
 import { Witness } from '../../storage/log/witness.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 
@@ -42,6 +43,16 @@ test.each<[string, (bytes: Uint8Array) => Uint8Array]>([
   const witness = await Witness.load(disk.afterCrash(1), '/', [1, 2, 3, 4]);
   const segments = [1, 2, 3, 4].map((group) => witness.endOf(group)?.segmentId);
   expect(segments).toEqual([1, Number.MAX_SAFE_INTEGER, 1, undefined]);
+});
+
+test('an unreadable file puts every log in doubt, and the next save replaces all its slots', async () => {
+  const { disk } = await saved([1, 2, 3]);
+  vi.spyOn(disk, 'open').mockRejectedValueOnce(new StorageError('IO', 'unreadable', { cause: { code: 'EIO' } }));
+  const witness = await Witness.load(disk, '/', [3]);
+  expect(witness.endOf(3)?.segmentId).toBe(Number.MAX_SAFE_INTEGER);
+  witness.note(3, { segmentId: 1, index: 35 });
+  await witness.save();
+  expect(await indexesOn(disk)).toEqual([undefined, undefined, 35, undefined]);
 });
 
 test('a save that found the disk full is repeated without a further change', async () => {
