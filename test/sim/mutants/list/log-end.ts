@@ -105,4 +105,40 @@ export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
     ],
     test: 'test/broker/log-end.test.ts',
   },
+  {
+    id: 'growth-not-sealed',
+    mistake: 'An entry that adds voters stays in the active segment, where recovery may cut it.',
+    edits: [
+      {
+        file: 'src/partition/snapshots/snapshots.ts',
+        from: 'if (state.growthIndex > this.#sealedIndex) this.#sealGrowth();',
+        to: '',
+      },
+    ],
+    test: 'test/broker/log-end.test.ts',
+  },
+  {
+    id: 'stopped-replica-fails-reads',
+    mistake: 'A node does not forward the reads of its stopped replica.',
+    edits: [
+      {
+        file: 'src/broker/fetch.ts',
+        from: 'host.breakage(partition.groupId) === undefined || !routes.replica(partition)',
+        to: 'true',
+      },
+    ],
+    test: 'test/broker/stopped-replica.test.ts',
+  },
+  {
+    id: 'witness-damage-ignored',
+    mistake: 'A damaged slot of the witness raises no doubt.',
+    edits: [{ file: 'storage/log/witness.ts', from: 'isDamaged: logs.size + free < count', to: 'isDamaged: false' }],
+    test: 'test/storage/witness.test.ts',
+  },
+  {
+    id: 'unreadable-witness-keeps-slots',
+    mistake: 'Outdated slots remain when an unreadable witness is rewritten.',
+    edits: [{ file: 'storage/log/witness.ts', from: 'count: Math.floor(bytes / SLOT_BYTES)', to: 'count: 0' }],
+    test: 'test/storage/witness.test.ts',
+  },
 ];
