@@ -152,6 +152,13 @@ export class Attempt {
     await Promise.allSettled(this.#running);
   }
 
+  /** Like close(), for a handler that is out of time. Resolves once a step that awaits a withheld miss has ended. */
+  async timeOut(): Promise<void> {
+    const hasWithheld = this.#withheld.size > 0;
+    void this.close();
+    if (hasWithheld) await handlerReaction();
+  }
+
   /**
    * Must be called as soon as the handler ends.
    * @returns a function that gives the outcome once the running calls have ended.
@@ -254,8 +261,7 @@ export class Attempt {
       this.#keepFailureSince(withheld.earlierErrors);
     }
     if (stalled.length === 0) return;
-    // The next event-loop tick would be too late: the work of a busy handler may end before it.
-    for (let left = REACTION_MICROTASKS; left > 0; left -= 1) await Promise.resolve();
+    await handlerReaction();
     this.#releasedMs ??= this.#env.clock.monotonicMs();
   }
 
@@ -271,6 +277,11 @@ export class Attempt {
     this.#stepErrors.push(error);
     if (this.isBlocked || this.#closed !== undefined) this.#hiddenFailure ??= { kind: 'failed', error };
   }
+}
+
+/** Lets a handler react to an error. The next event-loop tick would be too late: its other work may end before it. */
+async function handlerReaction(): Promise<void> {
+  for (let left = REACTION_MICROTASKS; left > 0; left -= 1) await Promise.resolve();
 }
 
 function waitingFor(misses: readonly Miss[]): Waiting {

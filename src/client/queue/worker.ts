@@ -261,15 +261,19 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     return new Promise((resolve) => {
       /** Set when the handler has ended. */
       let outcome: (() => Outcome) | undefined;
-      const timer = this.#host.platform.timers.after(timeoutMs, () => {
+      let isFinished = false;
+      const timeOut = async (): Promise<void> => {
         const error = new LogError('TIMEOUT', `The handler took longer than ${timeoutMs} ms.`);
         const known = outcome?.();
-        void job.attempt?.close();
+        if (job.attempt !== undefined) await job.attempt.timeOut();
+        if (isFinished) return;
         job.abort(error);
         // A job does not wait for an answer while the step that asks for it may be unfinished.
         resolve(known === undefined || known.kind === 'waiting' ? { kind: 'failed', error } : known);
-      });
+      };
+      const timer = this.#host.platform.timers.after(timeoutMs, () => void timeOut());
       const finish = (final: Outcome): void => {
+        isFinished = true;
         timer.cancel();
         resolve(final);
       };

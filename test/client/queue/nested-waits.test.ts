@@ -136,3 +136,24 @@ test('an answer reaches its job under an id with leading zeros', async () => {
   await reaches('completed');
   expect(results).toEqual(['yes']);
 });
+
+test('a step that awaits an earlier wait makes the job wait, not fail', async () => {
+  const flow: Flow = async (job) => {
+    const [ann, bob] = [job.waitFor('ann'), job.waitFor('bob')];
+    await ann;
+    return await job.step('use', async () => await bob);
+  };
+  const { queue, id, results, failures, reaches } = await scene(flow, ['ann'], 3_000);
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
+  await queue.answer(id, 'bob', 'bob');
+  await reaches('completed');
+  expect([results, failures]).toEqual([['bob'], []]);
+});
+
+test('a step that hangs after a nested race times out', async () => {
+  const flow: Flow = (job) =>
+    Promise.race([both(job), deadline(job)]).then(() => job.step('hang', () => pause(DAY_MS)));
+  const { failures, reaches } = await scene(flow, ['ann', 'bob'], 3_000);
+  await reaches('postponed');
+  expect(failures).toEqual([expect.stringContaining('took longer than 3000 ms')]);
+});
