@@ -40,7 +40,8 @@ export async function readRecords(
   while (found.length < offsets.length && bytes < bytesMax) {
     const offset = offsets[found.length]!;
     const outcome = offset < reads.earliest ? undefined : await reads.read(offset, READ_BYTES);
-    if (outcome === undefined || outcome.kind === 'trimmed') {
+    const isErased = outcome?.kind === 'batches' && outcome.batches.length === 0 && outcome.nextOffset > offset;
+    if (outcome === undefined || outcome.kind === 'trimmed' || isErased) {
       found.push('trimmed');
       continue;
     }
@@ -75,8 +76,9 @@ export function readDeadLetter({ headers }: DecodedRecord): DeadLetter | undefin
   if (header === undefined) return undefined;
   try {
     const about = JSON.parse(DECODER.decode(header.value)) as DeadLetter | null;
-    const texts = [about?.origin, about?.topic, about?.queue];
-    return texts.every((text) => typeof text === 'string') ? about! : undefined;
+    const texts = [about?.origin, about?.topic, about?.queue, about?.reason];
+    if (about === null || texts.some((text) => typeof text !== 'string')) return undefined;
+    return Number.isSafeInteger(about.deliveries) && about.deliveries >= 0 ? about : undefined;
   } catch {
     // An application wrote it.
     return undefined;

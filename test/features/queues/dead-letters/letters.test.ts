@@ -51,6 +51,11 @@ describe('a dead letter', () => {
     expect(readDeadLetter(stored({ value: Buffer.from('v'), headers }))).toBeUndefined();
   });
 
+  test.each([{ reason: undefined }, { deliveries: -1 }, { deliveries: '1' }])('is not a header with %o', (change) => {
+    const headers = [{ key: 'logdrive-dead', value: Buffer.from(JSON.stringify({ ...ABOUT, ...change })) }];
+    expect(readDeadLetter(stored({ value: Buffer.from('v'), headers }))).toBeUndefined();
+  });
+
   test('has no value when it would be larger than a batch may be', async () => {
     const logs = new TwoLogs();
     logs.reject([Buffer.from('a')]);
@@ -81,4 +86,16 @@ test('a batch that no consumer can read does not keep the records around it', as
     },
   };
   expect(await readRecords(reads, [0, 1], 1e6)).toEqual(['malformed', expect.objectContaining({ offset: 1 })]);
+});
+
+test('erased records at the end of the log count as trimmed', async () => {
+  const reads = {
+    earliest: 0,
+    tail: 2,
+    watch: () => ({ cancel: () => undefined }),
+    markersFrom: 0,
+    rewrites: 0,
+    read: async () => ({ kind: 'batches', batches: [], appendTimes: [], nextOffset: 2, isCompacted: true }) as const,
+  };
+  expect(await readRecords(reads, [0, 1], 1e6)).toEqual(['trimmed', 'trimmed']);
 });
