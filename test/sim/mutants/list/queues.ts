@@ -90,4 +90,11 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
     test: 'test/features/queues/keys.test.ts',
     edits: [{ file: KEYED, from: '- chosen - removed', to: '- chosen - 0 * removed' }],
   },
+  {
+    // This is rarer still: the leader or the key rules must also change while the removed job runs.
+    id: 'removed-job-is-not-stored',
+    mistake: 'A new leader starts the next job of a key while one that was trimmed or dropped is still running.',
+    test: 'test/features/queues/keys.test.ts',
+    edits: [{ file: QUEUE, from: 'this.removed.add(job);', to: 'void job;' }],
+  },
 ];
