@@ -6,5 +6,6 @@ export * from './catalog/members.ts';
 export * from './catalog/moves.ts';
 export * from './layout.ts';
 export * from './machine.ts';
+export * from './planner/disk-limit.ts';
 export * from './planner/new-replicas.ts';
 export * from './planner/planner.ts';

@@ -129,6 +129,30 @@ describe('a run', () => {
     expect(planned(nodes, partitions).moves).toMatchObject([{ groupId: 2, from: 'n1', to: 'n2' }]);
   });
 
+  test.each([
+    { otherBytes: 0, bytes: 400, moves: 8 },
+    { otherBytes: 5_000, bytes: 400, moves: 2 },
+    { otherBytes: 7_500, bytes: 400, moves: 0 },
+    { otherBytes: 7_500, bytes: 1, moves: 8 },
+  ])('moves $moves replicas of size $bytes to a disk with $otherBytes of 10,000 bytes in other files', (row) => {
+    const { otherBytes, bytes, moves } = row;
+    const nodes = [
+      { id: 'n1', capacityBytes: 1e6 },
+      { id: 'n2', capacityBytes: 10_000 - otherBytes, otherBytes },
+    ];
+    const partitions = Array.from({ length: 16 }, (_, at) => partition(at, ['n1'], { bytes }));
+    expect(planned(nodes, partitions).moves).toHaveLength(moves);
+  });
+
+  test('relieves a disk that is almost full because of other files', () => {
+    const nodes = [
+      { id: 'n1', capacityBytes: 25, otherBytes: 75 },
+      { id: 'n2', capacityBytes: 100 },
+    ];
+    const partitions = [partition(1, ['n1'], { bytes: 10 })];
+    expect(planned(nodes, partitions).moves).toMatchObject([{ from: 'n1', to: 'n2' }]);
+  });
+
   test('leaves moving partitions and drained nodes alone', () => {
     const nodes = nodesIn(3, 1).map((node) => (node.id === 'n3' ? { ...node, state: 'drained' as const } : node));
     const partitions = [1, 2, 3, 4].map((groupId) => partition(groupId, ['n1'], { isMoving: groupId < 4 }));

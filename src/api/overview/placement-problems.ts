@@ -1,5 +1,5 @@
 /** Problems with the placement of replicas. Each is reported only if its remedy would change something. */
-import { type Catalog, type CatalogTopic, isInternalName, replicasWanted } from '../../machines/index.ts';
+import { type Catalog, type CatalogTopic, diskLimit, isInternalName, replicasWanted } from '../../machines/index.ts';
 import type { BalanceStatus, NodeBalance, Problem } from '../../protocol/index.ts';
 
 const STALLED_MS = 60_000;
@@ -119,8 +119,10 @@ function uneven({ topics, nodes, open }: Placement): readonly Problem[] {
   return [];
 }
 
-function hasRoom({ bytes, diskFreeBytes }: NodeBalance): boolean {
-  return bytes !== undefined && diskFreeBytes !== undefined && bytes < DISK_USE_MAX * (bytes + diskFreeBytes);
+function hasRoom({ bytes, diskFreeBytes, diskTotalBytes = 0 }: NodeBalance): boolean {
+  if (bytes === undefined || diskFreeBytes === undefined) return false;
+  const capacityBytes = bytes + diskFreeBytes;
+  return bytes < diskLimit({ capacityBytes, otherBytes: Math.max(0, diskTotalBytes - capacityBytes) }, DISK_USE_MAX);
 }
 
 /** Whether a replica shares no more zones and machines with the others on `to` than on `from`. */

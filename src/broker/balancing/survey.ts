@@ -39,19 +39,20 @@ export function* survey(
   return { ...(yield* plan(nodes, planPartitions(topics, sizes), isRun)), sizes };
 }
 
-/** Describes a node for the planner. Its limits are fractions of the disk space that other files leave for replicas. */
+/** Describes a node for the planner. */
 function planNode(member: CatalogMember, inventory: Inventory | undefined): PlanNode {
   const { id, replacedBy, isEmptied, isDrained } = member;
   const { zone, machine } = inventory ?? member;
   const state = member.state === 'leaving' ? 'leaving' : isEmptied ? 'emptied' : isDrained ? 'drained' : undefined;
-  const capacityBytes = inventory === undefined ? 0 : inventory.storedBytes + inventory.spareBytes;
+  const { storedBytes = 0, spareBytes = 0, diskFreeBytes = 0, diskTotalBytes = 0 } = inventory ?? {};
   return {
     id,
     zone,
     machine,
     state,
     replacedBy,
-    capacityBytes,
+    capacityBytes: storedBytes + spareBytes,
+    otherBytes: Math.max(0, diskTotalBytes - diskFreeBytes - storedBytes),
     isDown: inventory === undefined,
     isFull: inventory?.isFull,
   };

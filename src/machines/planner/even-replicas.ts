@@ -4,6 +4,7 @@
  * which replica moves.
  */
 import type { Chunked } from '../../base/chunks.ts';
+import { diskLimit } from './disk-limit.ts';
 import { cheapest, type Item, type Layout, mayMove, move, ofTopic, type Site } from './layout.ts';
 
 /**
@@ -144,7 +145,7 @@ function pick(giver: Giver, to: Site): Item | undefined {
     if (mayMove(item, from, to, EVEN_FILL)) candidates.push(item);
   }
   const movesLeft = (from.size - to.size) / 2;
-  const room = Math.min((from.bytes - to.bytes) / 2, EVEN_FILL * to.node.capacityBytes - to.bytes);
+  const room = Math.min((from.bytes - to.bytes) / 2, diskLimit(to.node, EVEN_FILL) - to.bytes);
   const idealBytes = Math.max(0, room / movesLeft);
   const meanBytes = from.bytes / from.size + 1;
   return cheapest(candidates, (item) => {

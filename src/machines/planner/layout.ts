@@ -1,12 +1,11 @@
 /** The planner's working copy of the cluster: which node holds which replicas, and what that adds up to. */
+import { diskLimit, type PlanDisk } from './disk-limit.ts';
 
-export interface PlanNode {
+export interface PlanNode extends PlanDisk {
   readonly id: string;
   readonly zone?: string | undefined;
   /** The node's machine. If it is absent, the node has a machine of its own. */
   readonly machine?: string | undefined;
-  /** The disk space that its replicas may take, including what they take now. */
-  readonly capacityBytes: number;
   /** A drained node gets only replicas that no other node can take. The other two also give up those they have. */
   readonly state?: 'drained' | 'emptied' | 'leaving' | undefined;
   /** The node that gets the replicas of a leaving one. */
@@ -123,10 +122,9 @@ export function crowding({ sites }: Item, without: Site | undefined, site: Site)
   return sum;
 }
 
-/** Whether a node has no replica of the partition, and would stay below that fraction of its capacity with one. */
+/** Whether a node has no replica of the partition, and would stay below that fraction of its disk with one. */
 export function fits(item: Item, to: Site, share: number): boolean {
-  const { capacityBytes, isFull } = to.node;
-  return to.bytes + item.of.bytes < share * capacityBytes && isFull !== true && !item.sites.includes(to);
+  return to.bytes + item.of.bytes < diskLimit(to.node, share) && to.node.isFull !== true && !item.sites.includes(to);
 }
 
 /** Whether a replica can move without filling `to` beyond that fraction, and without coming closer to the others. */

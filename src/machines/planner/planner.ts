@@ -12,6 +12,7 @@
  *   5. The preferred leaders are evened out (even-leaders.ts).
  */
 import { type Chunked, sortedInChunks } from '../../base/chunks.ts';
+import { diskLimit } from './disk-limit.ts';
 import { evenLeaders } from './even-leaders.ts';
 import { evenReplicas } from './even-replicas.ts';
 import {
@@ -188,9 +189,9 @@ function* spread(layout: Layout): Chunked<number> {
 function* relieve(layout: Layout): Chunked<number> {
   let moves = 0;
   for (const from of layout.sites) {
-    if (from.bytes <= RELIEVE * from.node.capacityBytes) continue;
+    if (from.bytes <= diskLimit(from.node, RELIEVE)) continue;
     for (const item of yield* sortedInChunks(from.held, (a, b) => b.of.bytes - a.of.bytes)) {
-      if (from.bytes <= FILL * from.node.capacityBytes || item.of.bytes === 0) break;
+      if (from.bytes <= diskLimit(from.node, FILL) || item.of.bytes === 0) break;
       const to = bestTarget(layout, item, from);
       if (layout.worked(layout.open.length)) yield;
       if (to === undefined) continue;
