@@ -47,6 +47,7 @@ import { withOutcome } from './connection/operation.ts';
 import { checkOptions, type OptionNames } from './connection/options.ts';
 import type { RequestOptions, Requests } from './connection/requests.ts';
 import type { TopicDirectory } from './connection/topic-directory.ts';
+import { checkSpec } from './spec-options.ts';
 import {
   differencesOf,
   type RetentionSpec,
@@ -572,7 +573,8 @@ export class ClientAdmin implements Admin {
     return prepared;
   }
 
-  async decidePrepared(outbox: string, id: string, verdict: Verdict, options?: AdminCallOptions): Promise<void> {
+  async decidePrepared(outbox: string, id: string, verdict: Verdict, options: AdminCallOptions = {}): Promise<void> {
+    checkOptions('decidePrepared()', options, CALL_OPTIONS);
     await this.#run('decide', { outbox, id, verdict }, options);
   }
 
@@ -588,17 +590,20 @@ export class ClientAdmin implements Admin {
   }
 
   async trim(topic: string, before: number, partition = 0, options: TrimOptions = {}): Promise<void> {
+    checkOptions('trim()', options, { mirrorEpoch: true, topicId: true, signal: true });
     const { mirrorEpoch, topicId, ...call } = options;
     await requiringNewFields(['topicId'], this.#run('trim', { topic, before, partition, mirrorEpoch, topicId }, call));
   }
 
   async setMirror(topic: string, mirror: MirrorMark, options: SetMirrorOptions = {}): Promise<void> {
+    checkOptions('setMirror()', options, { again: true, timelines: true, topicId: true, signal: true });
     const { again, timelines, topicId, ...call } = options;
     const fields = { topic, mirror, again, timelines, topicId };
     await requiringNewFields(['timelines', 'topicId'], this.#run('setMirror', fields, call));
   }
 
   async promoteTopic(name: string, options: PromoteOptions = {}): Promise<TopicInfo> {
+    checkOptions('promoteTopic()', options, { forgetSource: true, topicId: true, signal: true });
     const { forgetSource, topicId, ...call } = options;
     const topic = await this.#run('promoteTopic', { topic: name, forgetSource, topicId }, call);
     this.#directory.learn(topic);
@@ -700,12 +705,15 @@ export class ClientAdmin implements Admin {
     await this.#run('transferLeader', { topic, partition, to }, options);
   }
 
-  async snapshot(topic: string, partition: number, options?: AdminCallOptions): Promise<SnapshotInfo> {
+  async snapshot(topic: string, partition: number, options: AdminCallOptions = {}): Promise<SnapshotInfo> {
+    checkOptions('snapshot()', options, CALL_OPTIONS);
     const { index, nextOffset } = await this.#run('takeSnapshot', { topic, partition }, options);
     return { index, nextOffset };
   }
 
-  async ensureQueue({ name, steps = false, ...spec }: QueueSpec, options?: AdminCallOptions): Promise<QueueInfo> {
+  async ensureQueue({ name, steps = false, ...spec }: QueueSpec, options: AdminCallOptions = {}): Promise<QueueInfo> {
+    checkOptions('ensureQueue()', options, CALL_OPTIONS);
+    checkSpec('ensureQueue', spec);
     // The steps topic is created before the queue, whose workers may already be waiting.
     if (steps) await this.#ensureSteps(spec.topic, options);
     return await this.#run('createQueue', { queue: name, ...spec }, options);
@@ -736,6 +744,7 @@ export class ClientAdmin implements Admin {
     options: AdminCallOptions = {},
   ): Promise<QueueInfo> {
     checkOptions('setQueue()', options, CALL_OPTIONS);
+    checkSpec('setQueue', changes);
     const fields = checkedFields('setQueue', { topic, queue, ...changes });
     return await this.#requests.run('setQueue', { ...fields, ...removedBy(changes) }, options);
   }
@@ -851,6 +860,7 @@ export class ClientAdmin implements Admin {
 
   async setGroup(group: string, changes: GroupChanges, options: AdminCallOptions = {}): Promise<void> {
     checkOptions('setGroup()', options, CALL_OPTIONS);
+    checkSpec('setGroup', changes);
     const fields = checkedFields('setGroup', { group, ...changes });
     await this.#requests.run('setGroup', { ...fields, ...removedBy(changes) }, options);
   }
@@ -863,17 +873,17 @@ export class ClientAdmin implements Admin {
     await this.#run('savePositions', { group, positions }, options);
   }
 
-  setUser(spec: UserSpec, options?: AdminCallOptions): Promise<UserInfo> {
+  async setUser(spec: UserSpec, options?: AdminCallOptions): Promise<UserInfo> {
     // The spread leaves out the version of a listed user that was edited in place.
     const { name, version, ...user } = { ...spec };
-    return this.#runIf(version, 'setUser', { user: name, ...user }, options);
+    checkSpec('setUser', user);
+    return await this.#runIf(version, 'setUser', { user: name, ...user }, options);
   }
 
-  async *listUsers({
-    uses,
-    ...options
-  }: { readonly uses?: boolean } & AdminCallOptions = {}): AsyncGenerator<UserInfo & Replaced> {
-    const { users, versions } = await withNewFields({ uses }, (added) => this.#run('listUsers', added, options));
+  async *listUsers(options: { readonly uses?: boolean } & AdminCallOptions = {}): AsyncGenerator<UserInfo & Replaced> {
+    checkOptions('listUsers()', options, { uses: true, signal: true });
+    const { uses, ...call } = options;
+    const { users, versions } = await withNewFields({ uses }, (added) => this.#run('listUsers', added, call));
     yield* withVersions(users, versions);
   }
 
@@ -881,8 +891,10 @@ export class ClientAdmin implements Admin {
     await this.#run('deleteUser', { user: name }, options);
   }
 
-  createToken(user: string, { expiresInMs, ...options }: TokenOptions = {}): Promise<NewToken> {
-    return this.#run('createToken', { user, expiresInMs }, options);
+  async createToken(user: string, options: TokenOptions = {}): Promise<NewToken> {
+    checkOptions('createToken()', options, { expiresInMs: true, signal: true });
+    const { expiresInMs, ...call } = options;
+    return await this.#run('createToken', { user, expiresInMs }, call);
   }
 
   async deleteToken(user: string, id: string, options?: AdminCallOptions): Promise<void> {
@@ -893,14 +905,16 @@ export class ClientAdmin implements Admin {
     return this.#run('exportUser', { user: name }, options);
   }
 
-  importUser({ name, version, ...user }: ExportedUser & Replaced, options?: AdminCallOptions): Promise<UserInfo> {
-    return this.#runIf(version, 'importUser', { user: name, ...user }, options);
+  async importUser({ name, version, ...user }: ExportedUser & Replaced, options?: AdminCallOptions): Promise<UserInfo> {
+    checkSpec('importUser', user);
+    return await this.#runIf(version, 'importUser', { user: name, ...user }, options);
   }
 
-  setIssuer(spec: IssuerSpec, options?: AdminCallOptions): Promise<IssuerSettings> {
+  async setIssuer(spec: IssuerSpec, options?: AdminCallOptions): Promise<IssuerSettings> {
     // The spread leaves out the version of a listed issuer that is passed as it is.
     const { name, version, ...issuer } = { ...spec };
-    return this.#runIf(version, 'setIssuer', { issuer: name, ...issuer }, options);
+    checkSpec('setIssuer', issuer);
+    return await this.#runIf(version, 'setIssuer', { issuer: name, ...issuer }, options);
   }
 
   async *listIssuers(options?: AdminCallOptions): AsyncGenerator<IssuerSettings & Replaced> {

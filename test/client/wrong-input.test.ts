@@ -163,6 +163,30 @@ describe('an option that does not exist', () => {
     await world.run(client.admin.describeTopic('orders'));
   });
 
+  test('is answered with the options of the admin method, not the fields of its request', async () => {
+    const { world, client } = await scene();
+    const { admin } = client;
+    const typo = { typo: 1 } as never;
+    const calls: readonly (readonly [string, () => Promise<unknown>, string])[] = [
+      ['ensureQueue', () => admin.ensureQueue(typo), 'name, steps, topic, from,'],
+      ['setQueue', () => admin.setQueue('orders', 'ship', typo), 'holdMs,'],
+      ['setGroup', () => admin.setGroup('mails', typo), 'expiresAfterMs.'],
+      ['setUser', () => admin.setUser(typo), 'name, version, append,'],
+      ['importUser', () => admin.importUser(typo), 'name, version, append,'],
+      ['setIssuer', () => admin.setIssuer(typo), 'name, version, iss,'],
+      ['trim', () => admin.trim('orders', 0, 0, typo), 'mirrorEpoch, topicId, signal.'],
+      ['setMirror', () => admin.setMirror('orders', typo, typo), 'again, timelines, topicId, signal.'],
+      ['promoteTopic', () => admin.promoteTopic('orders', typo), 'forgetSource, topicId, signal.'],
+      ['createToken', () => admin.createToken('ann', typo), 'expiresInMs, signal.'],
+      ['listUsers', () => admin.listUsers(typo)[Symbol.asyncIterator]().next(), 'uses, signal.'],
+      ['snapshot', () => admin.snapshot('orders', 0, typo), 'signal.'],
+      ['decidePrepared', () => admin.decidePrepared('checkout', 'id', 'commit', typo), 'signal.'],
+    ];
+    for (const [method, call, options] of calls) {
+      await expect(world.run(call())).rejects.toThrow(`${method}() has no option "typo"; there are ${options}`);
+    }
+  });
+
   test.each([{ partition: 3 }, { retention: { maxAge: 5 } }, { retention: 5 }, { compaction: { ttl: 5 } }])(
     'of a topic is refused before anything is made: %j',
     async (options) => {
