@@ -4,7 +4,7 @@
  * with docs/configuration.md.
  */
 import { type TSchema, Type } from 'typebox';
-import { ADDRESS, NODE_ID, PATH } from './text.ts';
+import { ADDRESS, MACHINE, NODE_ID, PATH } from './text.ts';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -31,7 +31,7 @@ const schema = group({
   ),
   machine: Type.Optional(
     Type.String({
-      pattern: NODE_ID,
+      pattern: MACHINE,
       description: 'Machine of this node. Replicas are spread across machines. Default: the host name.',
     }),
   ),

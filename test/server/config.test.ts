@@ -344,3 +344,9 @@ test('reports all errors and restores the global limit of TypeBox', () => {
     Settings.Set({ maxErrors });
   }
 });
+
+test('the name of a machine can be as long as a DNS name', () => {
+  const withMachine = (length: number) => loadConfig({ env: { LOGDRIVE_MACHINE: 'a'.repeat(length) } });
+  expect(withMachine(253).config.machine).toHaveLength(253);
+  expect(() => withMachine(254)).toThrow('1 to 253 letters');
+});
