@@ -4,6 +4,7 @@
  */
 import { parseJson, recordOfJson } from '../../src/base/json.ts';
 import { epochMs } from '../../src/base/times.ts';
+import { LogError } from '../../src/client/index.ts';
 import type { LineFormat, LineRecord } from './line-records.ts';
 
 /** Fields that are the same for all records of a run. */
@@ -59,13 +60,26 @@ export interface JsonOptions extends CommonParts {
   readonly onSeconds: (lineNumber: number) => void;
 }
 
+const ARRAY_ADVICE =
+  "the input looks like a JSON array, but --json takes one object per line (convert it with jq -c '.[]')";
+
+function parseLine(line: Buffer, isInArray: boolean): ReturnType<typeof recordOfJson> {
+  try {
+    return recordOfJson(parseJson(line, 'it'));
+  } catch (cause) {
+    throw isInArray && LogError.is(cause) ? new LogError('INVALID', ARRAY_ADVICE, { cause }) : cause;
+  }
+}
+
 /** Topic, partition and offset in the line are ignored. */
 export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions): LineFormat {
   const { headers = [], ...others } = commonOf(common);
   let hasReported = false;
+  let isArray: boolean | undefined;
   const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
     if (line.every((byte) => byte === SPACE || byte === CARRIAGE_RETURN)) return undefined;
-    const { key, value, headers: own = [], timestampMs } = recordOfJson(parseJson(line, 'it'));
+    isArray ??= /^\s*\[\s*(\{|$)/.test(line.toString());
+    const { key, value, headers: own = [], timestampMs } = parseLine(line, isArray);
     if (!hasReported && timestampMs !== undefined && epochMs(timestampMs) !== timestampMs) {
       onSeconds(lineNumber);
       hasReported = true;

@@ -30,3 +30,13 @@ test('the first timestamp that seems to be in seconds is reported, and kept', ()
   expect(lines.map((line, at) => recordOf(line, at + 1)?.timestamp)).toEqual(times);
   expect(reported).toEqual([3]);
 });
+
+test.each([
+  ['[{"value":"a"}]', 'looks like a JSON array'],
+  ['[\n  {"value":"a"},\n]', 'looks like a JSON array'],
+  ['[INFO] started\n[', 'not valid JSON'],
+])('each line of %j is refused with "%s"', (input, cause) => {
+  const { recordOf } = jsonFormat({ ...COMMON, onSeconds: () => undefined });
+  for (const [at, line] of input.split('\n').entries())
+    expect(() => recordOf(Buffer.from(line), at + 1)).toThrow(cause);
+});
