@@ -1,4 +1,5 @@
 /** Renders results as a table, as one JSON document, or as one JSON line per item. */
+import { escapeControls, escapeForTerminal } from '../../src/base/control-characters.ts';
 
 export type OutputFormat = 'table' | 'json' | 'ndjson';
 export const OUTPUT_FORMATS: readonly OutputFormat[] = ['table', 'json', 'ndjson'];
@@ -9,11 +10,11 @@ export interface Column<Row> {
   readonly align?: 'right';
 }
 
-/** Columns are two spaces apart; lines have no trailing spaces. */
+/** Columns are two spaces apart; lines have no trailing spaces. Control characters in cells are escaped. */
 export function renderTable<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const lines = [
     columns.map((column) => column.title),
-    ...rows.map((row) => columns.map((column) => column.text(row))),
+    ...rows.map((row) => columns.map((column) => escapeControls(column.text(row)))),
   ];
   const widths = columns.map((_, at) => Math.max(...lines.map((line) => line[at]!.length)));
   return lines.map((line) => `${padLine(columns, widths, line)}\n`).join('');
@@ -42,7 +43,7 @@ export function renderList<Row>(format: OutputFormat, columns: readonly Column<R
 export function renderDocument(format: OutputFormat, document: unknown, text: () => string): string {
   switch (format) {
     case 'table':
-      return text();
+      return escapeForTerminal(text());
     case 'json':
       return `${JSON.stringify(document, nullForUndefined, 2)}\n`;
     case 'ndjson':

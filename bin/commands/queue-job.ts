@@ -19,7 +19,7 @@ import { namesOf } from './queue.ts';
 const STEP_COLUMNS: readonly Column<JobStep>[] = [
   { title: 'TIME', text: ({ timeMs }) => timeOf(timeMs) },
   { title: 'EVENT', text: ({ kind }) => kind },
-  { title: 'NAME', text: ({ name, delivery }) => escapeControls(name ?? `delivery ${delivery}`) },
+  { title: 'NAME', text: ({ name, delivery }) => name ?? `delivery ${delivery}` },
   { title: 'RESULT', text: outcomeOf },
 ];
 

@@ -1,4 +1,5 @@
 /** How far the copies in a cluster are behind. What is not known about the present is left undefined. */
+import { escapeControls } from '../../src/base/control-characters.ts';
 import type { Client, PartitionInfo } from '../../src/client/index.ts';
 import { isCovered } from '../../src/protocol/index.ts';
 import { isPartitionError, isRefusal } from '../copy/refusal.ts';
@@ -105,7 +106,7 @@ function mirrorProblem(
   isStale: boolean,
 ): string | undefined {
   if (isStopped) {
-    return `No mirror is copying from ${mirror.source}: it has stopped, cannot reach that cluster, or found another there.`;
+    return `No mirror is copying from ${escapeControls(mirror.source)}: it has stopped, cannot reach that cluster, or found another there.`;
   }
   if (report === undefined) return 'The mirror has not reported yet.';
   return isStale ? `The mirror has not reported since ${new Date(report.atMs).toISOString()}.` : report.problem;

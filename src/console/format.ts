@@ -34,6 +34,11 @@ export function escapeBidi(text: string): string {
   return text.replace(/[\u202a-\u202e\u2066-\u2069]/g, (control) => `\\u${control.charCodeAt(0).toString(16)}`);
 }
 
+/** False if recordsIn() would miss partitions. A list of topics has only the offsets of one node's replicas. */
+export function hasAllOffsets({ partitions }: TopicInfo): boolean {
+  return partitions.every(({ state }) => state === 'ok');
+}
+
 /** The number of retained offsets of a topic. A compacted topic has fewer records. */
 export function recordsIn({ partitions }: TopicInfo): number {
   return partitions.reduce((sum, { earliest, tail }) => sum + tail - earliest, 0);

@@ -1,7 +1,7 @@
 /** The Settings tab of a topic: retention, partitions, replicas and deletion. */
 import type { JSX } from 'preact';
 import type { TopicInfo } from '../client/browser.ts';
-import { counted, kept, recordsIn } from './format.ts';
+import { counted, hasAllOffsets, kept, recordsIn } from './format.ts';
 import { may } from './rights.ts';
 import { goTo } from './route.ts';
 import type { Session } from './session.ts';
@@ -93,7 +93,7 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
           )}
           <Action
             label="Delete topic"
-            question={`This deletes the topic and its ${counted(recordsIn(topic), 'record')} on all nodes. It cannot be undone.`}
+            question={`This deletes the topic and its ${hasAllOffsets(topic) ? counted(recordsIn(topic), 'record') : 'records'} on all nodes. It cannot be undone.`}
             typed={name}
             run={async () => {
               await admin.deleteTopic(name);

@@ -1,7 +1,7 @@
 /** The Topics screen: all topics on which the caller has a permission. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { count, kept, recordsIn } from './format.ts';
+import { count, hasAllOffsets, kept, recordsIn } from './format.ts';
 import { useList } from './polled.ts';
 import { goTo, linkTo, route } from './route.ts';
 import type { Session } from './session.ts';
@@ -34,7 +34,7 @@ function List({ client, caller }: Session): JSX.Element {
           { title: 'Replicas', cell: ({ partitions }) => partitions[0]?.replicas.length ?? 0, isNumber: true },
           {
             title: 'Records',
-            cell: (topic) => count(recordsIn(topic)),
+            cell: (topic) => (hasAllOffsets(topic) ? count(recordsIn(topic)) : '?'),
             isNumber: true,
           },
           { title: 'Retention', cell: kept },

@@ -113,7 +113,7 @@ test('queues are created, listed, described and deleted', async () => {
   const text = (await logdriveOk(words('queue info orders mails'))).stdout.toString();
   expect(text).toMatch(/^orders\/mails: 0 workers, lag 0 records\n/);
   expect(text).toMatch(/^mails +latest +3 +1s,1m +10s +50\/s +order, 2 at a time +failed$/m);
-  expect(text).toMatch(/^PARTITION +WAITING +RUNNING +POSTPONED +DEAD$/m);
+  expect(text).toMatch(/^PARTITION +WAITING +RUNNING +POSTPONED +DEAD +HELD +LEAVING +LAG$/m);
   await logdriveOk(words('queue rm orders mails'));
   const { code, stderr } = await logdrive(words('queue info orders mails'));
   expect([code, stderr]).toEqual([7, expect.stringContaining('QUEUE_NOT_FOUND')]);

@@ -67,3 +67,10 @@ test('an age has its largest whole unit', () => {
     ...['0s', '0s', '59s', '1m', '59m', '1h', '23h', '1d', '10d'],
   ]);
 });
+
+test('control characters are escaped in every cell and in the text of a document', () => {
+  expect(renderList('table', columns, [{ name: '\u001b\n', count: 1 }])).toBe(
+    'NAME          COUNT\n\\u001b\\u000a      1\n',
+  );
+  expect(renderDocument('table', {}, () => 'eu\u001b[2J\n')).toBe('eu\\u001b[2J\n');
+});

@@ -68,6 +68,12 @@ test('a node without a replica forwards a read within its zone', async () => {
   expect((await far.topic('orders').read({ from: 'earliest' })).node).toBe(holder);
 });
 
+test('`topic ls` counts the records of partitions on other nodes', async () => {
+  const [, other] = await inZoneC('orders');
+  const list = async () => (await logdriveOk(['topic', 'ls', '-s', cluster.httpUrl(other)])).stdout.toString();
+  await eventually(async () => /^orders +4 +3 +1$/m.test(await list()), { what: 'a count of one record' });
+});
+
 test('an emptied node is filled again by a run, which the dry run foretells', async () => {
   expect(await run('cluster drain n4 --replicas --wait')).toContain('n4 has no replicas.');
   expect(await run('cluster info')).toMatch(/^n4 +yes +emptied .* c +0 +0 B +\d+%$/m);
