@@ -29,8 +29,11 @@ export function postgresOutbox(client, pool, name, options = {}) {
     connection.on('error', leaveToCheck);
     let result;
     try {
-      await connection.query('BEGIN');
+      // A ROLLBACK in `work` reverts this setting. Unlike SET LOCAL, it survives a COMMIT there.
+      await connection.query(`BEGIN; SET logdrive.ref = ${connection.escapeLiteral(prepared.ref)}`);
       result = await work(connection);
+      const { rows } = await connection.query(`SELECT current_setting('logdrive.ref', true) AS ref`);
+      if (rows[0].ref !== prepared.ref) throw new Error('The transaction was rolled back by its own work.');
       const { rowCount } = await connection.query(
         `INSERT INTO outbox_verdicts (ref, verdict) VALUES ($1, 'commit') ON CONFLICT DO NOTHING`,
         [prepared.ref],

@@ -82,6 +82,16 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
     await expectOrders('a');
   });
 
+  test('follows the outcome of a transaction that its work ends', async () => {
+    await place('a', { meanwhile: (connection) => connection.query('COMMIT') });
+    for (const statement of ['ROLLBACK', 'ROLLBACK AND CHAIN']) {
+      const meanwhile: Work = (connection) => connection.query(statement);
+      await expect(place('b', { meanwhile })).rejects.toThrow('rolled back by its own work');
+    }
+    await place('c', { meanwhile: (connection) => connection.query('SAVEPOINT part; ROLLBACK TO part') });
+    await expectOrders('a', 'c');
+  });
+
   test('fails a transaction that outlasts checkAfterMs, and accepts its retry', async () => {
     const meanwhile = (): Promise<void> => checkUntil('the rollback', isDecided);
     await expect(place('a', { meanwhile })).rejects.toThrow('longer than checkAfterMs');
