@@ -103,7 +103,7 @@ test('the Fastify route and the Next.js route handler append the body of a reque
     import { app } from './app.mjs';
     import { POST } from './route.mjs';
     console.log((await app.inject({ method: 'POST', url: '/orders', payload: { item: 'book' } })).json().offset);
-    await app.close();
+    process.kill(process.pid, 'SIGTERM');
     const response = await POST(new Request('http://localhost/orders', { method: 'POST', body: '{"item":"pen"}' }));
     console.log((await response.json()).offset);
     await (await globalThis.logdrive).close();`;
