@@ -77,8 +77,8 @@ export class Attempt {
   /** The error for new calls, once the attempt accepts none. */
   #closed: LogError | undefined;
   #group: WaitGroup | undefined;
-  /** The calls that were running when the first wait of a group was over. They may be awaiting that group. */
-  readonly #enclosing = new Map<WaitGroup, ReadonlySet<unknown>>();
+  /** The calls that may be awaiting a group: they ran when its first wait was over, or when another one was awaited. */
+  readonly #enclosing = new Map<WaitGroup, Set<unknown>>();
   readonly #withheld = new Set<Withheld>();
   #stallTimer: TimerHandle | undefined;
   /** When withheld misses began to block the job. */
@@ -97,7 +97,8 @@ export class Attempt {
   /** The group of a wait that begins now. */
   currentGroup(): WaitGroup {
     if (this.#group !== undefined) return this.#group;
-    this.#group = new WaitGroup();
+    const group: WaitGroup = new WaitGroup(() => this.#onAwaited(group));
+    this.#group = group;
     void Promise.resolve().then(() => {
       this.#group = undefined;
     });
@@ -239,16 +240,26 @@ export class Attempt {
   }
 
   #track<T>(call: Promise<T>): Promise<T> {
-    const restartTimer = (): void => {
-      this.#stallTimer?.cancel();
-      if (this.#withheld.size === 0) return;
-      const { clock, timers } = this.#env;
-      // The job must begin to wait before its handler times out.
-      const stallMs = Math.min(this.#stallMs, Math.max(0, this.#endsMs! - clock.monotonicMs()) / 2);
-      this.#stallTimer = timers.after(stallMs, () => void this.#releaseStalled());
-    };
+    const restartTimer = (): void => this.#restartStallTimer();
     tracked(this.#running, call).then(restartTimer, restartTimer);
     return call;
+  }
+
+  #onAwaited(group: WaitGroup): void {
+    const enclosing = this.#enclosing.get(group);
+    if (enclosing === undefined) return;
+    const { size } = enclosing;
+    for (const call of this.#running) enclosing.add(call);
+    if (enclosing.size > size) this.#restartStallTimer();
+  }
+
+  #restartStallTimer(): void {
+    this.#stallTimer?.cancel();
+    if (this.#withheld.size === 0) return;
+    const { clock, timers } = this.#env;
+    // The job must begin to wait before its handler times out.
+    const stallMs = Math.min(this.#stallMs, Math.max(0, this.#endsMs! - clock.monotonicMs()) / 2);
+    this.#stallTimer = timers.after(stallMs, () => void this.#releaseStalled());
   }
 
   async #releaseStalled(): Promise<void> {

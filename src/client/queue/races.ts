@@ -19,6 +19,12 @@ export class WaitGroup {
   readonly #combinators = new Map<unknown, Combinator>();
   readonly #over = new Set<Races>();
   #mayContinue: boolean | undefined;
+  readonly #onAwaited: () => void;
+
+  /** @param onAwaited Called when the handler awaits, or calls then() on, a wait that is not over. */
+  constructor(onAwaited: () => void) {
+    this.#onAwaited = onAwaited;
+  }
 
   /** Records each combinator that the promise of a wait, or one derived from it by then(), takes part in. */
   watch<T>(promise: Promise<T>, races: Races): Promise<T> {
@@ -30,8 +36,14 @@ export class WaitGroup {
       }
       return this.watch(Promise.prototype.then.call(promise, onValue, onError), races);
     };
+    // `await` bypasses then(), but both read the promise's constructor.
+    const get = (): PromiseConstructor => {
+      if (!this.#over.has(races)) this.#onAwaited();
+      return Promise;
+    };
+    const prototype: object = Object.create(Promise.prototype, { constructor: { get } });
     // An own `then` property would turn off the fast paths of V8 for all promises of the process.
-    return Object.setPrototypeOf(promise, Object.assign(Object.create(Promise.prototype), { then }));
+    return Object.setPrototypeOf(promise, Object.assign(prototype, { then }));
   }
 
   markOver(wait: Races): void {

@@ -137,9 +137,27 @@ test('an answer reaches its job under an id with leading zeros', async () => {
   expect(results).toEqual(['yes']);
 });
 
-test('a step that awaits an earlier wait makes the job wait, not fail', async () => {
+test.each<[string, (wait: Promise<unknown>) => unknown]>([
+  ['awaits', async (wait) => await wait],
+  ['returns', (wait) => wait],
+  ['combines', async (wait) => (await Promise.all([wait, pause(10)]))[0]],
+  ['works and then awaits', (wait) => pause(1_500).then(() => wait)],
+])('a step that %s an earlier wait frees its slot long before timeoutMs', async (_, use) => {
   const flow: Flow = async (job) => {
     const [ann, bob] = [job.waitFor('ann'), job.waitFor('bob')];
+    await ann;
+    return await job.step('use', () => use(bob));
+  };
+  const { queue, id, results, failures, reaches } = await scene(flow, ['ann'], 600_000);
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
+  await queue.answer(id, 'bob', 'bob');
+  await reaches('completed');
+  expect([results, failures]).toEqual([['bob'], []]);
+});
+
+test('a step that awaits an earlier wrapped wait makes the job wait, not fail', async () => {
+  const flow: Flow = async (job) => {
+    const [ann, bob] = ['ann', 'bob'].map(async (name) => await job.waitFor(name));
     await ann;
     return await job.step('use', async () => await bob);
   };
