@@ -159,7 +159,10 @@ export class TakenJobs<V, K> {
   /** Starts the oldest buffered job. Returns undefined if there is none, or if it belongs to another worker by now. */
   beginNext(): ClientJob<V, K> | undefined {
     const job = this.#waiting.shift();
-    if (job === undefined || job.isLost) return undefined;
+    if (job === undefined) return undefined;
+    // After a pause of the process, the timer that ends the lease may not have fired yet.
+    if (job.heldUntilMs <= this.#host.platform.clock.monotonicMs()) job.lose();
+    if (job.isLost) return undefined;
     job.begin();
     return job;
   }

@@ -1,5 +1,5 @@
 /** Which partitions a worker polls while one of them has jobs. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { TakenJobs, type Taker } from '../../../src/client/queue/taken-jobs.ts';
 import { bytes } from '../../../src/client/records/codec.ts';
 import type { StreamHost } from '../../../src/client/stream/stream.ts';
@@ -94,4 +94,17 @@ test('a worker that could only prefetch leaves empty partitions alone until a sl
   jobs.changed();
   await world.settle();
   for (const partition of PARTITIONS) expect(requestTo(partition)?.waitMs).toBeGreaterThan(0);
+});
+
+test('a buffered job does not start after a pause that has outlasted its lease', async () => {
+  const { world, jobs, answer } = await workerWith({ freeSlots: () => 10, ahead: () => 0 });
+  answer(0, 2);
+  await jobs.until(() => jobs.hasBuffered);
+  expect(jobs.beginNext()?.offset).toBe(0);
+  // The process resumes before its overdue timers fire.
+  const { clock } = world.platform;
+  const resumedMs = clock.monotonicMs() + 60_000;
+  vi.spyOn(clock, 'monotonicMs').mockReturnValue(resumedMs);
+  expect(jobs.hasBuffered).toBe(true);
+  expect(jobs.beginNext()?.offset).toBeUndefined();
 });
