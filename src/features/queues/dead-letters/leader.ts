@@ -177,12 +177,20 @@ export class DeadLetterLeader {
     if (topic === undefined || queue === REDRIVE) return undefined;
     const settings = queueIn(topic, queue);
     if (settings === undefined && !this.#partition.isCatalogCurrent()) return undefined;
-    const name = settings?.deadLetters ?? this.#topics.get(queue) ?? deadLettersOf(topic.name, undefined);
+    const configured = settings?.deadLetters ?? this.#topics.get(queue);
+    const name = configured ?? this.#lastTopicOf(queue) ?? deadLettersOf(topic.name, undefined);
     if (name === false) return 'dropped';
     const destination = catalog().topic(name);
     if (destination === undefined) return this.#isDeleted(queue) ? 'dropped' : { missingTopic: name };
     const { partition } = topic.partitions.find((placed) => placed.groupId === groupId)!;
     return destination.partitions[partition % destination.partitions.length]!.groupId;
+  }
+
+  /** The topic of the queue's latest batch. A leader elected after the queue's deletion never saw its settings. */
+  #lastTopicOf(queue: string): string | undefined {
+    const { machine, catalog } = this.#partition;
+    const [latest] = [...(machine.get(queue)?.targets ?? [])].sort(([, a], [, b]) => b.sinceMs - a.sinceMs);
+    return latest && catalog().topicOfGroup(latest[0])?.name;
   }
 
   #isDeleted(queue: string): boolean {

@@ -155,3 +155,19 @@ test('a deposed leader does not report that there is nothing to resolve', async 
   logs.isDeposed = true;
   await expect(logs.leader.resolve('send', true)).rejects.toMatchObject({ code: 'NOT_LEADER' });
 });
+
+test('the next leader sends the unsent letters of a deleted queue where the earlier ones went', async () => {
+  const logs = new TwoLogs();
+  const change = (index: number, command: object) => logs.catalog.apply(command, { index, appendTimeMs: 0 });
+  const { partitions: _, ...queue } = logs.catalog.topic('mails')!.queues![0]!;
+  change(10, { kind: 'create-topic', name: 'lost', partitions: 1, replicas: 1, retention: {} });
+  change(11, { kind: 'set-queue', topic: 'mails', queue: { ...queue, deadLetters: 'lost' } });
+  logs.reject([Buffer.from('m0')]);
+  await logs.run();
+  logs.reject([Buffer.from('m1')]);
+  change(12, { kind: 'delete-queue', topic: 'mails', name: 'send' });
+  logs.elect();
+  await logs.run();
+  const dead = [...logs.machine.get('send')!.dead.from(0)];
+  expect(dead.map(({ copy }) => copy && logs.catalog.topicOfGroup(copy.group)?.name)).toEqual(['lost', 'lost']);
+});
