@@ -9,6 +9,7 @@ import { CurrentCatalog } from '../cluster/index.ts';
 import { CATALOG_GROUP, Catalog, type CatalogMember, isPlacedOn, type StateMachine } from '../machines/index.ts';
 import {
   type CacheBudget,
+  DOUBT_LEVEL,
   type EntryId,
   isFatal,
   isLogLost,
@@ -211,7 +212,8 @@ export class Host {
     if (hosted?.kind === 'broken' || (hosted === undefined && this.catalog.hasAssigned(groupId))) return;
     // Only a leader can rule out a damaged entry that no peer has, so replicas in doubt must not wait for this vote.
     const needsLeader = this.lostEntry(groupId)?.unreachable.length === 0;
-    const refusal = needsLeader ? refusalAsDamaged(bytes, this.#options.nodeId, from) : undefined;
+    const mayReply = needsLeader && this.#partitionDependencies.featureLevelOf(from) >= DOUBT_LEVEL;
+    const refusal = mayReply ? refusalAsDamaged(bytes, this.#options.nodeId, from) : undefined;
     if (refusal === undefined) this.#earlyMessages.keep(groupId, { from, bytes });
     else this.#dependencies.peers.send(from, 'control', groupId, refusal);
   }

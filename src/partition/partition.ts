@@ -24,6 +24,7 @@ import { AppendQueue } from './replication/append-queue.ts';
 import type { AppendOutcome, QueuedBatch } from './replication/appends.ts';
 import { CommittedEntries } from './replication/committed-entries.ts';
 import { Drive } from './replication/drive.ts';
+import { FlushReports } from './replication/flush-reports.ts';
 import { Inbox } from './replication/inbox.ts';
 import type { PeerMessage } from './replication/peer-codec.ts';
 import { Replicator } from './replication/replicator.ts';
@@ -269,8 +270,9 @@ export class Partition implements Replica {
     const rejoiningParts = { nodeId, dependencies, log, raft, state, entryRepair, run, propose, isClosed, events };
     this.rejoining = new Rejoining(rejoiningParts, marker);
     if (log.isFull) events.onFull(true, undefined);
+    const reports = new FlushReports({ raft, log, pending, drive: this.#drive, timers, isClosed, onError });
     opened.setListener({
-      onFlushed: (at) => this.#drive.input((raft) => raft.persisted(at)),
+      onFlushed: (at) => reports.flushed(at),
       onSealed: (last) => this.snapshots.sealed(last),
       onFull: (isFull, cause) => {
         events.onFull(isFull, cause);
@@ -282,6 +284,7 @@ export class Partition implements Replica {
       onDamage: () => this.damage.changed(),
       onRestored: () => this.cleaner.reset(),
     });
+    reports.sealGrowth();
     streams.keep();
   }
 

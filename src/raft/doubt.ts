@@ -18,7 +18,8 @@ export function isDoubtfulFor({ doubtTerm, log }: RaftState, last: EntryId): boo
  * Whether the votes include an intact member of every majority, provided that at most a minority has lost entries.
  * Voters that know of their own loss are part of that minority. The replies of all voters always suffice.
  */
-export function outweighsDoubt(state: RaftState, { votes, doubtful, damaged }: Campaign): boolean {
+export function outweighsDoubt(state: RaftState, { votes, doubtful, damaged, isLogComplete }: Campaign): boolean {
+  if (isLogComplete) return true;
   // The leader of the preceding term holds every committed entry, unless it has restarted since.
   if (state.ledTerm === (state.role === 'candidate' ? state.term - 1 : state.term)) return true;
   const { voters, votersOutgoing } = state.memberships.effective;

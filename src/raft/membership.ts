@@ -55,3 +55,8 @@ export function isSameMembership(a: Membership, b: Membership): boolean {
 function isSameSet(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((node) => b.includes(node));
 }
+
+/** Whether this is the joint membership of a change that increases the number of voters. */
+export function isGrowing(membership: Membership): boolean {
+  return isJoint(membership) && membership.voters.length > membership.votersOutgoing.length;
+}

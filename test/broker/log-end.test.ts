@@ -1,7 +1,7 @@
 /** A follower loses the end of its log while the leader, which has the only other copy of those records, is down. */
 // @module-tag slow
-import { afterEach, expect, test } from 'vitest';
-import { acceptEnd } from '../../storage/index.ts';
+import { afterEach, expect, test, vi } from 'vitest';
+import { acceptEnd, StorageError } from '../../storage/index.ts';
 import { framesOf } from '../sim/faults/disk-faults.ts';
 import { THREE, valuesOn } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';
@@ -179,6 +179,39 @@ test.each([
     expect(await cluster.missing(id)).toEqual([]);
     expect(cluster.damageOn(id)).toBe('no damage known');
   }
+});
+
+test.each(['intact', 'damaged'])('growth waits for a seal on a full disk, and resumes with the end %s', async (end) => {
+  const cluster = await Growing.of(3, { replicas: 1 });
+  const first = (await cluster.replicas())[0]![0]!;
+  const other = THREE.find((id) => id !== first)!;
+  await cluster.append();
+  const { disk } = cluster.node(first);
+  const open = disk.open.bind(disk);
+  const full = vi.spyOn(disk, 'open').mockImplementation(async (path, mode) => {
+    if (mode === 'create' && path.startsWith(LOG) && path.includes('.segment')) throw new StorageError('FULL', 'full');
+    return open(path, mode);
+  });
+  await cluster.run('setReplicas', { topic: 't', replicas: 3 });
+  for (let starts = 0; starts < 3; starts += 1) {
+    if (starts > 0) await cluster.start(first);
+    await cluster.time.advance(3_000);
+    await cluster.crash(first);
+  }
+  // The first replica could still lose the new voters, so they must not continue without it.
+  await cluster.time.advance(2_000);
+  await expect(cluster.append(0, 0, other)).rejects.toMatchObject({ code: 'NO_LEADER' });
+  full.mockRestore();
+  // The last entry that names another node is the one that makes it a voter.
+  if (end === 'damaged') await change(cluster, first, (bytes) => bytes.fill(0, Buffer.from(bytes).lastIndexOf(other)));
+  await cluster.start(first);
+  await cluster.time.advance(5_000);
+  await cluster.append();
+  await cluster.crash(first);
+  await cluster.time.advance(2_000);
+  await cluster.append(0, 0, other);
+  expect(cluster.acked.map(({ offset }) => offset)).toEqual([0, 1, 2]);
+  expect(await cluster.missing(other)).toEqual([]);
 });
 
 test('after a damaged end was accepted, the old leader stops only that partition, and keeps its records', async () => {

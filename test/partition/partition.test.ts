@@ -250,7 +250,7 @@ describe('a replica whose chain differs from the leader although terms and index
     await made.settle(20);
     expect(made.partition.status.lastIndex).toBe(2);
     expect(made.take('append-reply')).toEqual([]);
-    expect(made.take('vote-reply')).toEqual([]);
+    expect(made.take('vote-reply')).toMatchObject([{ message: { message: { granted: false, isDamaged: true } } }]);
     expect(made.troubles.filter((what) => what.includes('chain'))).toHaveLength(1);
   });
 
@@ -298,7 +298,7 @@ describe('a replica whose chain differs from the leader although terms and index
     expect(made.partition.status.rejoining).toContain('chain checksums differ');
     made.deliver({ kind: 'vote', from: 'n3', term: 9, last: { term: 8, index: 99 }, isTransfer: true });
     await made.settle(20);
-    expect(made.take('vote-reply')).toEqual([]);
+    expect(made.take('vote-reply')).toMatchObject([{ message: { message: { granted: false, isDamaged: true } } }]);
   });
 
   test('participates again once a snapshot has replaced its log and its marker is committed', async () => {

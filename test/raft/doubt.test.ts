@@ -1,5 +1,6 @@
 /** How many votes a candidate needs when some voters may have lost the end of their log (R19). */
 import { expect, test } from 'vitest';
+import { decodePeerMessage, encodePeerMessage } from '../../src/partition/replication/peer-codec.ts';
 import { at, entries, Solo } from './support/solo.ts';
 
 const REPLIES = {
@@ -28,7 +29,7 @@ test.each<[number, (keyof typeof REPLIES)[], boolean]>([
   const bodies = replies.map((reply, n) => ({ from: `n${n + 2}`, ...REPLIES[reply] }));
   for (const body of bodies) solo.step({ kind: 'pre-vote-reply', term: body.granted ? 2 : 1, ...body }).saved();
   expect(solo.raft.term).toBe(isElected ? 2 : 1);
-  for (const body of bodies) if (body.granted) solo.step({ kind: 'vote-reply', term: solo.raft.term, ...body });
+  for (const body of bodies) solo.step({ kind: 'vote-reply', term: solo.raft.term, ...body });
   expect(solo.raft.role === 'leader').toBe(isElected);
 });
 
@@ -36,6 +37,28 @@ test('a leadership transfer, which has no pre-vote, counts the doubt of its targ
   const solo = new Solo({ terms: [1], isEndInDoubt: true }).step({ kind: 'timeout-now', term: 1 }).saved();
   expect(solo.step({ kind: 'vote-reply', from: 'n3', term: 2, granted: true }).raft.role).toBe('candidate');
   expect(solo.step({ kind: 'vote-reply', term: 2, granted: true }).raft.role).toBe('leader');
+});
+
+test.each([
+  ['has kept running', () => new Solo({ terms: [1] }).lead(), 'leader'],
+  ['has restarted', () => new Solo({ terms: [1, 2] }), 'candidate'],
+])('a transfer to a replica in doubt, with only the vote of an old leader that %s', (_, oldLeader, role) => {
+  const voter = oldLeader().step({ kind: 'vote', term: 3, last: at(2, 2), isTransfer: true });
+  const { message } = decodePeerMessage(Buffer.concat(encodePeerMessage(voter.waiting('vote-reply')[0]!)), 'n2', 'n1');
+  expect(message).toMatchObject({ granted: true });
+  const target = new Solo({ terms: [1, 2], isEndInDoubt: true }).step({ kind: 'timeout-now', term: 2 }).saved();
+  target.do((raft) => raft.step(message));
+  expect(target.raft.role).toBe(role);
+});
+
+test('a report of damage cancels a doubt only if it answers the vote request of this term', () => {
+  const solo = new Solo({ terms: [1] });
+  solo.do((raft) => raft.campaign());
+  solo.step({ kind: 'pre-vote-reply', from: 'n3', term: 0, ...REPLIES.damaged });
+  solo.step({ kind: 'pre-vote-reply', term: 2, ...REPLIES.doubtful }).saved();
+  expect(solo.step({ kind: 'vote-reply', term: 2, ...REPLIES.doubtful }).raft.role).toBe('candidate');
+  expect(solo.step({ kind: 'vote-reply', from: 'n3', term: 1, ...REPLIES.damaged }).raft.role).toBe('candidate');
+  expect(solo.step({ kind: 'vote-reply', from: 'n3', term: 2, ...REPLIES.damaged }).raft.role).toBe('leader');
 });
 
 test('a vote is doubtful unless the candidate or the voter has an entry of a later term', () => {

@@ -15,8 +15,10 @@ describe('a node that rejoins', () => {
     solo.step({ kind: 'pre-vote', term: 5, last: at(9, 4) });
     solo.step({ kind: 'vote', term: 5, last: at(9, 4), isTransfer: true }).saved();
     expect(solo.sent('pre-vote-reply')).toMatchObject([{ granted: false }]);
-    // No reply at all, since a refusal would mean a split vote.
-    expect(solo.waiting('vote-reply').concat(solo.sent('vote-reply'))).toEqual([]);
+    // It abstains, since a plain refusal would mean a split vote.
+    expect(solo.waiting('vote-reply').concat(solo.sent('vote-reply'))).toMatchObject([
+      { granted: false, isDamaged: true },
+    ]);
   });
 
   test('does not campaign: not after a timeout, not in a transfer, not as the preferred leader', () => {

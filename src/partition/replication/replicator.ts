@@ -23,7 +23,7 @@ import { SnapshotSender } from '../snapshots/snapshot-sender.ts';
 import type { TailCache } from '../state/tail-cache.ts';
 import { CommitNotices } from './commit-notices.ts';
 import { LearnerPace } from './learner-pace.ts';
-import { encodePeerMessage } from './peer-codec.ts';
+import { DOUBT_LEVEL, encodePeerMessage } from './peer-codec.ts';
 import type { Lane, Transport } from './transport.ts';
 
 export interface ReplicatorParts {
@@ -43,9 +43,6 @@ export interface ReplicatorParts {
   /** A read for a follower found damage. The partition repairs it, and the follower requests the entries again. */
   onReadFailure(error: unknown): void;
 }
-
-/** The feature level from which a node can read a doubtful vote. */
-const DOUBT_LEVEL = 11;
 
 /** Small messages use the control connection, so that they never wait behind entries. */
 const LANES: Readonly<Record<Message['kind'], Lane>> = {
@@ -86,14 +83,15 @@ export class Replicator {
   sendMessage(message: Message): void {
     const isNotice = message.kind === 'heartbeat' && message.isNotice === true;
     if (isNotice) this.#notices.hold(message);
-    else this.#sendPlain(this.#readableByPeer(message));
+    else if (message.kind === 'vote-reply' || message.kind === 'pre-vote-reply') this.#sendVote(message);
+    else this.#sendPlain(message);
   }
 
-  /** An older node would take a doubtful vote for a refusal, and could never win although its log is the longest. */
-  #readableByPeer(message: Message): Message {
-    if (message.kind !== 'vote-reply' && message.kind !== 'pre-vote-reply') return message;
-    const { isDoubtful, ...plain } = message;
-    return isDoubtful === true && this.#parts.featureLevelOf(message.to) < DOUBT_LEVEL ? plain : message;
+  /** An older node would take a flagged vote or an abstention for a refusal, and might never win. */
+  #sendVote(reply: Extract<Message, { granted: boolean }>): void {
+    const { kind, from, to, term, granted, isDamaged } = reply;
+    if (this.#parts.featureLevelOf(to) >= DOUBT_LEVEL) this.#sendPlain(reply);
+    else if (kind === 'pre-vote-reply' || isDamaged !== true) this.#sendPlain({ kind, from, to, term, granted });
   }
 
   #sendPlain(message: Message): void {

@@ -150,8 +150,8 @@ export class Snapshots {
   }
 
   /**
-   * Keeps an entry that added voters out of the end of the log, which recovery may cut. A minority of the new voters can
-   * be a majority of the old ones, and would elect its own leader if it lost that entry. Each commit repeats the attempt.
+   * Seals an entry that added voters and was committed without a seal on this replica, for example by an earlier
+   * release (see flush-reports.ts). Each commit repeats the attempt.
    */
   #sealGrowth(): void {
     const { log, state, onBroken } = this.#parts;

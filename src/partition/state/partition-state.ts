@@ -15,7 +15,7 @@ import type { EntryHeader, LogIndex, Offset } from '../../../storage/index.ts';
 import { ByteReader, ByteWriter } from '../../base/byte-fields.ts';
 import type { Chunked } from '../../base/chunks.ts';
 import { type FrozenState, type StateMachine, UnsupportedEntry } from '../../machines/index.ts';
-import { isJoint, type Membership } from '../../raft/index.ts';
+import { isGrowing, type Membership } from '../../raft/index.ts';
 import { decodeControl, decodeMembershipEntry } from './control.ts';
 import { parseMembershipText } from './membership-text.ts';
 import type { ProducerRows } from './producer-rows.ts';
@@ -183,8 +183,7 @@ export class PartitionState {
   #applyMembership(header: EntryHeader, payload: Uint8Array): unknown {
     const { membership, birth } = decodeMembershipEntry(payload);
     this.#membership = membership;
-    const { voters, votersOutgoing } = membership;
-    if (isJoint(membership) && voters.length > votersOutgoing.length) this.#growthIndex = header.index;
+    if (isGrowing(membership)) this.#growthIndex = header.index;
     return birth === undefined ? undefined : this.#machine?.apply(birth, header);
   }
 

@@ -107,15 +107,33 @@ export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
   },
   {
     id: 'growth-not-sealed',
-    mistake: 'An entry that adds voters stays in the active segment, where recovery may cut it.',
+    mistake: 'An entry that adds voters commits in the active segment, where recovery may cut it.',
     edits: [
       {
-        file: 'src/partition/snapshots/snapshots.ts',
-        from: 'if (state.growthIndex > this.#sealedIndex) this.#sealGrowth();',
-        to: '',
+        file: 'src/partition/replication/flush-reports.ts',
+        from: 'return isGrowing(raft.membership) &&',
+        to: 'return false &&',
       },
     ],
     test: 'test/broker/log-end.test.ts',
+  },
+  {
+    id: 'old-damage-report-counts',
+    mistake: 'A refused pre-vote of any age cancels a doubt.',
+    edits: [
+      {
+        file: 'src/raft/election.ts',
+        from: 'const damaged = new Set<NodeId>();',
+        to: 'const damaged = new Set(state.campaign?.damaged);',
+      },
+    ],
+    test: 'test/raft/doubt.test.ts',
+  },
+  {
+    id: 'transfer-waits-in-doubt',
+    mistake: 'The vote of the old leader does not outweigh the doubt of its successor.',
+    edits: [{ file: 'src/raft/doubt.ts', from: 'if (isLogComplete) return true;', to: '' }],
+    test: 'test/raft/doubt.test.ts',
   },
   {
     id: 'stopped-replica-fails-reads',

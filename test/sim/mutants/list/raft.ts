@@ -46,8 +46,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ELECTION,
-        from: 'sendDurably(state, { ...reply,',
-        to: 'send(state, { ...reply,',
+        from: 'sendDurably(state, { ...reply, granted,',
+        to: 'send(state, { ...reply, granted,',
       },
     ],
   },
