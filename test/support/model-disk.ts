@@ -147,6 +147,11 @@ export class ModelDisk implements Disk {
     inode.replace(change(this.peek(path)));
   }
 
+  /** Removes a file durably without a call, as a file system check might. */
+  lose(path: string): void {
+    this.#directoryAt(parentPath(path), 'unlink').lose(baseName(path));
+  }
+
   /** The current content of a file, without counting a call. */
   peek(path: string): Uint8Array {
     const inode = this.#inodeAt(path);

@@ -39,6 +39,13 @@ export class Directory {
     this.unflushed.push(changes);
   }
 
+  /** Removes a name from every state that a crash can leave. */
+  lose(name: string): void {
+    this.entries.delete(name);
+    this.durable.delete(name);
+    this.unflushed = this.unflushed.map((changes) => changes.filter(([other]) => other !== name));
+  }
+
   flush(): void {
     this.durable = new Map(this.entries);
     this.unflushed = [];

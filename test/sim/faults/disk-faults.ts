@@ -3,9 +3,10 @@ import { decodeEnvelope } from '../../../storage/disk/envelope.ts';
 import { FRAME_MAGIC } from '../../../storage/log/frame.ts';
 import { SEGMENT_HEADER_BYTES } from '../../../storage/log/segment-header.ts';
 import type { Prng } from '../../raft/support/prng.ts';
+import { spoil } from '../../support/spoil.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { awhile, type Fault, type FaultWorld } from './fault.ts';
-import { activeSegments, damageFile, logFiles } from './log-files.ts';
+import { activeSegments, damageFile, damageIdentity, damageWitness, groupFiles, logFiles } from './log-files.ts';
 
 const PAGE = 4096;
 
@@ -41,6 +42,18 @@ function damage(
   return true;
 }
 
+/** Damages a manifest, snapshot or standing, the witness or the identity, also while the node runs. */
+function damageMetadata({ cluster, harm, nodeIds }: FaultWorld, random: Prng): void {
+  const node = cluster.node(harm.victim(nodeIds, random));
+  const files = groupFiles(node, harm.spareGroups(node.id)).filter((path) => !/(\.segment|\/hard-state)$/.test(path));
+  if (files.length === 0) return;
+  node.faults.mayHaveLatentDamage = true;
+  const what = random.below(5);
+  if (what === 0) damageWitness(node, random);
+  else if (what === 1) damageIdentity(node, random);
+  else damageFile(harm, node, random.pick(files), (bytes) => spoil(bytes, random));
+}
+
 /** Whether both copies of term and vote are valid. They may differ while one is written, or after a crash. */
 function hasBothVotes(bytes: Uint8Array, path: string): boolean {
   const kind = { magic: 'LDHARDS ', version: 1, bodyBytesMax: 512 };
@@ -51,10 +64,13 @@ export const DISK_FAULTS: readonly Fault[] = [
   {
     name: 'bit-flip',
     everyMs: 500,
-    strike: (world, random) =>
-      damage(world, random, (bytes) => {
+    strike(world, random) {
+      const isStruck = damage(world, random, (bytes) => {
         bytes[random.below(bytes.length)]! ^= 1 << random.below(8);
-      }),
+      });
+      if (isStruck && random.chance(0.3)) damageMetadata(world, random);
+      return isStruck;
+    },
   },
   {
     // Damages any frame of the active segment, including the last one.

@@ -40,11 +40,11 @@ export class Harm {
     return random.pick([this.unlucky, second]);
   }
 
-  /** Groups without a forged entry that can lose the unlucky machine's replica, and also the one on `node`. */
+  /** Groups that can lose the unlucky machine's replica, and also the one on `node`. */
   spareGroups(node: string = this.unlucky): number[] {
     if (this.isShrinkingToTwo) return [];
     const losses = node === this.unlucky ? 1 : 2;
-    return [...this.#view.groups.values()].filter((group) => this.#isSpare(group, losses)).map(({ id }) => id);
+    return [...this.#view.groups.values()].filter((group) => this.#keepsMajority(group, losses)).map(({ id }) => id);
   }
 
   /** Records that a fault may have destroyed entries that were durable on this replica. */
@@ -79,19 +79,23 @@ export class Harm {
     this.#view.expectForgery(this.unlucky, groupId, forged);
   }
 
+  /** Whether the group can lose one replica, and holds no forged entry. */
+  #isSpare(group: GroupView): boolean {
+    return !this.#view.hasForgedEntry(this.unlucky, group.id) && this.#keepsMajority(group, 1);
+  }
+
   /**
    * Whether a majority remains without any `losses` replicas, for every membership that one has appended. While two
    * voters are replaced by two others, three machines hold the log; the loss of one that belongs to both pairs, or of
    * the new one, is the loss of a majority.
    */
-  #isSpare({ id, replicas }: GroupView, losses = 1): boolean {
+  #keepsMajority({ id, replicas }: GroupView, losses: number): boolean {
     const present = [...replicas.values()].filter(({ node }) => this.#isMember(node));
     const memberships = present.flatMap(({ membership }) => membership ?? []);
     // Lost machines stay voters until the catalog has moved their replicas.
     const isLeft = (voters: readonly string[]): boolean =>
       (voters.filter((voter) => present.some(({ node }) => node === voter)).length - losses) * 2 > voters.length;
     return (
-      !this.#view.hasForgedEntry(this.unlucky, id) &&
       !this.#view.reducedGroups.has(id) &&
       present.length >= 3 &&
       memberships.every(

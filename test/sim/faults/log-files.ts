@@ -22,6 +22,11 @@ export function logFiles({ disk }: SimNode, groups: readonly number[], suffix: s
     .sort();
 }
 
+/** The files of these groups that are not empty, including their standings. */
+export function groupFiles({ disk }: SimNode, groups: readonly number[]): string[] {
+  return disk.files().filter((path) => groups.includes(groupOf(path)) && disk.peek(path).length > 0);
+}
+
 /** The path of the witness, unless it is missing or empty. */
 function witnessFile({ disk }: SimNode): string | undefined {
   return disk.files().find((path) => path.endsWith(`/${WITNESS_NAME}`) && disk.peek(path).length > 0);
@@ -64,6 +69,30 @@ export function damageFile(harm: Harm, node: SimNode, path: string, change: (byt
       bytes[position] = 1;
     return bytes;
   });
+}
+
+/** Cuts a file of a log at any byte. As in damageFile(), an undetectable cut leaves one byte of garbage. */
+export function shortenFile(harm: Harm, node: SimNode, path: string, random: Prng): void {
+  const endOf = (bytes: Uint8Array): number => bytes.findLastIndex((byte) => byte !== 0) + 1;
+  damageFile(harm, node, path, (bytes) => bytes.fill(0, random.below(Math.max(1, endOf(bytes)))));
+  node.disk.damage(path, (bytes) => bytes.subarray(0, endOf(bytes)));
+}
+
+export function deleteFile(harm: Harm, node: SimNode, path: string): void {
+  damageFile(harm, node, path, (bytes) => bytes.fill(0));
+  node.disk.lose(path);
+}
+
+/** Damages one copy of the identity, if both are intact. */
+export function damageIdentity({ disk, faults }: SimNode, random: Prng): void {
+  const path = disk.files().find((file) => file.endsWith('/identity'));
+  if (path === undefined) return;
+  const bytes = disk.peek(path);
+  const copies = [bytes.subarray(0, bytes.length / 2), bytes.subarray(bytes.length / 2)] as const;
+  if (Buffer.compare(...copies) !== 0) return;
+  faults.isDamaged = true;
+  spoil(random.pick(copies), random);
+  disk.damage(path, () => bytes);
 }
 
 export function damageWitness(node: SimNode, random: Prng): void {

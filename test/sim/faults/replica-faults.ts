@@ -6,7 +6,7 @@
 import { spoil } from '../../support/spoil.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { awhile, type Fault, type FaultWorld } from './fault.ts';
-import { damageFile, damageWitness } from './log-files.ts';
+import { damageFile, damageIdentity, damageWitness, deleteFile, groupFiles, shortenFile } from './log-files.ts';
 
 /** In a longer time, votes and groups nearly always change. */
 const COPY_AGE_MS_MAX = 600;
@@ -20,20 +20,23 @@ function promises({ harm }: FaultWorld, node: SimNode): string {
 
 export const REPLICA_FAULTS: readonly Fault[] = [
   {
-    // Damages any file of a log or about it: term and vote, manifest, active segment, witness.
+    // Damages, shortens or deletes any file of a log. May also damage the identity and the witness.
     name: 'damage-while-down',
     everyMs: 1_500,
     strike({ cluster, harm, nodeIds }, random) {
       const node = cluster.node(harm.victim(nodeIds, random));
       if (node.process === undefined) return false;
-      const names = harm.spareGroups(node.id).map((group) => String(group).padStart(10, '0'));
+      const groups = harm.spareGroups(node.id);
       cluster.restart(node.id, 'kill', awhile(random));
-      const files = node.disk.files().filter((path) => names.some((name) => path.includes(name)));
-      const kept = files.filter((path) => node.disk.peek(path).length > 0);
-      if (kept.length === 0) return false;
-      for (let count = 1 + random.below(2); count > 0; count -= 1) {
-        damageFile(harm, node, random.pick(kept), (bytes) => spoil(bytes, random));
+      const files = groupFiles(node, groups);
+      if (files.length === 0) return false;
+      for (const path of new Set(Array.from({ length: 1 + random.below(2) }, () => random.pick(files)))) {
+        const how = random.below(5);
+        if (how === 0) deleteFile(harm, node, path);
+        else if (how === 1) shortenFile(harm, node, path, random);
+        else damageFile(harm, node, path, (bytes) => spoil(bytes, random));
       }
+      if (random.chance(0.3)) damageIdentity(node, random);
       if (random.chance(0.3)) damageWitness(node, random);
       return true;
     },

@@ -48,7 +48,7 @@ export class MachineFaults implements DiskFaults {
   #failureExpectedUntilMs = -1;
   /** Data on the disk was damaged, so the process may end when it reads them. */
   isDamaged = false;
-  /** An active segment was damaged without a restart, so the node may find that at any later time. */
+  /** An active segment or metadata was damaged without a restart, so the node may find that at any later time. */
   mayHaveLatentDamage = false;
   /** The machine acknowledged a forged entry. */
   hasForgedEntry = false;
