@@ -39,6 +39,12 @@ export class Session {
    * @returns whether the response is certain to be still valid.
    */
   confirm(sentMs: number, lengthMs: number): boolean {
+    // After a pause of the process, a response can come before the overdue timer. It must not hide the lapse.
+    if (this.#timer !== undefined && this.#untilMs <= this.#platform.clock.monotonicMs()) {
+      this.end();
+      this.#onOver();
+      return false;
+    }
     const untilMs = sentMs + lengthMs * SAFE_SHARE;
     if (untilMs <= this.#platform.clock.monotonicMs()) return false;
     // Responses may arrive out of order.

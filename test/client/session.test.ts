@@ -1,5 +1,5 @@
 /** Until when something is surely this client's. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Session } from '../../src/client/session.ts';
 import { World } from './support/world.ts';
 
@@ -24,4 +24,16 @@ test('it counts from the last request that was answered in time, in whatever ord
   session.end();
   await world.advance(2_000);
   expect(ends).toBe(1);
+});
+
+test('a response that comes before the overdue timer does not extend a lapsed lease', () => {
+  const { platform, nowMs } = new World();
+  const onOver = vi.fn();
+  const session = new Session(platform, onOver);
+  session.confirm(nowMs, 1_000);
+  vi.spyOn(platform.clock, 'monotonicMs').mockReturnValue(nowMs + 1_200);
+  expect(session.confirm(nowMs + 800, 1_000)).toBe(false);
+  expect(session.untilMs).toBe(0);
+  expect(session.confirm(nowMs + 1_200, 1_000)).toBe(true);
+  expect(onOver).toHaveBeenCalledOnce();
 });
