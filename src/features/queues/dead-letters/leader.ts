@@ -172,12 +172,12 @@ export class DeadLetterLeader {
   }
 
   #destinationOf(queue: string): Destination {
-    const { groupId, catalog } = this.#partition;
+    const { groupId, catalog, machine } = this.#partition;
     const topic = catalog().topicOfGroup(groupId);
     if (topic === undefined || queue === REDRIVE) return undefined;
     const settings = queueIn(topic, queue);
     if (settings === undefined && !this.#partition.isCatalogCurrent()) return undefined;
-    const configured = settings?.deadLetters ?? this.#topics.get(queue);
+    const configured = settings?.deadLetters ?? this.#topics.get(queue) ?? machine.get(queue)?.letterTopic;
     const name = configured ?? this.#lastTopicOf(queue) ?? deadLettersOf(topic.name, undefined);
     if (name === false) return 'dropped';
     const destination = catalog().topic(name);
@@ -186,7 +186,7 @@ export class DeadLetterLeader {
     return destination.partitions[partition % destination.partitions.length]!.groupId;
   }
 
-  /** The topic of the queue's latest batch. A leader elected after the queue's deletion never saw its settings. */
+  /** The topic of the queue's latest batch. Below feature level 11, a deleted queue leaves no other trace of it. */
   #lastTopicOf(queue: string): string | undefined {
     const { machine, catalog } = this.#partition;
     const [latest] = [...(machine.get(queue)?.targets ?? [])].sort(([, a], [, b]) => b.sinceMs - a.sinceMs);

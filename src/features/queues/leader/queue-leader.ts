@@ -196,6 +196,7 @@ export class QueueLeader {
     const { topic, name } = this.#queue;
     const { settings, state } = this.#log;
     if (settings === undefined) return;
+    this.#log.tick();
     this.#completed.tick(env.clock.monotonicMs());
     const trimmed = state?.takeTrimmed() ?? 0;
     if (trimmed > 0) {

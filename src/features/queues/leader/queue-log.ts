@@ -5,7 +5,14 @@ import { expectAppended } from '../../../broker/leader-requests.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { LogError } from '../../../protocol/index.ts';
-import { encodeQueueCommand, type Queue, type QueueCommand, type QueueOutcome, type Queues } from '../machine/index.ts';
+import {
+  encodeQueueCommand,
+  LETTER_TOPIC_LEVEL,
+  type Queue,
+  type QueueCommand,
+  type QueueOutcome,
+  type Queues,
+} from '../machine/index.ts';
 import { queueIn } from '../settings.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 
@@ -25,11 +32,17 @@ export class QueueLog {
   readonly #queue: QueuePartition;
   /** Proposals that have not been applied yet. */
   readonly #pending = new Set<Promise<unknown>>();
+  /** The last `deadLetters` setting that was seen. A request may still reject jobs after the queue's deletion. */
+  #letterTopic: string | false | undefined;
+  /** The setting that is stored or being stored. Undefined if that is unknown. */
+  #proposedLetterTopic: string | false | undefined;
   #isEnded = false;
 
   constructor(context: Pick<Context, 'env' | 'host'>, queue: QueuePartition) {
     this.#context = context;
     this.#queue = queue;
+    this.#letterTopic = this.settings?.deadLetters;
+    this.#proposedLetterTopic = this.state?.letterTopic;
   }
 
   /** Undefined once the queue is closed. */
@@ -55,6 +68,7 @@ export class QueueLog {
   /** Resolves when the command is applied. */
   async propose(command: QueueCommand): Promise<{ readonly outcome: QueueOutcome; readonly index: number }> {
     if (this.#isEnded) throw new LogError('NOT_LEADER');
+    if (command.kind === 'settle' && 'reason' in command.settlement) this.#storeLetterTopic();
     const proposed = this.#queue.log.propose(encodeQueueCommand(command));
     this.#pending.add(proposed);
     try {
@@ -63,6 +77,26 @@ export class QueueLog {
     } finally {
       this.#pending.delete(proposed);
     }
+  }
+
+  /** Keeps the stored dead-letter topic current while there are rejected jobs. */
+  tick(): void {
+    this.#letterTopic = this.settings?.deadLetters ?? this.#letterTopic;
+    if ((this.state?.counts.rejected ?? 0) > 0) this.#storeLetterTopic();
+  }
+
+  /** The command precedes a rejection in the log, so a leader that finds the rejected job also finds its topic. */
+  #storeLetterTopic(): void {
+    const topic = this.settings?.deadLetters ?? this.#letterTopic;
+    if (topic === undefined || topic === this.#proposedLetterTopic) return;
+    if (this.#context.host.catalog.level < LETTER_TOPIC_LEVEL) return;
+    this.#letterTopic = topic;
+    this.#proposedLetterTopic = topic;
+    const stored = this.propose({ kind: 'letter-topic', queue: this.#queue.name, topic }).catch((error: unknown) => {
+      this.#proposedLetterTopic = undefined;
+      throw error;
+    });
+    this.inBackground(stored);
   }
 
   /** Logs the failure of a change that no caller awaits. The state tells the next leader what is left to do. */

@@ -42,6 +42,12 @@ const wanted: Layout<WantedRange> = {
 export const RANGES: Layout<readonly OffsetRange[]> = list(varint, range);
 export const NAMES: Layout<readonly string[]> = list(varint, text);
 
+/** The empty name stands for `false`. */
+export const LETTER_TOPIC: Layout<string | false> = {
+  write: (writer, name) => text.write(writer, name || ''),
+  read: (reader) => text.read(reader) || false,
+};
+
 const barrier = { tails: list(varint, varint), isPassed: flag };
 export const BARRIER: Layout<Barrier> = struct<Barrier>(barrier);
 
@@ -114,6 +120,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   expire: [21, { queue: text, worker: WORKER_ID, ranges: RANGES }],
   stopped: [22, { queue: text, jobs: granted }],
   listed: [23, { queue: text, sequence: varint, jobs: granted }],
+  'letter-topic': [24, { queue: text, topic: LETTER_TOPIC }],
 });
 
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {

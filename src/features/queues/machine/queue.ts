@@ -62,6 +62,8 @@ export class Queue {
   barrier: Barrier | undefined;
   /** The longest lease that a worker may be relying on, or 0 if unknown. */
   leaseMs = 0;
+  /** The `deadLetters` setting for the rejected jobs, which outlive the settings of a deleted queue. */
+  letterTopic: string | false | undefined;
   removed: RemovedJobs = new RemovedJobs();
   /** Tells the leader of a leased record that a trim or a `skip` removes. Not part of the state. */
   onLeaseRemoved: ((job: RemovedJob) => void) | undefined;
@@ -533,6 +535,7 @@ export class Queue {
     copy.usedAtMs = this.usedAtMs;
     copy.barrier = this.barrier;
     copy.leaseMs = this.leaseMs;
+    copy.letterTopic = this.letterTopic;
     copy.removed = new RemovedJobs(this.removed.all);
     return copy;
   }

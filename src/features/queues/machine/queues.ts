@@ -19,6 +19,8 @@ export const IMPORT_LEVEL = 10;
 export const BARRIER_LEVEL = 11;
 /** The feature level of the commands `lease`, `expire`, `listed` and `stopped`. */
 export const LEASES_LEVEL = 11;
+/** The feature level of the command `letter-topic`. */
+export const LETTER_TOPIC_LEVEL = 11;
 
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';
@@ -124,6 +126,9 @@ export class Queues implements StateMachine {
         queue.barrier = { tails, isPassed: isPassed || command.isPassed };
         return DONE;
       }
+      case 'letter-topic':
+        queue.letterTopic = command.topic;
+        return DONE;
       case 'used':
         queue.usedAtMs = appendTimeMs;
         return DONE;

@@ -198,6 +198,8 @@ export type QueueCommand =
   | { readonly kind: 'listed'; readonly queue: string; readonly sequence: number; readonly jobs: readonly GrantedJob[] }
   /** These removed jobs can no longer be running. Needs feature level 11. */
   | { readonly kind: 'stopped'; readonly queue: string; readonly jobs: readonly GrantedJob[] }
+  /** Stores the `deadLetters` setting. Needs feature level 11. */
+  | { readonly kind: 'letter-topic'; readonly queue: string; readonly topic: string | false }
   /** Stores the order barrier. Its first tails stay, and it stays passed. Needs feature level 11. */
   | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */

@@ -1,5 +1,6 @@
 /** Topics of dead letters that are full, gone or without a leader, and nodes that end, in a simulated cluster. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { DeadLetterLeader } from '../../../../src/features/queues/dead-letters/leader.ts';
 import { started, THREE } from '../../../broker/support/clients.ts';
 import { crashAll, endLater } from '../../../broker/support/endings.ts';
 import { FaultyDisk } from '../../../broker/support/faulty-disk.ts';
@@ -170,4 +171,24 @@ test('the next leader sends the unsent letters of a deleted queue where the earl
   await logs.run();
   const dead = [...logs.machine.get('send')!.dead.from(0)];
   expect(dead.map(({ copy }) => copy && logs.catalog.topicOfGroup(copy.group)?.name)).toEqual(['lost', 'lost']);
+});
+
+test('the first letter of a deleted queue reaches its topic after a restart', async () => {
+  const cluster = await started(THREE);
+  await createQueue(cluster, 1, { deadLetters: 'lost' });
+  await appendTo(cluster, 'mails', valuesFrom(0, 1));
+  // The nodes fail before the tick that would begin the batch.
+  const ticks = vi.spyOn(DeadLetterLeader.prototype, 'tick').mockReturnValue();
+  onTestFinished(() => ticks.mockRestore());
+  await rejectAll(cluster);
+  await cluster.wait(cluster.broker(onlineIn(cluster)).run('deleteQueue', { ...PLACE }));
+  await cluster.time.advance(2_000);
+  for (const id of THREE) {
+    await cluster.crash(id);
+    await cluster.start(id);
+    await cluster.time.advance(5_000);
+  }
+  ticks.mockRestore();
+  await cluster.time.advance(5_000);
+  expect((await recordsOf(cluster, 'lost')).map(textOf)).toEqual(['m0']);
 });

@@ -99,6 +99,8 @@ const LEASE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'skip', queue, ranges: [{ first: 4, last: 6 }] },
   { kind: 'listed', queue, sequence: 7, jobs: [{ offset: 4, grant: 11 }] },
   { kind: 'stopped', queue, jobs: [{ offset: 5, grant: 11 }] },
+  { kind: 'letter-topic', queue, topic: 'lost' },
+  { kind: 'letter-topic', queue: 'other', topic: false },
 ];
 
 function hexOf(bytes: Uint8Array): string {
