@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { withoutCatalogReports } from '../../broker/support/catalog-reports.ts';
-import { failure, started, THREE } from '../../broker/support/clients.ts';
+import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import { appendTo, PLACE, recordsOf, textOf, valuesFrom } from './dead-letters/support/queue-cluster.ts';
 import { A, acked, take } from './workers.ts';
@@ -95,9 +95,11 @@ test('it keeps a redriven job whose record is only in a topic that it does not k
   await cluster.wait(cluster.broker(current).run('trim', { topic: 'mails', before: 1 }));
   expect(await run('redriveQueue')).toMatchObject({ records: 1 });
   await takeOver();
-  expect(await cluster.wait(failure(take(cluster, A, { on: lagging })))).toMatchObject({ retriable: true });
+  const { values, taken } = await cluster.wait(take(cluster, A, { on: lagging }));
+  expect(values).toEqual(['m1', 'm2']);
+  await cluster.wait(take(cluster, A, { on: lagging, max: 0, settle: acked(taken) }));
   await heal();
-  expect(await jobs()).toEqual(['m0', 'm1', 'm2']);
+  expect(await jobs()).toEqual(['m0']);
 });
 
 test('it keeps a rejected job of a queue that has got a dead-letter topic', { tags: 'slow' }, async () => {

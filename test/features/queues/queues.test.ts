@@ -256,7 +256,7 @@ describe('a work queue', () => {
     await cluster.wait(take(cluster, A));
     const unreadable = vi
       .spyOn(RangeReader.prototype, 'read')
-      .mockResolvedValue({ batches: [], ranges: [], isFull: false, erased: [], gaps: [] });
+      .mockResolvedValue({ batches: [], ranges: [], isFull: false, erased: [], unavailable: [], gaps: [] });
     try {
       const sentMs = cluster.time.nowMs;
       expect((await cluster.wait(take(cluster, A, { waitMs: 500 }))).taken).toEqual([]);
