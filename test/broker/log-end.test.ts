@@ -1,6 +1,7 @@
 /** A follower loses the end of its log while the leader, which has the only other copy of those records, is down. */
 // @module-tag slow
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { acceptEnd, StorageError } from '../../storage/index.ts';
 import { framesOf } from '../sim/faults/disk-faults.ts';
 import { THREE, valuesOn } from './support/clients.ts';
@@ -192,20 +193,25 @@ test.each(['intact', 'damaged'])('growth waits for a seal on a full disk, and re
     if (mode === 'create' && path.startsWith(LOG) && path.includes('.segment')) throw new StorageError('FULL', 'full');
     return open(path, mode);
   });
+  const apply = vi.spyOn(PartitionState.prototype, 'apply');
+  onTestFinished(() => apply.mockRestore());
+  const isGrowthCommitted = (): boolean =>
+    apply.mock.contexts.some((state) => state instanceof PartitionState && state.growthIndex > 0);
   await cluster.run('setReplicas', { topic: 't', replicas: 3 });
   for (let starts = 0; starts < 3; starts += 1) {
     if (starts > 0) await cluster.start(first);
     await cluster.time.advance(3_000);
+    // The first replica could still lose the entry that adds a voter, so that entry must not commit.
+    expect(isGrowthCommitted()).toBe(false);
+    expect(await cluster.replicas()).toEqual([[first]]);
     await cluster.crash(first);
   }
-  // The first replica could still lose the new voters, so they must not continue without it.
-  await cluster.time.advance(2_000);
-  await expect(cluster.append(0, 0, other)).rejects.toMatchObject({ code: 'NO_LEADER' });
   full.mockRestore();
   // The last entry that names another node is the one that makes it a voter.
   if (end === 'damaged') await change(cluster, first, (bytes) => bytes.fill(0, Buffer.from(bytes).lastIndexOf(other)));
   await cluster.start(first);
   await cluster.time.advance(5_000);
+  expect(isGrowthCommitted()).toBe(true);
   await cluster.append();
   await cluster.crash(first);
   await cluster.time.advance(2_000);
