@@ -1,4 +1,4 @@
-/** The runs of the simulator: one a line in ledger.jsonl, appended by `npm run sim` and never edited. */
+/** The runs of the simulator: one per line of ledger.jsonl, appended by `npm run sim`. */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import type { Report } from './simulation.ts';
 

@@ -6,7 +6,7 @@ export function totalsText(lines: readonly LedgerLine[]): string {
   const failures = lines.reduce((sum, line) => sum + line.failures, 0);
   const rows: readonly (readonly [string, number])[] = [
     ['seeds that kept every promise', total.seeds],
-    ['seeds that failed; each was fixed', failures],
+    ['seeds that failed', failures],
     ['simulated hours', Math.round(total.hours)],
     ['simulated events', total.events],
     ['appends acknowledged', total.acked],
@@ -15,6 +15,11 @@ export function totalsText(lines: readonly LedgerLine[]): string {
     ['network partitions', total.partitions],
     ['disk corruptions', total.corruptions],
     ['membership changes', total.membershipChanges],
+    ['restarts with an intact disk after a kill or shutdown', total.killStarts],
+    ['of these, with a log end in doubt', total.killDoubts],
+    ['restarts with an intact disk after a power cut', total.powerStarts],
+    ['of these, with a log end in doubt', total.powerDoubts],
+    ['partitions that then waited for at least 2 s', total.doubtWaits],
   ];
   const table = rows.map(([what, count]) => `| ${what} | ${count.toLocaleString('en-US')} |`);
   return ['| | |', '| --- | ---: |', ...table].join('\n');

@@ -7,7 +7,7 @@
 /** The feature level from which every node exempts these ids. */
 export const SHARED_ID_LEVEL = 11;
 
-/** It leaves 88 random bits. */
+/** This prefix leaves 88 random bits. */
 const PREFIX = '5c4ed01e1d';
 
 export function sharedIdOf(randomId: string): string {

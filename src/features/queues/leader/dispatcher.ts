@@ -45,7 +45,7 @@ export interface Dispatched {
 
 export const NOTHING: Dispatched = { taken: [], batches: [] };
 
-/** How long operators are told of a dead letter that could not be read. */
+/** How long an unreadable dead letter is reported as the reason for a blocked queue. */
 const UNAVAILABLE_MS = 2_000;
 
 export class Dispatcher {
