@@ -8,7 +8,7 @@
 import type { EntryId, Log, Offset, ProducerTuple, Snapshot } from '../../storage/index.ts';
 import type { Clock } from '../base/env.ts';
 import type { BatchHeader } from '../protocol/index.ts';
-import type { InstallSnapshot, Membership, Raft, RaftStatus } from '../raft/index.ts';
+import { type InstallSnapshot, isGrowing, type Membership, type Raft, type RaftStatus } from '../raft/index.ts';
 import { Compactor } from './compactor.ts';
 import { PartitionMembership } from './membership.ts';
 import { type Opened, openReplayed } from './opening.ts';
@@ -277,8 +277,8 @@ export class Partition implements Replica {
       onFull: (isFull, cause) => {
         events.onFull(isFull, cause);
         this.diskChanged();
-        // A follower does not know what the entries of the leader are for.
-        if (!isFull || (this.#freeing === 0 && raft.role === 'leader')) return;
+        // A follower does not know what the entries of the leader are for. New voters wait for a seal.
+        if (!isFull || (this.#freeing === 0 && raft.role === 'leader' && !isGrowing(raft.membership))) return;
         log.useReserve().catch((error: unknown) => onError('the reserved disk space cannot be released', error));
       },
       onDamage: () => this.damage.changed(),

@@ -4,6 +4,7 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { acceptEnd, StorageError } from '../../storage/index.ts';
 import { framesOf } from '../sim/faults/disk-faults.ts';
+import { ModelDisk } from '../support/model-disk.ts';
 import { THREE, valuesOn } from './support/clients.ts';
 import { crashAll, endLater } from './support/endings.ts';
 import { fileBytes, putFile, segmentsOf } from './support/files.ts';
@@ -218,6 +219,26 @@ test.each(['intact', 'damaged'])('growth waits for a seal on a full disk, and re
   await cluster.append(0, 0, other);
   expect(cluster.acked.map(({ offset }) => offset)).toEqual([0, 1, 2]);
   expect(await cluster.missing(other)).toEqual([]);
+});
+
+test('a single replica on a full disk grows to three by using the reserve', async () => {
+  const space = { warnBelowBytes: 65_536, warnBelowPercent: 50, rejectBelowBytes: 65_536, rejectBelowPercent: 50 };
+  const cluster = new Growing(THREE, { space });
+  endLater(cluster);
+  const disk = new ModelDisk({});
+  cluster.node('n1').disk = disk;
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.createTopic('t', { replicas: 1 });
+  await cluster.append();
+  expect(await cluster.replicas()).toEqual([['n1']]);
+  disk.capacityBytes = disk.usedBytes();
+  await cluster.time.advance(1_500);
+  await cluster.run('setReplicas', { topic: 't', replicas: 3 }, 'n3');
+  await cluster.time.advance(6_000);
+  expect(await cluster.replicas('t', 'n3')).toEqual([THREE]);
+  await cluster.append(0, 0, 'n3');
+  expect(await cluster.missing('n3')).toEqual([]);
 });
 
 test('after a damaged end was accepted, the old leader stops only that partition, and keeps its records', async () => {
