@@ -5,6 +5,7 @@
  */
 import { execFileSync, fork } from 'node:child_process';
 import { parseArgs } from 'node:util';
+import { onStopSignal } from '../../bin/cli/signals.ts';
 import { addTally, appendToLedger, NO_TALLY, type Tally, tallyOf } from './ledger.ts';
 import { KINDS } from './plan.ts';
 import { REGION_KINDS } from './regions/plan.ts';
@@ -38,13 +39,10 @@ type WorkerMessage = { readonly tally: Tally } | { readonly seed: number; readon
 const print = (line: string): void => console.log(line);
 
 /** Ctrl-C reaches the workers too; a signal from `kill` reaches only this process. */
-const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 let isInterrupted = false;
-for (const signal of SIGNALS) {
-  process.once(signal, () => {
-    isInterrupted = true;
-  });
-}
+onStopSignal(process, () => {
+  isInterrupted = true;
+});
 
 function settings(): Settings {
   const { values } = parseArgs({
@@ -139,13 +137,15 @@ async function many(
 
 /** Like many(), with the seeds divided between processes. */
 async function shared(all: Settings, onMessage: (word: WorkerMessage) => void): Promise<number> {
+  process.setMaxListeners(process.getMaxListeners() + all.jobs);
   const codes = Array.from({ length: all.jobs }, (_, job) => {
     const passed = process.argv.slice(2).filter((word, at, words) => !/^--(from|jobs)$/.test(words[at - 1] ?? word));
     const own = passed.filter((word) => !/^--(from|jobs)$/.test(word));
     const mine = ['--worker', '--stride', String(all.jobs), '--from', String(all.from + job)];
     const worker = fork(process.argv[1]!, [...own, ...mine]);
     worker.on('message', (word) => onMessage(word as WorkerMessage));
-    process.once('SIGTERM', () => worker.kill('SIGTERM'));
+    // A worker never counts SIGHUP as a second request, however late this copy arrives.
+    onStopSignal(process, () => worker.kill('SIGHUP'));
     return new Promise<number>((resolve) => worker.on('exit', (code) => resolve(code ?? EXIT_CODES.crash)));
   });
   return Math.max(...(await Promise.all(codes)));
