@@ -8,7 +8,7 @@
  * With TEST_SCALE, which `npm run test:long` sets, the long suite runs instead: the files `*.long.test.ts`, and the
  * files that use test/support/amount.ts, which then try more. Files `*.whole.test.ts` cannot be scaled down.
  */
-import { needsRealTime } from './test/support/real-time.ts';
+import { HANG_MS, needsRealTime } from './test/support/real-time.ts';
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -34,6 +34,7 @@ const runsSeeds = (path: string): boolean => /^test\/sim\/(first-)?seeds\.test\.
 
 const setupFiles = SUITE === undefined ? [] : ['test/support/capture-stderr.ts'];
 const onVirtualTime = { setupFiles: ['test/support/virtual-time.ts', ...setupFiles] };
+const onRealTime = { setupFiles: ['test/support/hang-detector.ts', ...setupFiles] };
 
 function project(name: string, include: string[], options: TestProjectInlineConfiguration['test'] = {}) {
   return {
@@ -41,9 +42,10 @@ function project(name: string, include: string[], options: TestProjectInlineConf
     test: {
       name,
       include,
-      // A test takes seconds at most, and ten times as long on a busy machine.
-      testTimeout: 60_000,
-      hookTimeout: 60_000,
+      testTimeout: HANG_MS,
+      hookTimeout: HANG_MS,
+// A poll ends before its test does, so that it can print the last value.
+expect: { poll: { timeout: HANG_MS / 2 } },
       // The files of a worker share their modules, because loading all of them takes seconds.
       isolate: false,
       setupFiles,
@@ -62,10 +64,10 @@ function usualProjects() {
   const chosen = usual.filter((path) => SUITE !== 'fast' || !isSlowFile(path));
   return [
 project('virtual', chosen.filter(isVirtual), onVirtualTime),
-project('real', chosen.filter((path) => needsRealTime(path) && !usesProcesses(path))),
+project('real', chosen.filter((path) => needsRealTime(path) && !usesProcesses(path)), onRealTime),
 project('sim', chosen.filter((path) => isSimulator(path) && !runsSeeds(path))),
 project('seeds', chosen.filter(runsSeeds), { execArgv, isolate: true }),
-    project('cluster', chosen.filter(usesProcesses)),
+    project('cluster', chosen.filter(usesProcesses), onRealTime),
   ];
 }
 
@@ -78,8 +80,8 @@ function longProjects() {
   );
   const others = long.filter((path) => !isVirtual(path) && !usesProcesses(path) && !runsAlone(path));
   return [
-    project('long-virtual', long.filter(isVirtual), { ...onVirtualTime, execArgv, testTimeout: 600_000 }),
-project('long', others, { execArgv, testTimeout: 600_000 }),
+    project('long-virtual', long.filter(isVirtual), { ...onVirtualTime, execArgv }),
+project('long', others, { execArgv }),
     project('long-cluster', long.filter(usesProcesses)),
     project('long-alone', long.filter(runsAlone), { sequence: { groupOrder: 2 } }),
   ];

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** A node whose catalog is behind gives no final answer from it. */
 import { afterEach, expect, test } from 'vitest';
 import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
@@ -18,9 +19,7 @@ async function behind<T>(cluster: SimCluster, change: () => Promise<unknown>, re
   return await cluster.wait(request());
 }
 
-test('a topic, a partition, a queue and a user that another node has made are found at once', {
-  tags: 'slow',
-}, async () => {
+test('a topic, a partition, a queue and a user that another node has made are found at once', async () => {
   const cluster = await started(THREE);
   const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
   // The first use of a feature needs every node.
@@ -241,7 +240,7 @@ async function shopAt(cluster: SimCluster, node: string, rights: object): Promis
   return await cluster.wait(Promise.resolve(cluster.broker(node).login(credential)));
 }
 
-test('a node that is cut off refuses a new permission or setting only for now', { tags: 'slow' }, async () => {
+test('a node that is cut off refuses a new permission or setting only for now', async () => {
   const cluster = await started(THREE);
   const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];
   const names = { topic: 'orders', queue: 'mails' };
@@ -287,9 +286,7 @@ test('a node that is cut off does not call the first group missing', async () =>
   expect(await cluster.wait(failure(n3.run('describeGroup', { group: 'g' })))).toMatchObject({ code: 'NO_LEADER' });
 });
 
-test('a node that lacks a topic lets no unauthorized user delete the groups that read it', {
-  tags: 'slow',
-}, async () => {
+test('a node that lacks a topic lets no unauthorized user delete the groups that read it', async () => {
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [entry, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
@@ -327,9 +324,7 @@ test('a node that has missed a rise of the feature level does not call the featu
   expect(await cluster.wait(save(lagging))).toEqual({});
 });
 
-test('a node that has missed a rise of the feature level does not call balancing unsupported', {
-  tags: 'slow',
-}, async () => {
+test('a node that has missed a rise of the feature level does not call balancing unsupported', async () => {
   foundClustersAt(0);
   const cluster = await started([...THREE, 'n4']);
   const leader = cluster.broker('n1').cluster().catalogLeader!;

@@ -20,6 +20,7 @@ import { sampleProcess } from '../../bench/process-use.ts';
 import { type Ratio, RESULT_VERSION } from '../../bench/result.ts';
 import type { BenchContext } from '../../bench/scenario.ts';
 import { peers } from '../../bench/scenarios/peers.ts';
+import { HANG_MS } from '../support/real-time.ts';
 
 let dir = '';
 beforeEach(async () => {
@@ -172,10 +173,10 @@ describe('ProcessGroup', () => {
       }
       return false;
     };
-    const starting = startServers(await contextOf(cleanup), [child], { isReady, timeoutMs: 15_000 });
+    const starting = startServers(await contextOf(cleanup), [child], { isReady, timeoutMs: HANG_MS });
     await expect(starting).rejects.toThrow(/a server ended before it was ready.*SIGKILL/s);
     await cleanup.run();
-    await expect.poll(() => Promise.all(pids.map(isAlive)), { timeout: 15_000 }).toEqual([false, false]);
+    await expect.poll(() => Promise.all(pids.map(isAlive))).toEqual([false, false]);
     expect(() => child.start()).toThrow(/cannot start a server/);
   });
 
@@ -183,11 +184,11 @@ describe('ProcessGroup', () => {
     const cleanup = new Cleanup();
     const child = server(cleanup, NEVER_READY);
     const isReady = () => async (): Promise<boolean> => child.log.includes('pids');
-    const { look } = await startServers(await contextOf(cleanup), [child], { isReady, timeoutMs: 15_000 });
+    const { look } = await startServers(await contextOf(cleanup), [child], { isReady, timeoutMs: HANG_MS });
     const alone = await sampleProcess(child.pid!);
     // Two processes of Node: the second takes memory as soon as it runs.
     const rssBytes = async (): Promise<number> => (await look())[0]!.sample.rssBytes;
-    await expect.poll(rssBytes, { timeout: 15_000 }).toBeGreaterThan(1.2 * alone.rssBytes);
+    await expect.poll(rssBytes).toBeGreaterThan(1.2 * alone.rssBytes);
     expect(await look()).toMatchObject([{ name: 'a server', sample: { cpuSeconds: expect.any(Number) } }]);
     await cleanup.run();
     expect(() => child.sample()).toThrow(/a server is not running/);
@@ -198,7 +199,7 @@ describe('ProcessGroup', () => {
     const child = server(cleanup, `console.error('the port is taken'); process.exitCode = 3`);
     const starting = startServers(await contextOf(cleanup), [child], {
       isReady: () => async () => false,
-      timeoutMs: 15_000,
+      timeoutMs: HANG_MS,
     });
     await expect(starting).rejects.toThrow(/the port is taken.*code 3/s);
     await cleanup.run();

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The records of deleted streams leave the disks of all nodes, and nothing brings them back. */
 import { afterEach, describe, expect, test } from 'vitest';
 import {
@@ -84,9 +85,7 @@ async function valuesOf(cluster: SimCluster, on: string): Promise<Map<number, st
 }
 
 describe('the records of a deleted stream', () => {
-  test('are erased from every disk within the stated time, and other records keep their offsets', {
-    tags: 'slow',
-  }, async () => {
+  test('are erased from every disk within the stated time, and other records keep their offsets', async () => {
     const cluster = await made();
     const expected = new Map<number, string>();
     for (let turn = 0; turn < 60; turn += 1) {
@@ -109,7 +108,7 @@ describe('the records of a deleted stream', () => {
     expect(await failure(run(cluster, 'describeStream', 'unknown'))).toMatchObject({ code: 'NOT_FOUND' });
   });
 
-  test('are erased in time even if thousands of streams are deleted together', { tags: 'slow' }, async () => {
+  test('are erased in time even if thousands of streams are deleted together', async () => {
     const cluster = await made();
     const names = Array.from({ length: 3_000 }, (_, at) => `s${at}`);
     const appendAll = (value: string, headers: RecordHeader[]): Promise<unknown> => {
@@ -124,9 +123,7 @@ describe('the records of a deleted stream', () => {
     for (const id of THREE) expect(await holding(cluster.node(id).disk, SECRET)).toEqual([]);
   });
 
-  test('do not count as erased while a replica is down, and do not reappear when it returns', {
-    tags: 'slow',
-  }, async () => {
+  test('do not count as erased while a replica is down, and do not reappear when it returns', async () => {
     const cluster = await made();
     for (let turn = 0; turn < 20; turn += 1)
       await append(cluster, turn % 2 === 0 ? 'ann' : 'bob', [`${SECRET} ${turn}`]);
@@ -147,9 +144,7 @@ describe('the records of a trimmed stream', () => {
   const trim = (cluster: SimCluster, stream: string, before: number): Promise<StreamInfo> =>
     cluster.wait(cluster.broker('n3').run('trimStream', { topic: TOPIC.name, stream, before }));
 
-  test('are erased from every disk, including the last record, and the stream keeps its version', {
-    tags: 'slow',
-  }, async () => {
+  test('are erased from every disk, including the last record, and the stream keeps its version', async () => {
     const cluster = await made();
     for (let turn = 0; turn < 60; turn += 1) {
       await append(cluster, 'bob', [`${turn} `.padEnd(400, '.')]);
@@ -260,7 +255,7 @@ test.each([{}, { order: 'key' }] as const)('a queue %o continues after erased re
   expect(partitions).toMatchObject([{ held: 0, waiting: 0, lag: 0 }]);
 });
 
-test('an ordered queue continues a stream whose postponed job was erased', { tags: 'slow' }, async () => {
+test('an ordered queue continues a stream whose postponed job was erased', async () => {
   const cluster = await made();
   const queue = { topic: TOPIC.name, queue: 'send' };
   await cluster.wait(cluster.broker('n1').run('createQueue', { ...queue, order: 'key' }));
@@ -300,7 +295,7 @@ test('a stream reader stays idle while its replica receives entries whose record
   expect(batches.flatMap((batch) => decodeRecords(batch)).map(({ offset }) => offset)).toEqual([1, 3]);
 });
 
-describe('after a trim, erasing and a restart', { tags: 'slow' }, () => {
+describe('after a trim, erasing and a restart', () => {
   const STREAM = 'ann';
   const target = { topic: TOPIC.name, stream: STREAM };
   const header = (key: string, text: string): RecordHeader => ({ key, value: Buffer.from(text) });
@@ -384,7 +379,7 @@ describe('after a trim, erasing and a restart', { tags: 'slow' }, () => {
   });
 });
 
-test('packing does not delay the erasing of a stream that has a record in each segment', { tags: 'slow' }, async () => {
+test('packing does not delay the erasing of a stream that has a record in each segment', async () => {
   const erasingMs = async (packAfterMs: number | undefined): Promise<number> => {
     const options = { ...OPTIONS, segmentBytes: 256 * 1024, compactionBytesPerSecond: 4 * 1024 * 1024, packAfterMs };
     const cluster = await started(['n1'], options);

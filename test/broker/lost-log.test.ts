@@ -1,3 +1,4 @@
+// @module-tag slow
 /**
  * A replica's log is lost or unusable on an otherwise healthy node. The replica never restarts as if it had promised
  * nothing, and does not participate until it has rejoined (R19, W26, F50).
@@ -129,9 +130,7 @@ describe('while it rejoins, a replica', () => {
     return cluster;
   }
 
-  test('does not vote, so an election needs a majority without it', {
-    tags: 'slow',
-  }, async () => {
+  test('does not vote, so an election needs a majority without it', async () => {
     const cluster = await rejoiningAlone();
     await cluster.start('n1');
     await cluster.start('n2');
@@ -148,7 +147,7 @@ describe('while it rejoins, a replica', () => {
     expect(await readToTail(cluster, 'n2')).toBe(RECORDS);
   });
 
-  test('stays marked across restarts, and keeps its old log until it has rejoined', { tags: 'slow' }, async () => {
+  test('stays marked across restarts, and keeps its old log until it has rejoined', async () => {
     const cluster = await rejoiningAlone();
     await cluster.start('n2');
     await cluster.time.advance(1_000);

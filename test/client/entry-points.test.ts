@@ -18,7 +18,6 @@ test('the entry points for Node.js and for browsers export the same names, each 
 
 test('the types of the client compile in a page for ES2022, without the types of Node.js', {
   tags: 'slow',
-  timeout: 300_000,
 }, async () => {
   const page = '--strict --target ES2022 --lib ES2022,DOM --module Preserve --moduleResolution bundler'.split(' ');
   const root = fileURLToPath(new URL('../../', import.meta.url));

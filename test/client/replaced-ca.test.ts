@@ -6,6 +6,7 @@ import { connect, utf8 } from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
 import { type TestCertificates, testCertificates } from '../support/certificates.ts';
 import { freePorts } from '../support/free-ports.ts';
+import { HANG_MS } from '../support/real-time.ts';
 
 test('each new connection uses the current file, or the last valid one', async (context) => {
   await using old = await testCertificates({ n1: '127.0.0.1' });
@@ -29,7 +30,7 @@ test('each new connection uses the current file, or the last valid one', async (
   context.onTestFinished(() => void vi.unstubAllEnvs());
   try {
     await restartWith(old);
-    await using client = await connect(`https://127.0.0.1:${port}`, { requestTimeoutMs: 30_000 });
+    await using client = await connect(`https://127.0.0.1:${port}`, { requestTimeoutMs: HANG_MS });
     await client.admin.createTopic({ name: 'orders' });
     const append = async () => (await client.topic('orders', utf8).append({ value: 'a' })).offset;
 

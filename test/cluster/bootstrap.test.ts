@@ -73,7 +73,7 @@ describe('a power cut at any disk call of the bootstrap', () => {
   test.each([
     ['of the founder', 'n1'],
     ['of a member that is told', 'n2'],
-  ])('%s leaves one cluster in the end', { tags: 'slow', timeout: 60_000 }, async (_, id) => {
+  ])('%s leaves one cluster in the end', { tags: 'slow' }, async (_, id) => {
     const { before, born } = await callsOf(id);
     expect(born - before).toBeGreaterThan(10);
     for (let stopAt = before + 1; stopAt <= born + 1; stopAt += STRIDE) {

@@ -199,4 +199,4 @@ test('the HTTP routes of topics and nodes answer as they did in 0.1.0', async ()
   const text = `${lines.join('\n')}\n`;
   if (process.env.UPDATE_GOLDEN === '1') writeFileSync(GOLDEN, text);
   expect(text).toBe(readFileSync(GOLDEN, 'utf8'));
-}, 120_000);
+});

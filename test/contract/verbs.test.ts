@@ -158,7 +158,7 @@ function contract(nodes: Place['nodes'], listeners: Place['listeners']): void {
       for (const value of ['a', 'b', 'c']) await topic.append({ value });
       await eventually(() => seen.length === 3, { what: 'three live records' });
       await client.admin.deleteTopic(name);
-      expect(await within(ended, { what: 'the subscription to end', timeoutMs: 12_000 })).toBe('TOPIC_NOT_FOUND none');
+      expect(await within(ended, { what: 'the subscription to end' })).toBe('TOPIC_NOT_FOUND none');
       expect(seen).toEqual(['a', 'b', 'c']);
     }
     await client.close();
@@ -183,7 +183,7 @@ function contract(nodes: Place['nodes'], listeners: Place['listeners']): void {
       await one.remove(topic);
       await one.create({ name: topic });
       await one.append(topic, { value: bytes('new') });
-      const end = await within(ended, { what: 'the subscription to end', timeoutMs: 10_000 });
+      const end = await within(ended, { what: 'the subscription to end' });
       expect([end, seen]).toEqual(['TOPIC_NOT_FOUND none', ['old']]);
       await client.close();
     }

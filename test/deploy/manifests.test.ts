@@ -73,7 +73,7 @@ describe('the image', () => {
         return false;
       }
     };
-    await eventually(isLive, { what: 'the node to be live', timeoutMs: 30_000 });
+    await eventually(isLive, { what: 'the node to be live' });
     node.kill(/^STOPSIGNAL (\S+)$/m.exec(DOCKERFILE)![1] as NodeJS.Signals);
     expect(await ended).toEqual([0, null]);
   });

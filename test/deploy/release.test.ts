@@ -85,9 +85,7 @@ test('the tag must name the version', async () => {
   await expect(release('check', 'v1.0.1')).rejects.toThrow('package.json has 1.0.0');
 });
 
-test('a second run publishes what the first one failed to, but only from the same commit', {
-  timeout: 180_000,
-}, async () => {
+test('a second run publishes what the first one failed to, but only from the same commit', async () => {
   const { broken, uploads, commit, release } = await setUp('1.0.0');
   broken.add('PUT client');
   await expect(release('publish', '.', 'client')).rejects.toThrow('500');
@@ -100,7 +98,7 @@ test('a second run publishes what the first one failed to, but only from the sam
   expect(uploads).toEqual(['server latest 1.0.0', 'client latest 1.0.0']);
 });
 
-test('prereleases and fixes of older versions do not become the latest', { timeout: 180_000 }, async () => {
+test('prereleases and fixes of older versions do not become the latest', async () => {
   const { packages, uploads, commit, release } = await setUp('1.11.0-rc.1');
   packages.set('server', {
     versions: { '1.10.0': { name: 'server', version: '1.10.0' } },

@@ -12,7 +12,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { buildBrowserClient } from '../../bin/build/browser-client.ts';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { findChromium, launchChromium } from './support/chromium.ts';
+import { findChromium, launchChromium, newPage } from './support/chromium.ts';
 import { LiveCluster } from './support/live-cluster.ts';
 import { Relay } from './support/relay.ts';
 import { openWebSite, type WebSite } from './support/web-site.ts';
@@ -71,7 +71,7 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
   });
 
   async function open(site: WebSite): Promise<Page> {
-    const page = await browser.newPage();
+    const page = await newPage(browser);
     await page.goto(`${site.origin}/?servers=ws://127.0.0.1:${relay.port}`);
     return page;
   }
@@ -215,7 +215,7 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
   });
 
   test('is refused if its origin is not allowed', async () => {
-    const page = await browser.newPage();
+    const page = await newPage(browser);
     const refusals: string[] = [];
     const frames: unknown[] = [];
     page.on('websocket', (socket) => {

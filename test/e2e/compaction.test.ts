@@ -24,7 +24,7 @@ beforeAll(async () => {
   });
   client = await connect(cluster.urls);
   await client.admin.createTopic({ name: 'latest', compaction: { tombstoneRetentionMs: 3_600_000 } });
-}, 30_000);
+});
 
 afterAll(async () => {
   await client.close();
@@ -95,7 +95,7 @@ describe('a compacted topic', () => {
     expect([posted.status, await posted.json()]).toMatchObject([400, { code: 'INVALID', outcome: 'none' }]);
   });
 
-  test('shrinks to the latest records, on every replica, for every kind of reader', { timeout: 60_000 }, async () => {
+  test('shrinks to the latest records, on every replica, for every kind of reader', async () => {
     await fill(0, ROUNDS);
     // A replica that lags has few records too, but not the latest.
     await cluster.applied('latest', KEYS * ROUNDS);
@@ -122,7 +122,7 @@ describe('a compacted topic', () => {
     }
   });
 
-  test('is read completely by a replica after an outage, and by open subscriptions', { timeout: 60_000 }, async () => {
+  test('is read completely by a replica after an outage, and by open subscriptions', async () => {
     const subscription = client.topic('latest', utf8).subscribe();
     const seen: { key: string; value: string }[] = [];
     const reading = (async () => {

@@ -8,7 +8,7 @@ import { LiveCluster } from './support/live-cluster.ts';
 const closers: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
-}, 30_000);
+});
 
 /** Far below the time limit of an append: a deletion is reported, not timed out. */
 const SOON_MS = 4_000;
@@ -45,7 +45,7 @@ test('all records in flight to a deleted topic are settled, and its subscription
     expect(seen.size).toBeLessThanOrEqual(settled.length - failed.filter((error) => isNone(error)).length);
     await producer.close().catch(() => undefined);
   }
-}, 60_000);
+});
 
 function isNone(error: unknown): boolean {
   return LogError.is(error) && error.outcome === 'none';

@@ -7,7 +7,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { findChromium, launchChromium } from './support/chromium.ts';
+import { findChromium, launchChromium, newPage } from './support/chromium.ts';
 import { LiveCluster } from './support/live-cluster.ts';
 import { Relay } from './support/relay.ts';
 
@@ -45,7 +45,7 @@ describe.skipIf(executablePath === undefined)('an EventSource in Chromium', () =
     await client.admin.createTopic({ name: 'live', partitions: 3 });
     const browser: Browser = await launchChromium(executablePath as string);
     closers.push(() => browser.close());
-    page = await browser.newPage();
+    page = await newPage(browser);
     // Pages from the node's own address are allowed.
     await page.goto(`http://127.0.0.1:${relay.port}/version`);
   });
@@ -74,7 +74,7 @@ describe.skipIf(executablePath === undefined)('an EventSource in Chromium', () =
         const now = await seen();
         return now.records.length >= rounds * each && now;
       },
-      { what: 'all records', timeoutMs: 20_000 },
+      { what: 'all records' },
     );
     expect(problems).toEqual([]);
     expect(opened).toBe(rounds);

@@ -14,7 +14,7 @@ import { configOf } from '../../src/config/config.ts';
 import { startServer } from '../../src/server/index.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { eventually } from '../support/eventually.ts';
-import { findChromium, launchChromium } from './support/chromium.ts';
+import { findChromium, launchChromium, newPage } from './support/chromium.ts';
 import { LiveCluster } from './support/live-cluster.ts';
 
 const executablePath = findChromium();
@@ -66,7 +66,7 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
 
   async function open(markup: string): Promise<Page> {
     body = `<!doctype html><title>Another site</title>${markup}`;
-    const page = await browser.newPage();
+    const page = await newPage(browser);
     await page.goto(origin);
     return page;
   }
@@ -104,7 +104,7 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
   });
 
   test('cannot use a name that leads to this machine', async () => {
-    const page = await browser.newPage();
+    const page = await newPage(browser);
     const answer = await page.goto(`http://rebound.example:${new URL(node).port}${RECORDS}`);
     expect([answer?.status(), (await page.textContent('body'))?.includes('first order')]).toEqual([403, false]);
     await page.close();
@@ -123,7 +123,7 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
     const server = await startServer(config);
     try {
       const { port } = new URL(server.httpUrl!);
-      const page = await browser.newPage({ ignoreHTTPSErrors: true });
+      const page = await newPage(browser, { ignoreHTTPSErrors: true });
       const isRefused = async (site: string): Promise<boolean> =>
         (await page.goto(`${site}:${port}/v1/topics`))?.status() === 403;
       expect(await isRefused('http://rebound.example')).toBe(true);
@@ -138,7 +138,7 @@ describe.skipIf(executablePath === undefined)('a page of another site in Chromiu
   });
 
   test('records are shown in no frame and kept in no cache, not even of the node itself', async () => {
-    const page = await browser.newPage();
+    const page = await newPage(browser);
     await page.goto(`${node}/version`);
     const read = (): Promise<unknown> =>
       page.evaluate(`fetch('${RECORDS}', { cache: 'force-cache' }).then((response) => response.text())`);

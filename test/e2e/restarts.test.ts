@@ -19,7 +19,7 @@ interface ReadRecord {
 const closers: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
-}, 30_000);
+});
 
 async function started(): Promise<{ cluster: LiveCluster; client: Client }> {
   const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'disk' });
@@ -106,7 +106,6 @@ async function moreAcks(writers: readonly Writer[], count: number, when: string)
   const goals = writers.map((writer) => writer.acked + count);
   await eventually(() => writers.every(({ acked }, at) => acked >= goals[at]!), {
     what: `${count} more acks ${when}`,
-    timeoutMs: 20_000,
   });
 }
 
@@ -148,7 +147,7 @@ test('rolling restart: appends continue, and no record is lost, duplicated or mo
     for await (const { offset, value } of subscription) records.push({ offset, value });
     expectKept(history, id, records);
   }
-}, 60_000);
+});
 
 test('restart of all nodes: acknowledged records are there, and the same producer and consumer continue', async () => {
   const { cluster, client } = await started();
@@ -167,7 +166,7 @@ test('restart of all nodes: acknowledged records are there, and the same produce
   await eventually(() => tail.records.length >= 12 || tail.failure() !== undefined, { what: 'the consumer' });
   expect(tail.failure()).toBeUndefined();
   expect(tail.records).toEqual(Array.from({ length: 12 }, (_, offset) => ({ offset, value: `${offset}` })));
-}, 60_000);
+});
 
 test('draining a node: producers and consumers use other nodes, without an error', async () => {
   const { cluster, client } = await started();
@@ -188,4 +187,4 @@ test('draining a node: producers and consumers use other nodes, without an error
   const { offset: count } = await topic.tail();
   await eventually(() => tail.records.length >= count || tail.failure() !== undefined, { what: 'the consumer' });
   expectKept(history, 'tail', tail.records);
-}, 60_000);
+});

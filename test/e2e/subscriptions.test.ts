@@ -13,7 +13,7 @@ let topics = 0;
 beforeAll(async () => {
   cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
   client = await connect(cluster.urls);
-}, 30_000);
+});
 
 afterAll(async () => {
   await client.close();

@@ -18,7 +18,7 @@ let remote: Client;
 beforeAll(async () => {
   cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
   remote = await connect(cluster.urls);
-}, 30_000);
+});
 
 afterAll(async () => {
   await remote.close();

@@ -12,6 +12,7 @@ import { type Log, type LogEntry, StorageError } from '../../storage/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { amount, firstSeed } from '../support/amount.ts';
 import { ModelDisk, type ModelDiskOptions } from '../support/model-disk.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { spoil } from '../support/spoil.ts';
 import { describeEntries, readAll } from '../support/storage-fixture.ts';
 import { type EntryFields, entriesAfter, follow } from './support/entries.ts';
@@ -118,7 +119,7 @@ async function start(disk: ModelDisk, peer: Log): Promise<'lost' | readonly stri
 
 describe('a replica whose files were corrupted while it was down', () => {
   test(`starts with or without its log, and never hangs: ${SEEDS} seeds`, {
-    timeout: SEEDS * 2_000 + 60_000,
+    timeout: HANG_MS + SEEDS * 2_000,
   }, async () => {
     let whole = 0;
     for (let seed = FROM; seed < FROM + SEEDS; seed += 1) {

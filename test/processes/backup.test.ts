@@ -26,9 +26,6 @@ const SMALL_SEGMENTS = [
 ];
 const LINES = Array.from({ length: COUNT }, (_, at) => `line-${at}-${'abcdefgh'.repeat(12)}\n`).join('');
 
-/** A node that knows no leader of a partition, or gets no answer from it, reports the offsets of its own replica. */
-const UNTIL_LED = { timeout: 15_000 };
-
 interface PartitionAnswer {
   readonly earliest: number;
   readonly tail: number;
@@ -91,7 +88,7 @@ describe('snapshot save and restore', () => {
       [TOPIC, 1],
       ['keyed', 3],
     ] as const) {
-      await expect.poll(() => partitionsOf(target, topic), UNTIL_LED).toEqual(await partitionsOf(source, topic));
+      await expect.poll(() => partitionsOf(target, topic)).toEqual(await partitionsOf(source, topic));
       for (let partition = 0; partition < partitions; partition++) {
         expect(await recordsOf(target, topic, partition)).toBe(await recordsOf(source, topic, partition));
       }
@@ -105,7 +102,7 @@ describe('snapshot save and restore', () => {
     await logdriveOk(['produce', TOPIC, '-s', target.servers], { stdin: 'one more\n' });
     for (const node of target.nodes) await node.drain();
     await target.start();
-    await expect.poll(() => partitionsOf(target, TOPIC), UNTIL_LED).toEqual([{ earliest: TRIMMED, tail: COUNT + 1 }]);
+    await expect.poll(() => partitionsOf(target, TOPIC)).toEqual([{ earliest: TRIMMED, tail: COUNT + 1 }]);
     for (const node of target.nodes) {
       const last = await logdriveOk(['consume', TOPIC, '-o', String(COUNT), '-n', '1', '-s', node.address]);
       expect(last.stdout.toString(), node.id).toBe('one more\n');

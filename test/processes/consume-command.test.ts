@@ -65,15 +65,13 @@ test('reports a lost node, then exits with 3 if -e is set, or continues when the
   expect(ended.stderr).toMatch(/none arrived for \d+ s\. .*ECONNREFUSED.*\(CONNECTION\)/);
   await eventually(() => /receiving no records.*ECONNREFUSED/.test(following.stderr), {
     what: 'word of the node',
-    timeoutMs: 45_000,
   });
   await node!.start();
   await eventually(() => following.stderr.endsWith('available again.\n'), {
     what: 'word of its return',
-    timeoutMs: 60_000,
   });
   await logdriveOk(['produce', 't', ...server], { stdin: 'new\n' });
   await eventually(() => following.stdout.toString().endsWith('new\n'), { what: 'the new record' });
   following.process.kill('SIGINT');
   expect((await following.finished()).code).toBe(130);
-}, 180_000);
+});

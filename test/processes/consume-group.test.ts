@@ -30,7 +30,7 @@ function wordsWith(session: string, topic: string, ...words: readonly string[]):
 }
 
 /** A consumer that lost its session in a stall would repeat records, so this session outlasts a test. */
-const wordsOf = (topic: string, ...words: readonly string[]): string[] => wordsWith('5m', topic, ...words);
+const wordsOf = (topic: string, ...words: readonly string[]): string[] => wordsWith('1h', topic, ...words);
 const valuesOf = ({ stdout }: Pick<Finished, 'stdout'>): number[] =>
   stdout.toString().split('\n').slice(0, -1).map(Number);
 
@@ -45,10 +45,13 @@ const groupOf = async (topic: string): Promise<GroupAnswer> =>
 test('consumers divide a topic, and the others continue for one that was killed', async () => {
   const topic = 'shared';
   await logdriveOk(['topic', 'create', topic, '--partitions', String(PARTITIONS), '-s', cluster.servers]);
-  const [first, second] = [new Running(wordsWith('5s', topic)), new Running(wordsOf(topic))];
+  const [first, second] = [new Running(wordsOf(topic)), new Running(wordsOf(topic))];
   const isDivided = async (consumers: number): Promise<boolean> => {
     const owners = (await groupOf(topic)).partitions.flatMap(({ owner }) => owner ?? []);
-    return owners.length === PARTITIONS && new Set(owners).size === consumers;
+    return (
+      owners.length === PARTITIONS &&
+      owners.every((owner) => owners.filter((each) => each === owner).length === PARTITIONS / consumers)
+    );
   };
   await eventually(() => isDivided(2), { what: 'both consumers to have partitions' });
   for (const partition of numbers(0, PARTITIONS)) {
@@ -60,12 +63,23 @@ test('consumers divide a topic, and the others continue for one that was killed'
   expect(written().sort((a, b) => a - b)).toEqual(numbers(0, total));
   for (const consumer of [first, second]) expect(valuesOf(consumer)).toHaveLength(total / 2);
 
-  first.process.kill('SIGKILL');
+  first.process.kill('SIGTERM');
   await first.finished();
-  for (const partition of numbers(0, PARTITIONS)) await produce(topic, [total + partition], '-p', String(partition));
-  const expected = numbers(0, total + PARTITIONS);
-  await eventually(async () => new Set(written()).size === expected.length, { what: 'the records after the kill' });
-  expect(await isDivided(1)).toBe(true);
+  await eventually(() => isDivided(1), { what: 'the first consumer to leave' });
+
+  // A stall may end this short session early, so records may repeat from here on.
+  const killed = new Running(wordsWith('5s', topic));
+  await eventually(() => isDivided(2), { what: 'the new consumer to have partitions' });
+  const consumeRound = async (from: number): Promise<void> => {
+    for (const partition of numbers(0, PARTITIONS)) await produce(topic, [from + partition], '-p', String(partition));
+    const count = (): number => new Set([...written(), ...valuesOf(killed)]).size;
+    await eventually(() => count() === from + PARTITIONS, { what: `the records from ${from} on` });
+  };
+  await consumeRound(total);
+  killed.process.kill('SIGKILL');
+  await killed.finished();
+  await consumeRound(total + PARTITIONS);
+  await eventually(() => isDivided(1), { what: 'the takeover' });
   second.process.kill('SIGTERM');
   expect((await second.finished()).code).toBe(130);
 });

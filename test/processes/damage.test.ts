@@ -184,7 +184,6 @@ test.each([1, 3])(
       await Promise.all(cluster.nodes.map((node) => node[end]()));
     }
   },
-  180_000,
 );
 
 test.each(['before', 'after'])(
@@ -214,7 +213,6 @@ test.each(['before', 'after'])(
     expect(await scene.target.topic(TOPIC).stream('ann').info()).toMatchObject({ isDeleted: true });
     expect((await scene.target.admin.describeTopic(TOPIC)).partitions).toMatchObject([{ streamsFrom: COUNT + 2 }]);
   },
-  120_000,
 );
 
 test.each([false, true])(
@@ -249,7 +247,6 @@ test.each([false, true])(
     expect(stderr.includes(`the offset at which the streams of ${TOPIC}/0 begin`)).toBe(!isLast);
     if (!isLast) expect(await restored.stream('ann').info()).toMatchObject({ isDeleted: true });
   },
-  120_000,
 );
 
 describe('the logs of a node that is down', () => {

@@ -43,7 +43,7 @@ function dev(words: readonly string[], env: Readonly<Record<string, string>> = {
 
 async function untilReady(command: Running): Promise<string> {
   const isReady = (): string | false => /ready/.test(command.stdout.toString()) && command.stdout.toString();
-  return await eventually(isReady, { what: 'the cluster to be ready', timeoutMs: 45_000 }).catch((error: Error) => {
+  return await eventually(isReady, { what: 'the cluster to be ready' }).catch((error: Error) => {
     throw new Error(`${error.message}; it printed ${command.stdout} ${command.stderr}`);
   });
 }
@@ -127,7 +127,6 @@ test('reports why a node with a deleted directory does not join', async () => {
   const second = dev(words);
   await eventually(() => /n2 is not ready yet: .*new disk.*logdrive cluster replace/.test(second.stderr), {
     what: 'the reason',
-    timeoutMs: 30_000,
   });
 });
 

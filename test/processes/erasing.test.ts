@@ -81,7 +81,7 @@ async function bytesLeave(): Promise<void> {
 
 // test/broker/erasing.test.ts has simulated disks.
 if (IS_LONG) {
-  test('the bytes of a deleted stream leave all disks, although all nodes are killed meanwhile', bytesLeave, 180_000);
+  test('the bytes of a deleted stream leave all disks, although all nodes are killed meanwhile', bytesLeave);
 }
 
 test('a backup has the streams as they are: open, closed, trimmed, deleted and erased', async () => {
@@ -145,4 +145,4 @@ test('a backup has the streams as they are: open, closed, trimmed, deleted and e
     await from.close();
     await to.close();
   }
-}, 120_000);
+});

@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, json } from '../../src/client/index.ts';
-import { findChromium, launchChromium } from '../e2e/support/chromium.ts';
+import { findChromium, launchChromium, newPage } from '../e2e/support/chromium.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
@@ -91,7 +91,6 @@ async function linesOf(
   const lines = (): string[] => text.split('\n').slice(0, -1);
   await eventually(() => lines().filter(counts).length >= count, {
     what: `${count} lines of ${name}; stderr: ${errors}`,
-    timeoutMs: 45_000,
   });
   child.kill(signal);
   expect([await ended, errors]).toEqual([[0, null], '']);
@@ -180,7 +179,7 @@ covered.push('workers.mjs', 'consumer.mjs');
 example('page.html', async () => {
   const browser = await launchChromium(chromium!);
   try {
-    const page = await browser.newPage();
+    const page = await newPage(browser);
     await page.goto(`${origin}/docs/examples/page.html?server=ws://${cluster.nodes[0]!.address}`);
     await eventually(async () => (await page.locator('li').count()) >= 10, { what: 'the last orders' });
     // Orders of the other partition may still be arriving. Only the page uses the time as the id of an order.
@@ -205,7 +204,7 @@ example('tokens.mjs', async () => {
   const browser = await launchChromium(chromium!);
   try {
     expect(String((await once(application.stdout, 'data'))[0])).toBe(`http://localhost:${port}\n`);
-    const page = await browser.newPage();
+    const page = await newPage(browser);
     await page.goto(`http://localhost:${port}/?server=ws://${cluster.nodes[0]!.address}`);
     await eventually(async () => (await page.locator('ul li').count()) >= 2, { what: 'prices on the page' });
     await page.fill('input', 'why so high?');

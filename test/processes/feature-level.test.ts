@@ -93,10 +93,9 @@ describe.runIf(hasReleased)('features that need a level, while a cluster is upgr
     expect(await run(streams)).toBe('done');
     expect(await level()).toBe(10);
     // The catalogs of the other nodes may lag behind that of n1.
-    const patient = { timeout: 15_000 };
-    await expect.poll(() => n3.get('/v1/access/users'), patient).toMatchObject({ users: [{ name: 'alice' }] });
+    await expect.poll(() => n3.get('/v1/access/users')).toMatchObject({ users: [{ name: 'alice' }] });
     expect((await client.admin.describeGroup('g')).partitions).toMatchObject([{ topic: 't', next: 1 }]);
-    await expect.poll(async () => (await client.admin.describeTopic('t')).partitions, patient).toHaveLength(3);
+    await expect.poll(async () => (await client.admin.describeTopic('t')).partitions).toHaveLength(3);
 
     await upgrade(n3, released.executable);
     await eventually(() => n1.log.includes('supports feature level 0') || undefined, { what: 'n3 to be refused' });
@@ -110,5 +109,5 @@ describe.runIf(hasReleased)('features that need a level, while a cluster is upgr
     expect(acked.length).toBeGreaterThan(10);
     expect(acked.filter((value) => !found.has(value))).toEqual([]);
     // Each replacement waits for connections to end and for elections.
-  }, 180_000);
+  });
 });

@@ -2,13 +2,14 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { runGroupJob } from './support/group-job.ts';
 import { GroupScene } from './support/group-scene.ts';
 import { whilePaused } from './support/paused.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 /** A session that outlasts a test. The default one is short, and may also end in a stall. */
-const LASTING_MS = 120_000;
+const LASTING_MS = HANG_MS;
 
 let cluster: TestCluster;
 

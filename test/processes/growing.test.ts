@@ -5,11 +5,11 @@ import { connect, utf8 } from '../../src/client/index.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { TestCluster } from './support/test-cluster.ts';
 import { TestNode } from './support/test-node.ts';
 
 const PARTITIONS = 12;
-const PATIENT = { timeoutMs: 60_000 } as const;
 
 /** An empty node that knows the addresses of the founders. */
 async function newcomer(cluster: TestCluster, id: string): Promise<TestNode> {
@@ -20,10 +20,9 @@ async function newcomer(cluster: TestCluster, id: string): Promise<TestNode> {
 
 test('three nodes become six under load: all get their share, no append fails, and no record is lost', async () => {
   await using cluster = await TestCluster.create();
-  await using client = await connect(cluster.servers, { requestTimeoutMs: 30_000 });
+  await using client = await connect(cluster.servers, { requestTimeoutMs: HANG_MS });
   const { admin } = client;
-  const run = (...words: string[]): ReturnType<typeof logdriveOk> =>
-    logdriveOk([...words, '-s', cluster.servers, '--timeout', '30s'], PATIENT);
+  const run = (...words: string[]): ReturnType<typeof logdriveOk> => logdriveOk([...words, '-s', cluster.servers]);
   await admin.createTopic({ name: 'orders', partitions: PARTITIONS });
   const topic = client.topic('orders', utf8);
   const producer = topic.producer();
@@ -48,12 +47,12 @@ test('three nodes become six under load: all get their share, no append fails, a
       const node = await newcomer(cluster, id);
       newcomers.push(node);
       node.start();
-      await eventually(async () => node.log.includes('node started'), { what: `${id} to run`, ...PATIENT });
+      await eventually(async () => node.log.includes('node started'), { what: `${id} to run` });
       const { stderr } = await run('cluster', 'add', id, '--peer-address', `127.0.0.1:${node.peerPort}`);
       expect(stderr).toContain('logdrive cluster balance');
       const isMember = async (): Promise<boolean> =>
         (await admin.cluster()).nodes.some((member) => member.id === id && member.state === 'member');
-      await eventually(isMember, { what: `${id} to be a member`, ...PATIENT });
+      await eventually(isMember, { what: `${id} to be a member` });
     }
     expect(String((await run('cluster', 'info')).stdout)).toMatch(/has 12 replicas and n\d has 0: run/);
     const ackedBefore = acked.length;
@@ -67,7 +66,7 @@ test('three nodes become six under load: all get their share, no append fails, a
       };
       return [...cluster.nodes, ...newcomers].map(shareOf).join(' ');
     };
-    await expect.poll(shares, { timeout: PATIENT.timeoutMs, interval: 200 }).toBe('6:2 6:2 6:2 6:2 6:2 6:2');
+    await expect.poll(shares, { interval: 200 }).toBe('6:2 6:2 6:2 6:2 6:2 6:2');
     isOver = true;
     await Promise.all(writers);
     expect(errors).toEqual([]);
@@ -85,4 +84,4 @@ test('three nodes become six under load: all get their share, no append fails, a
     isOver = true;
     await Promise.all(newcomers.map((node) => node.kill()));
   }
-}, 180_000);
+});

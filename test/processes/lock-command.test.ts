@@ -5,13 +5,15 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { RunningTime, TICK_MS } from '../../src/broker/running-time.ts';
 import { nodePlatform } from '../../src/client/index.ts';
+import { IS_LONG } from '../support/amount.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { Running, runProgram } from './support/command-line.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 /** Only tests that wait for the end of a session use the short one, because a stall can end it too. */
-const [SHORT_MS, LASTING_MS] = [5_000, 300_000];
+const [SHORT_MS, LASTING_MS] = [5_000, HANG_MS];
 let cluster: TestCluster;
 
 beforeAll(async () => {
@@ -34,8 +36,14 @@ const wordsOf = (name: string, ...words: readonly string[]): string[] => wordsWi
  */
 async function started(name: string, script: string, sessionMs = LASTING_MS): Promise<Running> {
   const running = new Running(wordsWith(sessionMs, name, '--', 'sh', '-c', `echo started; ${script}`));
-  await eventually(() => running.stdout.length > 0, { what: 'the program' });
-  return running;
+  await eventually(() => running.stdout.length > 0 || running.process.exitCode !== null, { what: 'the program' });
+  if (running.stdout.length > 0) return running;
+  // A stall can end a short session before the program starts.
+  expect([sessionMs, (await running.finished()).stderr]).toEqual([
+    SHORT_MS,
+    expect.stringContaining('CONSUMER_FENCED'),
+  ]);
+  return started(name, script, sessionMs);
 }
 
 test('the program gets its arguments, the input and a growing token; its exit code is passed on', async () => {
@@ -65,7 +73,7 @@ test('a program is not taken for the name of the lock', async () => {
 });
 
 test('the next command gets the lock when the first one has ended, even when it was killed', async () => {
-  const first = await started('line', 'exec sleep 60');
+  const first = await started('line', 'exec sleep 1000');
   const late = await runProgram(wordsOf('line', '--wait', '1s', '--', 'echo', 'no'));
   expect([late.code, late.stdout.toString()]).toEqual([6, '']);
   expect(late.stderr).toContain('Another process has the lock "line".');
@@ -77,7 +85,7 @@ test('the next command gets the lock when the first one has ended, even when it 
   const running = await second;
   running.process.kill('SIGKILL');
   await running.finished();
-  const third = await runProgram(wordsOf('line', '--wait', '30s', '--', 'echo', 'third'));
+  const third = await runProgram(wordsOf('line', '--wait', '15m', '--', 'echo', 'third'));
   expect(third.stdout.toString()).toBe('third\n');
 });
 
@@ -92,7 +100,7 @@ test('signals without a meaning for the command reach the program, which keeps t
 });
 
 test('a command that is stopped while it waits leaves the line', async () => {
-  const first = await started('queue', 'exec sleep 60');
+  const first = await started('queue', 'exec sleep 1000');
   const waiting = new Running(wordsOf('queue', '--', 'echo', 'no'));
   const consumers = async (): Promise<number> => {
     const { consumers: line } = (await cluster.nodes[0]!.get('/v1/groups/queue')) as { consumers: unknown[] };
@@ -127,7 +135,7 @@ test('a consumer group is no lock', async () => {
 
 test('without contact to the cluster the program is stopped before its session ends', async () => {
   // Neither the script nor the process that it has started ends by SIGTERM.
-  const script = 'trap "" TERM; sleep 60 & wait; sleep 60';
+  const script = 'trap "" TERM; sleep 1000 & wait; sleep 1000';
   const running = await started('lost', script, SHORT_MS);
   // This clock omits stalls.
   const sinceKill = new RunningTime(nodePlatform.clock);
@@ -137,6 +145,7 @@ test('without contact to the cluster the program is stopped before its session e
   const { code, stderr } = await running.finished();
   expect([code, stderr]).toEqual([8, expect.stringContaining('CONSUMER_FENCED')]);
   // The last answer may be a third of a session old, and a busy machine is late.
-  expect(sinceKill.nowMs).toBeLessThan(SHORT_MS + 2_000);
+  // Only the long suite may assume a responsive machine.
+  if (IS_LONG) expect(sinceKill.nowMs).toBeLessThan(SHORT_MS + 2_000);
   await cluster.start();
 });

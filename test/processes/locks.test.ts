@@ -5,12 +5,13 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { whilePaused } from './support/paused.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
 const PROGRAM = fileURLToPath(new URL('./support/lock-holder.mjs', import.meta.url));
 /** A stall may end a short session early, and its process then lines up again. A lasting one outlasts the test. */
-const [SHORT_MS, LASTING_MS] = [2_000, 120_000];
+const [SHORT_MS, LASTING_MS] = [2_000, HANG_MS];
 
 let cluster: TestCluster;
 const started: ChildProcess[] = [];

@@ -4,7 +4,7 @@ import { delimiter, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
-test('the script `main-job` starts, and gets its records back from every node', { timeout: 120_000 }, async () => {
+test('the script `main-job` starts, and gets its records back from every node', async () => {
   const { scripts } = JSON.parse(await readFile('package.json', 'utf8')) as { scripts: Record<string, string> };
   // Other tests are running the build that it would replace.
   const script = scripts['main-job']!.replace('npm run --silent build && ', '');

@@ -39,7 +39,7 @@ test.for(CASES)('the client works on $runtime over $scheme', async ({ runtime, f
     `${scheme}://${new URL(broker.url!).host}`,
     'orders',
   ];
-  const { stdout } = await promisify(execFile)(runtime, words, { env, timeout: 50_000 });
+  const { stdout } = await promisify(execFile)(runtime, words, { env });
   const sizes = [1, 2, 300_000];
   expect(JSON.parse(stdout)).toEqual({ group: sizes, stream: sizes, jobs: sizes, error: 'TOPIC_NOT_FOUND' });
 });

@@ -37,7 +37,7 @@ async function allPacked(cluster: TestCluster): Promise<void> {
       const segments = await sealedSegments(cluster, node);
       return segments.length > 0 && segments.every(({ packedBytes }) => packedBytes !== undefined);
     };
-    await eventually(isPacked, { what: `packed segments on ${node.id}`, timeoutMs: 60_000 });
+    await eventually(isPacked, { what: `packed segments on ${node.id}` });
   }
 }
 
@@ -46,9 +46,7 @@ async function consumed(topic: string, server: string): Promise<string[]> {
   return stdout.toString().split('\n').slice(0, -1);
 }
 
-test('three nodes pack, show both sizes, serve every reader, and repair a flipped bit', {
-  timeout: 120_000,
-}, async () => {
+test('three nodes pack, show both sizes, serve every reader, and repair a flipped bit', async () => {
   await using cluster = await TestCluster.create({ isNear: true, flags: [...SMALL, '--wal-pack-after-ms', '0'] });
   await using client = await connect(cluster.servers);
   await fill(client, 'lines');
@@ -104,7 +102,7 @@ test('three nodes pack, show both sizes, serve every reader, and repair a flippe
     await fetch(`http://${victim.address}/v1/topics/lines/records?offset=1000&limit=1`).then((answer) => answer.text());
     return !(await sealedSegments(cluster, victim)).some((segment) => segment.path === path);
   };
-  await eventually(isRepaired, { what: 'the repair of the segment', timeoutMs: 60_000 });
+  await eventually(isRepaired, { what: 'the repair of the segment' });
   await allPacked(cluster);
   await victim.kill();
   await logdriveOk(['wal', 'verify', dataDir]);
@@ -114,7 +112,7 @@ test('three nodes pack, show both sizes, serve every reader, and repair a flippe
   expect(await consumed('lines', target.servers)).toEqual(LINES);
 });
 
-test('a stream in packed segments is read, erased, and the rest is packed again', { timeout: 120_000 }, async () => {
+test('a stream in packed segments is read, erased, and the rest is packed again', async () => {
   const flags = [...SMALL, '--wal-pack-after-ms', '0', '--streams-erase-ms', '1000'];
   await using cluster = await TestCluster.create({ isNear: true, nodes: 1, flags });
   await using client = await connect(cluster.servers);
@@ -132,7 +130,7 @@ test('a stream in packed segments is read, erased, and the rest is packed again'
   await allPacked(cluster);
   expect(await valuesOf('ann')).toHaveLength(1_500);
   await stream('ann').delete();
-  await eventually(async () => (await stream('ann').info()).erased === true, { what: 'erasing', timeoutMs: 60_000 });
+  await eventually(async () => (await stream('ann').info()).erased === true, { what: 'erasing' });
   await allPacked(cluster);
   expect(await valuesOf('bob')).toEqual(LINES.slice(0, 1_500));
   await cluster.nodes[0]!.kill();
@@ -145,7 +143,6 @@ test('a stream in packed segments is read, erased, and the rest is packed again'
 
 test.runIf(process.geteuid?.() === 0)(
   "`wal repair` and `wal unpack` of root leave only files of the node's user",
-  { timeout: 120_000 },
   async () => {
     const flags = [...SMALL, '--wal-pack-after-ms', '0'];
     await using cluster = await TestCluster.create({ isNear: true, nodes: 1, flags });
@@ -176,45 +173,41 @@ test.runIf(process.geteuid?.() === 0)(
   },
 );
 
-test.runIf(hasReleased)(
-  '0.3.0 changes no packed byte, and reads everything after `wal unpack`',
-  { timeout: 120_000 },
-  async () => {
-    const release = await Released.build('0.3.0');
-    await using cluster = await TestCluster.create({ nodes: 1, flags: SMALL, env: PACKING, released: { n1: '0.3.0' } });
-    const [node] = cluster.nodes as [TestNode];
-    const contents = async (): Promise<Buffer[]> =>
-      Promise.all((await sealedSegments(cluster, node)).map(({ path }) => readFile(path)));
-    const restart = async (
-      executable: string,
-      between: () => Promise<unknown> = async () => undefined,
-    ): Promise<void> => {
-      await node.kill();
-      await between();
-      node.start({ executable });
-    };
-    {
-      await using client = await connect(cluster.servers);
-      await fill(client, 'lines');
-    }
-    const plain = await contents();
-    await restart(LOGDRIVE);
-    await node.ready();
-    await allPacked(cluster);
-    const packed = await contents();
-    const oldClient = await (await release.client()).connect(cluster.servers);
-    expect((await oldClient.admin.describeTopic('lines')).partitions).toMatchObject([{ tail: LINES.length }]);
-    await oldClient.close();
+test.runIf(hasReleased)('0.3.0 changes no packed byte, and reads everything after `wal unpack`', async () => {
+  const release = await Released.build('0.3.0');
+  await using cluster = await TestCluster.create({ nodes: 1, flags: SMALL, env: PACKING, released: { n1: '0.3.0' } });
+  const [node] = cluster.nodes as [TestNode];
+  const contents = async (): Promise<Buffer[]> =>
+    Promise.all((await sealedSegments(cluster, node)).map(({ path }) => readFile(path)));
+  const restart = async (
+    executable: string,
+    between: () => Promise<unknown> = async () => undefined,
+  ): Promise<void> => {
+    await node.kill();
+    await between();
+    node.start({ executable });
+  };
+  {
+    await using client = await connect(cluster.servers);
+    await fill(client, 'lines');
+  }
+  const plain = await contents();
+  await restart(LOGDRIVE);
+  await node.ready();
+  await allPacked(cluster);
+  const packed = await contents();
+  const oldClient = await (await release.client()).connect(cluster.servers);
+  expect((await oldClient.admin.describeTopic('lines')).partitions).toMatchObject([{ tail: LINES.length }]);
+  await oldClient.close();
 
-    await restart(release.executable);
-    await eventually(async () => node.log.includes('format version 2'), { what: 'the refusal of the packed log' });
-    await restart(release.executable, async () => {
-      expect((await contents()).map((bytes, at) => bytes.equals(packed[at]!))).toEqual(packed.map(() => true));
-      const { stdout } = await logdriveOk(['wal', 'unpack', join(cluster.dir, 'n1')]);
-      expect(stdout.toString()).toContain(`unpacked segments: ${plain.length}, from`);
-      expect((await contents()).map((bytes, at) => bytes.equals(plain[at]!))).toEqual(plain.map(() => true));
-    });
-    await node.ready();
-    expect(await consumed('lines', cluster.servers)).toEqual(LINES);
-  },
-);
+  await restart(release.executable);
+  await eventually(async () => node.log.includes('format version 2'), { what: 'the refusal of the packed log' });
+  await restart(release.executable, async () => {
+    expect((await contents()).map((bytes, at) => bytes.equals(packed[at]!))).toEqual(packed.map(() => true));
+    const { stdout } = await logdriveOk(['wal', 'unpack', join(cluster.dir, 'n1')]);
+    expect(stdout.toString()).toContain(`unpacked segments: ${plain.length}, from`);
+    expect((await contents()).map((bytes, at) => bytes.equals(plain[at]!))).toEqual(plain.map(() => true));
+  });
+  await node.ready();
+  expect(await consumed('lines', cluster.servers)).toEqual(LINES);
+});

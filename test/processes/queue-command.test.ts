@@ -178,7 +178,7 @@ test('a program that cannot be started ends the command, and loses no job', asyn
     [`${process.execPath}/below`, 'there is no such program'],
     ['', 'the program after -- is empty'],
   ] as const) {
-    const { code, stderr } = await runProgram(words('queue work missing work', '--', program), { timeoutMs: 20_000 });
+    const { code, stderr } = await runProgram(words('queue work missing work', '--', program));
     expect([code, stderr]).toEqual([2, expect.stringContaining(reason)]);
   }
   const worker = start(words('queue work missing work', '--', 'sh', '-c', 'cat; echo $LOGDRIVE_JOB_DELIVERIES'));

@@ -9,6 +9,7 @@ import { TOPIC_CASES } from '../contract/verbs-topics.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased } from '../support/released.ts';
 import { STEADY_LEADERS, TestCluster } from './support/test-cluster.ts';
+import { underLeader } from './support/under-leader.ts';
 
 // It does not support named operations. The behavior that both versions share is unchanged.
 describe.runIf(hasReleased)("today's client towards a node of 0.1.0", () => {
@@ -62,20 +63,22 @@ test.runIf(hasReleased)('conditions and producer headers on a stream hold when a
   await using cluster = await TestCluster.create({ released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
   await using client = await connect(cluster.servers.split(','));
   await client.admin.createTopic({ name: 'chats', streams: true });
-  await client.admin.transferLeader('chats', 0, 'n3');
-  const send = async (method: string, headers: Record<string, string>): Promise<{ status: number; text: string }> => {
-    const url = `http://${cluster.node('n1').address}/v1/topics/chats/streams/chat`;
-    const response = await fetch(url, { method, headers, ...(method === 'POST' && { body: 'a' }) });
-    return { status: response.status, text: await response.text() };
-  };
-  const append = async (): Promise<{ version: number; duplicate: boolean }> =>
-    JSON.parse((await send('POST', { 'producer-id': 'shop', 'producer-epoch': '0', 'producer-seq': '0' })).text);
-  await eventually(async () => (await send('GET', {})).status === 200, { what: 'n1 to know the topic' });
-  const { version } = await append();
-  expect(await append()).toMatchObject({ version, duplicate: true });
-  expect((await send('DELETE', { 'if-match': `"${version + 1}"` })).status).toBe(412);
-  expect((await send('DELETE', { 'if-match': `"${version}"` })).status).toBe(204);
-  await client.topic('chats', utf8).stream('chat').append('of another writer');
-  expect([(await append()).duplicate, (await append()).duplicate]).toEqual([false, true]);
-  expect((await cluster.leaderOf('chats')).id).toBe('n3');
+  await underLeader(client, 'chats', 'n3', async (attempt) => {
+    const send = async (method: string, headers: Record<string, string>): Promise<{ status: number; text: string }> => {
+      const url = `http://${cluster.node('n1').address}/v1/topics/chats/streams/chat-${attempt}`;
+      const response = await fetch(url, { method, headers, ...(method === 'POST' && { body: 'a' }) });
+      return { status: response.status, text: await response.text() };
+    };
+    const append = async (): Promise<{ version: number; duplicate: boolean }> =>
+      JSON.parse(
+        (await send('POST', { 'producer-id': `shop-${attempt}`, 'producer-epoch': '0', 'producer-seq': '0' })).text,
+      );
+    await eventually(async () => (await send('GET', {})).status === 200, { what: 'n1 to know the topic' });
+    const { version } = await append();
+    expect(await append()).toMatchObject({ version, duplicate: true });
+    expect((await send('DELETE', { 'if-match': `"${version + 1}"` })).status).toBe(412);
+    expect((await send('DELETE', { 'if-match': `"${version}"` })).status).toBe(204);
+    await client.topic('chats', utf8).stream(`chat-${attempt}`).append('of another writer');
+    expect([(await append()).duplicate, (await append()).duplicate]).toEqual([false, true]);
+  });
 });

@@ -6,7 +6,7 @@ import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
-test.runIf(hasReleased)('nodes can go back to 0.4.0 until `cluster upgrade`', { timeout: 180_000 }, async () => {
+test.runIf(hasReleased)('nodes can go back to 0.4.0 until `cluster upgrade`', async () => {
   const { executable } = await Released.build('0.4.0');
   await using cluster = await TestCluster.create({ released: { n3: '0.4.0' } });
   const n1 = cluster.node('n1');

@@ -134,4 +134,4 @@ test('no secret and no record is in a log, a metric, an error or a report', asyn
   expect(written.join('\n')).toContain('storage failed; the process exits');
   const found = written.flatMap((text) => text.split('\n')).filter((line) => secrets.some((one) => line.includes(one)));
   expect(found).toEqual([]);
-}, 120_000);
+});

@@ -64,7 +64,7 @@ test.skipIf(process.platform !== 'linux')(
     }
     const info = on('n1', 'logdrive cluster info --output json --data-dir /var/lib/logdrive');
     const isFormed = async (): Promise<boolean> => JSON.parse(await type(info)).catalogLeader !== null;
-    await eventually(() => isFormed().catch(() => false), { what: 'the cluster', timeoutMs: 30_000 });
+    await eventually(() => isFormed().catch(() => false), { what: 'the cluster' });
 
     const tokens = (await type(on('n1', users))).match(/^ld_\S+$/gm)!;
     expect(tokens).toHaveLength(2);

@@ -6,7 +6,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
@@ -227,9 +227,8 @@ test('a node whose parent ends while it starts ends as well', async () => {
   const words = ['serve', '--supervised', '--node-id', node.id, '--data-dir', node.dataDir, '--listen', node.address];
   const child = spawn(process.execPath, [LOGDRIVE, ...words, '--bootstrap'], {
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
-    timeout: 30_000,
-    killSignal: 'SIGKILL',
   });
+  onTestFinished(() => void child.kill('SIGKILL'));
   const exit = once(child, 'exit');
   // The channel closes, as at the end of the parent.
   child.disconnect();

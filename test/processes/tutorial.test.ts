@@ -40,7 +40,7 @@ function node(...args: string[]): Program {
       expect(`\n${stdout}`, stderr).toContain(`\n${text}`);
       return true;
     };
-    return eventually(check, { what: text, timeoutMs: 45_000 });
+    return eventually(check, { what: text });
   };
   const program = { child, ended: once(child, 'close'), lines, prints };
   programs.push(program);

@@ -282,7 +282,6 @@ test.runIf(hasReleased)(
       }
     }
   },
-  180_000,
 );
 
 test('the routes for operations respond', async () => {

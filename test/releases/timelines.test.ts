@@ -54,10 +54,10 @@ test.runIf(hasReleased).each(['0.3.0', '0.4.0'] as const)(
       answers.push(await job.waitFor('approval'));
     });
     const postponed = () => listOf(target.admin.listJobs('orders', 'ship', { state: 'postponed' }));
-    await expect.poll(postponed, { timeout: 20_000 }).toHaveLength(1);
+    await expect.poll(postponed).toHaveLength(1);
     expect(ids).toEqual([`${version === '0.3.0' ? id : original.id}-0-0`]);
     await queue.answer(ids[0]!, 'approval', 'yes');
-    await expect.poll(() => answers, { timeout: 20_000 }).toEqual(['yes']);
+    await expect.poll(() => answers).toEqual(['yes']);
     await worker.drain();
   },
 );

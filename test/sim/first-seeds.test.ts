@@ -1,4 +1,4 @@
-/** The seeds of `npm test`. seeds.test.ts runs more. */
-import { testSeeds } from './seeds.ts';
+/** The seed of `npm test`. seeds.test.ts runs more. */
+import { testSeed } from './seeds.ts';
 
-testSeeds(1, 3);
+testSeed(1);

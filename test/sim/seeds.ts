@@ -64,6 +64,12 @@ async function run(options: SimulationOptions): Promise<Report> {
   throw new Error(`${outcome.kind}; repeat with: ${simulator.replayCommand(options)}`, { cause: outcome.error });
 }
 
+export function testSeed(seed: number): void {
+  test(`seed ${seed} keeps every promise, and recovers once the faults end`, async () => {
+    expect((await run({ seed })).acked).toBeGreaterThan(0);
+  });
+}
+
 export function testSeeds(from: number, count: number): void {
   describe(`seeds ${from} to ${from + count - 1}`, () => {
     const reports: Report[] = [];

@@ -8,6 +8,7 @@ import { isStorageError, type LogEntry } from '../../storage/index.ts';
 import { amount, firstSeed } from '../support/amount.ts';
 import { type Call, ModelDisk } from '../support/model-disk.ts';
 import { seededRandom } from '../support/model-tree.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { openLog } from '../support/storage-fixture.ts';
 import { PromisedLog } from './support/promised-log.ts';
 import { Promises, type Recovered, recoveredOf } from './support/promises.ts';
@@ -121,7 +122,7 @@ async function momentsOf(seed: number): Promise<Moment[]> {
 }
 
 test('recovery keeps every promise in every state that a power failure can leave', {
-  timeout: STATES * 100,
+  timeout: HANG_MS + STATES * 100,
 }, async () => {
   let states = 0;
   let different = 0;

@@ -7,6 +7,7 @@ import { describe, expect, test } from 'vitest';
 import { amount, STRIDE } from '../support/amount.ts';
 import { type Call, ModelDisk } from '../support/model-disk.ts';
 import { seededRandom } from '../support/model-tree.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { describeEntries, nextEntries, openLog, readAll } from '../support/storage-fixture.ts';
 import { PromisedLog } from './support/promised-log.ts';
 import { Promises, recoveredOf } from './support/promises.ts';
@@ -87,7 +88,7 @@ async function assertKept(disk: ModelDisk, promises: Promises, story: string): P
 
 describe('power failures', () => {
   test('at every disk call, and again during that recovery, break no promise', {
-    timeout: 60_000 * SEEDS,
+    timeout: HANG_MS + 60_000 * SEEDS,
   }, async () => {
     let stops = 0;
     for (let n = 1; ; n += STRIDE) {

@@ -8,10 +8,11 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { isStorageError, type Log, type LogEntry, type LogEvent } from '../../storage/index.ts';
 import { IS_LONG, STRIDE } from '../support/amount.ts';
 import { ModelDisk } from '../support/model-disk.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { bytesOf, describeEntries, nextEntries, type Opened, openLog, readAll } from '../support/storage-fixture.ts';
 
 const SEGMENT_BYTES = 16 * 1024;
-const TIMEOUT_MS = IS_LONG ? 3_600_000 : 120_000;
+const TIMEOUT_MS = IS_LONG ? 3_600_000 : HANG_MS;
 const LOG_PATH = '/data/logs/0000000001';
 
 let pristine: ModelDisk;

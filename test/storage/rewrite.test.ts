@@ -437,7 +437,6 @@ describe('an active segment, rewritten for a damaged entry that peers have compa
 describe('a crash at any disk call of a rewrite', () => {
   test('keeps every entry, whole or compacted, and only compacted once the rewrite is done', {
     tags: 'slow',
-    timeout: 120_000,
   }, async () => {
     let stops = 0;
     for (let n = 1; ; n += STRIDE) {

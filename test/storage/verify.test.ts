@@ -107,7 +107,6 @@ describe('verify', () => {
 
   test('a flipped bit in any meaningful byte is found, and the result of a start is predicted', {
     tags: 'slow',
-    timeout: 120_000,
   }, async () => {
     const outcomes = { found: 0, padding: 0, refused: 0 };
     for (const path of files) {
@@ -131,7 +130,6 @@ describe('verify', () => {
 
   test('a file truncated at any length is found, or is shorter by padding or by a torn tail', {
     tags: 'slow',
-    timeout: 120_000,
   }, async () => {
     for (const path of files) {
       for (const at of spots(path).filter((spot) => spot % 3 === 0)) {

@@ -7,7 +7,7 @@ import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import type { CommandProcess } from '../../bin/cli/command-process.ts';
 import { runCommand } from '../../bin/run-command.ts';
-import { within } from './eventually.ts';
+import { hasDeadlines, within } from './eventually.ts';
 
 export interface Finished {
   readonly code: number | null;
@@ -91,7 +91,9 @@ export function logdrive(words: readonly string[], options: RunOptions = {}): Pr
 
 /** For a command that must succeed. */
 export async function logdriveOk(words: readonly string[], options: RunOptions = {}): Promise<Finished> {
-  const finished = await logdrive(words, options);
+  // On real time, the default request timeout would race the machine.
+  const env = { ...(!hasDeadlines() && words.includes('-s') && { LOGDRIVE_TIMEOUT: '2m' }), ...options.env };
+  const finished = await logdrive(words, { ...options, env });
   if (finished.code === 0) return finished;
   throw new Error(`logdrive ${words.join(' ')} ended with code ${finished.code}: ${finished.stderr}`);
 }

@@ -1,3 +1,6 @@
+/** Timeout of every test and hook, in real time. It detects hangs, so even an overloaded machine must not reach it. */
+export const HANG_MS = 900_000;
+
 /** The folders and files that need real time. Their tests may assert only what holds after a stall of any length. */
 const REAL_TIME: readonly string[] = [
   // Child processes
@@ -56,6 +59,8 @@ const REAL_TIME: readonly string[] = [
 
 /** Files in those folders that run on virtual time. */
 const EXCEPTIONS: readonly string[] = [
+  'test/contract/http-answers.test.ts',
+  'test/contract/records.test.ts',
   'test/deploy/engines.test.ts',
   'test/processes/examples/mcp-event-store.test.ts',
   'test/processes/examples/resumable-stream.test.ts',

@@ -20,9 +20,7 @@ async function traceOf(variables: Readonly<Record<string, string>>): Promise<str
   return (await readFile(env.TEST_TRACE, 'utf8')).trimEnd().split('\n').sort();
 }
 
-test('a seed fires the same timers with and without stalls, and another seed does not', {
-  timeout: 300_000,
-}, async () => {
+test('a seed fires the same timers with and without stalls, and another seed does not', async () => {
   const trace = await traceOf({ TEST_SEED: '7' });
   expect(await traceOf({ TEST_SEED: '7', TEST_STALL_MS: '300' })).toEqual(trace);
   expect(await traceOf({ TEST_SEED: '8' })).not.toEqual(trace);

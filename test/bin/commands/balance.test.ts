@@ -85,13 +85,13 @@ test('an emptied node is filled again by a run, which the dry run foretells', as
   expect((await client.admin.describeBalance()).isDone).toBe(true);
   expect(await run('cluster balance --wait')).toMatch(new RegExp(`^n4 +${plan.moves} `, 'm'));
   expect(await run('cluster balance --dry-run')).toContain('Nothing would move.');
-}, 60_000);
+});
 
 test('a replica moves on request', async () => {
   const [from, to] = await inZoneC('orders');
   expect(await run(`topic move orders --from ${from} --to ${to} --wait`)).toContain(`has moved from ${from} to ${to}.`);
   expect(await inZoneC('orders')).toEqual([to, from]);
-}, 30_000);
+});
 
 test('the replicas of a topic are reduced, below three only with --force', async () => {
   await client.admin.createTopic({ name: 'wide', replicas: 4 });
@@ -101,7 +101,7 @@ test('the replicas of a topic are reduced, below three only with --force', async
   expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('That needs force.')]);
   await run('topic set wide --replicas 1 --force');
   await eventually(async () => (await replicasOf('wide')).length === 1, { what: 'one replica' });
-}, 30_000);
+});
 
 test('a slow move is shown, and --stop takes it back', async () => {
   await client.admin.createTopic({ name: 'large' });
@@ -114,7 +114,7 @@ test('a slow move is shown, and --stop takes it back', async () => {
   expect(await run('cluster info')).toMatch(/^Balancing: \d+ moves? .*, at up to 2.1 MB\/s from each node\.$/m);
   await run('cluster balance --stop --wait');
   expect(await inZoneC('large')).toEqual([from, to]);
-}, 60_000);
+});
 
 test('--wait fails if someone else stops the run', async () => {
   // The run has to copy one of two partitions of 10 MiB, at 1 MiB per second.
@@ -130,7 +130,7 @@ test('--wait fails if someone else stops the run', async () => {
   await client.admin.stopBalance();
   const { code, stderr } = await waiting;
   expect([code, stderr]).toEqual([1, expect.stringContaining('would still move: it was stopped')]);
-}, 60_000);
+});
 
 test.each([
   ['cluster balance --dry-run --wait', '--dry-run changes nothing'],

@@ -313,33 +313,29 @@ test('keeps a record that is appended between the check and the takeover', async
 test.each([
   ['kept', []],
   ['created again', ['lost']],
-])(
-  'can be killed after every step of the takeover of a topic that is %s',
-  async (_, lost) => {
-    for (let steps = 1; ; steps++) {
-      const name = `orders-${steps}`;
-      await eu.admin.createTopic({ name });
-      await eu.append(name, 'a');
-      const [kept, canceled] = [await eu.appendLater(name, 'kept'), await eu.appendLater(name, 'canceled')];
-      await failOver(name);
-      await eu.append(name, ...lost);
-      await us.append(name, 'b');
-      await us.admin.cancelLater(name, canceled);
-      const options = { topics: [name], discarded: [`${name}/0:1-2`] };
-      const death = new Death(steps);
-      {
-        await using mirror = new Mirror(us, eu, { ...options, target: death.of });
-        await until('its death or the copy', () => death.hasHappened || mirror.lag().has(name));
-        if (mirror.lag().has(name)) return void expect(steps).toBeGreaterThan(4);
-      }
-      await copy(us, eu, [name], options);
-      expect(await eu.delayedIds(name)).toEqual([]);
-      await eu.promote([name]);
-      expect([await eu.values(name), await eu.delayedIds(name)]).toEqual([['a', 'b'], [kept]]);
+])('can be killed after every step of the takeover of a topic that is %s', async (_, lost) => {
+  for (let steps = 1; ; steps++) {
+    const name = `orders-${steps}`;
+    await eu.admin.createTopic({ name });
+    await eu.append(name, 'a');
+    const [kept, canceled] = [await eu.appendLater(name, 'kept'), await eu.appendLater(name, 'canceled')];
+    await failOver(name);
+    await eu.append(name, ...lost);
+    await us.append(name, 'b');
+    await us.admin.cancelLater(name, canceled);
+    const options = { topics: [name], discarded: [`${name}/0:1-2`] };
+    const death = new Death(steps);
+    {
+      await using mirror = new Mirror(us, eu, { ...options, target: death.of });
+      await until('its death or the copy', () => death.hasHappened || mirror.lag().has(name));
+      if (mirror.lag().has(name)) return void expect(steps).toBeGreaterThan(4);
     }
-  },
-  180_000,
-);
+    await copy(us, eu, [name], options);
+    expect(await eu.delayedIds(name)).toEqual([]);
+    await eu.promote([name]);
+    expect([await eu.values(name), await eu.delayedIds(name)]).toEqual([['a', 'b'], [kept]]);
+  }
+});
 
 test.each([
   [{ partitions: 2, streams: true }, { partitions: 8, streams: true }, '8 partitions, not 2'],

@@ -34,7 +34,6 @@ test.each([
   { target: 'has an empty topic', damaged: 'first value', streamsFrom: 0 },
 ])(
   'keeps a stream although a damaged replica reports too early a start of the streams: the target $target',
-  { timeout: 120_000 },
   async ({ target, damaged, streamsFrom }) => {
     await using cluster = await TestCluster.create({ isNear: true, nodes: 1 });
     const node = cluster.nodes[0]!;
@@ -100,7 +99,7 @@ test('fails back without a flag once a damaged target knows where its streams be
   node.start();
   await copy(us, eu, ['chats']);
   expect(await eu.values('chats')).toEqual(['damaged value', 'last']);
-}, 120_000);
+});
 
 test('copies the other partitions of a topic whose empty partition has no leader', async () => {
   await using broker = await testBroker({ nodes: 3, listen: true });
@@ -120,4 +119,4 @@ test('copies the other partitions of a topic whose empty partition has no leader
   await broker.kill(empty.replicas.find((id) => id !== survivor)!);
   await using _mirror = new Mirror(eu, us);
   await until('the record', async () => (await us.client.topic('chats').tail(partition)).offset === 1);
-}, 120_000);
+});

@@ -173,7 +173,7 @@ test('is equal to its source, however often the mirror is killed, and with a sec
   const copy = await recordsOf(target!, 'killed');
   expect(copy.length).toBeGreaterThan(100);
   expect(copy).toEqual(await recordsOf(source!, 'killed'));
-}, 60_000);
+});
 
 test('follows settings, new partitions, trims, and what retention deleted while the link was down', async () => {
   await source!.admin.createTopic({ name: 'followed', retention: { maxRecords: 1_000 } });
@@ -209,7 +209,7 @@ test('follows settings, new partitions, trims, and what retention deleted while 
   await eventually(() => mirror.log.includes('gone in the source; the copy stays'), { what: 'a line about it' });
   await eventually(async () => !(await hasLag()), { what: 'the end of its lag' });
   expect(await recordsOf(target!, 'followed')).toHaveLength(20);
-}, 60_000);
+});
 
 test('has the latest record of each key of a compacted topic, at its offset', async () => {
   await source!.admin.createTopic({ name: 'keys', compaction: { tombstoneRetentionMs: HOUR_MS } });
@@ -223,7 +223,7 @@ test('has the latest record of each key of a compacted topic, at its offset', as
   const kept = await recordsOf(source!, 'keys');
   const copy = await recordsOf(target!, 'keys');
   expect(copy).toEqual(kept);
-}, 60_000);
+});
 
 test('has the streams of its source, without deleted ones, even when the topic gets them later', async () => {
   await source!.admin.createTopic({ name: 'chats' });
@@ -246,7 +246,7 @@ test('has the streams of its source, without deleted ones, even when the topic g
     what: 'the same streams',
   });
   expect(await streamsOf(target!)).toHaveLength(3);
-}, 60_000);
+});
 
 test('can be promoted: with queues, groups and records for later, and without the mirror taking it back', async () => {
   const { admin } = source!;
@@ -297,7 +297,7 @@ test('can be promoted: with queues, groups and records for later, and without th
     timeoutMs: 30_000,
   });
   expect((await logdrive(['mirror', 'promote', '--to', us!.url!, '-t', 'orders'])).code).toBe(2);
-}, 90_000);
+});
 
 test('is recreated after a drill with its group state and delayed records, even without new writes', async () => {
   const { admin } = source!;
@@ -319,7 +319,7 @@ test('is recreated after a drill with its group state and delayed records, even 
   await statusWithState('trial');
   expect(await positionOf()).toBe(3);
   expect(await promote('trial')).toContain('1 delayed record');
-}, 90_000);
+});
 
 test('is never the copy of itself', async () => {
   await source!.admin.createTopic({ name: 'own' });
@@ -378,4 +378,4 @@ test('can fail back, and deletes nothing until the operator names the offset', a
     expect(job.value).toBe('us again');
     break;
   }
-}, 90_000);
+});

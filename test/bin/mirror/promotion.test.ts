@@ -34,7 +34,7 @@ test('can be killed after every step, and never replaces a queue that applicatio
     expect([...worked, ...(await us.work(topic, 'mails', 2 - worked.length))]).toEqual(['b', 'c']);
     expect(await us.delayedIds(topic)).toEqual([id]);
   }
-}, 180_000);
+});
 
 test('leaves the queues alone if a node still describes the promoted topic as a copy', async () => {
   await eu.admin.createTopic({ name: 'orders' });

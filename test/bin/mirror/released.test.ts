@@ -6,6 +6,7 @@ import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { switchOver } from '../../../bin/mirror/switch.ts';
 import { nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { HANG_MS } from '../../support/real-time.ts';
 import { hasReleased, Released, type Version } from '../../support/released.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
@@ -124,7 +125,7 @@ describe.runIf(hasReleased)('earlier releases', () => {
     await eu.admin.trim('orders', 4);
     await using _mirror = new Mirror(eu, us);
     await until('the trim', async () => (await us.client.topic('orders').tail()).earliest === 4);
-    const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: 40_000 };
+    const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: HANG_MS };
     await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });
     expect([await us.values('orders'), await us.work('orders', 'mails', 1)]).toEqual([['e'], ['e']]);
   });
@@ -140,7 +141,7 @@ describe.runIf(hasReleased)('earlier releases', () => {
       const result = await call();
       return operation === 'listTopics' ? outdated : result;
     });
-    const sides = { source: eu.client, target, topics: ['*'], timeoutMs: 40_000 };
+    const sides = { source: eu.client, target, topics: ['*'], timeoutMs: HANG_MS };
     const result = await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });
     expect(result).toMatchObject({ promoted: [{ topic: 'orders' }], missed: [] });
     await expectContinued(us);

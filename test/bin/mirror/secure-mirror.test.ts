@@ -60,7 +60,7 @@ test('copies a topic with a queue, a group and a record for later, and promotes 
   const mirror = new Command(['mirror', '-t', 'orders*', ...from!.flags, ...to!.flags]);
   const status = async (): Promise<{ readonly reportedAtMs?: number }[]> =>
     JSON.parse((await logdriveOk(['mirror', 'status', ...to!.flags, '--output', 'json'])).stdout.toString());
-  await eventually(async () => (await status())[0]?.reportedAtMs != null, { what: 'a report', timeoutMs: 30_000 });
+  await eventually(async () => (await status())[0]?.reportedAtMs != null, { what: 'a report' });
   mirror.process.kill('SIGTERM');
   expect((await mirror.finished()).code).toBe(0);
   expect(mirror.stderr).not.toMatch(/not copied|retrying|right/);

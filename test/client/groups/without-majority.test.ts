@@ -62,7 +62,7 @@ test('they stop with their session, since others may have the rest, and continue
   expect(subscription.signalOf(0).aborted).toBe(false);
   await client.drain();
   await Promise.all([reading, watching]);
-}, 30_000);
+});
 
 test('they end after the time of one request', async () => {
   const client = broker.client({ requestTimeoutMs: 3_000 });

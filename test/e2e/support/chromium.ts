@@ -1,7 +1,7 @@
 /** Finds an installed Chromium; nothing is downloaded. */
 import { createHash, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { type Browser, chromium } from 'playwright-core';
+import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
 
 const PLACES = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
 
@@ -21,7 +21,14 @@ export function findChromium(): string | undefined {
 }
 
 export function launchChromium(executablePath: string, args: readonly string[] = []): Promise<Browser> {
-  return chromium.launch({ executablePath, args: [...ARGS, ...args], timeout: 120_000 });
+  return chromium.launch({ executablePath, args: [...ARGS, ...args], timeout: 0 });
+}
+
+/** Opens a page whose waits end only with the test timeout. */
+export async function newPage(browser: Browser, options: BrowserContextOptions = {}): Promise<Page> {
+  const page = await browser.newPage(options);
+  page.setDefaultTimeout(0);
+  return page;
 }
 
 /** The argument that makes a browser trust a certificate, given as PEM text. */

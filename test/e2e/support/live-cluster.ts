@@ -7,8 +7,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Broker, type BrokerConfig, createBroker } from '../../../src/index.ts';
-import { eventually } from '../../support/eventually.ts';
+import { eventually, hasDeadlines } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
+import { HANG_MS } from '../../support/real-time.ts';
 
 export interface LiveClusterOptions {
   readonly nodes: readonly string[];
@@ -98,7 +99,7 @@ export class LiveCluster {
 
   /** Resolves once every running node serves. */
   async ready(): Promise<void> {
-    const signal = AbortSignal.timeout(READY_MS);
+    const signal = AbortSignal.timeout(hasDeadlines() ? READY_MS : HANG_MS);
     await Promise.all([...this.#running.values()].map((broker) => broker.ready({ signal })));
   }
 

@@ -130,6 +130,6 @@ async function run(seed: number): Promise<void> {
 
 const FIRST = firstSeed();
 
-test('every acknowledged record comes once, whatever is killed', { timeout: 600_000 }, async () => {
+test('every acknowledged record comes once, whatever is killed', async () => {
   for (let seed = FIRST; seed < FIRST + amount(3, 100); seed += 1) await run(seed);
 });

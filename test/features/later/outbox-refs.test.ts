@@ -175,7 +175,7 @@ test('a new leader finds packed entries in few reads, and the newest of a name',
   expect([await next.find(names[1]!), (await next.find(names[299]!))?.outcome]).toEqual([undefined, 'rollback']);
 });
 
-test('verdicts and refs outlast the deleted streams of a node', { tags: 'slow', timeout: 60_000 }, async () => {
+test('verdicts and refs outlast the deleted streams of a node', { tags: 'slow' }, async () => {
   const config = { storage: 'memory', listen: false, streams: { eraseMs: 1_000 }, log: { level: 'silent' } } as const;
   await using broker = await createBroker(config);
   await broker.ready();
@@ -232,7 +232,6 @@ test('ids that fall into one list do not make each prepare rewrite it', async ()
 
 test('a list that is too long for one batch is neither rewritten nor trimmed', {
   tags: 'slow',
-  timeout: 120_000,
 }, async () => {
   const all = new Attempts();
   const { logs } = all;

@@ -1,3 +1,4 @@
+// @module-tag slow
 /** The stored attempts of jobs, on simulated nodes. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { Reads } from '../../../src/partition/reads.ts';

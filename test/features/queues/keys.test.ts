@@ -1,3 +1,4 @@
+// @module-tag slow
 /** Work queues that dispatch records by key. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ReadScheduler } from '../../../src/api/index.ts';
@@ -88,7 +89,7 @@ test('the order outlives the leader and the worker', async () => {
   await expectOrderOfNextLeader(cluster);
 });
 
-test('a new leader keeps the order of a key whose record waits for another delivery', { tags: 'slow' }, async () => {
+test('a new leader keeps the order of a key whose record waits for another delivery', async () => {
   const cluster = await withQueue(0, { order: 'key', backoffMs: [5_000] });
   await appendKeyed(cluster, ['a1', 'a2', 'b1']);
   const first = await cluster.wait(take(cluster, A, { max: 1 }));
@@ -197,9 +198,7 @@ test('markers are no work from the moment on when the topic of a queue is switch
   expect((await workThrough(cluster)).toSorted()).toEqual(['', 'a1', 'a2', 'b1']);
 });
 
-test('jobs that are returned while the topic of their queue is switched to streams come again', {
-  tags: 'slow',
-}, async () => {
+test('jobs that are returned while the topic of their queue is switched to streams come again', async () => {
   const count = 300;
   const cluster = await withQueue(count);
   const { taken } = await cluster.wait(take(cluster, A, { max: count }));
@@ -527,7 +526,7 @@ test('a rate by key whose interval is not a whole number of milliseconds is kept
   expect(cluster.time.nowMs - startMs).toBeGreaterThanOrEqual(1_000);
 });
 
-describe('when the chosen jobs do not fit in one response', { tags: 'slow' }, () => {
+describe('when the chosen jobs do not fit in one response', () => {
   const large = (key: string): string => key.padEnd(1_000, '.');
 
   /** By default, asks for six jobs at a time, of which three fit. @returns the keys of at least `count` jobs. */
@@ -765,7 +764,7 @@ test('an order applies to the jobs that are appended right after it was set', as
   expect(await valuesForB(cluster, 500)).toEqual(['a1']);
 });
 
-test('setQueue reports a partition whose leader has not seen the change', { tags: 'slow' }, async () => {
+test('setQueue reports a partition whose leader has not seen the change', async () => {
   withoutCatalogReports();
   const cluster = await withQueue(0);
   await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions: 3 }));
@@ -795,7 +794,7 @@ test.each([
   expect(await valuesForB(cluster, 2_000)).toEqual(['a2']);
 });
 
-describe('a job that is redriven from an unordered queue does not block its key forever', { tags: 'slow' }, () => {
+describe('a job that is redriven from an unordered queue does not block its key forever', () => {
   /** Lets the job die in another queue, and redrives it into `send`. */
   async function redriveFromOther(cluster: SimCluster, offset: number): Promise<void> {
     const other = { topic: 'mails', queue: 'other' };

@@ -84,7 +84,7 @@ test('the check finds a value that was read too late, and a comparison that two 
   expect(isLinearizable([swap(1, 4, undefined, 1), swap(2, 3, undefined, 2)])).toBe(false);
 });
 
-test('is linearizable while leaders are killed', { timeout: 60_000 }, async () => {
+test('is linearizable while leaders are killed', async () => {
   const { replicatedMap } = await import(EXAMPLE);
   const histories = new Map<string, Call[]>(KEYS.map((key) => [key, []]));
   let time = 0;

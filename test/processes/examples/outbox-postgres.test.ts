@@ -22,7 +22,7 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
     postgres = await startPostgres();
     ({ pool } = postgres);
     await pool.query(`${SCHEMA}; CREATE TABLE orders (id text PRIMARY KEY)`);
-  }, 120_000);
+  });
   afterAll(() => postgres?.[Symbol.asyncDispose]());
   beforeEach(async () => {
     await pool.query('TRUNCATE orders, outbox_verdicts');
@@ -58,7 +58,7 @@ describe.skipIf(!HAS_POSTGRES)('the outbox for PostgreSQL', () => {
   const isDecided = async (): Promise<boolean> => (await client.admin.listPrepared()).length === 0;
 
   async function checkUntil(what: string, condition: () => Promise<boolean>): Promise<void> {
-    await eventually(() => broker.advance(CHECK_AFTER_MS).then(condition), { what, timeoutMs: 40_000 });
+    await eventually(() => broker.advance(CHECK_AFTER_MS).then(condition), { what });
   }
 
   async function expectOrders(...ids: readonly string[]): Promise<void> {

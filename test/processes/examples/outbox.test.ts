@@ -70,12 +70,9 @@ test('an order is in the database and in both topics, or nowhere', async () => {
   expect(await ended).toEqual([0, null]);
   // A committed record may reach its topic after the commit has returned.
   const orders = await ordersInDatabase();
-  const patient = { timeout: 15_000 };
-  await expect.poll(() => idsIn('shop-orders', (value) => JSON.parse(value).id), patient).toEqual(orders);
+  await expect.poll(() => idsIn('shop-orders', (value) => JSON.parse(value).id)).toEqual(orders);
   expect(new Set(orders).size).toBe(orders.length);
-  await expect
-    .poll(() => idsIn('shop-mails', (value) => value.split(' ').at(-1)!.slice(0, -1)), patient)
-    .toEqual(orders);
+  await expect.poll(() => idsIn('shop-mails', (value) => value.split(' ').at(-1)!.slice(0, -1))).toEqual(orders);
   expect(orders.length).toBeGreaterThanOrEqual(4);
 });
 

@@ -11,7 +11,7 @@ import { FAULTS, FLAGS, LIMITS, type Scene, WITHOUT_FAULT } from './support/faul
 import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';
 
 const RESTART = 'rolling restart';
-const WAIT = { timeoutMs: 90_000, pollMs: 250 };
+const WAIT = { pollMs: 250 };
 const MINUTES: Readonly<Record<string, number>> = { m: 1, h: 60, d: 1_440 };
 
 function scaled({ alert, expr }: Alert): object {
@@ -32,12 +32,12 @@ test('each alert has a fault, or is listed without one', () => {
   );
 });
 
-describe.skipIf(!HAS_PROMETHEUS)('with Prometheus', { concurrent: true, timeout: 300_000 }, () => {
+describe.skipIf(!HAS_PROMETHEUS)('with Prometheus', { concurrent: true }, () => {
   let prometheus: Prometheus;
 
   beforeAll(async () => {
     prometheus = await Prometheus.start([...ALERTS, ...ALERTS.map(scaled)]);
-  }, 90_000);
+  });
   afterAll(() => prometheus?.[Symbol.asyncDispose]());
 
   async function alertsOf(query: string): Promise<string[]> {

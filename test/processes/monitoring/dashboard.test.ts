@@ -10,7 +10,7 @@ import { PANELS, type Panel } from '../../deploy/support/monitoring.ts';
 import { eventually } from '../../support/eventually.ts';
 import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';
 
-const WAIT = { timeoutMs: 90_000, pollMs: 500 };
+const WAIT = { pollMs: 500 };
 const STATS = PANELS.filter(({ type }) => type === 'stat');
 
 async function valuesOf(prometheus: Prometheus, expr: string): Promise<number[]> {
@@ -40,42 +40,38 @@ test('stat panels show the present value, not the last one before an outage', ()
   expect(STATS.filter(({ targets }) => targets![0]!.instant !== true)).toEqual([]);
 });
 
-test.skipIf(!HAS_PROMETHEUS)(
-  'every query has data under load, and an outage is red',
-  { timeout: 400_000 },
-  async (context) => {
-    const dir = await mkdtemp(join(tmpdir(), 'logdrive-dashboard-'));
-    // A tenth of the default rate, which a busy machine cannot sustain.
-    const args = ['dist/bench/run.js', 'mixed', '--rate', '25', '--seconds', '600', '--dir', dir, '--out', dir];
-    const bench = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] });
-    bench.stderr.pipe(process.stderr);
-    const ended = once(bench, 'close');
-    context.onTestFinished(async () => {
-      bench.kill('SIGTERM');
-      await ended;
-      await rm(dir, { recursive: true });
-    });
-    const addresses = await eventually(
-      async () => {
-        const [run] = await readdir(dir);
-        const nodes = await Promise.all(['n1', 'n2', 'n3'].map((id) => readAdminFile(join(dir, run!, id))));
-        return nodes.map(({ url }) => new URL(url).host);
-      },
-      { what: 'the nodes of the bench', ...WAIT },
-    );
-    await using prometheus = await Prometheus.start();
-    await using _scraping = await prometheus.scrape('bench', addresses);
-
-    for (const { title, targets = [] } of PANELS) {
-      for (const { expr } of targets) {
-        await eventually(async () => (await valuesOf(prometheus, expr)).length > 0, {
-          what: `data in ${title}`,
-          ...WAIT,
-        });
-      }
-    }
-    await untilAllAre('green', prometheus);
+test.skipIf(!HAS_PROMETHEUS)('every query has data under load, and an outage is red', async (context) => {
+  const dir = await mkdtemp(join(tmpdir(), 'logdrive-dashboard-'));
+  // A tenth of the default rate, which a busy machine cannot sustain.
+  const args = ['dist/bench/run.js', 'mixed', '--rate', '25', '--seconds', '600', '--dir', dir, '--out', dir];
+  const bench = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] });
+  bench.stderr.pipe(process.stderr);
+  const ended = once(bench, 'close');
+  context.onTestFinished(async () => {
     bench.kill('SIGTERM');
-    await untilAllAre('red', prometheus);
-  },
-);
+    await ended;
+    await rm(dir, { recursive: true });
+  });
+  const addresses = await eventually(
+    async () => {
+      const [run] = await readdir(dir);
+      const nodes = await Promise.all(['n1', 'n2', 'n3'].map((id) => readAdminFile(join(dir, run!, id))));
+      return nodes.map(({ url }) => new URL(url).host);
+    },
+    { what: 'the nodes of the bench', ...WAIT },
+  );
+  await using prometheus = await Prometheus.start();
+  await using _scraping = await prometheus.scrape('bench', addresses);
+
+  for (const { title, targets = [] } of PANELS) {
+    for (const { expr } of targets) {
+      await eventually(async () => (await valuesOf(prometheus, expr)).length > 0, {
+        what: `data in ${title}`,
+        ...WAIT,
+      });
+    }
+  }
+  await untilAllAre('green', prometheus);
+  bench.kill('SIGTERM');
+  await untilAllAre('red', prometheus);
+});

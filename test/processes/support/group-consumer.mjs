@@ -22,7 +22,7 @@ process.stdin
   .resume()
   .unref();
 
-const client = await connect(servers);
+const client = await connect(servers, { connectTimeoutMs: 900_000 });
 const subscription = client.topic(topic, utf8).subscribe({
   ...options,
   onGained: (partitions) => note('gained', partitions),

@@ -1,6 +1,7 @@
 /** A topic with a consumer group on real nodes: appends records, starts consumers, and reports what became of both. */
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { HANG_MS } from '../../support/real-time.ts';
 import { type ConsumerOptions, ConsumerProcess, type Outcome, outcomeOf } from './group-consumers.ts';
 import type { TestCluster } from './test-cluster.ts';
 import type { TestNode } from './test-node.ts';
@@ -28,7 +29,7 @@ export class GroupScene implements AsyncDisposable {
 
   /** @param name Of the topic, and of the group. */
   static async create(cluster: TestCluster, name: string, partitions: number): Promise<GroupScene> {
-    const client = await connect(cluster.servers);
+    const client = await connect(cluster.servers, { connectTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS });
     await client.admin.createTopic({ name, partitions });
     return new GroupScene(cluster, name, client);
   }

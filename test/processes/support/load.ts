@@ -3,6 +3,7 @@
  * all results in one history, and read everything back at the end.
  */
 
+import { HANG_MS } from '../../support/real-time.ts';
 import { Recorder } from '../../../bin/crash-lab/history/index.ts';
 import { type Client, connect, LogError } from '../../../src/client/index.ts';
 import type { TestNode } from './test-node.ts';
@@ -62,7 +63,7 @@ export class Load {
   }
 
   async #write(writer: string): Promise<void> {
-    const client = await connect(this.#options.servers.split(','), { requestTimeoutMs: 30_000 });
+    const client = await connect(this.#options.servers.split(','), { connectTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS });
     const producer = client.topic(this.#options.topic).producer();
     const inFlight = new Set<Promise<void>>();
     for (let n = 0; !this.#isStopping; n++) {

@@ -11,7 +11,7 @@ process.stdin
   .resume()
   .unref();
 
-const client = await connect(servers);
+const client = await connect(servers, { connectTimeoutMs: 900_000 });
 const stop = new AbortController();
 process.once('SIGTERM', () => stop.abort());
 

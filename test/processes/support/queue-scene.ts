@@ -2,6 +2,7 @@
 import { type Client, connect, type QueueSpec, utf8 } from '../../../src/client/index.ts';
 import { DEAD_LETTER_HEADER, type DeadLetter } from '../../../src/protocol/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { HANG_MS } from '../../support/real-time.ts';
 import { type Fate, type Outcome, outcomeOf, type WorkerOptions, WorkerProcess } from './queue-workers.ts';
 import type { TestCluster } from './test-cluster.ts';
 
@@ -36,7 +37,7 @@ export class QueueScene implements AsyncDisposable {
     spec: Partial<QueueSpec> = {},
     keys?: number,
   ): Promise<QueueScene> {
-    const client = await connect(cluster.servers);
+    const client = await connect(cluster.servers, { connectTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS });
     await client.admin.createTopic({ name, partitions });
     await client.admin.ensureQueue({ topic: name, name, holdMs: 3_000, backoffMs: [20], maxDeliveries: 6, ...spec });
     return new QueueScene(cluster, name, client, keys);

@@ -21,7 +21,7 @@ process.stdin
   .resume()
   .unref();
 
-const client = await connect(servers);
+const client = await connect(servers, { connectTimeoutMs: 900_000 });
 const worker = client
   .topic(topic, utf8)
   .queue(topic)

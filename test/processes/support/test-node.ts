@@ -1,9 +1,30 @@
-/** A node process that runs the executable of this build. */
-import { NodeProcess, type NodeProcessOptions } from '../../../bin/crash-lab/node-process.ts';
+/** A node process that runs the executable of this build. Its waits follow test/support/eventually.ts. */
+import { type NodeExit, NodeProcess, type NodeProcessOptions } from '../../../bin/crash-lab/node-process.ts';
+import { eventually, hasDeadlines, within } from '../../support/eventually.ts';
 import { LOGDRIVE } from './command-line.ts';
+
+/** The longest delay of a timer. */
+const NEVER_MS = 2 ** 31 - 1;
 
 export class TestNode extends NodeProcess {
   constructor(options: Omit<NodeProcessOptions, 'executable'>) {
     super({ ...options, executable: LOGDRIVE });
+  }
+
+  override exited(timeoutMs?: number): Promise<NodeExit> {
+    if (hasDeadlines()) return super.exited(timeoutMs);
+    return within(super.exited(NEVER_MS), { what: `the end of ${this.id}; its log: ${this.log.slice(-2_000)}` });
+  }
+
+  override reportsReady(timeoutMs?: number): Promise<void> {
+    if (hasDeadlines()) return super.reportsReady(timeoutMs);
+    return within(super.reportsReady(NEVER_MS), { what: `${this.id} to report that it is ready` });
+  }
+
+  override async ready(timeoutMs?: number): Promise<void> {
+    if (hasDeadlines()) return super.ready(timeoutMs);
+    // With a timeout of zero, it checks once.
+    await eventually(() => !this.isRunning || super.ready(0).then(() => true), { what: `${this.id} to be ready` });
+    if (!this.isRunning) throw new Error(`${this.id} has ended; its log: ${this.log.slice(-4_000)}`);
   }
 }

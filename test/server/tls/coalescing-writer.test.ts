@@ -40,7 +40,7 @@ test('a client that does not read has few bytes encrypted, and receives all of t
     chunks.push(chunk);
     bytes += chunk.length;
   });
-  await until('all bytes arrive', () => bytes === FRAMES * FRAME_BYTES, 30_000);
+  await until('all bytes arrive', () => bytes === FRAMES * FRAME_BYTES);
   const all = Buffer.concat(chunks);
   for (let at = 0; at < FRAMES; at++) {
     expect([all[at * FRAME_BYTES], all[(at + 1) * FRAME_BYTES - 1]]).toEqual([at, at]);

@@ -21,11 +21,11 @@ function compare(seed: number, history: readonly HistoryEvent[]): boolean {
 }
 
 describe('the history checker and a brute-force search', () => {
-  test('accept the histories of a correct log', { timeout: 60_000 }, () => {
+  test('accept the histories of a correct log', () => {
     for (let seed = 1; seed <= GOOD; seed += 1) expect(compare(seed, goodHistory(new Prng(seed)))).toBe(true);
   });
 
-  test('agree on mutated histories of up to twelve calls', { timeout: 60_000 }, () => {
+  test('agree on mutated histories of up to twelve calls', () => {
     let bad = 0;
     for (let seed = 1; seed <= MUTATED; seed += 1) if (!compare(seed, mutatedHistory(new Prng(seed)))) bad += 1;
     // Both kinds came up often, or agreeing would mean little.

@@ -122,7 +122,7 @@ describe('a malformed history', () => {
   });
 });
 
-test('the time to check a history is proportional to its length', { tags: 'slow', timeout: 60_000 }, () => {
+test('the time to check a history is proportional to its length', { tags: 'slow' }, () => {
   // Appended and read ten at a time. An algorithm with quadratic time would need hours.
   const recorder = new Recorder();
   const count = amount(5_000, 20_000);

@@ -40,7 +40,7 @@ async function cutEverywhere(
   }
 }
 
-describe('a power cut or a kill at every disk call', { timeout: 120_000 }, () => {
+describe('a power cut or a kill at every disk call', () => {
   test('of packing beside appends keeps every acknowledged entry', async () => {
     const { disk: start, entries, plain } = await prepare('plain');
     let acknowledged: LogEntry[] = [];
@@ -103,7 +103,7 @@ describe('a power cut or a kill at every disk call', { timeout: 120_000 }, () =>
   });
 });
 
-describe('a failure at every disk call of packing', { timeout: 120_000 }, () => {
+describe('a failure at every disk call of packing', () => {
   const CHANGES: readonly Call['kind'][] = ['open', 'write', 'flush', 'rename', 'syncDirectory'];
 
   test.each(['ENOSPC', 'EIO'] as const)('%s loses nothing; a full disk fails only the packing', async (code) => {

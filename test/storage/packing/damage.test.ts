@@ -94,7 +94,7 @@ async function repairFromPeer(log: Log): Promise<void> {
 }
 
 describe('a damaged packed file', () => {
-  test('every changed byte is noticed, never returned, and repaired', { tags: 'slow', timeout: 300_000 }, async () => {
+  test('every changed byte is noticed, never returned, and repaired', { tags: 'slow' }, async () => {
     for (let position = 0; position < original.length; position += STRIDE) {
       // The short suite skips most of the padding of the first page, which is all alike.
       if (!IS_LONG && position > 256 && position < 4096 && position % 64 !== 0) continue;

@@ -99,15 +99,11 @@ describe.each([
     return failing !== undefined;
   }
 
-  test.each(Object.keys(SCENARIOS))(
-    '%s overwrites and loses nothing',
-    { tags: 'slow', timeout: 120_000 },
-    async (scenario) => {
-      for (const count of [1, 2, Number.POSITIVE_INFINITY]) {
-        let from = 0;
-        while (await run(scenario, from, count)) from++;
-        expect(from).toBeGreaterThan(5);
-      }
-    },
-  );
+  test.each(Object.keys(SCENARIOS))('%s overwrites and loses nothing', { tags: 'slow' }, async (scenario) => {
+    for (const count of [1, 2, Number.POSITIVE_INFINITY]) {
+      let from = 0;
+      while (await run(scenario, from, count)) from++;
+      expect(from).toBeGreaterThan(5);
+    }
+  });
 });
