@@ -3,9 +3,9 @@
  * all results in one history, and read everything back at the end.
  */
 
-import { HANG_MS } from '../../support/real-time.ts';
 import { Recorder } from '../../../bin/crash-lab/history/index.ts';
 import { type Client, connect, LogError } from '../../../src/client/index.ts';
+import { HANG_MS } from '../../support/real-time.ts';
 import type { TestNode } from './test-node.ts';
 
 /** Maximum number of records in flight for each writer. */
@@ -63,7 +63,10 @@ export class Load {
   }
 
   async #write(writer: string): Promise<void> {
-    const client = await connect(this.#options.servers.split(','), { connectTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS });
+    const client = await connect(this.#options.servers.split(','), {
+      connectTimeoutMs: HANG_MS,
+      requestTimeoutMs: HANG_MS,
+    });
     const producer = client.topic(this.#options.topic).producer();
     const inFlight = new Set<Promise<void>>();
     for (let n = 0; !this.#isStopping; n++) {
