@@ -1,20 +1,10 @@
 /**
  * One attempt of a job that uses steps or answers. It tracks the calls that have begun, so that the job stays with its
  * worker until they have ended, and it decides how the attempt ends.
- *
- * An unfinished wait throws, and from then on blocks the job. If another wait of its group is over, it may have lost a
- * race that cannot be seen from here. So its error is withheld while the handler makes progress. A handler that ends
- * meanwhile has not needed the wait, and cannot have swallowed its error.
- *
- * A handler that goes on long after the error was thrown has either caught it, or was busy outside of steps. Both look
- * the same, so the job waits, but wakes at once for an attempt that withholds the error for longer. A busy handler
- * finishes in that attempt. One that catches the error does so again, and keeps waiting.
  */
-import type { TimerHandle } from '../../base/env.ts';
 import { LogError, type WaitEvent, waitingReasonOf } from '../../protocol/index.ts';
 import type { Platform } from '../connection/platform.ts';
 import { type Races, WaitGroup } from './races.ts';
-import type { JobSteps } from './steps.ts';
 import type { WaitResult } from './waits.ts';
 
 export type Outcome = { readonly kind: 'done' } | { readonly kind: 'failed'; readonly error: unknown } | Waiting;
@@ -42,30 +32,14 @@ interface Miss extends Wait {
   readonly error: LogError;
 }
 
-/** A miss whose error has not been thrown yet. */
-interface Withheld {
-  readonly miss: Miss;
-  /** How many steps had failed when the wait began. */
-  readonly earlierErrors: number;
-  release(): void;
-}
-
-type AttemptEnv = Pick<Platform, 'clock' | 'timers' | 'warn'>;
-type StallStore = Pick<JobSteps, 'stallMs' | 'storeStall'>;
-
-/** At first, a handler that runs no step or wait for this long is taken to await a withheld miss. */
-const STALL_MS = 1_000;
-/** The factor by which a raised limit exceeds the time that the handler has needed. */
-const STALL_MARGIN = 4;
-/** A handler that reacts to an error within this many microtasks has awaited it. */
-const REACTION_MICROTASKS = 100;
 /** How deep a thrown value is searched for the error of a waitFor(). */
 const CAUSES_MAX = 8;
+const HIDDEN_RACE =
+  'If it has Promise.all() inside Promise.race(), pass a waitFor() or sleep() directly to that race, and call step() ' +
+  'right after the race, not inside it. Other nested races are not supported.';
 
 export class Attempt {
-  readonly #env: AttemptEnv;
-  readonly #store: StallStore;
-  readonly #endsMs: number | undefined;
+  readonly #platform: Pick<Platform, 'warn'>;
   /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
   readonly #lookups = new Set<Promise<unknown>>();
@@ -77,31 +51,15 @@ export class Attempt {
   /** The error for new calls, once the attempt accepts none. */
   #closed: LogError | undefined;
   #group: WaitGroup | undefined;
-  /** The calls that may be awaiting a group: they ran when its first wait was over, or when another one was awaited. */
-  readonly #enclosing = new Map<WaitGroup, Set<unknown>>();
-  readonly #withheld = new Set<Withheld>();
-  #stallTimer: TimerHandle | undefined;
-  /** When withheld misses began to block the job. */
-  #releasedMs: number | undefined;
-  /** How long after that the handler went on without them. */
-  #overrunMs: number | undefined;
-  #wakesAtOnce = false;
+  #hasRefusedStep = false;
 
-  /** @param endsMs When the handler times out. Undefined in a loop over jobs(), where nothing is withheld. */
-  constructor(env: AttemptEnv, store: StallStore, endsMs: number | undefined) {
-    this.#store = store;
-    this.#env = env;
-    this.#endsMs = endsMs;
+  constructor(platform: Pick<Platform, 'warn'>) {
+    this.#platform = platform;
   }
 
   /** The group of a wait that begins now. */
   currentGroup(): WaitGroup {
-    if (this.#group !== undefined) return this.#group;
-    const group: WaitGroup = new WaitGroup(() => this.#onAwaited(group));
-    this.#group = group;
-    void Promise.resolve().then(() => {
-      this.#group = undefined;
-    });
+    if (this.#group?.hasYielded !== false) this.#group = new WaitGroup();
     return this.#group;
   }
 
@@ -114,14 +72,10 @@ export class Attempt {
     return this.#openMisses.length > 0;
   }
 
-  get #openMisses(): readonly Miss[] {
-    return this.#misses.filter((miss) => this.#isOpen(miss));
-  }
-
   /** A miss does not count if an alternative in the same Promise.any() or Promise.race() has an answer. */
-  #isOpen({ races }: Miss): boolean {
-    const isWon = (race: unknown): boolean => this.#answered.some((wait) => wait.races.has(race));
-    return ![...races].some(isWon);
+  get #openMisses(): readonly Miss[] {
+    const isWon = (race: unknown): boolean => this.#answered.some(({ races }) => races.has(race));
+    return this.#misses.filter(({ races, group }) => ![...races].some(isWon) && !group.hasLostNestedRace(races));
   }
 
   isMiss(error: unknown): boolean {
@@ -129,35 +83,27 @@ export class Attempt {
   }
 
   async step<T>(run: () => Promise<T>): Promise<T> {
-    this.#noteOverrun();
     const refusal = this.#openMisses[0]?.error ?? this.#closed;
+    this.#hasRefusedStep ||= refusal !== undefined;
     if (refusal !== undefined) throw refusal;
+    this.#answered.at(-1)?.group.markProgress();
     const watched = run().catch((error: unknown) => {
       this.#stepFailed(error);
       throw error;
     });
-    return await this.#track(watched);
+    return await tracked(this.#running, watched);
   }
 
   waitFor(wait: Wait, lookUp: () => Promise<WaitResult>): Promise<unknown> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
-    return this.#track(this.#answer(wait, lookUp())).then(({ result }) => result);
+    this.#answered.at(-1)?.group.markProgress();
+    return tracked(this.#running, this.#answer(wait, lookUp()));
   }
 
   /** Refuses further calls. Resolves when those that have begun have ended. */
   async close(): Promise<void> {
     this.#closed ??= new LogError('NOT_HELD', 'This attempt of the job is over.');
-    this.#stallTimer?.cancel();
-    // If the job waits, these answers and deadlines wake it too, because their race may be undecided.
-    for (const withheld of this.#withheld) this.#release(withheld);
     await Promise.allSettled(this.#running);
-  }
-
-  /** Like close(), for a handler that is out of time. Resolves once a step that awaits a withheld miss has ended. */
-  async timeOut(): Promise<void> {
-    const hasWithheld = this.#withheld.size > 0;
-    void this.close();
-    if (hasWithheld) await handlerReaction();
   }
 
   /**
@@ -171,115 +117,40 @@ export class Attempt {
     const open = this.#openMisses;
     const needsAll = this.#misses.some((miss) => thrown.includes(miss.error) && !open.includes(miss));
     if (!needsAll && open.length === 0) return () => end;
-    if (!thrown.some((error) => this.isMiss(error))) this.#noteOverrun();
-    if (this.#overrunMs !== undefined && this.#closed === undefined) {
-      void tracked(this.#running, this.#raiseStallLimit(STALL_MS + this.#overrunMs));
+    const hasContinued = this.#hasRefusedStep || !thrown.some((error) => this.isMiss(error));
+    const isLoserThrown = this.#misses.some(
+      (miss) => thrown.includes(miss.error) && miss.group.hasLostNestedRace(miss.races),
+    );
+    if (isLoserThrown || (hasContinued && open.some(({ group }) => group.mayHideRace))) {
+      this.#platform.warn(
+        `logdrive: A job still ${reasonOf(needsAll ? this.#misses : open)}, although its handler went on. ${HIDDEN_RACE}`,
+      );
     }
     return () => {
       const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];
       // The step that failed may be the one that asks for the answer.
-      return this.#hiddenFailure ?? { ...waitingFor(misses), ...(this.#wakesAtOnce && { dueMs: 0 }) };
+      return this.#hiddenFailure ?? waitingFor(misses);
     };
   }
 
-  #noteOverrun(): void {
-    if (this.#releasedMs !== undefined) this.#overrunMs ??= this.#env.clock.monotonicMs() - this.#releasedMs;
-  }
-
-  /** The limit at least doubles, so a handler that catches the error soon stops raising it. */
-  async #raiseStallLimit(neededMs: number): Promise<void> {
-    const stallMs = Math.ceil(STALL_MARGIN * neededMs);
-    let remedy = 'Do not catch the error of a wait. After a nested Promise.race(), move slow work into a step.';
-    try {
-      if (stallMs >= 2 * this.#stallMs) {
-        await this.#store.storeStall(stallMs);
-        this.#wakesAtOnce = true;
-        return;
-      }
-    } catch (error) {
-      remedy += ` The steps of the job cannot be written: ${String(error)}`;
-    }
-    this.#env.warn(`logdrive: A job still ${reasonOf(this.#misses)}, although its handler went on. ${remedy}`);
-  }
-
-  get #stallMs(): number {
-    return this.#store.stallMs ?? STALL_MS;
-  }
-
-  /** @returns the answer, or the promise of a withheld miss, which no longer counts as running. */
-  async #answer(wait: Wait, lookup: Promise<WaitResult>): Promise<{ readonly result: unknown }> {
-    const { group, races } = wait;
+  async #answer(wait: Wait, lookup: Promise<WaitResult>): Promise<unknown> {
     const earlierErrors = this.#stepErrors.length;
     const answer = await tracked(this.#lookups, lookup);
     if (answer.isOver) {
       this.#answered.push(wait);
-      group.markOver(races);
-      if (!this.#enclosing.has(group)) this.#enclosing.set(group, new Set(this.#running));
-      return { result: answer.value };
+      wait.group.markOver(wait.races);
+      return answer.value;
     }
     // Answers come before misses, so that Promise.race() does not depend on which read is faster.
     await Promise.allSettled(this.#lookups);
     const error = new LogError('NOT_HELD', `The job ${reasonOf([wait])}: this attempt is over.`);
-    const miss = { ...wait, dueMs: answer.dueMs, error };
-    if (this.#endsMs !== undefined && this.#closed === undefined && group.mayContinue && this.#isOpen(miss)) {
-      const result = new Promise((_, reject) =>
-        this.#withheld.add({ miss, earlierErrors, release: () => reject(error) }),
-      );
-      return { result };
-    }
-    this.#misses.push(miss);
-    this.#keepFailureSince(earlierErrors);
-    throw error;
-  }
-
-  /** The outcome must not depend on whether a step fails just before a wait throws or just after. */
-  #keepFailureSince(earlierErrors: number): void {
-    if (this.#stepErrors.length > earlierErrors && this.isBlocked) {
+    this.#misses.push({ ...wait, dueMs: answer.dueMs, error });
+    wait.group.markThrown();
+    // The outcome must not depend on whether a step fails just before the lookup ends or just after.
+    if (this.isBlocked && this.#stepErrors.length > earlierErrors) {
       this.#hiddenFailure ??= { kind: 'failed', error: this.#stepErrors[earlierErrors] };
     }
-  }
-
-  #track<T>(call: Promise<T>): Promise<T> {
-    const restartTimer = (): void => this.#restartStallTimer();
-    tracked(this.#running, call).then(restartTimer, restartTimer);
-    return call;
-  }
-
-  #onAwaited(group: WaitGroup): void {
-    const enclosing = this.#enclosing.get(group);
-    if (enclosing === undefined) return;
-    const { size } = enclosing;
-    for (const call of this.#running) enclosing.add(call);
-    if (enclosing.size > size) this.#restartStallTimer();
-  }
-
-  #restartStallTimer(): void {
-    this.#stallTimer?.cancel();
-    if (this.#withheld.size === 0) return;
-    const { clock, timers } = this.#env;
-    // The job must begin to wait before its handler times out.
-    const stallMs = Math.min(this.#stallMs, Math.max(0, this.#endsMs! - clock.monotonicMs()) / 2);
-    this.#stallTimer = timers.after(stallMs, () => void this.#releaseStalled());
-  }
-
-  async #releaseStalled(): Promise<void> {
-    const running = [...this.#running];
-    const stalled = [...this.#withheld].filter(({ miss }) =>
-      running.every((call) => this.#enclosing.get(miss.group)!.has(call)),
-    );
-    for (const withheld of stalled) {
-      this.#release(withheld);
-      this.#keepFailureSince(withheld.earlierErrors);
-    }
-    if (stalled.length === 0) return;
-    await handlerReaction();
-    this.#releasedMs ??= this.#env.clock.monotonicMs();
-  }
-
-  #release(withheld: Withheld): void {
-    this.#withheld.delete(withheld);
-    this.#misses.push(withheld.miss);
-    withheld.release();
+    throw error;
   }
 
   #stepFailed(error: unknown): void {
@@ -288,11 +159,6 @@ export class Attempt {
     this.#stepErrors.push(error);
     if (this.isBlocked || this.#closed !== undefined) this.#hiddenFailure ??= { kind: 'failed', error };
   }
-}
-
-/** Lets a handler react to an error. The next event-loop tick would be too late: its other work may end before it. */
-async function handlerReaction(): Promise<void> {
-  for (let left = REACTION_MICROTASKS; left > 0; left -= 1) await Promise.resolve();
 }
 
 function waitingFor(misses: readonly Miss[]): Waiting {

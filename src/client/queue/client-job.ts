@@ -113,8 +113,8 @@ export class ClientJob<V, K> implements Job<V, K> {
   #attempt: Attempt | undefined;
   /** Whether the settlement is decided, but waits for running steps. */
   #isDeferred = false;
-  /** The monotonic time at which the handler times out. Undefined in a loop over jobs(), which has no handler. */
-  handlerEndsMs: number | undefined;
+  /** Whether a worker ends the attempt when the handler ends. In a loop over jobs(), nothing marks that moment. */
+  hasHandler = false;
 
   constructor(record: LogRecord<V, K>, held: HeldJob, origin: JobOrigin, holder: JobHolder) {
     this.topic = record.topic;
@@ -170,10 +170,12 @@ export class ClientJob<V, K> implements Job<V, K> {
   /** @param checked Checks the arguments. Its error rejects the result. */
   #wait<T>(checked: () => WaitCall): Promise<T> {
     const [races, group] = [new Set<unknown>(), this.#ownAttempt.currentGroup()];
-    return group.watch(this.#resultOf<T>(checked, { races, group }), races);
+    // The handler may await this wait only later. Until then, its miss must not be an unhandled rejection.
+    const result: Promise<T> = this.#resultOf<T>(checked, { races, group }, () => void result.catch(() => undefined));
+    return group.watch(result, races);
   }
 
-  async #resultOf<T>(checked: () => WaitCall, combined: Pick<Wait, 'races' | 'group'>): Promise<T> {
+  async #resultOf<T>(checked: () => WaitCall, combined: Pick<Wait, 'races' | 'group'>, onMiss: () => void): Promise<T> {
     const call = checked();
     const attempt = this.#ownAttempt;
     const waits = this.#waits ?? new JobWaits(this.#ownSteps, this.#origin.host.platform.timers, () => this.#clusterMs);
@@ -181,7 +183,8 @@ export class ClientJob<V, K> implements Job<V, K> {
     try {
       return (await attempt.waitFor({ ...call, ...combined }, () => waits.lookUp(call))) as T;
     } catch (error) {
-      if (this.handlerEndsMs === undefined && !this.#isDecided && attempt.isMiss(error)) {
+      if (attempt.isMiss(error)) onMiss();
+      if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
         const outcome = attempt.outcomeAfter({ kind: 'failed', error });
         this.#defer(attempt, () => (attempt.isIdle ? this.end(outcome()) : this.#endUnfinished()));
       }
@@ -203,7 +206,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get #ownAttempt(): Attempt {
-    this.#attempt ??= new Attempt(this.#origin.host.platform, this.#ownSteps, this.handlerEndsMs);
+    this.#attempt ??= new Attempt(this.#origin.host.platform);
     return this.#attempt;
   }
 
@@ -217,7 +220,8 @@ export class ClientJob<V, K> implements Job<V, K> {
 
   #postponeFor({ reason, dueMs }: Waiting): Promise<void> {
     this.abort(new LogError('NOT_HELD', `The job ${reason}: this attempt is over.`));
-    // The cluster needs the whole reason for the names. It finds answers by the job's offset, not by an origin header.
+    // The cluster finds answers by the job's offset, not by an origin header. If the reason is cut, the leader lifts
+    // the delay only after it has read the other names from the steps.
     const hasOwnId = this.id === jobIdOf({ offset: this.offset, headers: [] }, this.#held.source);
     const isUntilAnswered = hasOwnId && reason.length <= REASON_CHARS_MAX;
     const leftMs = Math.max(1, dueMs - this.#clusterMs);
@@ -311,8 +315,7 @@ export class ClientJob<V, K> implements Job<V, K> {
       timer?.cancel();
       if (!this.isSettled && !this.isLost) settle();
     };
-    const timer =
-      this.handlerEndsMs !== undefined ? undefined : this.#origin.host.platform.timers.after(LOOP_STEPS_MS, finish);
+    const timer = this.hasHandler ? undefined : this.#origin.host.platform.timers.after(LOOP_STEPS_MS, finish);
     void attempt.close().then(finish);
     if (attempt.isIdle || this.signal.aborted) finish();
     else onAbort(this.signal, finish);

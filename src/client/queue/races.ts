@@ -2,69 +2,114 @@
  * Finds out how a handler combines its waits. A handler that returns normally after a Promise.race() looks the same
  * from outside as one that has swallowed the rejection of a Promise.all(). The difference is in the calls of then():
  * race() and any() pass one resolve function to all their promises, and all() passes only one reject function to all.
- * What becomes of the combined promise is invisible.
+ *
+ * What becomes of a combined promise is invisible. But arguments are evaluated first, so an all() inside a race is
+ * called just before that race. It counts as a member if the race has no second wait to race against, or if the handler
+ * gets past the race before any wait has thrown.
  */
 
 /** The resolve functions of the combinators that one wait takes part in. It also identifies that wait. */
 export type Races = Set<unknown>;
 
-interface Combinator {
-  readonly waits: Set<Races>;
-  readonly resolvers: Set<unknown>;
+/** The waits that were passed to one combinator. */
+type Members = Set<Races>;
+
+interface Race {
+  readonly waits: Members;
+  /** The calls of all() since the previous race. */
+  readonly alls: readonly Members[];
+  /** Whether the handler has continued after a member was over, and before any wait threw. */
+  isPassed: boolean;
 }
+
+/** The stack frame of a built-in combinator, in V8 or JavaScriptCore. */
+const COMBINATOR_FRAME = /\b(all|any|race)(?: \((?:<anonymous>|native)|@\[native code\])/;
 
 /** Waits that began together, before the handler yielded. */
 export class WaitGroup {
-  /** The combinators by their reject function. */
-  readonly #combinators = new Map<unknown, Combinator>();
-  readonly #over = new Set<Races>();
-  #mayContinue: boolean | undefined;
-  readonly #onAwaited: () => void;
+  /** The calls of all() by their reject function, and the races by their resolve function. */
+  readonly #alls = new Map<unknown, Members>();
+  readonly #races = new Map<unknown, Race>();
+  readonly #allsSinceRace: Members[] = [];
+  readonly #over: Members = new Set();
+  #hasYielded = false;
+  #hasThrown = false;
 
-  /** @param onAwaited Called when the handler awaits, or calls then() on, a wait that is not over. */
-  constructor(onAwaited: () => void) {
-    this.#onAwaited = onAwaited;
+  constructor() {
+    void Promise.resolve().then(() => {
+      this.#hasYielded = true;
+    });
+  }
+
+  get hasYielded(): boolean {
+    return this.#hasYielded;
   }
 
   /** Records each combinator that the promise of a wait, or one derived from it by then(), takes part in. */
-  watch<T>(promise: Promise<T>, races: Races): Promise<T> {
+  watch<T>(promise: Promise<T>, wait: Races): Promise<T> {
     const then = (onValue?: (value: T) => unknown, onError?: (error: unknown) => unknown): Promise<unknown> => {
       if (isBuiltIn(onValue)) {
-        const { waits = new Set<Races>(), resolvers = new Set() } = this.#combinators.get(onError) ?? {};
-        this.#combinators.set(onError, { waits: waits.add(races), resolvers: resolvers.add(onValue) });
-        races.add(onValue);
+        wait.add(onValue);
+        if (!this.#hasYielded) this.#membersOf(onValue, onError)?.add(wait);
       }
-      return this.watch(Promise.prototype.then.call(promise, onValue, onError), races);
+      return this.watch(Promise.prototype.then.call(promise, onValue, onError), wait);
     };
-    // `await` bypasses then(), but both read the promise's constructor.
-    const get = (): PromiseConstructor => {
-      if (!this.#over.has(races)) this.#onAwaited();
-      return Promise;
-    };
-    const prototype: object = Object.create(Promise.prototype, { constructor: { get } });
     // An own `then` property would turn off the fast paths of V8 for all promises of the process.
-    return Object.setPrototypeOf(promise, Object.assign(prototype, { then }));
+    return Object.setPrototypeOf(promise, Object.assign(Object.create(Promise.prototype), { then }));
+  }
+
+  #membersOf(resolve: unknown, reject: unknown): Members | undefined {
+    const known = this.#races.get(resolve)?.waits ?? this.#alls.get(reject);
+    if (known !== undefined) return known;
+    // With a single wait among its members, only the stack tells a race from an all().
+    const kind = COMBINATOR_FRAME.exec(String(new Error().stack))?.[1];
+    if (kind === undefined) return undefined;
+    const waits: Members = new Set();
+    if (kind === 'all') {
+      this.#alls.set(reject, waits);
+      this.#allsSinceRace.push(waits);
+    } else this.#races.set(resolve, { waits, alls: this.#allsSinceRace.splice(0), isPassed: false });
+    return waits;
   }
 
   markOver(wait: Races): void {
     this.#over.add(wait);
-    this.#mayContinue = undefined;
   }
 
-  /** Whether the handler may get past the group: a wait is over that is not just part of an incomplete all(). */
-  get mayContinue(): boolean {
-    if (this.#mayContinue !== undefined) return this.#mayContinue;
-    const alls = [...this.#combinators.values()].filter(isAll).map(({ waits }) => [...waits]);
-    const inAll = new Set(alls.flat());
-    this.#mayContinue =
-      alls.some((waits) => waits.every((wait) => this.#over.has(wait))) ||
-      [...this.#over].some((wait) => !inAll.has(wait) || wait.size > 1);
-    return this.#mayContinue;
+  markThrown(): void {
+    this.#hasThrown = true;
   }
-}
 
-function isAll({ resolvers }: Combinator): boolean {
-  return resolvers.size > 1;
+  /** Notes that the handler begins another step or wait. */
+  markProgress(): void {
+    if (this.#hasThrown) return;
+    for (const race of this.#races.values()) {
+      race.isPassed ||= this.#isAnyOver(race.waits) || race.alls.some((all) => this.#isAllOver(all));
+    }
+  }
+
+  /** Whether the wait belongs to a decided race that contains an all(). */
+  hasLostNestedRace(wait: Races): boolean {
+    return [...this.#races.values()].some(({ waits, alls, isPassed }) => {
+      if (alls.length === 0 || ![waits, ...alls].some((members) => members.has(wait))) return false;
+      // The calls of all() may be nested in each other, so one that is over proves nothing by itself.
+      return isPassed || (waits.size === 1 && (this.#isAnyOver(waits) || alls.every((all) => this.#isAllOver(all))));
+    });
+  }
+
+  /** Whether an invisible race may be decided: a wait is over that is not part of an unfinished all(). */
+  get mayHideRace(): boolean {
+    const unfinished = [...this.#alls.values()].filter((all) => !this.#isAllOver(all));
+    return [...this.#over].some((wait) => wait.size > 0 && !unfinished.some((all) => all.has(wait)));
+  }
+
+  #isAnyOver(waits: Members): boolean {
+    return [...waits].some((wait) => this.#over.has(wait));
+  }
+
+  #isAllOver(waits: Members): boolean {
+    return [...waits].every((wait) => this.#over.has(wait));
+  }
 }
 
 /**

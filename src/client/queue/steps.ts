@@ -56,8 +56,6 @@ interface Entry {
   readonly result?: unknown;
   /** Workers of 0.3.0 ignore this field. */
   readonly waits?: readonly WaitEvent[];
-  /** See JobSteps.stallMs. Workers before 0.5.0 ignore this field. */
-  readonly stallMs?: number;
 }
 
 /** The first record of an answer's stream. */
@@ -96,7 +94,6 @@ export class JobSteps {
   readonly #done = new Map<string, unknown>();
   readonly #deadlines = new Map<string, number | undefined>();
   readonly #ends = new Map<string, number>();
-  #stallMs: number | undefined;
   /** Steps that this attempt has begun, and that have not failed. */
   readonly #begun = new Set<string>();
   /** The stream's version after the claim. Undefined before the claim, and after an append with an unknown outcome. */
@@ -191,18 +188,6 @@ export class JobSteps {
     });
   }
 
-  /** How long the handler may work outside of steps after a nested race, if an attempt has raised that limit. */
-  get stallMs(): number | undefined {
-    return this.#stallMs;
-  }
-
-  storeStall(stallMs: number): Promise<void> {
-    return this.#inTurn(async () => {
-      await this.#claim();
-      await this.#append(encodeStored({ stallMs } satisfies Entry));
-    });
-  }
-
   /** Deletes the job's streams once it is done. The topic's retention removes those that cannot be deleted then. */
   forgetAfter(done: Promise<void>): void {
     const { heldUntilMs } = this.#job;
@@ -273,8 +258,7 @@ export class JobSteps {
   }
 
   #learn(entry: Uint8Array): void {
-    const { step, result, waits = [], stallMs } = decodeStored(entry) as Entry;
-    if (stallMs !== undefined) this.#stallMs = stallMs;
+    const { step, result, waits = [] } = decodeStored(entry) as Entry;
     if (step !== undefined) this.#done.set(step, result);
     for (const event of waits) {
       const key = keyOfWait(event);

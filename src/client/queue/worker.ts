@@ -241,7 +241,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   #begin(job: ClientJob<V, K>): void {
     this.#running += 1;
     const begunMs = this.#host.platform.clock.monotonicMs();
-    job.handlerEndsMs = begunMs + this.#options.timeoutMs;
+    job.hasHandler = true;
     let result: unknown;
     let isAsync = true;
     try {
@@ -261,19 +261,15 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     return new Promise((resolve) => {
       /** Set when the handler has ended. */
       let outcome: (() => Outcome) | undefined;
-      let isFinished = false;
-      const timeOut = async (): Promise<void> => {
+      const timer = this.#host.platform.timers.after(timeoutMs, () => {
         const error = new LogError('TIMEOUT', `The handler took longer than ${timeoutMs} ms.`);
         const known = outcome?.();
-        if (job.attempt !== undefined) await job.attempt.timeOut();
-        if (isFinished) return;
+        void job.attempt?.close();
         job.abort(error);
         // A job does not wait for an answer while the step that asks for it may be unfinished.
         resolve(known === undefined || known.kind === 'waiting' ? { kind: 'failed', error } : known);
-      };
-      const timer = this.#host.platform.timers.after(timeoutMs, () => void timeOut());
+      });
       const finish = (final: Outcome): void => {
-        isFinished = true;
         timer.cancel();
         resolve(final);
       };

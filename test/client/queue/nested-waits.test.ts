@@ -1,6 +1,7 @@
 /** Waits in nested combinators, on a real broker in memory. */
 // @module-tag slow
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { nodePlatform } from '../../../src/client/connection/platform-node.ts';
 import { type Job, utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
@@ -46,8 +47,6 @@ async function scene(flow: Flow, answers: readonly string[] = [], timeoutMs = 60
 const RACES: [string, Flow][] = [
   ['all() in race()', (job) => Promise.race([both(job), deadline(job)])],
   ['all() in any()', (job) => Promise.any([deadline(job), both(job)])],
-  ['two all() in race()', (job) => Promise.race([both(job), Promise.all([deadline(job), job.sleep('now', 0)])])],
-  ['async functions in race()', (job) => Promise.race([both, deadline].map(async (flow) => await flow(job)))],
 ];
 
 test.each(RACES)('%s ends at the deadline if an answer is missing', async (_, flow) => {
@@ -62,6 +61,26 @@ test.each(RACES)('%s ends before the deadline with all answers', async (_, flow)
   const { results, failures, reaches } = await scene(flow, ['ann', 'bob']);
   await reaches('completed');
   expect([results, failures]).toEqual([[['ann', 'bob']], []]);
+});
+
+test.each([[['ann', 'bob']], [['canceled']]])(
+  'all() beside two waits in race() ends with the answers %j',
+  async (answers) => {
+    const { results, reaches } = await scene(
+      (job) => Promise.race([both(job), job.waitFor('canceled'), deadline(job)]),
+      answers,
+    );
+    await reaches('completed');
+    expect(results.flat()).toEqual(answers);
+  },
+);
+
+test('a race without a wait of its own keeps waiting, and a warning names the combination', async () => {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const { reaches } = await scene((job) => Promise.race([both(job), Promise.all([job.sleep('now', 0)])]));
+  await reaches('postponed');
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('Promise.all() inside Promise.race()')]]);
 });
 
 test('the winner of a race may run a slow step in then()', async () => {
@@ -93,6 +112,8 @@ test('race() in all() begins to wait before a short timeoutMs ends the handler',
 
 test.each<[string, Flow]>([
   ['race() in all()', raceAndBob],
+  ['all() and race() in all()', (job) => Promise.all([both(job), Promise.race([job.sleep('now', 0), deadline(job)])])],
+  ['an undecided race', (job) => Promise.race([both(job), deadline(job)])],
   ['all() in all()', (job) => Promise.all([both(job), job.sleep('now', 0)])],
 ])('%s with a slow catch keeps waiting, without failing or spinning', async (_, flow) => {
   let caught = 0;
@@ -103,16 +124,16 @@ test.each<[string, Flow]>([
   const { queue, id, results, failures, reaches } = await scene((job) => flow(job).catch(swallow), ['ann']);
   await pause(30_000);
   expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
-  expect([caught, results, failures]).toEqual([2, [], []]);
+  expect([caught, results, failures]).toEqual([1, [], []]);
   await queue.answer(id, 'bob', 'bob');
   await reaches('completed');
 });
 
-test.each(RACES.flatMap(([name, flow]) => [1_000, 1_001, 12_000].map((ms) => [name, ms, flow] as const)))(
+test.each(RACES.flatMap(([name, flow]) => [1, 50_000].map((ms) => [name, ms, flow] as const)))(
   '%s ends although %i ms of work outside of steps follow',
   async (_, ms, flow) => {
     const { results, failures, reaches } = await scene((job) => flow(job).then(() => pause(ms)), ['ann', 'bob']);
-    await pause(2 * ms + 1_000);
+    await pause(ms + 1_000);
     expect([results.length, failures]).toEqual([1, []]);
     await reaches('completed');
   },
@@ -155,13 +176,13 @@ test.each<[string, (wait: Promise<unknown>) => unknown]>([
   expect([results, failures]).toEqual([['bob'], []]);
 });
 
-test('a step that awaits an earlier wrapped wait makes the job wait, not fail', async () => {
+test('a step that awaits an earlier wrapped wait makes the job wait at once', async () => {
   const flow: Flow = async (job) => {
     const [ann, bob] = ['ann', 'bob'].map(async (name) => await job.waitFor(name));
     await ann;
     return await job.step('use', async () => await bob);
   };
-  const { queue, id, results, failures, reaches } = await scene(flow, ['ann'], 3_000);
+  const { queue, id, results, failures, reaches } = await scene(flow, ['ann'], DAY_MS);
   expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"', attempts: [] });
   await queue.answer(id, 'bob', 'bob');
   await reaches('completed');
