@@ -132,7 +132,7 @@ export class JobOperations {
 
   /**
    * Each answer is stored in its own stream, whose first record counts, even if that is a timeout. It is stored before
-   * the job is woken. If this node dies in between, the leader's next sweep finds the answer.
+   * the job is woken. If this node dies in between, the leader finds the answer by itself.
    */
   async answer({ topic: name, queue, job: id, name: question, value }: FieldsOf<'answerJob'>): Promise<Answered> {
     const topic = this.#context.routes.topic({ name });
@@ -141,7 +141,7 @@ export class JobOperations {
     const job = canonicalJobId(id);
     await this.#context.jobsLevel.raise();
     const { groupId } = topic.partitions[partition]!;
-    // With `max` 0 this only reads the state of the job.
+    // With `max` 0 this reads the state of the job, and announces the answer.
     const wake = async (max: number): Promise<AnswerOf<'change-jobs', QueueCalls>> => {
       const wanted = { offset, state: 'postponed', from: 0, to: '', max } as const;
       const deadlineMs = this.#context.env.clock.monotonicMs() + REQUEST_MS;

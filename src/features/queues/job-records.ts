@@ -100,9 +100,11 @@ export async function withKeys(
       }
     } catch (error) {
       if (!LogError.is(error) || error.code !== 'TRIMMED') throw error;
-      const record = await recordInLetter(context, job);
-      if (record !== undefined) keys.set(`${partition}-${job.offset}`, keyField(record.key));
     }
+    if (keys.has(`${partition}-${job.offset}`)) return;
+    // The record is trimmed or erased.
+    const record = await recordInLetter(context, job);
+    if (record !== undefined) keys.set(`${partition}-${job.offset}`, keyField(record.key));
   };
   for (const row of jobs) {
     if (time.nowMs > untilMs) break;

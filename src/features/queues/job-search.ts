@@ -1,6 +1,6 @@
 /**
  * Finds the jobs of a key, on any node. There is no index, so it reads the partitions backward, beginning with the one
- * that the key hashes to. The dead-letter topic comes last, for jobs whose records retention has removed.
+ * that the key hashes to. The dead-letter topic comes last, for jobs whose records are trimmed or erased.
  */
 import type { ReadResult } from '../../broker/api.ts';
 import { recordsOf } from '../../broker/stored-records.ts';
@@ -170,15 +170,26 @@ async function jobsOfLetters(
   const found: ListedJob[] = [];
   for (const partition of new Set(positions.map((position) => position.partition))) {
     const rows = positions.filter((position) => position.partition === partition);
-    const { earliest } = await boundsOf(context, { topic, partition });
-    const trimmed = [...new Set(rows.map(({ offset }) => offset))].filter((offset) => offset < earliest);
-    for (const job of trimmed.length === 0 ? [] : await inspectJobs(context, topic, partition, queue, trimmed)) {
+    const offsets = [...new Set(rows.map(({ offset }) => offset))];
+    for (const job of await inspectJobs(context, topic, partition, queue, offsets)) {
       // A job that has died several times has several dead letters, of which it names the last.
       const isNamed = job.copy?.group === groupId && letterOffsets.has(job.copy.offset);
-      if (isNamed) found.push(listed(context, topic, partition, job));
+      if (isNamed && !(await hasRecord(context, { topic, partition }, job.offset)))
+        found.push(listed(context, topic, partition, job));
     }
   }
   return found;
+}
+
+async function hasRecord(context: QueueContext, { topic, partition }: Source, offset: number): Promise<boolean> {
+  try {
+    const start = { kind: 'offset', offset } as const;
+    const { batches } = await readLog(context, { topic: { id: topic.id }, partition, start, bytesMax: 1 });
+    return batches.some((batch) => recordsOf(batch)?.has(offset));
+  } catch (error) {
+    if (!LogError.is(error) || error.code !== 'TRIMMED') throw error;
+    return false;
+  }
 }
 
 function listed(context: QueueContext, topic: CatalogTopic, partition: number, inspected: InspectedJob): ListedJob {

@@ -77,6 +77,28 @@ export async function readTimeline(
   return { steps, omission };
 }
 
+/** The names of the waits that a job has begun and not ended. Empty if its steps are missing or too large. */
+export async function readOpenWaits(
+  context: QueueContext,
+  topic: string,
+  queue: string,
+  job: string,
+): Promise<readonly string[]> {
+  const stepsTopic = context.host.catalog.topic(stepsTopicOf(topic));
+  if (stepsTopic?.streams !== true) return [];
+  const open = new Set<string>();
+  let bytes = 0;
+  for await (const stored of recordsIn(context, stepsTopic, stepsStreamOf(queue, job))) {
+    bytes += stored.value.length;
+    if (bytes > STREAM_BYTES_MAX) return [];
+    for (const { name, end } of eventsOf(stored).filter(({ kind }) => kind === 'wait')) {
+      if (end === undefined) open.add(name!);
+      else open.delete(name!);
+    }
+  }
+  return [...open];
+}
+
 async function* recordsIn(context: QueueContext, topic: CatalogTopic, stream: string): AsyncGenerator<Stored> {
   const name = Buffer.from(stream);
   if (name.length > STREAM_NAME_BYTES_MAX) return;

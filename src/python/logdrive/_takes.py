@@ -37,8 +37,9 @@ class Takes:
         #: Sent back to the node, because a recreated topic reuses the offsets and grants of this worker's jobs.
         #: None while the node may be of 0.3.0, which refuses `topicId` and `error`.
         self._topic_id: int | None = None
-        #: Nodes of 0.4.0 refuse `partial` and `resend`.
+        #: Nodes of 0.4.0 refuse `partial`, `resend` and `sequence`.
         self._is_node_current = True
+        self._sequence = 0
         self._settle_bytes = _SETTLE_BYTES
 
     def can_settle(self, leases: Collection[Lease]) -> bool:
@@ -58,7 +59,8 @@ class Takes:
             if self._topic_id is not None:
                 body["topicId"] = self._topic_id
             if self._is_node_current:
-                body |= {"partial": not is_last, "resend": True}
+                self._sequence += 1
+                body |= {"partial": not is_last, "resend": True, "sequence": self._sequence}
             request = Request("POST", self._path, body, idempotent=True, wait_ms=wait_ms, is_canceled=is_canceled)
             try:
                 response: Json = await self._transport.send(request)

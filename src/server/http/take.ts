@@ -77,6 +77,8 @@ interface TakeFields {
   readonly partial: boolean;
   /** The worker lists or settles every job that it has started, so any other may be sent again. */
   readonly mayResend: boolean;
+  /** Increases with each request of the worker, so that the leader recognizes one that was overtaken. */
+  readonly sequence: number | undefined;
 }
 
 interface TakenJob extends JobRef {
@@ -128,7 +130,7 @@ class Taking {
   readonly #broker: BrokerApi;
   readonly #env: Env;
   readonly #names: QueueNames;
-  readonly #worker: Pick<TakeFields, 'worker' | 'workerName' | 'mayResend'>;
+  readonly #worker: Pick<TakeFields, 'worker' | 'workerName' | 'mayResend' | 'sequence'>;
   readonly #partitions: readonly number[];
   readonly #max: number;
   readonly #isPartial: boolean;
@@ -157,13 +159,13 @@ class Taking {
   constructor(
     { broker, env }: TakeDependencies,
     names: QueueNames,
-    { worker, workerName, held, settle, max, partial, mayResend }: TakeFields,
+    { worker, workerName, held, settle, max, partial, mayResend, sequence }: TakeFields,
     partitions: readonly number[],
   ) {
     this.#broker = broker;
     this.#env = env;
     this.#names = names;
-    this.#worker = { worker, workerName, mayResend };
+    this.#worker = { worker, workerName, mayResend, sequence };
     this.#partitions = partitions;
     this.#isPartial = partial && partitions.length > 1;
     this.#unsettled = [...settle];
@@ -338,9 +340,20 @@ const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return
 /** @throws LogError INVALID */
 async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
-  const allowed = ['worker', 'topicId', 'partition', 'held', 'settle', 'max', 'waitMs', 'partial', 'resend'];
+  const allowed = [
+    'worker',
+    'topicId',
+    'partition',
+    'held',
+    'settle',
+    'max',
+    'waitMs',
+    'partial',
+    'resend',
+    'sequence',
+  ];
   const given = objectOf(parseJson(bytes), allowed, 'the body');
-  const { worker, topicId, partition, held, settle, max, waitMs, partial, resend } = given;
+  const { worker, topicId, partition, held, settle, max, waitMs, partial, resend, sequence } = given;
   const workerName = FIELD_CHECKS.text(worker, 'worker');
   return {
     worker: idOf(workerName),
@@ -353,6 +366,7 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
     partial: partial !== undefined && FIELD_CHECKS.flag(partial, 'partial'),
     mayResend: resend !== undefined && FIELD_CHECKS.flag(resend, 'resend'),
+    sequence: sequence === undefined ? undefined : integerOf(sequence, 'sequence', 1),
   };
 }
 

@@ -16,6 +16,8 @@ const deadline: Flow = (job) => job.sleep('deadline', DAY_MS);
 
 /** Runs one job through the flow and two steps. */
 async function scene(flow: Flow, answers: readonly string[] = [], timeoutMs = 60_000) {
+  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
   const broker = await testBroker();
   onTestFinished(() => broker.stop());
   const client = broker.client();
@@ -41,7 +43,7 @@ async function scene(flow: Flow, answers: readonly string[] = [], timeoutMs = 60
       },
       { what: `the job is ${state}` },
     );
-  return { broker, queue, id, results, failures, reaches };
+  return { broker, queue, id, results, failures, reaches, warn };
 }
 
 const RACES: [string, Flow][] = [
@@ -75,20 +77,16 @@ test.each([[['ann', 'bob']], [['canceled']]])(
   },
 );
 
-test('a race without a wait of its own keeps waiting, and a warning names the combination', async () => {
-  const warn = vi.spyOn(nodePlatform, 'warn').mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
-  const { reaches } = await scene((job) => Promise.race([both(job), Promise.all([job.sleep('now', 0)])]));
+test.each<[string, Flow]>([
+  ['without a wait of its own', (job) => Promise.race([both(job), Promise.all([deadline(job)])])],
+  [
+    'whose winner runs a step',
+    (job) => Promise.race([both(job).then(() => job.step('slow', () => pause(1_500))), deadline(job)]),
+  ],
+])('a race %s keeps waiting, and a warning names the combination', async (_, flow) => {
+  const { reaches, warn } = await scene(flow, ['ann', 'bob']);
   await reaches('postponed');
   expect(warn.mock.calls).toEqual([[expect.stringContaining('Promise.all() inside Promise.race()')]]);
-});
-
-test('the winner of a race may run a slow step in then()', async () => {
-  const { reaches } = await scene(
-    (job) => Promise.race([both(job).then(() => job.step('slow', () => pause(1_500))), job.waitFor('canceled')]),
-    ['ann', 'bob'],
-  );
-  expect(await reaches('completed')).toMatchObject({ attempts: [] });
 });
 
 const raceAndBob: Flow = (job) => Promise.all([Promise.race([job.waitFor('ann'), deadline(job)]), job.waitFor('bob')]);
@@ -195,4 +193,15 @@ test('a step that hangs after a nested race times out', async () => {
   const { failures, reaches } = await scene(flow, ['ann', 'bob'], 3_000);
   await reaches('postponed');
   expect(failures).toEqual([expect.stringContaining('took longer than 3000 ms')]);
+});
+
+test('a race of more names than fit into a reason does not wake hourly, and its last name wakes it', async () => {
+  const names = Array.from({ length: 40 }, (_, at) => String(at).padStart(100, '0'));
+  const flow = vi.fn<Flow>((job) => Promise.race(names.map((name) => job.waitFor(name))));
+  const { broker, queue, id, results, reaches } = await scene(flow);
+  await reaches('postponed');
+  await broker.advance(DAY_MS);
+  expect(await queue.answer(id, names.at(-1)!, 'last')).toMatchObject({ wasWaiting: true });
+  await reaches('completed');
+  expect([results, flow.mock.calls.length]).toEqual([['last'], 2]);
 });

@@ -371,15 +371,42 @@ test('a removed job that its worker never received frees its key after two lease
   expect([await poll(), await poll(), await poll(), await poll()]).toEqual([[], [], [], ['a2']]);
 });
 
-test('a removed job blocks its key while the response that tells its HTTP worker is pending', async () => {
-  const cluster = await withQueue(0, { order: 'key', holdMs: 60_000 });
+function httpWorker(cluster: SimCluster): (fields: object) => Promise<unknown> {
   const env = simEnv(cluster.time, 1, []);
   const dependencies = { broker: cluster.broker('n1'), env, turns: new ReadScheduler(env), onRead: () => undefined };
-  const overHttp = async (fields: object): Promise<unknown> => {
+  return async (fields: object): Promise<unknown> => {
     const body = Buffer.from(JSON.stringify({ worker: A, ...fields }));
     const names = { topic: 'mails', queue: 'send' };
     return JSON.parse(await takeJobs(dependencies, names, body, new AbortController().signal));
   };
+}
+
+test('an HTTP request that was overtaken does not free the key of a removed job', async () => {
+  const [cluster, taken] = await withRemovedJob('dropped', { order: 'key', holdMs: 60_000 });
+  const overHttp = httpWorker(cluster);
+  await cluster.wait(overHttp({ held: [{ partition: 0, offset: 0, grant: taken[0]!.grant }], max: 0, sequence: 2 }));
+  await cluster.wait(overHttp({ max: 0, sequence: 1 }));
+  expect(await valuesForB(cluster, 600)).toEqual([]);
+  expect(await cluster.wait(overHttp({ sequence: 3 }))).toMatchObject({ jobs: [{ value: 'a2' }] });
+});
+
+test.each(['trimmed', 'dropped'] as const)(
+  'a job that was %s in a plain queue does not overlap once that is ordered',
+  { tags: 'slow' },
+  async (how) => {
+    const [cluster, held] = await withRemovedJob(how, { holdMs: 60_000 });
+    await cluster.time.advance(500);
+    await orderByKey(cluster);
+    await changeLeader(cluster);
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+    await cluster.wait(take(cluster, A, { settle: acked(held), max: 0 }));
+    expect(await valuesForB(cluster, 600)).toEqual(['a2']);
+  },
+);
+
+test('a removed job blocks its key while the response that tells its HTTP worker is pending', async () => {
+  const cluster = await withQueue(0, { order: 'key', holdMs: 60_000 });
+  const overHttp = httpWorker(cluster);
   await appendKeyed(cluster, ['a1']);
   const { taken } = await cluster.wait(take(cluster, A, { waitMs: 500 }));
   const held = [{ partition: 0, offset: 0, grant: taken[0]!.grant }];
@@ -807,6 +834,20 @@ describe('a job that is redriven from an unordered queue does not block its key 
     expect(redriven.records).toBe(1);
   }
 
+  test('and overlaps with neither the running job of that key nor the next one', async () => {
+    const cluster = await withQueue(0, { order: 'key', holdMs: 60_000 });
+    await appendKeyed(cluster, ['a1', 'a2']);
+    const first = await cluster.wait(take(cluster, A, { waitMs: 500 }));
+    await cluster.wait(take(cluster, A, { settle: acked(first.taken), max: 0 }));
+    const second = await cluster.wait(take(cluster, A, { waitMs: 500 }));
+    await redriveFromOther(cluster, 0);
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+    await cluster.wait(take(cluster, A, { settle: acked(second.taken), max: 0 }));
+    expect((await cluster.wait(take(cluster, A))).values).toEqual(['a1']);
+    await appendKeyed(cluster, ['a3']);
+    expect(await valuesForB(cluster, 600)).toEqual([]);
+  });
+
   test('if it was the last job of that key', async () => {
     const cluster = await withQueue(0, { order: 'key', holdMs: 60_000 });
     await appendKeyed(cluster, ['a1', 'a2']);
@@ -816,7 +857,7 @@ describe('a job that is redriven from an unordered queue does not block its key 
     const again = await cluster.wait(take(cluster, A));
     await cluster.time.advance(1_000);
     await cluster.wait(take(cluster, A, { settle: acked(again.taken), max: 0 }));
-    expect([...again.values, ...(await workThrough(cluster))]).toEqual(['a1', 'a2']);
+    expect([...again.values, ...(await workThrough(cluster))]).toEqual(['a2', 'a1']);
   });
 
   test('if the leader had inherited it', async () => {
@@ -832,7 +873,7 @@ describe('a job that is redriven from an unordered queue does not block its key 
     expect(await workThrough(cluster)).toEqual(['a2', 'a3']);
   });
 
-  test('if it is leased again while another inherited lease lasts', async () => {
+  test('if it is due again while another inherited lease lasts', async () => {
     const cluster = await withQueue(0, { share: 'key', holdMs: 60_000 });
     await appendKeyed(cluster, ['a1', 'a2', 'a3', 'a4']);
     const { taken } = await cluster.wait(take(cluster, A, { max: 3, waitMs: 500 }));
@@ -848,6 +889,6 @@ describe('a job that is redriven from an unordered queue does not block its key 
     const meanwhile = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
     await cluster.wait(take(cluster, B, { settle: acked(again.taken), max: 0 }));
     await cluster.wait(take(cluster, A, { settle: acked(meanwhile.taken), max: 0 }));
-    expect([...again.values, ...meanwhile.values, ...(await workThrough(cluster))]).toEqual(['a1', 'a3', 'a4']);
+    expect([...again.values, ...meanwhile.values, ...(await workThrough(cluster))]).toEqual(['a3', 'a4', 'a1']);
   });
 });

@@ -38,8 +38,6 @@ interface Job {
   hasDied?: boolean;
   /** An operator has asked to drop or trim the job. */
   isRemoved?: boolean;
-  /** The job ran before `order` was last set. */
-  ranBeforeOrder?: boolean;
 }
 
 interface Worker {
@@ -71,7 +69,6 @@ class Model {
     if (this.#below(2) === 0) {
       await this.#cluster.wait(this.#restart({ order: 'none', ratePerKey: null }));
       this.#isOrdered = false;
-      for (const job of this.#jobs) job.ranBeforeOrder ||= job.hasDied === true;
       await this.#cluster.wait(this.#work());
       await this.#cluster.wait(this.#restart({ order: 'key' }));
       this.#isOrdered = true;
@@ -127,20 +124,13 @@ class Model {
       others.map(({ first }) => first),
       'a job runs twice at once',
     ).not.toContain(run.first);
-    if (!this.#isOrdered) job.ranBeforeOrder = true;
-    else if (!this.#mayOverlap(run)) {
-      const overlaps = others.filter((other) => this.#jobs[other.first]!.key === job.key && !this.#mayOverlap(other));
+    if (this.#isOrdered) {
+      const overlaps = others.filter((other) => this.#jobs[other.first]!.key === job.key);
       expect(overlaps, `jobs that overlap with ${run.first}`).toEqual([]);
       const earlier = job.hasDied ? [] : this.#jobs.slice(0, run.first).filter(({ key }) => key === job.key);
       expect(earlier.filter(isUnfinished), `jobs that ${run.first} overtakes`).toEqual([]);
     }
     worker.running.push(run);
-  }
-
-  /** The two exceptions that the manual makes. */
-  #mayOverlap({ first }: TakenRange): boolean {
-    const { hasDied = false, ranBeforeOrder = false, isRemoved = false } = this.#jobs[first]!;
-    return ranBeforeOrder && (hasDied || isRemoved);
   }
 
   #finish(worker: Worker, run: TakenRange): void {

@@ -1,5 +1,6 @@
 /** Jobs that wait for an answer, on simulated nodes. */
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { REQUEST_MS } from '../../../src/broker/leader-requests.ts';
 import { AnswerWatcher } from '../../../src/features/queues/leader/answer-watcher.ts';
 import { awaitedIn } from '../../../src/features/queues/leader/awaited-names.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
@@ -105,6 +106,15 @@ describe('a waiting job', () => {
     await scene.cluster.time.advance(8_000);
     await scene.settle(taken, waitingFor('approved'));
     expect(await scene.stateAfter(100)).toBe('waiting');
+  });
+
+  test('is woken within seconds by an answer whose node fails after storing it', { tags: 'slow' }, async () => {
+    const scene = await Scene.create();
+    await scene.attempt(waitingFor('approved'));
+    const report = vi.spyOn(AnswerWatcher.prototype, 'answered').mockRejectedValue(new LogError('TIMEOUT'));
+    onTestFinished(() => report.mockRestore());
+    await expect(scene.answer('approved')).rejects.toMatchObject({ code: 'TIMEOUT' });
+    expect(await scene.stateAfter(2_000)).toBe('waiting');
   });
 
   test('of a worker of 0.3.0 keeps its delay, and is woken by its answer', async () => {
@@ -219,16 +229,21 @@ describe('the sweep', () => {
     return { waiting, woken, wait, tick };
   }
 
-  test('finds answers that nobody announced: at once on a new leader, and then every hour', async () => {
+  test('finds answers that nobody announced: at once on a new leader, soon after, and then every hour', async () => {
     const answered = new Set([3]);
     const { woken, tick } = sweepOf(200, async (offset) => answered.has(offset));
     await tick(5);
     answered.add(150);
     await tick(5);
     expect(woken).toEqual([3]);
+    await tick(1, 2 * REQUEST_MS);
+    await tick(5);
+    answered.add(7);
+    await tick(5, 2 * REQUEST_MS);
+    expect(woken).toEqual([3, 150]);
     await tick(1, HOUR_MS);
     await tick(5);
-    expect(woken).toEqual([3, 150]);
+    expect(woken).toEqual([3, 150, 7]);
   });
 
   test('repeats a read that failed during an outage', async () => {

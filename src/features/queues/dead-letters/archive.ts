@@ -2,8 +2,8 @@
  * The dead letters of earlier queues of the same name, which a redrive still finds.
  *
  * When a queue is deleted, its dead jobs move to an archive: a queue in the same state machine that has no workers and
- * holds back no retention. The first redrive or drop of dead jobs moves them into the new queue. Every step is an entry
- * of feature level 7, and can be repeated by the next leader.
+ * holds back no retention. The first redrive or drop of dead jobs moves them into the new queue. Every step can be
+ * repeated by the next leader.
  *
  * An archive with `hasAdopted` is complete: letters that it lacks were redriven or dropped. A queue that starts past
  * the first record and finds no archive gets an incomplete one. That is filled from the dead-letter topic, which does
@@ -20,6 +20,7 @@ import {
   type Adopted,
   ARCHIVE_PREFIX,
   encodeQueueCommand,
+  NARROW_LEVEL,
   type Queue,
   type QueueCommand,
   type Queues as QueueMachine,
@@ -30,6 +31,8 @@ export interface DeadJobArchiveParts {
   readonly env: Env;
   readonly machine: QueueMachine;
   readonly log: TopicLog;
+  /** The cluster's feature level. */
+  level(): number;
   /** Imports all letters of `queue` in its dead-letter topic as dead jobs of `archive`, and marks that as complete. */
   scan(queue: string, archive: string): Promise<void>;
 }
@@ -65,7 +68,9 @@ export class DeadJobArchive {
     if (archive === undefined) return [];
     const forget = forgetFrom(archive, start);
     const mayFindThemAgain = !archive.hasAdopted && (forget.length > 0 || start < archive.next);
-    return mayFindThemAgain ? [...forget, { kind: 'adopt', queue, isLast: true, dead: [] }] : forget;
+    if (!mayFindThemAgain) return forget;
+    if (this.#parts.level() >= NARROW_LEVEL) return [...forget, { kind: 'narrow', queue, before: start }];
+    return [...forget, { kind: 'adopt', queue, isLast: true, dead: [] }];
   }
 
   /** Archives the dead jobs of a deleted queue, before it is closed. */
@@ -114,7 +119,7 @@ export class DeadJobArchive {
     const queue = ARCHIVE_PREFIX + name;
     const archive = machine.get(queue);
     if (archive === undefined) return;
-    if (!archive.hasAdopted) {
+    if (!archive.hasAdopted && archive.next > 0) {
       const onlyArchived = (): number =>
         [...archive.dead.from(0)].filter(({ offset }) => !machine.get(name)?.dead.has(offset)).length;
       const known = onlyArchived();

@@ -3,10 +3,12 @@
  * leader has seen an answer to a name that the job waits for, so nothing else makes its handler run.
  *
  * No answer is missed. The leader checks after a wait is committed, and the node that stores an answer makes it check
- * after that is committed: whichever comes second sees the other. If a node fails before the check, a sweep over all
- * waiting jobs finds the answer. Each leader sweeps when it takes over, and then once per hour.
+ * after that is committed: whichever comes second sees the other. That node announces the answer first, so if it fails,
+ * the leader checks by itself, at growing intervals. A new leader has missed the announcements. It sweeps over all
+ * waiting jobs when it takes over, again when the answers that were in flight have arrived, and then once per hour.
  */
 import type { Env } from '../../../base/env.ts';
+import { REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { LogError } from '../../../protocol/index.ts';
 import type { Queue } from '../machine/index.ts';
 import { awaitedIn } from './awaited-names.ts';
@@ -20,7 +22,18 @@ export interface AnswerWatcherParts {
   wake(offset: number): Promise<void>;
 }
 
+/** The answers to one job that were announced, but not reported as stored. */
+interface Expected {
+  count: number;
+  readonly sinceMs: number;
+  /** How long after `sinceMs` the next check is due. */
+  checkAfterMs: number;
+}
+
 const SWEEP_MS = 3_600_000;
+/** How long an answer is in flight: the announcement and the append each have the time limit of a request. */
+const IN_FLIGHT_MS: number = 2 * REQUEST_MS;
+const FIRST_CHECK_MS = 1_000;
 /** Limit for the jobs that are checked at the same time, and for the retries and the sweep's jobs per tick. */
 const CHECKS_MAX = 50;
 
@@ -33,6 +46,8 @@ export class AnswerWatcher {
   /** Offsets that the current sweep has yet to check. */
   #sweep: number[] = [];
   #sweepAtMs = Number.NEGATIVE_INFINITY;
+  #sweepPauseMs = IN_FLIGHT_MS;
+  readonly #expected = new Map<number, Expected>();
   #checks = 0;
   /**
    * Answers that woke a job since the sweep began. A worker may not find what the leader found, for example in a
@@ -51,17 +66,34 @@ export class AnswerWatcher {
     this.#checkDue();
   }
 
+  /** Reports that a node is about to store an answer. */
+  expect(offset: number): void {
+    const count = (this.#expected.get(offset)?.count ?? 0) + 1;
+    this.#expected.set(offset, { count, sinceMs: this.#parts.env.clock.monotonicMs(), checkAfterMs: FIRST_CHECK_MS });
+  }
+
   /** Reports that a job has received an answer. @returns whether the job was waiting for a stored answer and woke. */
-  answered(offset: number): Promise<boolean> {
-    return this.#check(offset, new Set());
+  async answered(offset: number): Promise<boolean> {
+    const isWoken = await this.#check(offset, new Set());
+    const expected = this.#expected.get(offset);
+    if (expected !== undefined) expected.count -= 1;
+    if (expected?.count === 0) this.#expected.delete(offset);
+    return isWoken;
   }
 
   tick(): void {
     const nowMs = this.#parts.env.clock.monotonicMs();
     if (this.#sweep.length === 0 && nowMs >= this.#sweepAtMs) {
       this.#sweep = [...(this.#parts.queue()?.waits.offsets() ?? [])];
-      this.#sweepAtMs = nowMs + SWEEP_MS;
+      this.#sweepAtMs = nowMs + this.#sweepPauseMs;
+      this.#sweepPauseMs = SWEEP_MS;
       this.#used.clear();
+    }
+    for (const [offset, expected] of this.#expected) {
+      if (nowMs - expected.sinceMs < expected.checkAfterMs) continue;
+      if (this.awaitedBy(offset).length > 0) this.#due.add(offset);
+      if (expected.checkAfterMs >= IN_FLIGHT_MS) this.#expected.delete(offset);
+      expected.checkAfterMs *= 2;
     }
     // Retries and the sweep each get a share, so that a steps partition without a leader does not stop the sweep.
     if (this.#due.size < CHECKS_MAX) {

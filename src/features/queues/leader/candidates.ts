@@ -205,10 +205,21 @@ export class Candidates {
 
   /**
    * Counts a job that is no longer in the state toward the limit of its key.
-   * @returns a function that ends this, or undefined if no key rules apply.
+   * @returns a function that ends this, or undefined if the job is known to have no key.
    */
   reserveKey(_offset: number, _storedKeyHash: number): (() => void) | undefined {
-    return undefined;
+    // The job stays in the state while it runs, because the queue may become ordered.
+    return () => undefined;
+  }
+
+  /** Whether no job may start, because a removed job with an unknown key may still be running. */
+  get holdsAll(): boolean {
+    return false;
+  }
+
+  /** Reports the key of a chosen retry that has none in the state. @returns whether the job may be leased now. */
+  bindKey(_offset: number, _keyHash: number): boolean {
+    return true;
   }
 
   /** The keys of the jobs in [from, before) that a later job of their key must wait for. */

@@ -29,6 +29,7 @@ import { OrderBarrier } from './order-barrier.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { type RangeRead, RangeReader } from './range-reader.ts';
+import { keyedRecordsOf } from './record-keys.ts';
 import type { Worker } from './worker.ts';
 
 /** How much a worker can take. */
@@ -103,6 +104,7 @@ export class Dispatcher {
     if (this.#barrier?.holdsAll === true) {
       return 'jobs of this new partition wait until those before them in other partitions are settled';
     }
+    if (this.candidates.holdsAll) return 'a dropped or trimmed job whose key is unknown may still be running';
     if (this.#context.time.nowMs - this.#unavailableMs < UNAVAILABLE_MS) {
       return 'redriven jobs wait until their dead letters can be read';
     }
@@ -270,7 +272,9 @@ export class Dispatcher {
       if (found.ranges.length === 0) return NOTHING;
       // The reader splits only ranges of several records, and those have no key hash.
       const claims = new Map(chosen.map((range) => [range.first, range]));
-      const ranges = found.ranges.map((range) => ({ keyHash: 0, after: -1, ...claims.get(range.first), ...range }));
+      const claimed = found.ranges.map((range) => ({ keyHash: 0, after: -1, ...claims.get(range.first), ...range }));
+      const ranges = this.#withKeys(claimed, found.batches);
+      if (ranges.length === 0) return NOTHING;
       const command = { kind: 'take', queue: name, worker: worker.id, perKey: rules?.perKey ?? 0, ranges } as const;
       const { outcome, index: grant } = await this.#log.propose(command);
       if (outcome.kind !== 'dispatched') return NOTHING;
@@ -283,6 +287,26 @@ export class Dispatcher {
       worker.finishDispatch(countOf(chosen), countOf(taken));
       this.#finishDispatch(worker.id, chosen, taken, unavailable);
     }
+  }
+
+  /**
+   * Adds the key hash to jobs that first ran without key rules, and leaves out those whose key is busy. A plain queue
+   * does so only for redriven jobs, whose records may be gone by the time it becomes ordered.
+   */
+  #withKeys(ranges: readonly WantedRange[], batches: readonly Uint8Array[]): readonly WantedRange[] {
+    const lacksKey = ({ first, last, keyHash }: WantedRange): boolean => {
+      const record = first === last && keyHash === 0 ? this.#log.state?.find(first) : undefined;
+      return record !== undefined && (record.copy !== undefined || this.#queue.rules !== undefined);
+    };
+    if (!ranges.some(lacksKey)) return ranges;
+    const keyHashes = new Map(batches.flatMap(keyedRecordsOf).map(({ offset, keyHash }) => [offset, keyHash]));
+    return ranges.flatMap((range) => {
+      const keyHash = lacksKey(range) ? (keyHashes.get(range.first) ?? 0) : 0;
+      if (keyHash === 0) return [range];
+      if (this.candidates.bindKey(range.first, keyHash)) return [{ ...range, keyHash }];
+      this.#rate.refund();
+      return [];
+    });
   }
 
   /**
@@ -431,6 +455,7 @@ export class Dispatcher {
 
   /** How many jobs may be dispatched now. */
   #allowed(): number {
+    if (this.candidates.holdsAll) return 0;
     return this.#barrier?.holdsAll === true || this.#log.settings?.paused === true ? 0 : this.#rate.allowed;
   }
 }

@@ -116,6 +116,11 @@ export class InheritedJobs {
     if (record?.worker !== undefined) addTo(this.#leases, keyHash, { offset, grant: record.grant });
   }
 
+  /** Remembers the key of a redriven job that has none in the state. */
+  noteKey(offset: number, keyHash: number): void {
+    this.#loadedKeys.set(offset, keyHash);
+  }
+
   keyHashes(): Iterable<number> {
     return this.#byKey.keys();
   }
@@ -147,13 +152,18 @@ export class InheritedJobs {
     return next !== undefined && this.#heldBack.delete(next) ? next : undefined;
   }
 
+  /** Whether an inherited lease of the key lasts. The state may not count it toward that key. */
+  isLeased(keyHash: number): boolean {
+    const leases = this.#leases.get(keyHash);
+    if (leases === undefined) return false;
+    while (leases.length > 0 && !this.#isHeld(leases.at(-1)!)) leases.pop();
+    if (leases.length === 0) this.#leases.delete(keyHash);
+    return leases.length > 0;
+  }
+
   /** The key's oldest job, once no inherited lease is left. */
   #next(keyHash: number): number | undefined {
-    const leases = this.#leases.get(keyHash) ?? [];
-    while (leases.length > 0 && !this.#isHeld(leases.at(-1)!)) leases.pop();
-    if (leases.length > 0) return undefined;
-    this.#leases.delete(keyHash);
-    return this.#oldest(keyHash);
+    return this.isLeased(keyHash) ? undefined : this.#oldest(keyHash);
   }
 
   #oldest(keyHash: number): number | undefined {

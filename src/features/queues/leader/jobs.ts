@@ -1,6 +1,13 @@
 /** The jobs of a queue in one partition, as operators see them. */
 
-import { type JobState, type JobWait, TIME_MS_MAX, waitingReasonOf } from '../../../protocol/index.ts';
+import {
+  firstChars,
+  type JobState,
+  type JobWait,
+  REASON_CHARS_MAX,
+  TIME_MS_MAX,
+  waitingReasonOf,
+} from '../../../protocol/index.ts';
 import type { InspectedJob, PartitionJob } from '../calls.ts';
 import { ERROR_CHARS_MAX, type Queue } from '../machine/index.ts';
 import { awaitedIn } from './awaited-names.ts';
@@ -80,7 +87,7 @@ export function describe({ queue, nameOf }: JobsView, offset: number, state: Job
     copy,
     dueMs: state === 'postponed' && !isUntilAnswered ? record?.dueMs : undefined,
     deadSinceMs: row?.timeMs,
-    error: marked(note?.error) || record?.reason || (awaited && waitingReasonOf(awaited)),
+    error: marked(note?.error) || record?.reason || (awaited && firstChars(waitingReasonOf(awaited), REASON_CHARS_MAX)),
     worker: worker ?? (note?.worker || undefined),
   };
 }

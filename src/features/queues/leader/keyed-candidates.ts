@@ -89,6 +89,8 @@ export class KeyedCandidates extends Candidates {
   readonly #chosen = new Map<number, KeyState>();
   /** The jobs that were removed while leased, and may still be running. */
   readonly #removed = new Set<{ readonly offset: number; readonly keyHash: number }>();
+  /** How many more were removed before this leader could read their keys. */
+  #removedUnknown = 0;
   /** The number of undispatched records in the index. */
   #indexed = 0;
   /** The records below this offset are indexed or dispatched. */
@@ -139,6 +141,7 @@ export class KeyedCandidates extends Candidates {
     this.readAhead();
     const end = Math.min(before, reads.tail);
     if (queue === undefined || !rules.isOrdered || this.#inherited.isLoading || this.#from() < end) return {};
+    if (this.holdsAll) return {};
     const offsets = unsettledOffsets(queue, from, end, KEYS_AT_ONCE);
     const keyHashes = new Set([...this.#removed].filter(({ offset }) => offset < end).map(({ keyHash }) => keyHash));
     for (const offset of offsets) {
@@ -349,7 +352,7 @@ export class KeyedCandidates extends Candidates {
 
   override reserveKey(offset: number, storedKeyHash: number): (() => void) | undefined {
     const keyHash = this.#inherited.loadedKeyHashOf(offset) ?? storedKeyHash;
-    if (keyHash === 0) return undefined;
+    if (keyHash === 0) return this.#parts.rules.isOrdered ? this.#reserveAllKeys() : super.reserveKey(offset, keyHash);
     const key = this.#keyState(keyHash);
     const job = { offset, keyHash };
     key.removed += 1;
@@ -359,6 +362,33 @@ export class KeyedCandidates extends Candidates {
       this.#removed.delete(job);
       this.#release(keyHash);
     };
+  }
+
+  #reserveAllKeys(): (() => void) | undefined {
+    if (!this.#inherited.isLoading) return undefined;
+    this.#removedUnknown += 1;
+    return () => {
+      this.#removedUnknown -= 1;
+    };
+  }
+
+  override get holdsAll(): boolean {
+    return this.#removedUnknown > 0;
+  }
+
+  override bindKey(offset: number, keyHash: number): boolean {
+    const keyless = this.#chosen.get(offset);
+    if (keyless?.keyHash !== 0) return true;
+    const key = this.#keyState(keyHash);
+    this.#touched.add(key);
+    if (!this.#hasCapacity(key)) {
+      this.#inherited.noteKey(offset, keyHash);
+      return false;
+    }
+    keyless.chosen -= 1;
+    this.#chosen.delete(offset);
+    this.#choose(offset, key);
+    return true;
   }
 
   override end(): void {
@@ -543,6 +573,7 @@ export class KeyedCandidates extends Candidates {
     const { perKey, ratePerKey } = this.#parts.rules;
     if (keyHash === 0) return Number.POSITIVE_INFINITY;
     if (throttledUntilMs > this.#nowMs) return 0;
+    if (this.#inherited.isLeased(keyHash)) return 0;
     const byRate = ratePerKey === undefined ? Number.POSITIVE_INFINITY : 1;
     if (perKey === 0) return byRate;
     return Math.min(byRate, perKey - (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) - chosen - removed);

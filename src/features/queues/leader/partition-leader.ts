@@ -56,7 +56,7 @@ export class PartitionLeader implements Leader {
     this.machine = machine;
     this.log = batchingLog(log, env.timers);
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
-    this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan });
+    this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan, level: () => context.host.catalog.level });
     this.#catalogCheck = new CatalogCheck(context, () => {
       if (!this.#isEnded) this.#reconcile();
     });
@@ -154,6 +154,8 @@ export class PartitionLeader implements Leader {
     if (copy !== undefined)
       await leader.awaitDeadLetters(this.machine.get(name)?.targets.get(copy.group)?.inFlight ?? []);
     if (hasAgeFilter(change) && change.from === 0) await leader.awaitDeadLetters(rejectedOf(this.machine.get(name)));
+    // answerJob() reads the state of its job before it stores the answer.
+    if (offset !== undefined && state === 'postponed' && change.max === 0) leader.expectAnswer(offset);
     const awaits = offset === undefined ? undefined : leader.awaitedBy(offset);
     const changed = await changeJobs(
       {

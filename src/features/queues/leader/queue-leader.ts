@@ -26,6 +26,7 @@ import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { Leases, type Renewal } from './leases.ts';
+import { hasCutNames, withAllNames } from './long-waits.ts';
 import { Meter } from './meter.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
 import { notCompleted, SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
@@ -42,7 +43,7 @@ export interface TakeAnswer extends Dispatched {
 const DEAD_LETTER_WAIT_MS = 2_000;
 /** The pause before a long poll that found nothing is woken again, and between two checks for dead letters. */
 const PAUSE_MS = 20;
-/** The fraction of a lease for which a request may wait while `holdMs` is being lowered. */
+/** The fraction of a lease for which a request may wait while `holdMs` is being lowered, or for a read. */
 const WAIT_FRACTION = 1 / 4;
 
 export class QueueLeader {
@@ -290,6 +291,10 @@ export class QueueLeader {
     return this.#answers.awaitedBy(offset);
   }
 
+  expectAnswer(offset: number): void {
+    this.#answers.expect(offset);
+  }
+
   /** Wakes the job if it waits for an answer that is stored. @returns how many jobs were woken. */
   async answered(offset: number): Promise<number> {
     return (await this.#answers.answered(offset)) ? 1 : 0;
@@ -326,7 +331,10 @@ export class QueueLeader {
   ): Promise<readonly JobRange[]> {
     const { env, host, topics } = this.#context;
     if (settlements.some(({ isUntilAnswered }) => isUntilAnswered)) await topics.tryRaiseLevel(WAITS_LEVEL);
-    const settled = settlements.flatMap((jobs) => {
+    const named = settlements.some(hasCutNames)
+      ? await withAllNames(this.#context, this.#queue, settlements, settings.holdMs * WAIT_FRACTION)
+      : settlements;
+    const settled = named.flatMap((jobs) => {
       if (jobs.how === 'return' && jobs.isSurplus === true) this.#dispatcher.refund(jobs);
       const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
       return settleCommands(jobs, inputs).map((command) => this.#applySettlement(command, jobs.delayMs));

@@ -16,6 +16,11 @@ import { awaitedIn } from './awaited-names.ts';
 
 export type SettleCommand = Extract<QueueCommand, { kind: 'settle' }>;
 
+export interface NamedSettlement extends JobSettlement {
+  /** The names that the job waits for, if its reason lacks some. */
+  readonly names?: readonly string[];
+}
+
 export interface SettleInputs {
   readonly state: Queue | undefined;
   readonly settings: CatalogQueue;
@@ -40,7 +45,7 @@ export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
 };
 
 /** A retry gets the backoff for its number of deliveries, and becomes a rejection after the last delivery. */
-export function settleCommands(jobs: JobSettlement, inputs: SettleInputs): readonly SettleCommand[] {
+export function settleCommands(jobs: NamedSettlement, inputs: SettleInputs): readonly SettleCommand[] {
   const { first, last, grant, how, delayMs } = jobs;
   const { state, settings, worker, level, nowMs } = inputs;
   const { name: queue, backoffMs, maxDeliveries } = settings;
@@ -91,7 +96,7 @@ export function notCompleted(
   return left.length === 0 ? fenced : rangesOf([...new Set([...left, ...offsetsOf(fenced)])].sort((a, b) => a - b));
 }
 
-function postponement(jobs: JobSettlement, dueMs: number, { state, worker, level, nowMs }: SettleInputs): Settlement {
+function postponement(jobs: NamedSettlement, dueMs: number, { state, worker, level, nowMs }: SettleInputs): Settlement {
   const { first, last, reason, isUntilAnswered, timeoutMs } = jobs;
   if (reason === undefined) {
     // `postpone` keeps the job's note. If that is left from an earlier wait, an answer would end this delay.
@@ -99,7 +104,7 @@ function postponement(jobs: JobSettlement, dueMs: number, { state, worker, level
     if (!offsetsOf([{ first, last }]).some(hasWaited)) return { kind: 'postpone', dueMs };
   }
   const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
-  const names = awaitedIn(reason && firstChars(reason, REASON_CHARS_MAX));
+  const names = jobs.names ?? awaitedIn(reason && firstChars(reason, REASON_CHARS_MAX));
   if (level < WAITS_LEVEL || (names.length === 0 && timeoutMs === undefined)) {
     return { kind: 'wait', dueMs, error, worker };
   }

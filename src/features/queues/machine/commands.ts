@@ -121,6 +121,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   stopped: [22, { queue: text, jobs: granted }],
   listed: [23, { queue: text, sequence: varint, jobs: granted }],
   'letter-topic': [24, { queue: text, topic: LETTER_TOPIC }],
+  narrow: [40, { queue: text, before: varint }],
 });
 
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {

@@ -246,7 +246,7 @@ export class Queue {
     if (record?.worker === undefined) return;
     const job = { offset, grant: record.grant, worker: record.worker, keyHash: record.keyHash, listedIn: undefined };
     // Only a command of feature level 11 sets `leaseMs`, so older logs lead to the state that they always did.
-    if (this.leaseMs > 0 && job.keyHash !== 0) this.removed.add(job);
+    if (this.leaseMs > 0) this.removed.add(job);
     this.onLeaseRemoved?.(job);
   }
 
@@ -285,6 +285,12 @@ export class Queue {
       this.#notes.set(offset, noteOf(reason, ''));
     }
     this.#hasAdopted ||= isLast;
+  }
+
+  /** Makes an archive adopt no more jobs from an offset on. Its settled offsets beyond `next` are adopted already. */
+  narrow(before: number): void {
+    this.#next = Math.min(this.#next, before);
+    this.#ahead = new OffsetSet();
   }
 
   /** Adds exported state. A repeated import changes nothing, as long as no worker has taken a job in between. */

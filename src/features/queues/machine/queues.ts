@@ -19,6 +19,8 @@ export const IMPORT_LEVEL = 10;
 export const BARRIER_LEVEL = 11;
 /** The feature level of the commands `lease`, `expire`, `listed` and `stopped`. */
 export const LEASES_LEVEL = 11;
+/** The feature level of the command `narrow`. */
+export const NARROW_LEVEL = 11;
 /** The feature level of the command `letter-topic`. */
 export const LETTER_TOPIC_LEVEL = 11;
 
@@ -126,6 +128,9 @@ export class Queues implements StateMachine {
         queue.barrier = { tails, isPassed: isPassed || command.isPassed };
         return DONE;
       }
+      case 'narrow':
+        queue.narrow(command.before);
+        return DONE;
       case 'letter-topic':
         queue.letterTopic = command.topic;
         return DONE;

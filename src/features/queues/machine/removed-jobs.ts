@@ -1,5 +1,5 @@
 /**
- * The jobs with a key that a trim or an operator has removed while they were leased. They stay here until a leader
+ * The jobs that a trim or an operator has removed while they were leased. They stay here until a leader
  * knows that they have stopped, so that its successors keep their keys reserved. From feature level 11 on.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';

@@ -200,6 +200,8 @@ export type QueueCommand =
   | { readonly kind: 'stopped'; readonly queue: string; readonly jobs: readonly GrantedJob[] }
   /** Stores the `deadLetters` setting. Needs feature level 11. */
   | { readonly kind: 'letter-topic'; readonly queue: string; readonly topic: string | false }
+  /** Limits the jobs that an archive may adopt to those before an offset. Needs feature level 11. */
+  | { readonly kind: 'narrow'; readonly queue: string; readonly before: number }
   /** Stores the order barrier. Its first tails stay, and it stays passed. Needs feature level 11. */
   | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */

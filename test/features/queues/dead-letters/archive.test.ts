@@ -101,6 +101,23 @@ test('each letter is sent once, with a warning, if the queue was deleted without
   expect(warningsOf(cluster)).toHaveLength(1);
 });
 
+test('a queue that is recreated twice adopts the letters of the jobs that it does not deliver itself', {
+  tags: 'slow',
+}, async () => {
+  const cluster = await withDeadJobs(2);
+  const archive = vi.spyOn(DeadJobArchive.prototype, 'archive').mockResolvedValue();
+  onTestFinished(() => archive.mockRestore());
+  await recreate(cluster);
+  archive.mockRestore();
+  await cluster.wait(append(cluster, 'mails', ['m2']));
+  await rejectNext(cluster);
+  await cluster.wait(cluster.broker('n1').run('trim', { topic: 'mails', partition: 0, before: 1 }));
+  await recreate(cluster, 'earliest');
+  expect(await work(cluster)).toEqual(['m1', 'm2']);
+  expect(await run(cluster, 'redriveQueue')).toMatchObject({ records: 1 });
+  expect(await work(cluster)).toEqual(['m0']);
+});
+
 test('an archive neither holds back retention nor lets records count as settled', () => {
   const machine = new Queues();
   const open = (queue: string, next: number): unknown =>

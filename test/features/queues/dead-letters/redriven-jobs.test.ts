@@ -172,3 +172,16 @@ test('a job that 0.2.0 has redriven keeps its id, but does not pass it on in its
   await orders.append({ value: 'book', headers: { 'logdrive-origin': id, 'logdrive-queue': 'ship', tenant: 'acme' } });
   expect(await work()).toMatchObject([{ id, headers: [{ key: 'tenant' }] }]);
 });
+
+test('a dead job is found once and listed with its key, before and after its record is erased', async () => {
+  const { admin, orders, id, passDays } = await scene({ streams: true }, {});
+  const find = async () => (await admin.run('findJobs', { topic: 'orders', queue: 'ship', key: 'ann' })).jobs;
+  const dead = [{ job: id, state: 'dead', key: 'ann' }];
+  expect(await find()).toMatchObject(dead);
+  await orders.append({ key: 'bob', value: 'pen' });
+  await orders.stream('ann').delete();
+  await passDays();
+  expect((await orders.read({ from: 'earliest' })).records.map(({ value }) => value)).not.toContain('book');
+  expect(await find()).toMatchObject(dead);
+  expect(await listOf(admin.listJobs('orders', 'ship', { state: 'dead' }))).toMatchObject(dead);
+});
