@@ -24,6 +24,8 @@ interface Race {
 
 /** The stack frame of a built-in combinator, in V8 or JavaScriptCore. */
 const COMBINATOR_FRAME = /\b(all|any|race)(?: \((?:<anonymous>|native)|@\[native code\])/;
+/** Enough stack frames to reach the caller of then(). */
+const FRAMES = 6;
 
 /** Waits that began together, before the handler yielded. */
 export class WaitGroup {
@@ -61,8 +63,7 @@ export class WaitGroup {
   #membersOf(resolve: unknown, reject: unknown): Members | undefined {
     const known = this.#races.get(resolve)?.waits ?? this.#alls.get(reject);
     if (known !== undefined) return known;
-    // With a single wait among its members, only the stack tells a race from an all().
-    const kind = COMBINATOR_FRAME.exec(String(new Error().stack))?.[1];
+    const kind = callingCombinator();
     if (kind === undefined) return undefined;
     const waits: Members = new Set();
     if (kind === 'all') {
@@ -110,6 +111,16 @@ export class WaitGroup {
   #isAllOver(waits: Members): boolean {
     return [...waits].every((wait) => this.#over.has(wait));
   }
+}
+
+/** With a single wait among its members, only the stack tells a race from an all(). */
+function callingCombinator(): string | undefined {
+  // The application may have turned stack traces off, or have frozen Error.
+  const limit: unknown = Reflect.get(Error, 'stackTraceLimit');
+  Reflect.set(Error, 'stackTraceLimit', FRAMES);
+  const error = new Error();
+  Reflect.set(Error, 'stackTraceLimit', limit);
+  return COMBINATOR_FRAME.exec(String(error.stack))?.[1];
 }
 
 /**
