@@ -64,7 +64,7 @@ export function groupDocument(group: GroupInfo): GroupDocument {
 }
 
 const QUEUE_FIELDS = [
-  ...(['ratePerSecond', 'ratePerKey', 'order', 'share', 'perKey'] as const),
+  ...(['ratePerSecond', 'ratePerKey', 'order', 'share', 'perKey', 'concurrency'] as const),
   ...(['paused', 'expiresAfterMs'] as const),
 ] as const;
 

@@ -11,7 +11,7 @@ import {
 } from '../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command } from '../cli/command.ts';
 import { jobDetailsDocument } from '../cli/documents.ts';
-import { EXIT_OTHER, ExitError } from '../cli/exit.ts';
+import { EXIT_OTHER, ExitError, UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
 import { type Column, countOf, formatBytes, renderDocument, renderTable } from '../cli/render.ts';
 import { namesOf } from './queue.ts';
@@ -26,6 +26,7 @@ const STEP_COLUMNS: readonly Column<JobStep>[] = [
 export const queueJob: Command = {
   flags: {
     ...CLIENT_FLAGS,
+    'by-name': { kind: 'switch', description: 'Take <job> as the name that the job was enqueued with.' },
     'by-key': { kind: 'switch', description: 'Take <job> as a key, and show the newest job of that key.' },
   },
   examples: [
@@ -35,7 +36,9 @@ export const queueJob: Command = {
   run: async (invocation) => {
     const [topic, queue] = namesOf(invocation);
     const given = invocation.argument('job');
-    const which = invocation.isOn('by-key') ? { key: given } : given;
+    const [isKey, isName] = [invocation.isOn('by-key'), invocation.isOn('by-name')];
+    if (isKey && isName) throw new UsageError('--by-key cannot be combined with --by-name');
+    const which = isKey ? { key: given } : isName ? { name: given } : given;
     await withClient(invocation, async (client) => {
       const job = await client.admin.getJob(topic, queue, which);
       const { terminal, output } = invocation;

@@ -181,8 +181,11 @@ export class Guard implements BrokerApi {
   async #append(request: AppendRequest): Promise<AppendResult> {
     const permissions = this.#permissions;
     const { admission, features, lag, usages, isStopping } = this.#context;
-    const { topic } = request;
-    const resources = { topics: [topic], streams: () => streamsIn(request.batch) };
+    const { topic, job } = request;
+    const resources = {
+      topics: [topic],
+      streams: () => (job?.name === undefined ? streamsIn(request.batch) : [job.name]),
+    };
     permissions.expect(NEEDED.append, resources);
     const isTrusted = request.isOwn === true || permissions.principal.rights.admin === true;
     // A mirror needs `manage`, which permits every header.
@@ -209,6 +212,7 @@ export class Guard implements BrokerApi {
     permissions.quota?.use('appendBytesPerSecond', request.batch.byteLength);
     if (request.mirrorEpoch !== undefined) permissions.expect('manage', { topics: [topic] });
     if (permissions.isLimitedToSchedules(topic)) {
+      if (job !== undefined) throw new LogError('INVALID', 'The state of a schedule cannot be a job.');
       await admitScheduleState(features.streams, request, streamsIn(request.batch));
     }
     // Only a restore needs to put records outside the partition of their stream.
@@ -228,7 +232,9 @@ export class Guard implements BrokerApi {
 
   #produce(request: AppendRequest): Promise<AppendResult> {
     const { produce, routes, features } = this.#context;
-    const { producer, sequencedStream: stream } = request;
+    const { producer, job, sequencedStream: stream } = request;
+    if (job !== undefined)
+      return features.queues.enqueue({ ...request, job }, (each) => produce.append(each, this.caller));
     if (producer === undefined || stream === undefined) return produce.append(request, this.caller);
     const log = {
       append: (each: AppendRequest) => produce.append(each, this.caller),

@@ -1,7 +1,15 @@
 /** The requests and results of appends and reads. */
 
 import type { StreamView, WantedVersion } from '../partition/index.ts';
-import type { PartlyKnown, ProducerTuple, ReadLevel, StartAt, TopicRef, WantedLevel } from '../protocol/index.ts';
+import type {
+  JobOptions,
+  PartlyKnown,
+  ProducerTuple,
+  ReadLevel,
+  StartAt,
+  TopicRef,
+  WantedLevel,
+} from '../protocol/index.ts';
 
 /** Says when delayed records are due. */
 export interface Delay {
@@ -56,6 +64,8 @@ export interface AppendRequest {
   readonly mirrorEpoch?: number | undefined;
   /** Delays the batch. Its producer's sequence then counts batches, not records. */
   readonly later?: Delay | undefined;
+  /** Enqueues the only record of the batch as a job. */
+  readonly job?: JobOptions | undefined;
   /** Fails with NOT_LEADER instead of forwarding if this node is not the leader. */
   readonly redirect: boolean;
   /** The time after which the append fails with TIMEOUT ('unknown'). Clamped to APPEND_TIMEOUT_MS. */
@@ -79,6 +89,8 @@ export interface AppendResult {
   readonly partly?: PartlyKnown | undefined;
   /** When delayed records are due, in ms since the epoch. Their offset is the one in `.later`. */
   readonly dueMs?: number | undefined;
+  /** The id of an enqueued job, if its offset is known. */
+  readonly jobId?: string | undefined;
   /** The sequence number that the producer uses next, if the batch was a duplicate. */
   readonly nextSequence?: number | undefined;
 }

@@ -194,6 +194,10 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     }
     if (topic.streams ?? topic.wasSwitched)
       throw invalid(`Topic "${name}" has streams: with more partitions a stream would be in two.`);
+    const limited = topic.queues?.find(({ concurrency }) => concurrency !== undefined);
+    if (limited !== undefined && partitions > 1) {
+      throw invalid(`Queue "${limited.name}" has a concurrency limit, which needs one partition. Remove it first.`);
+    }
     if (partitions < count) throw invalid(`Topic "${name}" has ${count} partitions, and none can be removed.`);
     if (partitions > PARTITIONS_PER_TOPIC_MAX) {
       throw invalid(`A topic has at most ${PARTITIONS_PER_TOPIC_MAX} partitions, not ${partitions}.`);

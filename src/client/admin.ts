@@ -47,6 +47,7 @@ import { withOutcome } from './connection/operation.ts';
 import { checkOptions, type OptionNames } from './connection/options.ts';
 import type { RequestOptions, Requests } from './connection/requests.ts';
 import type { TopicDirectory } from './connection/topic-directory.ts';
+import { jobFieldsOf } from './enqueue.ts';
 import { checkSpec } from './spec-options.ts';
 import {
   differencesOf,
@@ -125,6 +126,8 @@ export interface JobFilter {
 }
 
 export interface DropOptions extends JobFilter, AdminCallOptions {
+  /** Selects the job that was enqueued with this name. */
+  readonly name?: string;
   /** Selects all jobs in this state. */
   readonly state?: JobState;
 }
@@ -137,7 +140,7 @@ export interface ListJobsOptions extends AdminCallOptions {
 /** The queue settings to change. Omitted settings keep their current values, and `null` removes a limit. */
 export type QueueChanges = Partial<
   Pick<QueueSettings, 'holdMs' | 'maxDeliveries' | 'backoffMs' | 'deadLetters'> & {
-    readonly [Limit in 'ratePerSecond' | 'ratePerKey' | 'perKey' | 'expiresAfterMs']: number | null;
+    readonly [Limit in 'ratePerSecond' | 'ratePerKey' | 'perKey' | 'concurrency' | 'expiresAfterMs']: number | null;
   } & { readonly [Rule in 'order' | 'share']: 'key' | 'none' } & { readonly paused: boolean }
 >;
 
@@ -343,11 +346,11 @@ export interface Admin {
   setQueue(topic: string, queue: string, changes: QueueChanges, options?: AdminCallOptions): Promise<QueueInfo>;
   /** Lists a queue's waiting, running, postponed and dead jobs. */
   listJobs(topic: string, queue: string, options?: ListJobsOptions): AsyncIterable<JobInfo>;
-  /** Returns the job with an id, or the first one that findJobs() finds for a key. @throws LogError NOT_FOUND */
+  /** Returns the job with an id or name, or the first that findJobs() finds for a key. @throws LogError NOT_FOUND */
   getJob(
     topic: string,
     queue: string,
-    job: string | { readonly key: string },
+    job: string | { readonly name: string } | { readonly key: string },
     options?: AdminCallOptions,
   ): Promise<JobDetails>;
   /** Finds the jobs of a key in any state, newest first in each partition. It scans the topic as far as you iterate. */
@@ -716,7 +719,7 @@ export class ClientAdmin implements Admin {
     checkSpec('ensureQueue', spec);
     // The steps topic is created before the queue, whose workers may already be waiting.
     if (steps) await this.#ensureSteps(spec.topic, options);
-    return await this.#run('createQueue', { queue: name, ...spec }, options);
+    return await requiringNewFields(['concurrency'], this.#run('createQueue', { queue: name, ...spec }, options));
   }
 
   async #ensureSteps(topic: string, options?: AdminCallOptions): Promise<void> {
@@ -746,7 +749,8 @@ export class ClientAdmin implements Admin {
     checkOptions('setQueue()', options, CALL_OPTIONS);
     checkSpec('setQueue', changes);
     const fields = checkedFields('setQueue', { topic, queue, ...changes });
-    return await this.#requests.run('setQueue', { ...fields, ...removedBy(changes) }, options);
+    const changed = this.#requests.run('setQueue', { ...fields, ...removedBy(changes) }, options);
+    return await requiringNewFields(['concurrency'], changed);
   }
 
   async *listJobs(topic: string, queue: string, options: ListJobsOptions = {}): AsyncGenerator<JobInfo> {
@@ -762,10 +766,13 @@ export class ClientAdmin implements Admin {
   async getJob(
     topic: string,
     queue: string,
-    job: string | { readonly key: string },
+    job: string | { readonly name: string } | { readonly key: string },
     options?: AdminCallOptions,
   ): Promise<JobDetails> {
-    if (typeof job !== 'object') return await this.#run('getJob', { topic, queue, job }, options);
+    if (typeof job !== 'object' || job === null || 'name' in job) {
+      const fields = { topic, queue, ...jobFieldsOf('getJob()', job) };
+      return await requiringNewFields(['byName'], this.#run('getJob', fields, options));
+    }
     checkOptions('getJob()', job, { key: true });
     for await (const found of this.#findJobs({ topic, queue, key: job.key, max: 1 }, options)) {
       return await this.getJob(topic, queue, found.job, options);
@@ -792,8 +799,8 @@ export class ClientAdmin implements Admin {
   }
 
   async dropJobs(topic: string, queue: string, options: DropOptions): Promise<number> {
-    checkOptions('dropJobs()', options, { ...JOB_FILTER, state: true, signal: true });
-    return await this.#changeJobs('dropJobs', { topic, queue }, options);
+    checkOptions('dropJobs()', options, { ...JOB_FILTER, name: true, state: true, signal: true });
+    return await requiringNewFields(['name'], this.#changeJobs('dropJobs', { topic, queue }, options));
   }
 
   async redriveQueue(topic: string, queue: string, options: RedriveOptions = {}): Promise<number> {

@@ -19,10 +19,12 @@ import {
   VERDICTS,
   type Verdict,
 } from '../protocol/index.ts';
+import { requiringNewFields } from './connection/new-fields.ts';
 import { resentAfter } from './connection/operation.ts';
 import { checkOptions, integer, type Settings } from './connection/options.ts';
 import type { Platform } from './connection/platform.ts';
 import type { Requests } from './connection/requests.ts';
+import { jobOptionsOf } from './enqueue.ts';
 import type { Failures } from './failures.ts';
 import { randomProducerId } from './producer/producer-options.ts';
 import { type CheckedRecord, encodeContent, newScratch, whenChecked } from './records/record.ts';
@@ -45,9 +47,13 @@ export interface PreparedRecord<T extends TopicOrName = string> {
   readonly key?: KeyOf<T, string | Uint8Array> | undefined;
   readonly value: ValueOf<T, string | Uint8Array>;
   readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** Makes the record a named job, which replaces an earlier job of this name. See `topic.enqueue()`. */
+  readonly name?: string | undefined;
+  /** Delays the job, counting from prepare(). Subscriptions get its record without the delay. */
+  readonly afterMs?: number | undefined;
 }
 
-interface AnyRecord extends Pick<PreparedRecord, 'headers'> {
+interface AnyRecord extends Pick<PreparedRecord, 'headers' | 'name' | 'afterMs'> {
   readonly topic: TopicOrName;
   readonly key?: unknown;
   readonly value: unknown;
@@ -155,7 +161,7 @@ export class ClientOutbox implements Outbox {
     const { plain, encoded } = jsonOf(list);
     const traced = plain.map((record) => tracedJson(record, this.#host.settings.baggage));
     await whenChecked(encoded);
-    await send(traced).catch((error: LogError) => {
+    await requiringNewFields(['name', 'afterMs'], send(traced)).catch((error: LogError) => {
       // The trace may be what exceeds a limit.
       const isRefused = error.code === 'TOO_LARGE' || error.code === 'INVALID';
       if (!isRefused || traced.every((record, at) => record === plain[at])) throw error;
@@ -292,7 +298,14 @@ function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; enco
     return base64Of(bytes);
   };
   const plain = records.map((record): object => {
-    checkOptions('a prepared record', record, { topic: true, key: true, value: true, headers: true });
+    checkOptions('a prepared record', record, {
+      topic: true,
+      key: true,
+      value: true,
+      headers: true,
+      name: true,
+      afterMs: true,
+    });
     const { topic, key, value, headers } = withCodec(record);
     // JSON would turn a Map or a Headers object into an empty object.
     if (typeof headers === 'object' && headers !== null && !Array.isArray(headers) && Symbol.iterator in headers) {
@@ -303,6 +316,7 @@ function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; enco
       valueBase64: bytesOf('value', value),
       ...(key !== undefined && { keyBase64: bytesOf('key', key) }),
       ...(headers !== undefined && { headers }),
+      ...jobOptionsOf(record.name, { afterMs: record.afterMs }),
     };
   });
   if (actualBytes <= PREPARED_BYTES_MAX) return { plain, encoded };

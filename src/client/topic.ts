@@ -22,6 +22,7 @@ import type {
   Subscription,
 } from './consumer/subscription.ts';
 import { type SubscriptionHost, TopicSubscription } from './consumer/topic-subscription.ts';
+import { type Enqueued, type EnqueueOptions, jobOptionsOf, type NewJob } from './enqueue.ts';
 import { type Later, type LaterOptions, laterOf, whenOf } from './later.ts';
 import { BatchAppender, type BatchAppenderOptions } from './producer/batch-appender.ts';
 import type { OneShotAppends } from './producer/one-shot.ts';
@@ -156,6 +157,11 @@ export interface Topic<V, K = Uint8Array, In = V> {
    * once, in due order, and only then become jobs of the topic's queues.
    */
   appendLater(records: NewRecord<In, K> | readonly NewRecord<In, K>[], options: LaterOptions): Promise<Later>;
+  /**
+   * Appends one job for the topic's queues, and returns its id. With a `name`, repeated calls enqueue one job. Names
+   * and delays need a topic with `streams`.
+   */
+  enqueue(job: NewJob<In, K>, options?: EnqueueOptions): Promise<Enqueued>;
   /** Creates a producer, which batches records for high throughput and keeps their order. */
   producer(options?: ProducerOptions): Producer<In, K>;
   /** Reads one page of records from a partition. */
@@ -253,6 +259,31 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
         const ack = await laterAppends.append([ref!], batch, 1, { signal, later });
         return laterOf(requests, topic.name, ack);
       });
+    });
+  }
+
+  async enqueue(given: NewJob<In, K>, options: EnqueueOptions = {}): Promise<Enqueued> {
+    if (typeof given !== 'object' || given === null || isList(given)) {
+      throw new LogError('INVALID', 'enqueue() takes one job, which is an object such as { name, value }.');
+    }
+    const { name, ...record } = given;
+    const job = jobOptionsOf(name, options);
+    const { signal } = options;
+    const { oneShots } = this.#host;
+    const { batch, targets, encoded } = this.#sealed([record]);
+    const target = name === undefined ? targets[0] : (record.partition ?? new TextEncoder().encode(name));
+    return await oneShots.run(this.name, async () => {
+      await whenChecked(encoded);
+      try {
+        const { jobId } = await this.#withTopic(signal, (topic) =>
+          oneShots.append(this.#refsOf(topic, [target]), batch, 1, { signal, job }),
+        );
+        if (jobId !== undefined) return { id: jobId, isNew: true };
+      } catch (error) {
+        if (!LogError.is(error) || error.details.job === undefined) throw error;
+        return { id: error.details.job, isNew: false };
+      }
+      throw new LogError('INTERNAL', 'The job was enqueued, but its id is no longer known.', { outcome: 'unknown' });
     });
   }
 

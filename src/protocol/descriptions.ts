@@ -51,7 +51,7 @@ export const DESCRIPTIONS: Readonly<Record<OperationName, string>> = {
   getJob: 'Describe one job: its state, record, failed attempts and steps, and what it waits for.',
   findJobs: 'Search for the jobs of a key, newest first.',
   runJob: 'End the delay of a postponed job.',
-  dropJobs: 'Permanently cancel one job, or all jobs in one state.',
+  dropJobs: 'Permanently cancel one job by id or name, or all jobs in one state.',
   answerJob: 'Send a job the named `value` that it awaits or will await. The first answer wins.',
   exportJobs: 'Export the state of a work queue in one partition, for `importJobs`.',
   importJobs: 'Import jobs into a paused queue that was created with `originalPartitions`.',

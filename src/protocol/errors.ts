@@ -179,6 +179,8 @@ export interface ErrorDetails {
   readonly version?: number;
   /** The zero-based indexes of the refused records, such as `0,4`. */
   readonly records?: string;
+  /** The id of the job that has the name already. */
+  readonly job?: string;
 }
 
 export interface LogErrorOptions {

@@ -38,6 +38,7 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   owner: 'string',
   version: 'number',
   records: 'string',
+  job: 'string',
 };
 const DETAIL_NAMES = Object.keys(DETAIL_TYPES) as (keyof ErrorDetails)[];
 

@@ -63,6 +63,7 @@ export const MESSAGES = {
       isAnywhere: [9, 'flag?'], // restored records keep their partition, even if their keys map to another one
       // set by a mirror, whose batch must carry the correct base offset; see "Mirrors" in protocol.md
       mirrorEpoch: [10, 'count?'],
+      job: [11, 'JobOptions?'], // enqueues the only record as a job; a node below feature level 11 would ignore it
     },
   },
   // A majority of the replicas has flushed the batch. Its records have the offsets baseOffset to
@@ -85,6 +86,7 @@ export const MESSAGES = {
       partly: [10, 'partly?', 11],
       throttleMs: [12, 'u32?'], // how long a client over its quota should wait before the next APPEND
       dueMs: [13, 'u64?'], // due time of an APPEND_LATER batch, in ms since the epoch
+      jobId: [14, 'text?'], // id of the job, for an APPEND with job options
     },
   },
   nack: {
@@ -237,6 +239,12 @@ export const PARTS = {
     epoch: [2, 'u32'], // a higher epoch fences all lower ones, and its sequence starts at 0 again
     // number of the batch's first record: the producer counts its records in this partition from 0
     sequence: [3, 'u64'],
+  },
+  // If the name is taken, the NACK has the code VERSION_CONFLICT, and the id of that job in the detail "job".
+  JobOptions: {
+    name: [1, 'text?'], // becomes the key of the record, so the partition must be that of this key
+    afterMs: [2, 'u64?'], // delay, counted from now
+    replace: [3, 'flag?'], // replaces the job that has the name
   },
   // The last record that the client appended or read. The values come from an ACK, or from a record batch, whose leader
   // epoch is the term. As text, in HTTP and in the SDK, dots join the four numbers: 7.0.1042.3.
@@ -468,6 +476,7 @@ export type ResponseMessage = MessageOf<'response'>;
 
 export type NodeInfo = MembersOf<Parts['Node']>;
 export type ReadToken = MembersOf<Parts['ReadToken']>;
+export type JobOptions = MembersOf<Parts['JobOptions']>;
 export type JobRange = MembersOf<Parts['JobRange']>;
 export type JobSettlement = MembersOf<Parts['JobSettlement']>;
 export type TakenRange = MembersOf<Parts['TakenRange']>;

@@ -1,6 +1,7 @@
 /** Work queues, as requests and results have them. */
 import type { FailedAttempt } from './attempts.ts';
 import { LogError } from './errors.ts';
+import { jobMarkOf } from './job-marks.ts';
 import type { PartitionTimeline } from './messages.ts';
 import { readBatchHeader } from './record-batch.ts';
 import { type DecodedRecord, decodeRecords, type RecordHeader } from './records.ts';
@@ -29,6 +30,8 @@ export interface QueueSettings {
   readonly share?: 'key' | undefined;
   /** The maximum number of running jobs per key. Default: no limit. */
   readonly perKey?: number | undefined;
+  /** The maximum number of running jobs across all workers. The topic must have one partition. Default: no limit. */
+  readonly concurrency?: number | undefined;
   /** Stops new deliveries. */
   readonly paused?: true | undefined;
   /** Deletes the queue after this long without workers. Default: never. */
@@ -231,15 +234,15 @@ function coveringTimeline({ timelines }: JobSource, offset: number): PartitionTi
 }
 
 /**
- * The headers without those of a redrive. Handlers get only these, because they forward headers to the jobs that they
- * append, which would then share one id.
+ * The headers without those of a redrive or of enqueue(). Handlers get only these, because they forward headers to the
+ * jobs that they append, which would then share one id or replace each other.
  */
 export function producerHeaders<Header extends RecordHeader>(headers: readonly Header[]): readonly Header[] {
   return headers.every(isOfProducer) ? headers : headers.filter(isOfProducer);
 }
 
-function isOfProducer({ key }: RecordHeader): boolean {
-  return key !== ORIGIN_HEADER && key !== QUEUE_HEADER;
+function isOfProducer(header: RecordHeader): boolean {
+  return header.key !== ORIGIN_HEADER && header.key !== QUEUE_HEADER && jobMarkOf(header) === undefined;
 }
 
 /** False for a dead letter that was sent back for another queue of the topic, which has handled the record before. */

@@ -64,6 +64,7 @@ describe('an error between processes', () => {
       group: 'billing',
       owner: 'c1',
       version: 14,
+      job: '7-0-1042',
       records: '0,2',
       line: 14,
     };

@@ -26,6 +26,7 @@ import {
   type Frame,
   LogError,
   type Message,
+  NAMES_LEVEL,
   type PositionMessage,
   PROTOCOL_VERSION,
   type RequestBody,
@@ -244,8 +245,12 @@ export class Connection {
   ): void {
     assert(this.#isUsable(), 'appends need a usable connection');
     const { nodeId, serverVersion, featureLevel } = this.welcome;
-    if (later !== undefined && featureLevel < LATER_LEVEL) {
-      const what = `Node ${nodeId} (version ${serverVersion}) is too old for delayed records: upgrade it.`;
+    if (
+      (later !== undefined && featureLevel < LATER_LEVEL) ||
+      (message.job !== undefined && featureLevel < NAMES_LEVEL)
+    ) {
+      const feature = later === undefined ? 'enqueue()' : 'delayed records';
+      const what = `Node ${nodeId} (version ${serverVersion}) is too old for ${feature}: upgrade it.`;
       this.#platform.timers.after(0, () => handler.onNack(new LogError('UNSUPPORTED', what)));
       return;
     }

@@ -6,7 +6,7 @@
  * The producers are reused: every producer id needs a row in the partition's replicated table, and many new ones would
  * displace the rows of the application's producers.
  */
-import { type AckMessage, assert, LogError } from '../../protocol/index.ts';
+import { type AckMessage, assert, type JobOptions, LogError } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { abortedError, closedError, withOutcome } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
@@ -29,6 +29,7 @@ export interface OneShotOptions {
   /** See SealedBatch. */
   readonly ifVersion?: number | 'new' | undefined;
   readonly later?: When | undefined;
+  readonly job?: JobOptions | undefined;
 }
 
 interface Wanted {
@@ -37,6 +38,7 @@ interface Wanted {
   readonly signal: AbortSignal | undefined;
   readonly ifVersion: number | 'new' | undefined;
   readonly later: When | undefined;
+  readonly job: JobOptions | undefined;
 }
 
 interface Call extends Wanted {
@@ -100,7 +102,7 @@ export class OneShotAppends {
     candidates: readonly PartitionRef[],
     bytes: Uint8Array,
     recordCount: number,
-    { signal, ifVersion, later }: OneShotOptions,
+    { signal, ifVersion, later, job }: OneShotOptions,
   ): Promise<AckMessage> {
     const limitBytes = this.#host.pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
     if (bytes.length > limitBytes) {
@@ -108,7 +110,7 @@ export class OneShotAppends {
         details: { limitBytes, actualBytes: bytes.length },
       });
     }
-    return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later });
+    return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later, job });
   }
 
   #append([ref, ...others]: readonly PartitionRef[], wanted: Wanted, deadlineMs?: number): Promise<AckMessage> {
@@ -233,6 +235,7 @@ class SlotPool {
       recordCount: call.recordCount,
       ifVersion: call.ifVersion,
       later: call.later,
+      job: call.job,
       onAck: (ack) => {
         call.resolve(ack);
         end();

@@ -263,6 +263,7 @@ export class PartitionSender {
         isAnywhere: batch.isAnywhere,
         mirrorEpoch: batch.mirrorEpoch,
         later: batch.later,
+        job: batch.job,
         redirect: false,
         timeoutMs: Math.max(1, Math.round((this.#dueMs(pending) - this.#nowMs()) * ATTEMPT_SHARE)),
       },

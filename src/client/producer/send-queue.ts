@@ -5,7 +5,7 @@
  * Invariants: the sequence numbers of an epoch have no gaps. Batches are sent in order, so no sent batch follows an
  * unsent one. A batch keeps its epoch and sequence number while it may be in the log.
  */
-import type { AckMessage, LogError, ProducerTuple } from '../../protocol/index.ts';
+import type { AckMessage, JobOptions, LogError, ProducerTuple } from '../../protocol/index.ts';
 
 /** When records are to be appended: after a delay, or at a time, in ms since the epoch. */
 export interface When {
@@ -27,6 +27,8 @@ export interface SealedBatch {
   readonly mirrorEpoch?: number | undefined;
   /** The records are delayed until then. The batch counts as one record. */
   readonly later?: When | undefined;
+  /** The only record is enqueued as a job. */
+  readonly job?: JobOptions | undefined;
   onAck(ack: AckMessage): void;
   onFailure(error: LogError): void;
   /** Sends it to another partition, within the same time limit. Absent: it belongs to this one. */

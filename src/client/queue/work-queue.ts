@@ -1,6 +1,8 @@
 /** A work queue of a topic, for workers. */
 import { type Answered, checkedFields, LogError, nameProblem, shown } from '../../protocol/index.ts';
+import { requiringNewFields } from '../connection/new-fields.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
+import { jobFieldsOf } from '../enqueue.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
@@ -47,7 +49,12 @@ export interface WorkQueue<V, K = Uint8Array> {
    * Sends a job the JSON value that it awaits, or will await, with `job.waitFor(name)`. The first answer wins.
    * @throws LogError VERSION_CONFLICT for a second answer or after a timeout, NOT_FOUND if the job is done.
    */
-  answer(job: string, name: string, value: unknown, options?: Pick<JobsOptions, 'signal'>): Promise<AnswerResult>;
+  answer(
+    job: string | { readonly name: string },
+    name: string,
+    value: unknown,
+    options?: Pick<JobsOptions, 'signal'>,
+  ): Promise<AnswerResult>;
   /** Iterates over jobs that the application settles itself. */
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
 }
@@ -105,15 +112,15 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
   }
 
   async answer(
-    job: string,
+    job: string | { readonly name: string },
     name: string,
     value: unknown,
     options: Pick<JobsOptions, 'signal'> = {},
   ): Promise<AnswerResult> {
     checkOptions('answer()', options, { signal: true });
     const { topic, queue } = this.#ref;
-    const fields = checkedFields('answerJob', { topic, queue, job, name, value });
-    const { wasWaiting } = await this.#host.requests.run('answerJob', fields, options);
+    const fields = checkedFields('answerJob', { topic, queue, ...jobFieldsOf('answer()', job), name, value });
+    const { wasWaiting } = await requiringNewFields(['byName'], this.#host.requests.run('answerJob', fields, options));
     return { wasWaiting } as AnswerResult;
   }
 

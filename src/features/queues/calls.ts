@@ -133,6 +133,14 @@ const ROWS = {
     answer: { keyHashes: 'count[]?', next: 'count?' },
     isRepeatable: true,
   },
+  // The offset of the last record that was enqueued with a name. Needs feature level 11.
+  'find-name': {
+    method: 'take',
+    form: 'jobName',
+    fields: { groupId: 'count', jobName: 'text' },
+    answer: { offset: 'count?' },
+    isRepeatable: true,
+  },
   // Forgets the dead jobs whose letters lie below `before` in `letterGroup`. Needs feature level 11.
   'release-letters': {
     method: 'take',

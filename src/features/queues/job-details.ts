@@ -14,14 +14,16 @@ import {
 import type { InspectedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { expectJob, jobSourceOf } from './job-ids.ts';
+import { jobNamed } from './job-names.ts';
 import { inTime, jobRecordOf, keyField, placedJob, recordInLetter } from './job-records.ts';
 import { readTimeline } from './job-timeline.ts';
 import { expectQueue } from './settings.ts';
 
 export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>): Promise<JobDetails> {
-  const { queue, job: id } = fields;
+  const { queue } = fields;
   const topic = context.routes.topic({ name: fields.topic });
   expectQueue(topic, queue);
+  const id = fields.byName === true ? await jobNamed(context, topic, fields.job) : fields.job;
   const { partition, offset } = expectJob(context.host.catalog, topic, id);
   const notFound = (why: string): LogError =>
     new LogError('NOT_FOUND', `Queue "${queue}" has no job ${id}: ${why}.`, { details: { topic: topic.name } });

@@ -23,6 +23,7 @@ import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
 import { canonicalJobId, expectJob } from './job-ids.ts';
+import { findJobNamed, jobNamed } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
 import { checkAgeFilter, hasAgeFilter } from './leader/job-changes.ts';
 import { expectQueue } from './settings.ts';
@@ -75,12 +76,16 @@ export class JobOperations {
     const topic = this.#context.routes.topic({ name: fields.topic });
     expectQueue(topic, fields.queue);
     const state = fields.state === undefined ? undefined : parseState(fields.state);
-    if (state === undefined && fields.job === undefined) {
+    const { name } = fields;
+    if (name !== undefined && fields.job !== undefined) throw new LogError('INVALID', 'Give either job or name.');
+    if ((state ?? fields.job ?? name) === undefined) {
       throw new LogError('INVALID', 'Name a job, or the state of the jobs that are to be dropped.');
     }
     checkAgeFilter(fields, state);
+    const job = name === undefined ? fields.job : await findJobNamed(this.#context, topic, name);
+    if (name !== undefined && job === undefined) return { records: 0, more: false };
     // A leader of 0.3.0 would treat a job that is not dead as zero seconds old.
-    return await this.#changeAll(topic, fields, { state: hasAgeFilter(fields) ? 'dead' : state });
+    return await this.#changeAll(topic, { ...fields, job }, { state: hasAgeFilter(fields) ? 'dead' : state });
   }
 
   async list(fields: FieldsOf<'listJobs'>): Promise<JobList> {
@@ -134,9 +139,11 @@ export class JobOperations {
    * Each answer is stored in its own stream, whose first record counts, even if that is a timeout. It is stored before
    * the job is woken. If this node dies in between, the leader finds the answer by itself.
    */
-  async answer({ topic: name, queue, job: id, name: question, value }: FieldsOf<'answerJob'>): Promise<Answered> {
+  async answer(fields: FieldsOf<'answerJob'>): Promise<Answered> {
+    const { topic: name, queue, name: question, value } = fields;
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
+    const id = fields.byName === true ? await jobNamed(this.#context, topic, fields.job) : fields.job;
     const { partition, offset } = expectJob(this.#context.host.catalog, topic, id);
     const job = canonicalJobId(id);
     await this.#context.jobsLevel.raise();

@@ -230,6 +230,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     deadlineMs: number,
   ): Promise<boolean> {
     const { name: topic } = read;
+    if (queue.concurrency !== undefined && read.partitions.length > 1) {
+      const what = `concurrency needs a topic with one partition, and "${topic}" has ${read.partitions.length}.`;
+      throw new LogError('INVALID', what, { details: { topic } });
+    }
     const version = queueVersionOf(read, queue.name);
     const outcome = await this.#context.topics.change({ kind: 'set-queue', topic, queue }, deadlineMs, version);
     if (outcome === 'changed') return false;

@@ -3,6 +3,7 @@
  * Any node accepts a request, and forwards it to the leader of the partition.
  */
 import { onePerTick } from '../../base/chunks.ts';
+import type { AppendResult } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
@@ -34,9 +35,11 @@ import { QUEUE_CALLS, type QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { DeadJobPruner } from './dead-job-pruner.ts';
 import { DeadLetters } from './dead-letters/index.ts';
+import { type Append, type EnqueueRequest, enqueue } from './enqueue.ts';
 import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
+import { findName } from './leader/name-index.ts';
 import { PartitionLeader } from './leader/partition-leader.ts';
 import type { TakeAnswer } from './leader/queue-leader.ts';
 import { LetterRetention } from './letter-retention.ts';
@@ -86,6 +89,7 @@ export class Queues implements Feature {
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
       'unfinished-keys': (leader, { queue, from, keysBefore }) => leader.unfinishedKeys(queue, from, keysBefore),
+      'find-name': async (leader, { jobName }) => ({ offset: await findName(this.#context, leader, jobName) }),
       'release-letters': (leader, request) => this.#pruner.release(leader, request),
       'describe-queue': (leader, request) => leader.describe(request),
       take: async (leader, { queue, take }) => {
@@ -165,6 +169,10 @@ export class Queues implements Feature {
     const deadlineMs = env.clock.monotonicMs() + REQUEST_MS + waitMs;
     const { head, bytes } = await this.#leaders.ask(groupId, 'take', { groupId, queue, take }, deadlineMs);
     return withSource({ ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) });
+  }
+
+  enqueue(request: EnqueueRequest, append: Append): Promise<AppendResult> {
+    return enqueue(this.#context, request, append);
   }
 
   find(topic: string, queue: string): CatalogQueue | undefined {

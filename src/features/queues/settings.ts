@@ -24,6 +24,7 @@ const NAMES = [
   'order',
   'share',
   'perKey',
+  'concurrency',
   'paused',
   'expiresAfterMs',
 ] as const satisfies readonly (keyof QueueSettings)[];

@@ -70,6 +70,8 @@ export const CATALOG_GROUP = 0;
 
 /** The feature level at which a queue stores when its `expiresAfterMs` was changed. */
 export const EXPIRY_START_LEVEL = 10;
+/** The feature level of the `concurrency` of a queue. */
+const CONCURRENCY_LEVEL = 11;
 
 /** The nodes of each new partition, as the catalog's leader chose them. Needs BALANCING_LEVEL. */
 type NewReplicas = readonly (readonly string[])[];
@@ -506,6 +508,7 @@ export class Catalog implements StateMachine {
     const isFixed = topic.compaction !== undefined || topic.streams === true || topic.wasSwitched === true;
     const isAllowed = !isFixed && partitions >= count && partitions <= PARTITIONS_PER_TOPIC_MAX;
     if (!isAllowed || replicas < 1 || replicas > nodes.length) return 'invalid';
+    if (partitions > 1 && topic.queues?.some(({ concurrency }) => concurrency !== undefined)) return 'invalid';
     const added = Array.from({ length: partitions - count }, (_, at) =>
       this.#placed(count + at, replicas, nodes, command.nodes?.[at]),
     );
@@ -526,6 +529,7 @@ export class Catalog implements StateMachine {
     if (topic === undefined) return 'not-found';
     const { queues = [], partitions, compaction } = topic;
     if (compaction !== undefined) return 'invalid';
+    if (queue.concurrency !== undefined && partitions.length > 1) return 'invalid';
     if (queue.deadLetters !== false && this.#deadLettersReach(name, queue.deadLetters)) return 'cycle';
     const before = queues.find((other) => other.name === queue.name);
     if (before === undefined && queues.length >= QUEUES_PER_TOPIC_MAX) return 'too-many';
@@ -604,6 +608,7 @@ export function levelNeededBy(command: CatalogCommand): number {
   if ('retention' in command && command.retention.streamIdleMs !== undefined) return 5;
   if (command.kind === 'set-queue') {
     const { ratePerKey, paused, expiresAfterMs, expirySetAtMs } = command.queue;
+    if (command.queue.concurrency !== undefined) return CONCURRENCY_LEVEL;
     if (expirySetAtMs !== undefined) return EXPIRY_START_LEVEL;
     if ((ratePerKey ?? paused ?? expiresAfterMs) !== undefined) return 7;
   }

@@ -171,7 +171,9 @@ export function queueInOrder(queue: CatalogQueue): InOrder<CatalogQueue> & Catal
   const later = { ratePerKey, paused, expiresAfterMs };
   // These need feature level 10.
   const latest = { expirySetAtMs, originalPartitions: queue.originalPartitions };
-  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, ...latest };
+  // This needs feature level 11.
+  const { concurrency } = queue;
+  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, ...latest, concurrency };
 }
 
 function partitionInOrder(placed: CatalogPartition): InOrder<CatalogPartition> {

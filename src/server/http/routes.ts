@@ -14,6 +14,7 @@ import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import { WS_PATH } from '../websocket/listener.ts';
 import { type AppendDependencies, type AppendTarget, appendJson, appendRaw } from './append.ts';
 import type { AtHalfClose } from './connection.ts';
+import { enqueueJob } from './enqueue.ts';
 import { EVENT_HEADERS } from './events.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';
 import { sendPage } from './gzip.ts';
@@ -100,6 +101,13 @@ export class Routes {
       ...operations,
       { method: 'POST', url: RECORDS_PATH, query: 'own', run: (...all) => this.#append(...all) },
       { method: 'GET', url: RECORDS_PATH, query: 'own', run: (...all) => this.#read(...all) },
+      {
+        method: 'POST',
+        url: '/v1/topics/:topic/jobs',
+        query: 'own',
+        run: (request, _reply, broker) =>
+          this.#measured(broker, () => enqueueJob(this.#appendDependencies(request, broker), request)),
+      },
       { method: 'POST', url: STREAM_PATH, query: 'own', run: (...all) => this.#appendToStream(...all) },
       { method: 'GET', url: STREAM_PATH, query: 'own', run: (...all) => this.#readStream(...all) },
       {

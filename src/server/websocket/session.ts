@@ -446,6 +446,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
           duplicate,
           partly,
           dueMs,
+          jobId: result.jobId,
           throttleMs: this.broker.throttleMs('appendBytesPerSecond') ?? this.broker.throttleMs('requestsPerSecond'),
         });
         this.#metrics.observe('logdrive_append_seconds', (this.#env.clock.monotonicMs() - startedMs) / 1_000, { face });
@@ -610,8 +611,8 @@ function busy(what: string): LogError {
 
 function demandsOf(
   message: AppendMessage | AppendLaterMessage,
-): Pick<AppendRequest, 'ifVersion' | 'isAnywhere' | 'mirrorEpoch' | 'redirect' | 'later'> {
+): Pick<AppendRequest, 'ifVersion' | 'isAnywhere' | 'mirrorEpoch' | 'redirect' | 'later' | 'job'> {
   if (message.kind === 'appendLater') return { redirect: false, later: message };
-  const { ifVersion, isAnywhere, mirrorEpoch, redirect } = message;
-  return { ifVersion, isAnywhere, mirrorEpoch, redirect };
+  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job } = message;
+  return { ifVersion, isAnywhere, mirrorEpoch, redirect, job };
 }

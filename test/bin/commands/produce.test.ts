@@ -116,3 +116,18 @@ test('accepts the output of consume --json, and names invalid lines', async () =
   const appended = { topic: to, appendTime: expect.any(Number) };
   expect(await read(to)).toEqual(records.map((record) => ({ ...record, ...appended })));
 });
+
+test('enqueues a named job once, which the queue commands find and drop', { tags: 'slow' }, async () => {
+  const run = async (words: string, stdin = '') =>
+    JSON.parse((await logdriveOk([...words.split(' '), '--output', 'json', ...server], { stdin })).stdout.toString());
+  const first = await run('produce mails --create --name order-7', 'a\n');
+  expect(await run('produce mails --name order-7', 'b\n')).toEqual({ ...first, isNew: false });
+  const { id } = await run('produce mails --name order-7 --after 1d --replace', 'c\n');
+  expect(await run('queue create mails send --concurrency 5')).toMatchObject({ concurrency: 5 });
+  expect(await run('queue job mails send order-7 --by-name')).toMatchObject({ job: id, state: 'postponed' });
+  expect(await run('queue drop mails send --name order-7')).toMatchObject({ records: 1 });
+  for (const stdin of ['', 'd\ne\n']) {
+    expect((await logdrive(['produce', 'mails', '--name', 'order-8', ...server], { stdin })).code).toBe(2);
+  }
+  expect(await recordsOf('mails')).toBe('a\nc\n');
+});

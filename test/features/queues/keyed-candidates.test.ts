@@ -59,7 +59,7 @@ async function candidatesOf(
 
 /** Every second record was dispatched. @param keys How many keys the others have. */
 function candidatesWith(keys: number): Promise<KeyedCandidates> {
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   queue.skip(Array.from({ length: GIVEN + 1 }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
   const numbers = Array.from({ length: RECORDS }, (_, at) => `${(at / 2) % keys}`);
   return candidatesOf(queue, numbers);
@@ -80,7 +80,7 @@ test('with too many gaps a key that has a job holds back its next one', { tags: 
 
 test('with too many gaps, an endless retry does not keep the oldest record waiting', { tags: 'slow' }, async () => {
   const runs = QUEUE_AHEAD_MAX + 10;
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   queue.skip(Array.from({ length: runs }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
   const keys = new Array<string>(2 * runs).fill('a');
   const candidates = await candidatesOf(queue, keys, { isOrdered: false, perKey: 0, ratePerKey: 1 });
@@ -102,7 +102,7 @@ test('with too many gaps, an endless retry does not keep the oldest record waiti
 
 describe('a key whose job is postponed', () => {
   const held = async (): Promise<{ readonly queue: Queue; readonly candidates: KeyedCandidates }> => {
-    const queue = new Queue('q', 1, 0);
+    const queue = new Queue('q', 0, 0);
     const candidates = await candidatesOf(queue, ['a', 'a']);
     const chosen = candidates.takeNew(2);
     queue.take('worker', chosen, 0, 1);
@@ -133,7 +133,7 @@ describe('a key whose job is postponed', () => {
 });
 
 test('a job that is due twice counts once against the limit of its key', async () => {
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   const candidates = await candidatesOf(queue, ['a', 'a', 'a', 'a'], { isOrdered: false, perKey: 3 });
   const chosen = candidates.takeNew(1);
   queue.take('worker', chosen, 3, 1);
@@ -147,7 +147,7 @@ test('a job that is due twice counts once against the limit of its key', async (
 });
 
 test('there is nothing to give out while the last job of a key runs', async () => {
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   const candidates = await candidatesOf(queue, ['a'], { isOrdered: true, perKey: 1 });
   expect(candidates.has(1, 0, false)).toBe(true);
   const chosen = candidates.takeNew(1);
@@ -160,7 +160,7 @@ test('there is nothing to give out while the last job of a key runs', async () =
 test('a retry that is due while a new leader indexes the postponed jobs still blocks its key', async () => {
   // The jobs are indexed in two chunks, and the last of them has a successor.
   const keys = [...Array.from({ length: 2_001 }, (_, at) => `${at}`), '2000'];
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   const first = (await candidatesOf(queue, keys)).takeNew(keys.length);
   queue.take('worker', first, 1, 1);
   queue.settle(first, 1, { kind: 'postpone', dueMs: 1 });
@@ -179,7 +179,7 @@ test('a retry that is due while a new leader indexes the postponed jobs still bl
 });
 
 test('a key that a sweep forgets and a new record brings back keeps its order', async () => {
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   const keys = ['a'];
   const candidates = await candidatesOf(queue, keys, { isOrdered: true, perKey: 1 });
   const append = async (): Promise<void> => {
@@ -203,7 +203,7 @@ test('a key that a sweep forgets and a new record brings back keeps its order', 
 });
 
 test('a job whose key cannot be read at first still blocks that key', async () => {
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   queue.take('worker', [{ first: 0, last: 0, keyHash: 0, after: -1 }], 0, 1);
   const record = { key: Buffer.from('a'), value: Buffer.from('x') };
   const batch = encodeRecordBatch([record, record], { nowMs: 1, crc32c: crc32cPortable });
@@ -226,7 +226,7 @@ test('a job whose key cannot be read at first still blocks that key', async () =
 });
 
 test('a sweep that has yielded does not forget the new state of a key', async () => {
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   const keys = ['a'];
   const yields: Promise<void>[] = [];
   const candidates = await candidatesOf(queue, keys, { isOrdered: true, perKey: 1 }, () => yields.pop());
@@ -265,7 +265,7 @@ describe('keys without jobs do not fill the index', { tags: 'slow' }, () => {
 
   test('after their streams were deleted', async () => {
     const keys = Array.from({ length: KEYS }, (_, at) => `${at} delete`);
-    const candidates = await candidatesOf(new Queue('q', 1, 0), keys, { isOrdered: false, perKey: 0 });
+    const candidates = await candidatesOf(new Queue('q', 0, 0), keys, { isOrdered: false, perKey: 0 });
     candidates.tick(false, 0);
     keys.push('a');
     await candidates.readAhead();
@@ -273,7 +273,7 @@ describe('keys without jobs do not fill the index', { tags: 'slow' }, () => {
   });
 
   test('after their due retries were dropped', async () => {
-    const queue = new Queue('q', 1, 0);
+    const queue = new Queue('q', 0, 0);
     const keys: string[] = [];
     const candidates = await candidatesOf(queue, keys, { isOrdered: false, perKey: 0 });
     for (let offset = 0; offset < KEYS; offset += 1) {
@@ -297,7 +297,7 @@ describe('keys without jobs do not fill the index', { tags: 'slow' }, () => {
 });
 
 test('a dead job that is redriven and dropped at the same time does not block its key', async () => {
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   const candidates = await candidatesOf(queue, ['a', 'a'], { isOrdered: true, perKey: 1 });
   const job = candidates.takeNew(1);
   queue.take('worker', job, 1, 1);
@@ -326,7 +326,7 @@ test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the inde
     patchBatch(batch, from, 0);
     return { kind: 'batches', batches: [batch], nextOffset: from + count };
   };
-  const queue = new Queue('q', 1, 0);
+  const queue = new Queue('q', 0, 0);
   const candidates = new KeyedCandidates({
     rules: { isOrdered: true, perKey: 1 },
     reads: { tail: FLOOD + 1, earliest: 0, markersFrom: 0, read } as unknown as KeyedParts['reads'],

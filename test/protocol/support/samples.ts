@@ -613,6 +613,35 @@ const later: readonly Omit<Sample, 'channel'>[] = [
     },
     hasBatch: true,
   },
+  {
+    name: 'append of a named job',
+    message: {
+      kind: 'append',
+      requestId: 26,
+      topic: { id: 7 },
+      partition: 0,
+      producer: undefined,
+      redirect: false,
+      timeoutMs: 5_000,
+      job: { name: 'order-7', afterMs: 60_000, replace: true },
+    },
+    hasBatch: true,
+  },
+  {
+    name: 'ack of a job',
+    message: {
+      kind: 'ack',
+      requestId: 26,
+      topicId: 7,
+      partition: 0,
+      baseOffset: 1_042,
+      recordCount: 1,
+      term: 2,
+      appendTimeMs: 1_700_000_000_400,
+      duplicate: false,
+      jobId: '7-0-1042',
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

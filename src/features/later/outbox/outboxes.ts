@@ -6,6 +6,7 @@
 import { recordOfJson } from '../../../base/json.ts';
 import type { Context } from '../../../broker/feature.ts';
 import { findInternalTopic, findListSources } from '../../../broker/find-internal-topic.ts';
+import { isMarked, jobRecord } from '../../../broker/job-record.ts';
 import { askAll, REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../../broker/leaders.ts';
 import { checkDeferredBatch, checkRecordSize } from '../../../broker/record-check.ts';
@@ -24,7 +25,10 @@ import {
   type Fields,
   type FieldsOf,
   type Handlers,
+  integerOf,
+  type JobOptions,
   LogError,
+  NAMES_LEVEL,
   type NewRecord,
   nameProblem,
   type OUTBOX_OPERATIONS,
@@ -139,6 +143,9 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
         details: { limitBytes: PREPARED_BYTES_MAX, actualBytes: bytes.length },
       });
     }
+    if (this.#context.host.catalog.level < NAMES_LEVEL && records.some((record) => isMarked(jobOptionsOf(record)))) {
+      await topics.change({ kind: 'raise-level', level: NAMES_LEVEL });
+    }
     const internal = await topics.ensureInternal(LATER_TOPIC);
     const transaction = { outbox, id, ref, records: records.length, checkAfterMs };
     const call = { groupId: groupOf(internal, outbox), prepare: transaction };
@@ -163,12 +170,14 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     const { batchBytesMax, recordBytesMax = batchBytesMax } = options;
     const groups = new Map<number, NewRecord[]>();
     for (const given of records) {
-      const { topic: name } = given as Fields;
+      const { topic: name, name: _job, afterMs: _afterMs, ...content } = given as Fields;
       if (typeof name !== 'string') throw new LogError('INVALID', 'each record must name its topic');
-      const record = recordOfJson(given);
-      checkRecordSize(record, recordBytesMax);
+      const [plain, job] = [recordOfJson(content), jobOptionsOf(given)];
+      checkRecordSize(plain, recordBytesMax);
       permissions?.expectVisible(name);
-      const { partitions } = routes.topic({ name });
+      const topic = routes.topic({ name });
+      const { partitions } = topic;
+      const record = isMarked(job) ? jobRecord(topic, plain, job, env.clock.nowMs()) : plain;
       // The records without a key stay together.
       const { groupId } = partitions[partitionOfKey(record.key ?? Buffer.from(id), partitions.length)]!;
       const group = groups.get(groupId);
@@ -256,6 +265,13 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   get #deadlineMs(): number {
     return this.#context.env.clock.monotonicMs() + REQUEST_MS;
   }
+}
+
+/** @throws LogError INVALID */
+function jobOptionsOf(record: object): JobOptions {
+  const { name, afterMs = 0 } = record as Fields;
+  if (name !== undefined && typeof name !== 'string') throw new LogError('INVALID', 'the name of a job must be text');
+  return { name, afterMs: integerOf(afterMs, 'afterMs', 0) };
 }
 
 function isVerdict(text: string): text is Verdict {

@@ -8,6 +8,7 @@ import {
   DELIVERIES_DEFAULT,
   type JobDemand,
   type JobRange,
+  NAMES_LEVEL,
   type TakenRange,
   withinBudget,
 } from '../../../protocol/index.ts';
@@ -25,6 +26,7 @@ import { Candidates } from './candidates.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import { letterCopies } from './letter-copies.ts';
 import { limitsOf, type QueueLimits } from './limits.ts';
+import { MarkedJobs } from './marked-jobs.ts';
 import { OrderBarrier } from './order-barrier.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
@@ -51,6 +53,7 @@ const UNAVAILABLE_MS = 2_000;
 
 export class Dispatcher {
   readonly candidates: Candidates;
+  readonly marked: MarkedJobs;
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
@@ -65,6 +68,8 @@ export class Dispatcher {
   /** Redriven jobs whose dead letters could not be read. They become candidates again at the next tick. */
   readonly #unavailable: number[] = [];
   #unavailableMs = Number.NEGATIVE_INFINITY;
+  /** The jobs that count toward `concurrency` without a lease: chosen ones, and removed ones that may be running. */
+  #reserved = 0;
   #watch: { cancel(): void } | undefined;
   #dueTimer: TimerHandle | undefined;
   readonly #barrier: OrderBarrier | undefined;
@@ -83,7 +88,12 @@ export class Dispatcher {
     const parts = { nextTick, queue: state, found: (nonJobs: readonly OffsetRange[]) => this.#found(nonJobs) };
     const barrier = OrderBarrier.of(context, queue, log, () => this.candidates.tick(true, env.clock.nowMs()));
     this.#barrier = barrier;
-    const keyed = { ...parts, reads, barrier, limits: this.#limits, indexedMax: context.options.keyIndexMax };
+    const marked = new MarkedJobs(context, queue, log, {
+      drop: (ranges) => this.skip(ranges),
+      onDeferred: (offset, dueMs) => this.candidates.add(offset, dueMs),
+    });
+    this.marked = marked;
+    const keyed = { ...parts, reads, barrier, marked, limits: this.#limits, indexedMax: context.options.keyIndexMax };
     this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...keyed, rules });
     const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
     this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });
@@ -126,6 +136,24 @@ export class Dispatcher {
     for (const offset of this.#unavailable.splice(0)) this.candidates.add(offset);
     this.candidates.tick(isTrimmed, this.#context.env.clock.nowMs());
     this.#barrier?.tick();
+    if (!this.marked.isEager || this.#context.host.catalog.level < NAMES_LEVEL) return;
+    // Delays and replacements also take effect while the queue has no worker.
+    this.candidates.readAhead();
+    this.#log.inBackground(this.marked.dropReplaced());
+  }
+
+  /**
+   * Counts a job that is no longer in the state toward the limits of its key and of the queue.
+   * @returns a function that ends this, or undefined if no limit applies.
+   */
+  reserve(offset: number, keyHash: number): (() => void) | undefined {
+    const freeKey = this.candidates.reserveKey(offset, keyHash);
+    if (this.#log.settings?.concurrency === undefined) return freeKey;
+    this.#reserved += 1;
+    return () => {
+      this.#reserved -= 1;
+      freeKey?.();
+    };
   }
 
   forgetWorker(id: string): void {
@@ -262,6 +290,7 @@ export class Dispatcher {
     if (chosen.length === 0) return NOTHING;
     this.#rate.use(countOf(chosen));
     worker.beginDispatch(countOf(chosen));
+    this.#reserved += countOf(chosen);
     let taken: readonly TakenRange[] = [];
     let unavailable: readonly number[] = [];
     try {
@@ -270,6 +299,7 @@ export class Dispatcher {
       if (found.erased.length > 0) await this.#skipErased(found.erased);
       if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
       if (found.ranges.length === 0) return NOTHING;
+      if (this.marked.isActive && !(await this.marked.admit(found.batches))) return NOTHING;
       // The reader splits only ranges of several records, and those have no key hash.
       const claims = new Map(chosen.map((range) => [range.first, range]));
       const claimed = found.ranges.map((range) => ({ keyHash: 0, after: -1, ...claims.get(range.first), ...range }));
@@ -284,6 +314,7 @@ export class Dispatcher {
       const { batches } = isAll ? found : await this.#reader.read(taken, Number.POSITIVE_INFINITY);
       return { batches, taken };
     } finally {
+      this.#reserved -= countOf(chosen);
       worker.finishDispatch(countOf(chosen), countOf(taken));
       this.#finishDispatch(worker.id, chosen, taken, unavailable);
     }
@@ -336,7 +367,8 @@ export class Dispatcher {
     const retries = this.#takeRetries(id, half, settings);
     // The worker decides which job starts last, so nothing is prefetched beside a job that may be on its last delivery.
     const mayPrefetch = settings.maxDeliveries !== 1 && retries.length === 0;
-    const left = (mayPrefetch ? max : freeHandlers) - retries.length;
+    // A prefetched job would occupy a slot of the queue's `concurrency` without running.
+    const left = (mayPrefetch && settings.concurrency === undefined ? max : freeHandlers) - retries.length;
     const fresh = this.#isFull() ? [] : this.candidates.takeNew(left, this.#queue.log.reads.tail);
     const more = this.#takeRetries(id, freeHandlers - retries.length - countOf(fresh), settings);
     const old = [...retries, ...more];
@@ -421,7 +453,8 @@ export class Dispatcher {
       this.#unavailable.push(offset);
       this.#unavailableMs = this.#context.time.nowMs;
     }
-    if (countOf(chosen) !== countOf(taken)) this.wake();
+    // Until now, the leased jobs have counted twice toward `concurrency`.
+    if (countOf(chosen) !== countOf(taken) || this.#log.settings?.concurrency !== undefined) this.wake();
   }
 
   /** See CandidatesParts.found(). */
@@ -456,7 +489,11 @@ export class Dispatcher {
   /** How many jobs may be dispatched now. */
   #allowed(): number {
     if (this.candidates.holdsAll) return 0;
-    return this.#barrier?.holdsAll === true || this.#log.settings?.paused === true ? 0 : this.#rate.allowed;
+    const { paused, concurrency } = this.#log.settings ?? {};
+    if (this.#barrier?.holdsAll === true || paused === true) return 0;
+    if (concurrency === undefined) return this.#rate.allowed;
+    const free = concurrency - (this.#log.state?.counts.leased ?? 0) - this.#reserved;
+    return free <= 0 ? 0 : Math.min(free, this.#rate.allowed);
   }
 }
 

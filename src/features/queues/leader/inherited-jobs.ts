@@ -70,13 +70,15 @@ export class InheritedJobs {
     await this.#parts.nextTick();
     this.#postponedFrom = undefined;
     let visits = 0;
-    for (const { offset, keyHash } of this.#parts.queue()?.postponed.from(from) ?? []) {
+    const queue = this.#parts.queue();
+    for (const { offset, keyHash, grant } of queue?.postponed.from(from) ?? []) {
       if (visits === JOBS_AT_ONCE) {
         this.#postponedFrom = offset;
         return;
       }
       visits += 1;
-      this.#inheritJob(offset, keyHash);
+      // A job that was enqueued with a delay has not had its turn, and blocks no other.
+      if (grant !== queue?.id) this.#inheritJob(offset, keyHash);
     }
   }
 

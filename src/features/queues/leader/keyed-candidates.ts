@@ -52,6 +52,8 @@ export interface KeyedParts extends CandidatesParts {
   /** See OrderBarrier. */
   readonly barrier?: { holds(keyHash: number): boolean } | undefined;
   readonly limits?: QueueLimits;
+  /** See MarkedJobs. */
+  readonly marked?: { readonly isActive: boolean; screen(batches: readonly Uint8Array[]): Promise<boolean> };
   /** Overrides INDEXED_MAX. */
   readonly indexedMax?: number | undefined;
 }
@@ -463,6 +465,8 @@ export class KeyedCandidates extends Candidates {
     const from = this.#from();
     const outcome = await this.#parts.reads.read(from, KEY_READ_BYTES);
     if (outcome.kind !== 'batches') return outcome.kind === 'trimmed';
+    const { marked } = this.#parts;
+    if (marked?.isActive === true && !(await marked.screen(outcome.batches))) return false;
     const nonJobs: OffsetRange[] = [];
     let next = from;
     // Offsets without a record have been erased.

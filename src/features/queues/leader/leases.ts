@@ -159,10 +159,10 @@ export class Leases {
     }
   }
 
-  /** Keeps the key of a leased job reserved, after a trim or an operator has removed the job. */
+  /** Still counts a leased job as running, after a trim or an operator has removed it. */
   onRemoved(job: RemovedJob): void {
     const { offset, grant, worker: id, keyHash } = job;
-    const freeKey = this.#dispatcher.candidates.reserveKey(offset, keyHash);
+    const freeKey = this.#dispatcher.reserve(offset, keyHash);
     if (freeKey === undefined) return;
     this.#running.add(deliveryKey(job));
     const release = (): void => {

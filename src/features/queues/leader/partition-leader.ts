@@ -133,6 +133,7 @@ export class PartitionLeader implements Leader {
   async inspectJobs(name: string, offsets: readonly number[]): Promise<AnswerOf<'inspect-jobs', QueueCalls>> {
     const leader = this.expectQueue(name);
     await this.#adopt(name);
+    if (offsets.length === 1) await leader.dispatcher.marked.examine(offsets[0]!);
     // A deposed leader would show a job in a state that it has left, or not at all.
     await expectLeading(this.log);
     const view = this.#viewOf(leader, name);
@@ -148,6 +149,7 @@ export class PartitionLeader implements Leader {
     const view = (): JobsView => this.#viewOf(leader, name);
     // The dead letters of earlier releases count as dead jobs too.
     if (state === 'dead' || offset !== undefined) await this.#adopt(name);
+    if (offset !== undefined) await leader.dispatcher.marked.examine(offset);
     const isDead = offset !== undefined && stateOf(view(), offset) === 'dead';
     if (state === 'dead' || (state === undefined && isDead)) await this.#archive.restore(name);
     // The requested dead letter may belong to the in-flight batch.

@@ -7,6 +7,7 @@ import type {
   Adopted,
   Barrier,
   DeadLetterRef,
+  DeferredJob,
   GrantedJob,
   ImportedJob,
   QueueCommand,
@@ -54,6 +55,7 @@ export const BARRIER: Layout<Barrier> = struct<Barrier>(barrier);
 const copy = struct<DeadLetterRef>({ group: varint, offset: varint });
 const dead = struct<Adopted>({ offset: varint, timeMs: varint, deliveries: varint, share: varint, copy, reason: text });
 const granted = list(varint, struct<GrantedJob>({ offset: varint, grant: varint }));
+const deferred = struct<DeferredJob>({ offset: varint, dueMs: varint, keyHash: varint });
 const batch = { queue: text, target: varint, epoch: varint, sequence: varint };
 
 const optionalCopy: Layout<DeadLetterRef | undefined> = {
@@ -122,6 +124,8 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   listed: [23, { queue: text, sequence: varint, jobs: granted }],
   'letter-topic': [24, { queue: text, topic: LETTER_TOPIC }],
   narrow: [40, { queue: text, before: varint }],
+  defer: [30, { queue: text, jobs: list(varint, deferred) }],
+  replace: [31, { queue: text, ranges: RANGES }],
 });
 
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {

@@ -13,6 +13,7 @@ import type {
   Adopted,
   Barrier,
   BatchId,
+  DeferredJob,
   DeliveryState,
   DispatchedRange,
   OpenRecord,
@@ -67,6 +68,8 @@ export class Queue {
   removed: RemovedJobs = new RemovedJobs();
   /** Tells the leader of a leased record that a trim or a `skip` removes. Not part of the state. */
   onLeaseRemoved: ((job: RemovedJob) => void) | undefined;
+  /** The replaced jobs, in order. The leader drops each one when it is not running. */
+  replaced: ReadonlySet<number> = new Set();
   /** The records leased to each worker. */
   readonly #leased = new Map<string, Map<number, OpenRecord>>();
   /** The number of leased records, by key hash. */
@@ -176,6 +179,7 @@ export class Queue {
       if (after >= 0 && !this.isDecided(after)) continue;
       for (let offset = first; offset <= last; offset += 1) {
         if (perKey > 0 && keyHash !== 0 && this.leasedOfKey(keyHash) >= perKey) continue;
+        if (this.replaced.size > 0 && this.replaced.has(offset)) continue;
         const before = this.find(offset);
         if (before === undefined ? this.isDispatched(offset) : !isFree(before)) continue;
         if (before === undefined) this.#markDispatched({ first: offset, last: offset });
@@ -189,6 +193,21 @@ export class Queue {
       }
     }
     return dispatched;
+  }
+
+  /** The grant of a deferred job is the id of the queue, which no lease has. */
+  defer(jobs: readonly DeferredJob[]): void {
+    for (const { offset, dueMs: timeMs, keyHash } of jobs) {
+      if (this.isDispatched(offset)) continue;
+      this.#markDispatched({ first: offset, last: offset });
+      this.#postponed.set({ offset, grant: this.id, timeMs, deliveries: 0, losses: 0, keyHash, copy: undefined });
+    }
+  }
+
+  /** Adds replaced jobs, and forgets those that are settled by now. */
+  replace(ranges: readonly OffsetRange[]): void {
+    const unsettled = [...this.replaced, ...offsetsOf(ranges)].filter((offset) => !this.isSettled(offset));
+    this.replaced = new Set(unsettled.sort((a, b) => a - b));
   }
 
   /** @returns the records that are open under another grant. */
@@ -539,6 +558,7 @@ export class Queue {
     copy.#waits = this.#waits.copy();
     copy.#hasAdopted = this.#hasAdopted;
     copy.usedAtMs = this.usedAtMs;
+    copy.replaced = this.replaced;
     copy.barrier = this.barrier;
     copy.leaseMs = this.leaseMs;
     copy.letterTopic = this.letterTopic;

@@ -111,6 +111,12 @@ export class Queues implements StateMachine {
       case 'import':
         queue.import(command, index);
         return DONE;
+      case 'defer':
+        queue.defer(command.jobs);
+        return DONE;
+      case 'replace':
+        queue.replace(command.ranges);
+        return DONE;
       case 'lease':
         queue.leaseMs = command.leaseMs;
         return DONE;

@@ -5,7 +5,7 @@
  *
  * Version 1 is a version byte and then, for each queue: name, id, next, ahead, workers, leases, open records and
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
- * Version 4 adds the duration of leases, the removed jobs, the order barrier and the dead-letter topic.
+ * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier and the dead-letter topic.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
@@ -13,7 +13,7 @@ import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-field
 import type { Chunked } from '../../../base/chunks.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
 import { BARRIER, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
-import { OffsetSet } from './offset-set.ts';
+import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import { Queue } from './queue.ts';
 import { RemovedJobs } from './removed-jobs.ts';
 import type { DeliveryState, OpenRecord } from './types.ts';
@@ -52,6 +52,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     if (version < VERSION_WITH_LEASES) continue;
     writer.varint(queue.leaseMs);
     queue.removed.encode(writer);
+    RANGES.write(writer, rangesOf([...queue.replaced]));
     writer.u8(queue.barrier === undefined ? 0 : 1);
     if (queue.barrier !== undefined) BARRIER.write(writer, queue.barrier);
     writer.u8(queue.letterTopic === undefined ? 0 : 1);
@@ -62,6 +63,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
 
 function versionOf(queue: Queue): number {
   if (queue.leaseMs > 0 || queue.barrier !== undefined || queue.letterTopic !== undefined) return VERSION_WITH_LEASES;
+  if (queue.replaced.size > 0) return VERSION_WITH_LEASES;
   if (queue.waits.size > 0) return VERSION_WITH_WAITS;
   return queue.needsJobsLevel ? VERSION_WITH_JOBS : FIRST_VERSION;
 }
@@ -86,6 +88,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
     if (version >= VERSION_WITH_LEASES) {
       queue.leaseMs = reader.varint();
       queue.removed = RemovedJobs.decode(reader);
+      queue.replaced = new Set(offsetsOf(RANGES.read(reader)));
       if (reader.u8() === 1) queue.barrier = BARRIER.read(reader);
       if (reader.u8() === 1) queue.letterTopic = LETTER_TOPIC.read(reader);
     }

@@ -69,6 +69,13 @@ export interface ImportedJob {
   readonly awaits: readonly string[];
 }
 
+/** A job that was enqueued with a delay. */
+export interface DeferredJob {
+  readonly offset: number;
+  readonly dueMs: number;
+  readonly keyHash: number;
+}
+
 /** Records that a `take` command asks for. A record with `keyHash` or `after` forms a range of its own. */
 export interface WantedRange extends OffsetRange {
   readonly keyHash: number;
@@ -202,6 +209,10 @@ export type QueueCommand =
   | { readonly kind: 'letter-topic'; readonly queue: string; readonly topic: string | false }
   /** Limits the jobs that an archive may adopt to those before an offset. Needs feature level 11. */
   | { readonly kind: 'narrow'; readonly queue: string; readonly before: number }
+  /** Postpones the jobs, except those that were dispatched or dropped meanwhile. Needs feature level 11. */
+  | { readonly kind: 'defer'; readonly queue: string; readonly jobs: readonly DeferredJob[] }
+  /** These jobs have lost their names, and are never leased again. Needs feature level 11. */
+  | { readonly kind: 'replace'; readonly queue: string; readonly ranges: readonly OffsetRange[] }
   /** Stores the order barrier. Its first tails stay, and it stays passed. Needs feature level 11. */
   | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */

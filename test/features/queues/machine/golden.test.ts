@@ -101,6 +101,8 @@ const LEASE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'stopped', queue, jobs: [{ offset: 5, grant: 11 }] },
   { kind: 'letter-topic', queue, topic: 'lost' },
   { kind: 'letter-topic', queue: 'other', topic: false },
+  { kind: 'defer', queue, jobs: [6, 20].map((offset) => ({ offset, dueMs: 2 ** 41, keyHash: 2 ** 50 })) },
+  { kind: 'replace', queue, ranges: [{ first: 20, last: 21 }] },
 ];
 
 function hexOf(bytes: Uint8Array): string {

@@ -1,0 +1,195 @@
+/**
+ * Applies the names and delays of enqueued jobs to one queue. Both are in the records, so a leader that dies before its
+ * commands commit loses nothing: the next one reads the undispatched records again.
+ *
+ * Safety rests on admit(), which precedes every lease. The other methods only apply the marks earlier, so that a
+ * replaced job does not hold back its successor or retention. A `replace` command follows the successor in the log, and
+ * cannot commit without it.
+ */
+import { type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
+import {
+  JOB_HEADER,
+  type JobMark,
+  jobMarkIn,
+  LATER_MS_MAX,
+  LogError,
+  markerOf,
+  recordsOfJobs,
+} from '../../../protocol/index.ts';
+import type { QueueContext } from '../context.ts';
+import { hasNamesLevel } from '../job-names.ts';
+import { keyHashOf } from '../key-hash.ts';
+import { isFree, type OffsetRange, rangesOf } from '../machine/index.ts';
+import { indexedReads, jobsNamed } from './name-index.ts';
+import type { QueueLog, QueuePartition } from './queue-log.ts';
+
+interface MarkedJob extends JobMark {
+  readonly offset: number;
+  readonly key: Uint8Array | undefined;
+}
+
+export interface MarkedJobsParts {
+  drop(ranges: readonly OffsetRange[]): Promise<void>;
+  onDeferred(offset: number, dueMs: number): void;
+}
+
+/** The number of jobs in one command. */
+const JOBS_AT_ONCE = 2_000;
+/** Bounds a due time that a producer wrote into the header itself. The extra day allows for clock skew. */
+const DELAY_MS_MAX = LATER_MS_MAX + 86_400_000;
+const HEADER_BYTES = Buffer.from(JOB_HEADER);
+
+export class MarkedJobs {
+  readonly #context: QueueContext;
+  readonly #queue: QueuePartition;
+  readonly #log: QueueLog;
+  readonly #parts: MarkedJobsParts;
+  readonly #dropping = new Set<number>();
+
+  constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, parts: MarkedJobsParts) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#log = log;
+    this.#parts = parts;
+  }
+
+  /** Whether the topic can have marked records. After a switch to streams, the queue gets its key rules only later. */
+  get isActive(): boolean {
+    const topic = this.#topic;
+    return (topic?.streams ?? topic?.wasSwitched) === true;
+  }
+
+  /** Whether marks may be applied before a worker asks. An import would keep a deferred job that its source dropped. */
+  get isEager(): boolean {
+    if (!this.isActive) return false;
+    const { paused, originalPartitions } = this.#log.settings ?? {};
+    const mayImport = paused === true && originalPartitions !== undefined;
+    return !mayImport && mirrorOf(this.#topic!) === undefined;
+  }
+
+  get #topic(): CatalogTopic | undefined {
+    return this.#context.host.catalog.topicById(this.#queue.topicId);
+  }
+
+  /** Applies the marks of records that are read ahead. @returns false if they must be read again. */
+  async screen(batches: readonly Uint8Array[]): Promise<boolean> {
+    const jobs = markedIn(batches).filter(({ offset }) => this.#log.state?.isDispatched(offset) === false);
+    return jobs.length === 0 || (this.isEager && (await this.#tryApply(jobs, true)));
+  }
+
+  /** Applies the mark of one job for an operator, because the read-ahead may not have reached it. */
+  async examine(offset: number): Promise<void> {
+    if (!this.isEager || this.#log.state?.isSettled(offset) !== false) return;
+    const outcome = await this.#queue.log.reads.read(offset, 1);
+    if (outcome.kind !== 'batches') return;
+    await this.#tryApply(
+      markedIn(outcome.batches).filter((job) => job.offset === offset),
+      true,
+    );
+  }
+
+  /** Whether a `take` command may ask for these records. Applying that command leaves out the replaced ones. */
+  async admit(batches: readonly Uint8Array[]): Promise<boolean> {
+    const jobs = markedIn(batches);
+    if (!(await this.#tryApply(jobs, false))) return false;
+    const nowMs = this.#context.env.clock.nowMs();
+    return jobs.every(({ offset }) => (this.#log.state?.find(offset)?.dueMs ?? 0) <= nowMs);
+  }
+
+  /** Drops the replaced jobs that are not running. None of them can be leased before the command is applied. */
+  async dropReplaced(): Promise<void> {
+    const { state } = this.#log;
+    if (state === undefined) return;
+    const isIdle = (offset: number): boolean => {
+      const record = state.find(offset);
+      return record === undefined ? !state.isDispatched(offset) : isFree(record);
+    };
+    const offsets = [...state.replaced].filter((offset) => isIdle(offset) && !this.#dropping.has(offset));
+    if (offsets.length === 0) return;
+    for (const offset of offsets) this.#dropping.add(offset);
+    try {
+      await this.#parts.drop(rangesOf(offsets));
+      this.#context.metrics.add('logdrive_queue_settled_total', offsets.length, { how: 'cancel' });
+    } finally {
+      for (const offset of offsets) this.#dropping.delete(offset);
+    }
+  }
+
+  /** A failure is not thrown, because the request of a worker must still renew its leases. */
+  async #tryApply(jobs: readonly MarkedJob[], withPredecessors: boolean): Promise<boolean> {
+    try {
+      if (jobs.length === 0 || !(await hasNamesLevel(this.#context))) return true;
+      // The predecessors go first, because the next leader does not read a deferred record ahead.
+      await this.#replace(await this.#findReplaced(jobs, withPredecessors));
+      await this.#defer(jobs);
+      return true;
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      this.#context.env.logger.debug({ err: error }, 'named or delayed jobs cannot be checked; retrying');
+      return false;
+    }
+  }
+
+  /** @param jobs In log order, so the first job of a name covers the later ones. */
+  async #findReplaced(jobs: readonly MarkedJob[], withPredecessors: boolean): Promise<ReadonlySet<number>> {
+    const groupId = this.#topic?.partitions[this.#queue.partition]?.groupId;
+    if (groupId === undefined) throw new LogError('NOT_LEADER');
+    const replaced = new Set<number>();
+    for (const { offset, key, isNamed } of jobs) {
+      if (!isNamed || key === undefined || replaced.has(offset)) continue;
+      const reads = indexedReads(this.#context, groupId);
+      const row = reads.streamRow(key);
+      if (row === undefined) continue;
+      // A job that was deleted or trimmed from its stream has lost its name too.
+      if (row.isDeleted || offset < Math.max(row.first, reads.earliestOf(key))) {
+        replaced.add(offset);
+        continue;
+      }
+      const from = withPredecessors ? Math.max(row.first, this.#log.state?.firstUnsettled ?? 0) : offset;
+      if (from >= row.last) continue;
+      let isNewest = true;
+      for await (const other of jobsNamed(this.#context, reads, key, { from })) {
+        if (!isNewest) replaced.add(other);
+        isNewest = false;
+        // That job has replaced the earlier ones when it was read.
+        if (other < offset && this.#log.state?.isDispatched(other) !== false) break;
+      }
+    }
+    return replaced;
+  }
+
+  async #replace(found: ReadonlySet<number>): Promise<void> {
+    const offsets = [...found].filter((offset) => this.#log.state?.isSettled(offset) === false).sort((a, b) => a - b);
+    for (let at = 0; at < offsets.length; at += JOBS_AT_ONCE) {
+      const added = offsets.slice(at, at + JOBS_AT_ONCE).filter((offset) => !this.#log.state?.replaced.has(offset));
+      if (added.length > 0)
+        await this.#log.propose({ kind: 'replace', queue: this.#queue.name, ranges: rangesOf(added) });
+      await this.dropReplaced();
+    }
+  }
+
+  async #defer(marked: readonly MarkedJob[]): Promise<void> {
+    const nowMs = Math.floor(this.#context.env.clock.nowMs());
+    const early = marked.filter(
+      ({ offset, dueMs }) => dueMs > nowMs && this.#log.state?.isDispatched(offset) === false,
+    );
+    for (let at = 0; at < early.length; at += JOBS_AT_ONCE) {
+      const jobs = early.slice(at, at + JOBS_AT_ONCE).map(({ offset, dueMs, key }) => {
+        return { offset, dueMs: Math.min(dueMs, nowMs + DELAY_MS_MAX), keyHash: keyHashOf(key) };
+      });
+      await this.#log.propose({ kind: 'defer', queue: this.#queue.name, jobs });
+      for (const { offset, dueMs } of jobs) this.#parts.onDeferred(offset, dueMs);
+    }
+  }
+}
+
+/** Only the batches that contain the name of the header are decoded. */
+function markedIn(batches: readonly Uint8Array[]): readonly MarkedJob[] {
+  return batches
+    .filter((batch) => Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(HEADER_BYTES))
+    .flatMap((batch) => recordsOfJobs(batch).records)
+    .flatMap((record) => {
+      const mark = markerOf(record) === undefined ? jobMarkIn(record.headers) : undefined;
+      return mark === undefined ? [] : [{ ...mark, offset: record.offset, key: record.key }];
+    });
+}

@@ -1,0 +1,54 @@
+/** Reads the jobs of a name from the stream index of a partition that this node leads. */
+import { expectLeading } from '../../../broker/leader-requests.ts';
+import { notIndexed } from '../../../broker/produce.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import type { Reads } from '../../../partition/index.ts';
+import { jobMarkIn, LogError, markerOf } from '../../../protocol/index.ts';
+import type { QueueContext } from '../context.ts';
+
+/** How many records of a stream are read between two yields. */
+const RECORDS_AT_ONCE = 200;
+/** How many records of a stream a lookup by name may read. */
+const SEARCHED_MAX = 10_000;
+
+/** @throws LogError NOT_LEADER, or NOT_YET while the stream index is being built. */
+export function indexedReads({ host }: QueueContext, groupId: number): Reads {
+  const reads = host.get(groupId)?.reads;
+  if (reads === undefined) throw new LogError('NOT_LEADER');
+  if (!reads.hasStreams) throw notIndexed();
+  return reads;
+}
+
+/** Yields the offsets of the committed jobs with a name, from the newest back to the offset `from`. */
+export async function* jobsNamed(
+  { nextTick }: QueueContext,
+  reads: Reads,
+  name: Uint8Array,
+  { from = 0, recordsMax = Number.POSITIVE_INFINITY }: { readonly from?: number; readonly recordsMax?: number },
+): AsyncGenerator<number> {
+  const row = reads.streamRow(name);
+  if (row === undefined) return;
+  const committed = { ...row, last: reads.tail - 1 };
+  let records = 0;
+  for await (const { record } of reads.streamBackwards(name, committed, Math.max(from, reads.earliestOf(name)))) {
+    if (markerOf(record) === undefined && jobMarkIn(record.headers)?.isNamed === true) yield record.offset;
+    records += 1;
+    if (records === recordsMax) {
+      throw new LogError('INVALID', `The last ${recordsMax} records of this stream are not named jobs.`);
+    }
+    if (records % RECORDS_AT_ONCE === 0) await nextTick();
+  }
+}
+
+/** Returns the offset of the job that has the name now. */
+export async function findName(
+  context: QueueContext,
+  { groupId, log }: { readonly groupId: number; readonly log: TopicLog },
+  name: string,
+): Promise<number | undefined> {
+  // A deposed leader would name a job that has been replaced.
+  await expectLeading(log);
+  const jobs = jobsNamed(context, indexedReads(context, groupId), Buffer.from(name), { recordsMax: SEARCHED_MAX });
+  for await (const offset of jobs) return offset;
+  return undefined;
+}
