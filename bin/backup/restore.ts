@@ -1,7 +1,8 @@
 /**
  * Restores a backup into a cluster that does not have its topics. Each topic is created as a copy with the saved
  * history, so that nobody else writes to it and retention is suspended. It gets its records, which are read back, and
- * its queues and positions. Then it is promoted, which starts a new timeline, and gets its delayed records.
+ * its queues, positions and delayed records. Then it is promoted, which starts a new timeline. A topic with delayed
+ * records is demoted until then, so that none is delivered early. If that is impossible, they follow the promotion.
  *
  * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
  */
@@ -10,9 +11,18 @@ import { historyOf, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.t
 import { UsageError } from '../cli/exit.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently } from '../copy/concurrently.ts';
+import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { specOf } from '../copy/topic-settings.ts';
-import { copyCondition, type Imported, importState, type StateItem, summaryOfItems } from '../state/index.ts';
+import {
+  copyCondition,
+  DELAYED,
+  type Imported,
+  importState,
+  isImportable,
+  type StateItem,
+  summaryOfItems,
+} from '../state/index.ts';
 import type { Files } from './files.ts';
 import { BackupFile, verifyBackup, type WholeBackup } from './reader.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
@@ -37,7 +47,7 @@ interface Restoring extends RestoreOptions {
 }
 
 interface CreatedTopic {
-  readonly id: number;
+  readonly info: TopicInfo;
   /** False below feature level 10. */
   readonly isCopy: boolean;
   readonly partitions: readonly RestoredPartition[];
@@ -145,18 +155,19 @@ async function createTopic(restoring: Restoring, at: number): Promise<CreatedTop
     );
     const mirror = { source: 'a backup that is being restored', clusterId, topicId: topic.id, epoch: MIRROR_EPOCH };
     const copy = mirrorEpoch !== undefined && { mirror, timelines: historyOf(topic, clusterId) };
-    const { id } = await client.admin.createTopic({ ...spec, ...copy });
-    return { id, isCopy: mirrorEpoch !== undefined, partitions };
+    const info = await client.admin.createTopic({ ...spec, ...copy });
+    return { info, isCopy: mirrorEpoch !== undefined, partitions };
   };
   return (await create(MIRROR_EPOCH).catch(ignoring('UNSUPPORTED'))) ?? (await create(undefined));
 }
 
 /** @returns the groups, queues and schedules that were restored. */
 async function fill(
-  { client, file, backup, topics: selected, report }: Restoring,
+  restoring: Restoring,
   created: ReadonlyMap<string, CreatedTopic>,
 ): Promise<ReadonlyMap<string, Imported>> {
-  const topicIds = new Map([...created].map(([name, { id }]) => [name, id]));
+  const { client, file, backup, topics: selected, report } = restoring;
+  const topicIds = new Map([...created].map(([name, { info }]) => [name, info.id]));
   const partitions = [...created.values()].flatMap((topic) => topic.partitions);
   for (const partition of partitions) {
     report.progress(`loading ${partition.topic.name}/${partition.partition}`);
@@ -168,22 +179,53 @@ async function fill(
   }
   const tails = new Map([...created].map(([name, topic]) => [name, topic.partitions.map(({ saved }) => saved.tail)]));
   const wantsSchedules = selected.length === 0 || selected.includes(SCHEDULES_TOPIC);
-  async function* items(): AsyncGenerator<StateItem> {
-    for await (const item of savedItems(file, backup)) if (wantsSchedules || item.topic !== SCHEDULES_TOPIC) yield item;
+  async function* items(isWanted: (item: StateItem) => boolean = () => true): AsyncGenerator<StateItem> {
+    for await (const item of savedItems(file, backup)) {
+      if ((wantsSchedules || item.topic !== SCHEDULES_TOPIC) && isWanted(item)) yield item;
+    }
   }
   const options = { client, tails, keepsPositions: true, warn: (line: string) => report.warn(line) };
   // The ids keep the import and the promotion away from a topic that has replaced one of the copies.
   const copies = [...created].filter(([, { isCopy }]) => isCopy);
-  const conditions = new Map(copies.map(([name, topic]) => [name, copyCondition(topic)]));
+  const conditions = new Map(copies.map(([name, { info }]) => [name, copyCondition(info)]));
   const prepared = await importState({ ...options, stage: 'prepare', conditions }, items());
-  await concurrently(copies, async ([name, { id }]) => {
-    await client.admin.promoteTopic(name, { forgetSource: true, topicId: id });
+  const demoted = await demoteForDelayed(restoring, new Map(copies));
+  const isEarly = ({ feature, topic }: StateItem): boolean => feature === DELAYED && demoted.has(topic);
+  const activation = { ...options, stage: 'activate', topicIds } as const;
+  const early = await importState({ ...activation, mirrorEpoch: MIRROR_EPOCH }, items(isEarly));
+  await concurrently(copies, async ([name, { info }]) => {
+    await client.admin.promoteTopic(name, { forgetSource: true, topicId: info.id });
   });
-  const activated = await importState({ ...options, stage: 'activate', topicIds }, items());
-  for (const [name, { delayed }] of activated) {
+  const activated = await importState(
+    activation,
+    items((item) => !isEarly(item)),
+  );
+  for (const [name, { delayed }] of [...early, ...activated]) {
     if (delayed > 0) report.info(`${name}: ${countOf(delayed, 'delayed record')}`);
   }
   return new Map([...activated, ...prepared]);
+}
+
+/** Demotes the copies that can get all their delayed records before the promotion. @returns their names. */
+async function demoteForDelayed(
+  { client, file, backup, report }: Restoring,
+  copies: ReadonlyMap<string, CreatedTopic>,
+): Promise<ReadonlySet<string>> {
+  const needsNewIds = new Map<string, boolean>();
+  for await (const item of savedItems(file, backup)) {
+    if (item.feature !== DELAYED || !copies.has(item.topic)) continue;
+    const keepsId = isImportable(item, copies.get(item.topic)!.info);
+    needsNewIds.set(item.topic, needsNewIds.get(item.topic) === true || !keepsId);
+  }
+  const demoted = new Set<string>();
+  await concurrently(needsNewIds, async ([name, isRenamed]) => {
+    const obstacle = isRenamed ? 'Some of them need new ids.' : await demotionObstacle(client, name);
+    if (obstacle !== undefined)
+      return report.info(`${name} is writable before it has its delayed records. ${obstacle}`);
+    await setDemotion(client, copies.get(name)!.info, { reason: 'restore', clusterId: backup.plan.clusterId });
+    demoted.add(name);
+  });
+  return demoted;
 }
 
 function warnOfIds(

@@ -2,27 +2,31 @@
  * Makes a topic of the target the copy of its source. It deletes nothing that the source never had, unless the operator
  * has named it with --discard-from. An existing topic is taken over in steps, each of which can be repeated:
  *
- *   1. Check what would be lost, and stop unless all of it was named.
- *   2. Make the topic a copy, but leave it its own history. Now nobody can append, and a mirror that finds the
- *      histories different knows that the remaining steps are still to be done.
- *   3. Check again, because applications could write, add partitions and enable streams until step 2.
- *   4. Move the delayed records into the mirror's state, where they wait for a promotion.
- *   5. Give the topic the history of its source. If it has records above the fork, create it again instead.
+ *   1. Check what would be lost, and stop unless all of it was named, or at least the fork.
+ *   2. Demote the topic, so that its records and delayed records no longer change, and check again. If something is not
+ *      named, stop. The topic stays demoted only if the fork was named, so that the printed flags remain valid.
+ *   3. Make the topic a copy, but leave it its own history. A mirror that finds the histories different knows that the
+ *      remaining steps are still to be done.
+ *   4. Check again, because partitions could be added and streams enabled until step 3. Below feature level 11, which
+ *      has no step 2, applications could write too.
+ *   5. Move the delayed records into the mirror's state, where they wait for a promotion.
+ *   6. Give the topic the history of its source. If it has records above the fork, create it again instead.
  */
 import type { Client, MirrorMark, Timeline, TopicInfo } from '../../src/client/index.ts';
-import { forkOf, historyOf, isSameTimeline, LogError } from '../../src/protocol/index.ts';
+import { forkOf, historyOf, isSameTimeline, LogError, type OpenTransactions } from '../../src/protocol/index.ts';
+import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { settingsOf, specOf } from '../copy/topic-settings.ts';
 import {
   copyCondition,
   DELAYED,
+  delayedKeysOf,
+  discardDelayed,
   exportState,
-  type ItemId,
   ifCopy,
   isComplete,
   removeState,
-  type StateItem,
 } from '../state/index.ts';
 import { firstDifference, firstMarker } from './records.ts';
 import { hashOf, type MirrorState } from './state.ts';
@@ -37,6 +41,7 @@ export interface AdoptionParts {
   readonly receipts: MirrorState;
   /** The values of --discard-from. */
   readonly discarded: ReadonlySet<string>;
+  log(line: string): void;
 }
 
 export interface Adopted {
@@ -63,6 +68,18 @@ interface Fork {
   readonly common: number;
   readonly sourceTail: number;
   readonly targetTail: number;
+}
+
+/** What a takeover would do to the topic of the target. */
+interface Assessment {
+  /** The topic has to be created again. */
+  readonly isReplaced: boolean;
+  /** The keys of its delayed records. */
+  readonly delayed: readonly string[];
+  /** Set unless --discard-from names everything that would be lost. */
+  readonly refusal: Undecided | undefined;
+  /** --discard-from names where the two topics diverge, although perhaps with an outdated tail. */
+  readonly isForkNamed: boolean;
 }
 
 /** The feature level of version 0.3.0, which has copies but no timelines. */
@@ -131,10 +148,18 @@ export class Adoption {
   }
 
   async #takeOver(topic: TopicInfo, copy: TopicInfo): Promise<TopicInfo> {
-    const { source, target, mark, state, receipts } = this.#parts;
+    const { source, target, mark, state, receipts, log } = this.#parts;
     await expectKnownStarts(source, topic, 'source');
     await expectKnownStarts(target, copy, 'target');
-    await this.#expectConsent(topic, copy);
+    const obstacle = await demotionObstacle(target, copy.name);
+    const canDemote = obstacle === undefined;
+    if (canDemote) await this.#demote(topic, copy);
+    else {
+      expectConsent(await this.#assess(topic, copy, false));
+      log(
+        `topic "${copy.name}" is taken over without a demotion, and its prepared records are not checked: ${obstacle}`,
+      );
+    }
     await state.clear(copy.name);
     if (isCopy(copy)) await target.admin.setMirror(copy.name, this.#markOf(topic), onlyThisCopy(copy));
     const isFenced = isCopy(copy) || (await this.#tryMark(topic, copy, historyOf(copy, receipts.clusterId), true));
@@ -142,25 +167,46 @@ export class Adoption {
     const fenced = await this.#describeAgain(copy);
     await expectKnownStarts(target, fenced, 'target');
     // The flags name the promotion that the fence has just replaced with this mirror's mark.
-    const isReplaced = await this.#expectConsent(topic, { ...fenced, mirror: copy.mirror });
-    const delayed = await this.#export(copy.name, (items) => {
-      // Queues and groups stay in place. They are noted, so that a round removes those that the source deleted.
-      const received = items.filter((item) => receipts.wasReceived(item));
-      return state.store(received.map((item) => (item.feature === DELAYED ? item : { ...item, value: null })));
-    });
+    const assessment = await this.#assess(topic, { ...fenced, mirror: copy.mirror }, canDemote);
+    expectConsent(assessment);
+    const { isReplaced, delayed } = assessment;
+    await this.#storeReceived(copy.name);
     if (isReplaced) {
       await this.#delete(copy, conditions.get(copy.name));
       return await this.#create(topic);
     }
-    await removeState(target, delayed, conditions);
+    if (canDemote) await discardDelayed(target, copy.name, new Set(delayed), conditions.get(copy.name)!);
+    else
+      await removeState(
+        target,
+        delayed.map((key) => ({ feature: DELAYED, topic: copy.name, key })),
+        conditions,
+      );
     return await this.#mark(topic, copy, !isFenced);
   }
 
-  /**
-   * @returns whether the topic has to be created again.
-   * @throws Undecided unless --discard-from names everything that would be lost
-   */
-  async #expectConsent(topic: TopicInfo, copy: TopicInfo): Promise<boolean> {
+  /** Runs steps 1 and 2. @throws Undecided */
+  async #demote(topic: TopicInfo, copy: TopicInfo): Promise<void> {
+    const { target, mark } = this.#parts;
+    await this.#expectMayDemote(topic, copy);
+    // The demotion of a switch keeps its reason, so that no mirror ends it.
+    await setDemotion(target, copy, copy.demotion ?? { reason: 'failback', clusterId: mark.clusterId });
+    expectConsent(await this.#expectMayDemote(topic, await this.#describeAgain(copy)));
+  }
+
+  /** @throws Undecided if the topic may be in use, after ending a demotion by this mirror or an earlier one. */
+  async #expectMayDemote(topic: TopicInfo, copy: TopicInfo): Promise<Assessment> {
+    const { target, mark } = this.#parts;
+    const assessment = await this.#assess(topic, copy, true);
+    if (assessment.refusal === undefined || assessment.isForkNamed) return assessment;
+    const isOwn = copy.demotion?.reason === 'failback' && copy.demotion.clusterId === mark.clusterId;
+    if (isOwn && !isCopy(copy)) await setDemotion(target, copy, undefined);
+    throw assessment.refusal;
+  }
+
+  /** @param seesPrepared Whether the target can tell which prepared records are for the topic. */
+  async #assess(topic: TopicInfo, copy: TopicInfo, seesPrepared: boolean): Promise<Assessment> {
+    const { target, discarded } = this.#parts;
     const { name, mirror } = copy;
     const [own, history] = [historyOf(copy, this.#parts.receipts.clusterId), this.#historyOf(topic)];
     const forks = await Promise.all(
@@ -169,28 +215,42 @@ export class Adoption {
     const diverged = forks.filter(({ common, targetTail }) => targetTail > common);
     const isRelated = forkOf(own, history, 0) !== undefined;
     const mismatch = mismatchOf(topic, copy, isRelated) ?? (await this.#markerMismatch(topic, copy, forks, isRelated));
-    const unreceived = await this.#unreceived(name);
+    const isReplaced = diverged.length > 0 || mismatch !== undefined;
+    // A commit turns prepared records into delayed ones, so they are read first. A topic that is kept keeps them.
+    const prepared = isReplaced && seesPrepared ? await target.admin.run('findPrepared', { topic: name }) : undefined;
+    const delayed = await delayedKeysOf(target, name);
+    const unreceived = await this.#unreceived(name, delayed);
     const isPromoted = mirror?.isPromoted === true;
     // A source that was promoted after this topic has its timeline. Any other source would undo the promotion.
-    const undoesPromotion = isPromoted && !history.some((timeline) => isSameTimeline(timeline, own.at(-1)!));
+    const isSuperseded = history.some((timeline) => isSameTimeline(timeline, own.at(-1)!));
+    const undoesPromotion = isPromoted && !isSuperseded;
     // The epoch invalidates a flag at the next promotion, because the flag may remain in a service's configuration.
     const epoch = isPromoted ? `@${mirror.epoch}` : '';
-    const flags = (undoesPromotion || mismatch !== undefined ? forks : diverged).map(
-      ({ partition, common, targetTail }) => `${name}/${partition}:${common}-${targetTail}${epoch}`,
-    );
-    if (unreceived.length > 0)
-      flags.push(`${name}/later:${unreceived.length}-${hashOf(unreceived.join()).slice(0, 12)}`);
-    const isReplaced = diverged.length > 0 || mismatch !== undefined;
-    if (flags.every((flag) => this.#parts.discarded.has(flag))) return isReplaced;
+    const lost = undoesPromotion || mismatch !== undefined ? forks : diverged;
+    const flagOf = ({ partition, common }: Fork, tail: number): string =>
+      `${name}/${partition}:${common}-${tail}${epoch}`;
+    const flags = lost.map((fork) => flagOf(fork, fork.targetTail));
+    if (unreceived.length > 0) flags.push(`${name}/later:${unreceived.length}-${digestOf(unreceived)}`);
+    if (prepared?.count) flags.push(`${name}/prepared:${prepared.count}-${digestOf(prepared.ids)}`);
+    const namesFork = (flag: string): boolean => {
+      const tail = Number(/-(\d+)(@\d+)?$/.exec(flag)?.[1]);
+      return lost.some((fork) => tail <= fork.targetTail && flag === flagOf(fork, tail));
+    };
+    // Without a common timeline or an epoch, a flag that was left in a configuration could match a new, live topic.
+    const isForkNamed = (isSuperseded || isPromoted) && [...discarded].some(namesFork);
+    if (flags.every((flag) => discarded.has(flag))) return { isReplaced, delayed, isForkNamed, refusal: undefined };
     const reasons = [
       ...(undoesPromotion ? ['was promoted in the target'] : []),
       ...(mismatch === undefined ? [] : [mismatch]),
       ...(diverged.length === 0 ? [] : [`has records of its own in the target: in partition ${placesOf(diverged)}`]),
       ...(unreceived.length === 0 ? [] : [delayedReason(unreceived)]),
+      ...(prepared?.count ? [preparedReason(prepared)] : []),
+      ...(copy.demotion === undefined || !isForkNamed ? [] : ['is demoted there, so its tails are final']),
     ];
     const what = reasons.map((reason, at) => `${at === 0 ? `Topic "${name}"` : 'It'} ${reason}.`).join(' ');
     const how = isReplaced ? 'delete the topic there and copy it again' : 'make it a copy';
-    throw new Undecided(`${what} To ${how}, add --discard-from ${flags.join(',')}`, undoesPromotion);
+    const refusal = new Undecided(`${what} To ${how}, add --discard-from ${flags.join(',')}`, undoesPromotion);
+    return { isReplaced, delayed, isForkNamed, refusal };
   }
 
   /**
@@ -238,26 +298,24 @@ export class Adoption {
     return undefined;
   }
 
-  /** The ids of the delayed records in the target that the source is not known to have received. */
-  async #unreceived(name: string): Promise<readonly string[]> {
+  /** Selects the keys of the delayed records that the source is not known to have received. */
+  async #unreceived(topic: string, delayed: readonly string[]): Promise<readonly string[]> {
     const { receipts } = this.#parts;
-    const delayed = await this.#export(name);
     // Without permission to read the receipts, nothing is known to have been received.
     await receipts.rows.refresh().catch(ignoring('FORBIDDEN'));
-    return delayed.flatMap((item) => (receipts.wasReceived(item) ? [] : [item.key])).sort();
+    return delayed.filter((key) => !receipts.wasReceived({ feature: DELAYED, topic, key })).sort();
   }
 
-  /** Passes the state of a topic of the target to `write`. @returns the ids of its delayed records. */
-  async #export(topic: string, write?: (items: readonly StateItem[]) => Promise<void>): Promise<readonly ItemId[]> {
-    const delayed: ItemId[] = [];
-    const request = { client: this.#parts.target, topics: [topic], isKnown: () => write === undefined };
-    const gaps = await exportState(request, async (items) => {
-      for (const { feature, key } of items) if (feature === DELAYED) delayed.push({ feature, topic, key });
-      await write?.(items);
+  /** Stores the state of a topic of the target, as far as the source has received it. */
+  async #storeReceived(topic: string): Promise<void> {
+    const { target, state, receipts } = this.#parts;
+    const gaps = await exportState({ client: target, topics: [topic] }, (items) => {
+      // Queues and groups stay in place. They are noted, so that a round removes those that the source deleted.
+      const received = items.filter((item) => receipts.wasReceived(item));
+      return state.store(received.map((item) => (item.feature === DELAYED ? item : { ...item, value: null })));
     });
     const gap = gaps.find((one) => !isComplete([one], { feature: DELAYED, topic }));
     if (gap !== undefined) throw gap.error;
-    return delayed;
   }
 
   async #create(topic: TopicInfo): Promise<TopicInfo> {
@@ -376,9 +434,24 @@ function placesOf(forks: readonly Fork[]): string {
   return places.join(', ');
 }
 
+function expectConsent({ refusal }: Assessment): void {
+  if (refusal !== undefined) throw refusal;
+}
+
+function digestOf(ids: readonly string[]): string {
+  return hashOf(ids.join()).slice(0, 12);
+}
+
 function delayedReason(ids: readonly string[]): string {
-  const shown = ids.slice(0, 10).join(', ') + (ids.length > 10 ? ` and ${ids.length - 10} more` : '');
-  return `has delayed records in the target that the source is not known to have received: ${shown}`;
+  return `has delayed records in the target that the source is not known to have received: ${someOf(ids, ids.length)}`;
+}
+
+function preparedReason({ count, ids }: OpenTransactions): string {
+  return `has prepared records in the target, of outbox transactions without a verdict: ${someOf(ids, count)}`;
+}
+
+function someOf(ids: readonly string[], count: number): string {
+  return ids.slice(0, 10).join(', ') + (count > 10 ? ` and ${count - 10} more` : '');
 }
 
 function foreign(name: string, { source, clusterId }: MirrorMark, mark: MirrorMark): Undecided {

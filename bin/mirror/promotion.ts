@@ -42,8 +42,12 @@ export interface PromotionParts {
   readonly topics: readonly string[];
   /** The ids that topics must have in the target, by name. Nothing is promoted if one is missing or has another id. */
   readonly topicIds?: ReadonlyMap<string, number>;
+  /** Runs under the lock, before anything changes. It throws to prevent the promotion. */
+  confirm?(): Promise<void>;
   warn(line: string): void;
 }
+
+export type LockParts = Pick<PromotionParts, 'env' | 'target' | 'warn'>;
 
 /** What the copy has of a partition, and what it may lack. */
 export interface PromotedPartition {
@@ -73,10 +77,18 @@ const RETRY_MS = 50;
 const SLICE_ITEMS = 200;
 
 /** @returns nothing if none of the topics is a copy or has an unfinished promotion. */
-export async function promote(parts: PromotionParts): Promise<readonly Promoted[]> {
+export function promote(parts: PromotionParts): Promise<readonly Promoted[]> {
+  return withPromotionLock(parts, (signal) => promoteAlone(parts, signal));
+}
+
+/** @param task Its signal aborts when the lock is lost. */
+export async function withPromotionLock<T>(
+  parts: LockParts,
+  task: (signal: AbortSignal | undefined) => Promise<T>,
+): Promise<T> {
   const lock = await acquireLock(parts);
   try {
-    return await promoteAlone(parts, lock?.signal);
+    return await task(lock?.signal);
   } finally {
     // If the release fails, the lock is free when its session ends.
     await lock?.release().catch(() => undefined);
@@ -84,7 +96,7 @@ export async function promote(parts: PromotionParts): Promise<readonly Promoted[
 }
 
 /** @returns undefined if the caller may not use the lock, which 0.3.0 did not require. */
-async function acquireLock({ env, target, warn }: PromotionParts): Promise<Lock | undefined> {
+async function acquireLock({ env, target, warn }: LockParts): Promise<Lock | undefined> {
   const { sessionMs, lockNoticeMs } = INTERVALS;
   const notice = env.timers.after(lockNoticeMs, () => warn('Another promotion may be running: waiting for its end.'));
   try {
@@ -104,6 +116,8 @@ async function promoteAlone(parts: PromotionParts, signal: AbortSignal | undefin
   const rows = stateRows(target, (_, topic) => topic === SCHEDULES_TOPIC || isCovered(patterns, topic));
   const [inTarget] = await Promise.all([currentTopicsOf(target), rows.refresh()]);
   for (const [name, id] of topicIds) if (inTarget.get(name)?.id !== id) throw deletedMeanwhile(name);
+  await parts.confirm?.();
+  signal?.throwIfAborted();
   const marked = markedAmong(inTarget.values(), patterns);
   const copies = new Map<string, Marked>();
   await concurrently(marked.filter(isCopy), async (topic) => {

@@ -1,29 +1,38 @@
 /**
  * A planned move to the target. It promotes the copies only after this sequence, in which no clocks are compared:
  *
- *   1. Read the tails of the source.
- *   2. Request a round of state from the running mirror, and wait until a complete round has begun after the request.
- *      The mirror reports a round only when the records up to its end are copied too.
- *   3. Read the tails again. If they have moved, the round did not begin after the last append: start over.
+ *   1. Request a round of state from the running mirror, and wait until a complete round has begun after the request.
+ *      The mirror reports a round only when the records up to its end are copied too, so this shows that it is healthy.
+ *   2. Demote the topics in the source, and wait until their prepared records have verdicts.
+ *   3. Read the tails and the delayed records of the source, wait for another round, and read them again. If they have
+ *      changed, start over: a record was canceled, or the topic could not be demoted.
  *   4. Start over too if a copy lacks a trim that preceded the last append or the switch, whichever came later. A
  *      trim may follow the round that releases it.
+ *
+ * A failure before the promotion reinstates the topics. After a crash they stay demoted until the switch is repeated
+ * or `mirror reinstate` runs.
  */
 import { sleep } from '../../src/base/sleep.ts';
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { historyOf, isSameTimeline, LogError } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
+import { countOf } from '../cli/render.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { demotionObstacle, setDemotion, withDemotion } from '../copy/demotion.ts';
+import { DELAYED, delayedKeysOf } from '../state/index.ts';
 import { isReached } from './checkpoint.ts';
 import { progressOf } from './dead-letters.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
 import { type Promoted, type PromotionParts, promote } from './promotion.ts';
-import { MirrorState, stateRows } from './state.ts';
+import { reinstate } from './reinstatement.ts';
+import { hashOf, MirrorState, stateRows } from './state.ts';
 import type { Intervals } from './timing.ts';
 import { clusterIdOf, currentTopicsOf, isCopy, isWanted, startsOf, tailsOf } from './topics.ts';
 
-export interface SwitchParts extends Omit<PromotionParts, 'topicIds'> {
+export interface SwitchParts extends Omit<PromotionParts, 'topicIds' | 'confirm'> {
   readonly intervals: Intervals;
   readonly source: Client;
-  /** How long to wait for the mirror and for the last appends. */
+  /** How long to wait for the mirror: once before the demotion, and once after it. */
   readonly timeoutMs: number;
   log(line: string): void;
 }
@@ -33,6 +42,8 @@ export interface Switched {
   readonly promoted: readonly Promoted[];
   /** The topics that have records in the source, but were created there too late to be promoted. */
   readonly missed: readonly string[];
+  /** The topics whose delayed records in the source are no longer those that were copied. */
+  readonly changed: readonly string[];
 }
 
 /** @throws LogError TIMEOUT before anything is promoted. After any failure the switch can be repeated. */
@@ -40,13 +51,22 @@ export async function switchOver(parts: SwitchParts): Promise<Switched> {
   const { source, target } = parts;
   const [sourceId, targetId] = [await clusterIdOf(source, 'source'), await clusterIdOf(target, 'target')];
   if (sourceId === targetId) throw new UsageError('--from and --to are the same cluster');
-  const { topicIds, originalIds } = await new Drain(parts, sourceId).run();
-  const promoted = await promote({ ...parts, topics: [...topicIds.keys()], topicIds });
+  const drain = new Drain(parts, sourceId, targetId);
+  const { topicIds, originalIds } = await drain.run().catch(async (error: unknown) => {
+    await drain.undo();
+    throw error;
+  });
+  const promoted = await promote({ ...parts, topics: [...topicIds.keys()], topicIds, confirm: () => drain.confirm() });
   const topics = [...(await currentTopicsOf(source)).values()];
   const created = topics.filter((topic) => isWanted(topic, parts.topics) && !originalIds.has(topic.id));
-  const tails = await tailsOf(source, [...topics.filter(({ id }) => originalIds.has(id)), ...created]);
+  const originals = topics.filter(({ id }) => originalIds.has(id));
+  const tails = await tailsOf(source, [...originals, ...created]);
+  const changed = await drain.withChangedDelays([...originals, ...created]);
+  // A mirror in the opposite direction may have taken topics over by now, after a comparison of its own.
+  const copies = new Set([...(await currentTopicsOf(source)).values()].filter(isCopy).map(({ name }) => name));
   return {
-    promoted: promoted.map((one) => withSourceTails(one, tails.get(one.topic) ?? [])),
+    promoted: promoted.map((one) => (copies.has(one.topic) ? one : withSourceTails(one, tails.get(one.topic) ?? []))),
+    changed: changed.filter((name) => !copies.has(name)),
     missed: created.map(({ name }) => name).filter((name) => tails.get(name)!.some((tail) => tail > 0)),
   };
 }
@@ -86,12 +106,22 @@ interface Drained {
 class Drain {
   readonly #parts: SwitchParts;
   readonly #state: MirrorState;
-  readonly #deadlineMs: number;
+  readonly #targetId: string;
+  /** The ids of the topics that were considered for a demotion. */
+  readonly #considered = new Set<number>();
+  /** The topics whose demotion was requested, as it leaves them, by id. */
+  readonly #demoted = new Map<number, TopicInfo>();
+  /** Those of them that were writable until then. */
+  readonly #undoable: TopicInfo[] = [];
+  /** A hash of the delayed records that the last round has copied, by topic id. */
+  #delays: ReadonlyMap<number, string> = new Map();
+  #deadlineMs: number;
   #reason: string | undefined;
   /** The ids of the copies that the current attempt has found complete or promoted, by name. */
   #readyIds = new Map<string, number>();
 
-  constructor(parts: SwitchParts, sourceId: string) {
+  constructor(parts: SwitchParts, sourceId: string, targetId: string) {
+    this.#targetId = targetId;
     this.#parts = parts;
     this.#state = new MirrorState(stateRows(parts.target), sourceId);
     this.#deadlineMs = parts.env.clock.monotonicMs() + parts.timeoutMs;
@@ -108,24 +138,124 @@ class Drain {
       const originalIds = new Set([...open, ...begun.map(({ original }) => original)].map(({ id }) => id));
       if (open.length === 0) return { topicIds: this.#readyIds, originalIds };
       await this.#expectNothingLeft(done);
+      await this.#demote(open);
+      await this.#waitWhile(() => this.#missingVerdict(open));
       const before = await tailsOf(source, open);
+      this.#delays = await this.#delaysOf(open);
       // The first offsets are read again only after an append, because retention keeps trimming the source.
       starts ??= await startsOf(source, open);
-      const request = await this.#state.requestRound();
-      for (let reason = await this.#lack(open, request); reason !== undefined; ) {
-        await this.#wait(reason);
-        reason = await this.#lack(open, request);
-      }
-      const after = await tailsOf(source, (await this.#select()).open);
+      await this.#awaitRound(open);
+      const { open: current } = await this.#select();
+      const after = await tailsOf(source, current);
       const [busy] = [...after].find(([name, tails]) => tails.join() !== before.get(name)?.join()) ?? [];
       const reason =
         busy === undefined
-          ? await this.#missingTrim(open, starts, interrupted)
+          ? ((await this.#changingDelays(current)) ?? (await this.#missingTrim(open, starts, interrupted)))
           : `Topic "${busy}" is still being appended to in the source.`;
       if (reason === undefined) return { topicIds: this.#readyIds, originalIds };
       if (busy !== undefined) starts = undefined;
       await this.#wait(reason);
     }
+  }
+
+  /** Reinstates the topics that this run has demoted, if no promotion of them has begun. */
+  async undo(): Promise<void> {
+    const { log, warn } = this.#parts;
+    if (this.#undoable.length === 0) return;
+    try {
+      await reinstate(this.#parts, this.#undoable);
+      log(`reinstated ${countOf(this.#undoable.length, 'topic')} in the source`);
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      warn(`Topics stay demoted in the source: repeat the switch, or run mirror reinstate. ${error.message}`);
+    }
+  }
+
+  /** @throws LogError VERSION_CONFLICT if a topic may have been writable since its demotion. */
+  async confirm(): Promise<void> {
+    if (this.#demoted.size === 0) return;
+    for (const { id, name, demotionEpoch } of (await currentTopicsOf(this.#parts.source)).values()) {
+      if (!this.#demoted.has(id) || this.#demoted.get(id)!.demotionEpoch === demotionEpoch) continue;
+      const what = `Nothing was promoted. Another command has reinstated or demoted topic "${name}" meanwhile.`;
+      throw new LogError('VERSION_CONFLICT', what);
+    }
+  }
+
+  /** After the promotion, names the topics whose delayed records differ from those that the target has received. */
+  async withChangedDelays(topics: readonly TopicInfo[]): Promise<readonly string[]> {
+    const changed: string[] = [];
+    await this.#state.rows.refresh();
+    await concurrently(topics, async ({ id, name: topic }) => {
+      const keys = await delayedKeysOf(this.#parts.source, topic);
+      // Only the receipts tell what an earlier attempt has copied.
+      const isSame = this.#delays.has(id)
+        ? this.#delays.get(id) === hashOf(keys.join())
+        : keys.every((key) => this.#state.wasReceived({ feature: DELAYED, topic, key }));
+      if (!isSame) changed.push(topic);
+    });
+    return changed.sort();
+  }
+
+  /** Runs steps 1 and 2 for the topics that have not had them. */
+  async #demote(open: readonly TopicInfo[]): Promise<void> {
+    const { env, source, timeoutMs, log, warn } = this.#parts;
+    const topics: TopicInfo[] = [];
+    await concurrently(open, async (topic) => {
+      if (this.#considered.has(topic.id)) return;
+      this.#considered.add(topic.id);
+      const obstacle = await demotionObstacle(source, topic.name);
+      if (obstacle === undefined) topics.push(topic);
+      else warn(`${topic.name} stays writable in the source, and its prepared records are not checked. ${obstacle}`);
+    });
+    if (topics.length === 0) return;
+    await this.#awaitRound(open);
+    if (this.#demoted.size === 0) this.#deadlineMs = env.clock.monotonicMs() + timeoutMs;
+    const advice = 'If this command is interrupted, repeat it or run mirror reinstate';
+    log(`demoting ${countOf(topics.length, 'topic')} in the source. ${advice}`);
+    const demotion = { reason: 'switch', clusterId: this.#targetId } as const;
+    await concurrently(topics, async (topic) => {
+      // A request that fails may still take effect.
+      const demoted = withDemotion(topic, demotion);
+      this.#demoted.set(topic.id, demoted);
+      if (topic.demotion === undefined) this.#undoable.push(demoted);
+      await setDemotion(source, topic, demotion);
+    });
+  }
+
+  /** Prepared records are not copied, and a demoted topic gets no new ones. */
+  async #missingVerdict(open: readonly TopicInfo[]): Promise<string | undefined> {
+    const reasons: string[] = [];
+    await concurrently(open, async ({ id, name: topic }) => {
+      if (!this.#demoted.has(id)) return;
+      const { count, ids } = await this.#parts.source.admin.run('findPrepared', { topic });
+      if (count === 0) return;
+      const what = `Topic "${topic}" has prepared records of ${countOf(count, 'transaction')} without a verdict`;
+      reasons.push(`${what}, such as ${ids[0]}. See logdrive outbox ls.`);
+    });
+    return reasons.sort()[0];
+  }
+
+  async #delaysOf(topics: readonly TopicInfo[]): Promise<ReadonlyMap<number, string>> {
+    const hashes = new Map<number, string>();
+    await concurrently(topics, async ({ id, name }) => {
+      hashes.set(id, hashOf((await delayedKeysOf(this.#parts.source, name)).join()));
+    });
+    return hashes;
+  }
+
+  async #changingDelays(open: readonly TopicInfo[]): Promise<string | undefined> {
+    const delays = await this.#delaysOf(open);
+    const topic = open.find(({ id }) => delays.get(id) !== this.#delays.get(id));
+    return topic && `The delayed records of topic "${topic.name}" are still changing in the source.`;
+  }
+
+  async #awaitRound(open: readonly TopicInfo[]): Promise<void> {
+    const request = await this.#state.requestRound();
+    await this.#waitWhile(() => this.#lack(open, request));
+  }
+
+  async #waitWhile(reasonOf: () => Promise<string | undefined>): Promise<void> {
+    for (let reason = await reasonOf(); reason !== undefined; reason = await reasonOf()) await this.#wait(reason);
   }
 
   /** A copy whose topic is gone in the source is left alone. */

@@ -59,6 +59,8 @@ export interface ImportContext {
   readonly conditions: CopyConditions;
   /** The id that each topic must have in the stage `activate`, when it is no longer a copy. */
   readonly topicIds?: ReadonlyMap<string, number>;
+  /** Set if delayed records are imported into demoted copies with this mirror epoch, before their promotion. */
+  readonly mirrorEpoch?: number;
   /** Once it has aborted, no further queue is replaced. */
   readonly signal?: AbortSignal | undefined;
   importedIn(topic: string): Imported;

@@ -33,7 +33,7 @@ import type { TopicState } from './summary.ts';
 export type { Gap, Imported, Stage } from './feature-state.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
-export { DELAYED, delayedItem, dueMsOf } from './later.ts';
+export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';
 export { readJobs, readLetterTopics } from './queue-export.ts';
 export { lettersItem, type Span, spanItems, spansIn } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
@@ -129,7 +129,7 @@ export function isComplete(gaps: readonly Gap[], { feature, topic }: Omit<ItemId
 }
 
 export interface ImportOptions
-  extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'topicIds' | 'signal' | 'warn'> {
+  extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'topicIds' | 'mirrorEpoch' | 'signal' | 'warn'> {
   readonly keepsPositions?: boolean;
   readonly conditions?: CopyConditions;
 }

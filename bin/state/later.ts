@@ -14,6 +14,7 @@ import {
 } from '../../src/protocol/index.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
+import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
@@ -28,6 +29,8 @@ interface DelayedValue extends Pick<LaterInfo, 'partition' | 'dueMs' | 'isByKey'
 }
 
 type DelayedItem = StateItem<DelayedValue>;
+
+type ListContext = Pick<ExportContext, 'lookups'>;
 
 interface PageFields {
   readonly topic: string;
@@ -82,6 +85,51 @@ export function dueMsOf({ value }: StateItem): number {
   return (value as DelayedValue).dueMs;
 }
 
+/** Whether an import request can carry the item into the topic. Otherwise it is sent as a new batch, with a new id. */
+export function isImportable({ value }: StateItem, { timelines, partitions }: TopicInfo): boolean {
+  const { partition, batch } = value as DelayedValue;
+  return timelines !== undefined && partition < partitions.length && batch.length <= BATCH_CHARS_MAX;
+}
+
+/** The keys of a topic's items in due order. @throws LogError unless all of them could be listed. */
+export async function delayedKeysOf(client: Client, topic: string): Promise<readonly string[]> {
+  const keys: string[] = [];
+  const visit = async (rows: readonly LaterInfo[]): Promise<void> => {
+    for (const row of rows) keys.push(idOf(topic, row).key);
+  };
+  await forEachPage(client, topic, visit).catch(ignoring('UNSUPPORTED'));
+  return keys;
+}
+
+/** Drops the batches with these keys from a demoted copy. Unlike a cancellation, this includes committed ones. */
+export async function discardDelayed(
+  client: Client,
+  topic: string,
+  keys: ReadonlySet<string>,
+  condition: string,
+): Promise<void> {
+  await forEachPage(client, topic, async (rows) => {
+    const named = rows.filter((row) => keys.has(idOf(topic, row).key));
+    const later = named.map(({ id, partition, dueMs }) => ({ id, partition, dueMs }));
+    if (later.length > 0) await client.admin.run('discardLater', { topic, later, ifCopy: condition });
+  });
+}
+
+async function forEachPage(
+  client: Client,
+  topic: string,
+  visit: (rows: readonly LaterInfo[]) => Promise<void>,
+): Promise<void> {
+  const lookups = new Lookups(client);
+  let after: string | undefined;
+  do {
+    const page = await listPage({ lookups }, { topic, after, batches: false });
+    expectComplete(page.missing);
+    await visit(page.later);
+    after = page.next;
+  } while (after !== undefined);
+}
+
 /** The id of a committed batch is unique only in its cluster, so its key also has the due time at its first export. */
 function idOf(topic: string, { id, dueMs }: Pick<LaterInfo, 'id' | 'dueMs'>): ItemId {
   return { feature: DELAYED, topic, key: id.split('@').length === 2 ? `${id}@${dueMs}` : id };
@@ -108,13 +156,17 @@ async function exportTopic(context: ExportContext, topic: string): Promise<void>
     missing ??= page.missing;
     after = page.next;
   } while (after !== undefined);
+  expectComplete(missing);
+}
+
+function expectComplete(missing: LaterList['missing']): void {
   const [first] = missing ?? [];
   if (first === undefined) return;
   throw new LogError('NO_LEADER', `Partition ${first.partition} of ".later" did not answer: ${first.reason}`);
 }
 
 /** A page that exceeds a response is requested again with fewer rows, and a single such batch in chunks. */
-async function listPage(context: ExportContext, fields: PageFields, max = LATER_PER_PAGE_MAX): Promise<LaterList> {
+async function listPage(context: ListContext, fields: PageFields, max = LATER_PER_PAGE_MAX): Promise<LaterList> {
   try {
     return await list(context, { ...fields, max });
   } catch (error) {
@@ -131,7 +183,7 @@ async function listPage(context: ExportContext, fields: PageFields, max = LATER_
 }
 
 /** A page of one row. @returns undefined if that row has changed between two chunks. */
-async function listInChunks(context: ExportContext, fields: PageFields): Promise<LaterList | undefined> {
+async function listInChunks(context: ListContext, fields: PageFields): Promise<LaterList | undefined> {
   const page = await list(context, { ...fields, max: 1, batchFrom: 0 });
   const [row] = page.later;
   if (row === undefined) return page;
@@ -145,7 +197,7 @@ async function listInChunks(context: ExportContext, fields: PageFields): Promise
   return { ...page, later: [{ ...row, batch: batch.toString('base64') }] };
 }
 
-async function list({ lookups }: ExportContext, fields: FieldsOf<'listLater'>): Promise<LaterList> {
+async function list({ lookups }: ListContext, fields: FieldsOf<'listLater'>): Promise<LaterList> {
   try {
     return await lookups.run('listLater', { ...fields, partial: true });
   } catch (error) {
@@ -155,8 +207,8 @@ async function list({ lookups }: ExportContext, fields: FieldsOf<'listLater'>): 
 }
 
 async function importTopic(context: ImportContext, topic: TopicInfo, items: readonly DelayedItem[]): Promise<void> {
-  const { client, warn } = context;
-  const { name, timelines, partitions } = topic;
+  const { client, mirrorEpoch, warn } = context;
+  const { name, timelines } = topic;
   if ((context.topicIds?.get(name) ?? topic.id) !== topic.id) {
     throw new LogError('TOPIC_NOT_FOUND', `Topic "${name}" was deleted and created again.`);
   }
@@ -166,13 +218,18 @@ async function importTopic(context: ImportContext, topic: TopicInfo, items: read
   }
   const renamed: DelayedItem[] = [];
   for (const [partition, ofPartition] of groupedBy(items, ({ value }) => value.partition)) {
-    const canKeepIds = timelines !== undefined && partition < partitions.length;
     // Overdue batches are delivered in the order of their import, so the requests do not overlap.
     for (const request of requestsOf(ofPartition)) {
-      if (canKeepIds && request.every(({ value }) => value.batch.length <= BATCH_CHARS_MAX)) {
+      if (request.every((item) => isImportable(item, topic))) {
         const later = request.map(({ key: id, value: { dueMs, isByKey, batch } }) => ({ id, dueMs, isByKey, batch }));
         await ifSameTopic(topic.id, (same) =>
-          client.admin.run('importLater', { topic: name, partition, later, ...same }),
+          client.admin.run('importLater', {
+            topic: name,
+            partition,
+            later,
+            ...same,
+            ...(mirrorEpoch && { mirrorEpoch }),
+          }),
         );
       } else {
         await concurrently(request, ({ value }) => appendWithNewId(client, topic, value));

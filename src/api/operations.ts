@@ -4,7 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { catchUp, catchUpIfReachable, expectCurrentCatalog, UNCONFIRMED } from '../broker/catalog-sync.ts';
+import { expectDemotionLevel } from '../broker/demotion.ts';
 import type { OperationHandlers } from '../broker/feature.ts';
+import { failAsUnknown } from '../broker/leader-requests.ts';
 import {
   deadLettersOf,
   type Fields,
@@ -78,6 +80,7 @@ function rulesOf(context: ApiContext): Rules {
       await catchUp(context);
     },
   };
+  const needsDemotions = { authorize: () => expectDemotionLevel(context) };
   const hiddenTopic = ({ topic, queue }: { topic: string; queue: string }, rights: Rights): string | undefined => {
     const { deadLetters = false } = queues.find(topic, queue) ?? {};
     return deadLetters !== false && isHidden({ topic, deadLetters }, rights) ? deadLetters : undefined;
@@ -90,6 +93,16 @@ function rulesOf(context: ApiContext): Rules {
     endSession: { handle: (_, _signal, { principal }) => access.endSession(principal) },
     createTopic: { resources: ({ name }) => ({ newTopics: [name] }) },
     enableStreams: readsCatalog,
+    setDemotion: {
+      ...needsDemotions,
+      handle: async (fields) => {
+        const result = await context.topics.setDemotion(fields);
+        if (fields.reason !== undefined) await later.drain(fields.topic).catch(failAsUnknown);
+        return result;
+      },
+    },
+    discardLater: needsDemotions,
+    findPrepared: needsDemotions,
 
     createQueue: {
       ...readsCatalog,

@@ -24,6 +24,8 @@
  *     records, since an earlier request could still succeed. After a crash between the fence and the abort, the next
  *     leader is refused as fenced, and asks again.
  *
+ * No batch begins while the target is demoted. The one in flight is completed or aborted, with a fence if necessary.
+ *
  * A target forgets a producer seven days after its last append. So a sender that was idle for a day starts a new epoch,
  * and a batch that has been in flight for six days is in doubt: an operator decides whether it is sent again.
  */
@@ -81,6 +83,8 @@ export interface Source<Batch> {
   onAborted(batch: Batch, error: LogError): Promise<void>;
   /** Called in place of sending once the target was deleted. */
   onTargetDeleted(): Promise<void>;
+  /** Called in place of sending while the target is demoted. */
+  onSuspended?(): Promise<void>;
   /** Returns the message for a batch in doubt. @param doubt Completes a sentence whose subject is the records. */
   describeDoubt(doubt: string): string;
   /** Logs a stall. Called only when its message is new. */
@@ -146,6 +150,11 @@ export class Sender<Batch> {
     return this.#task === undefined;
   }
 
+  /** Whether the target is demoted. */
+  get isSuspended(): boolean {
+    return this.#context.catalog().topicOfGroup(this.#target)?.demotion !== undefined;
+  }
+
   /** Whether it is idle, and has waited long enough after its last failure. */
   get isReady(): boolean {
     return this.isIdle && this.#context.env.clock.monotonicMs() >= this.#retryAtMs;
@@ -198,6 +207,7 @@ export class Sender<Batch> {
         this.#stall = undefined;
         continue;
       }
+      if (this.isSuspended) return await source.onSuspended?.();
       const batch = await source.next();
       if (batch === undefined) return;
       const id = nextId(state, env.clock.nowMs());
@@ -232,7 +242,7 @@ export class Sender<Batch> {
     const arrived = wasOnlyRequest ? undefined : await this.#findOutcome(result, () => append(true));
     if (arrived !== undefined) return await source.complete(batch, id, arrived.baseOffset);
     await this.#abort(id.epoch, result);
-    if (!OUT_OF_SEQUENCE.includes(result.code)) await source.onAborted(batch, result);
+    if (!OUT_OF_SEQUENCE.includes(result.code) && !this.isSuspended) await source.onAborted(batch, result);
   }
 
   /**
@@ -242,7 +252,8 @@ export class Sender<Batch> {
    */
   async #findOutcome(refusal: LogError, fence: () => Promise<Appended | LogError>): Promise<Appended | undefined> {
     const needsFence = isStreamRefusal(refusal) || refusal.code === 'PRODUCER_FENCED';
-    if (needsFence && (await this.#context.tryRaiseLevel(FENCE_LEVEL))) {
+    const isDemoted = refusal.code === 'FORBIDDEN' && this.isSuspended;
+    if ((needsFence || isDemoted) && (await this.#context.tryRaiseLevel(FENCE_LEVEL))) {
       const result = await fence();
       if (LogError.is(result)) throw this.#unresolved(result);
       return result.isDuplicate ? result : undefined;

@@ -1,15 +1,17 @@
-/** Restricts writes to a topic that mirrors a topic of another cluster. */
+/** Restricts writes to a topic that is demoted, or mirrors a topic of another cluster. */
 import { type CatalogTopic, mirrorOf } from '../machines/index.ts';
 import { LogError } from '../protocol/index.ts';
+import type { AppendRequest } from './api.ts';
 
 /**
- * Only its mirror may write to such a topic, so that both topics have the same offsets.
+ * Only its mirror may write to a copy, so that both topics have the same offsets.
  * @param mirrorEpoch The epoch of the writing mirror, or undefined for any other writer.
  * @throws LogError FORBIDDEN, PRODUCER_FENCED
  */
 export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {
   const { name } = topic;
   const mirror = mirrorOf(topic);
+  if (mirror === undefined) expectNotDemoted(topic);
   if (mirror?.epoch === mirrorEpoch && topic.isPromoting !== true) return;
   const details = { topic: name };
   if (topic.isPromoting === true) {
@@ -28,6 +30,23 @@ export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {
     outcome: 'none',
     details: { ...details, epoch: mirror.epoch },
   });
+}
+
+/** Like expectWriter(), but a demoted topic accepts a fence: it appends no record, and settles a batch in flight. */
+export function expectAppender(
+  topic: CatalogTopic,
+  { mirrorEpoch, isFence }: Pick<AppendRequest, 'mirrorEpoch' | 'isFence'>,
+): void {
+  if (isFence !== true || topic.demotion === undefined) expectWriter(topic, mirrorEpoch);
+}
+
+/** @throws LogError FORBIDDEN */
+export function expectNotDemoted(topic: CatalogTopic | undefined): void {
+  if (topic?.demotion === undefined) return;
+  const { name, demotion } = topic;
+  const what = `Topic "${name}" was demoted by a ${demotion.reason}: write to the other cluster.`;
+  const advice = `If the ${demotion.reason} was abandoned: logdrive mirror reinstate -t ${name}`;
+  throw new LogError('FORBIDDEN', `${what} ${advice}`, { details: { topic: name } });
 }
 
 /** The condition of a change in the field `ifCopy`: a topic must still be a copy, optionally of one mirror. */

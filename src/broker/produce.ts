@@ -26,7 +26,7 @@ import type { Admission } from './admission.ts';
 import type { AppendRequest, AppendResult, Caller } from './api.ts';
 import { isClusterProducer } from './cluster-producers.ts';
 import { asUnknown, failAsUnknown } from './leader-requests.ts';
-import { expectWriter } from './mirrored-topic.ts';
+import { expectAppender } from './mirrored-topic.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { type BatchLimits, checkBatch } from './record-check.ts';
 import type { Shedding } from './shedding.ts';
@@ -87,6 +87,7 @@ export class Produce {
     shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
     const { batch, producer, ifVersion, isAnywhere, isFence, mirrorEpoch, redirect } = request;
     const route = routes.partition(request.topic, request.partition);
+    expectAppender(route.topic, request);
     const header = checkBatch(route, batch, this.#limitsOf(producer), mirrorEpoch);
     const isThinned = offsetsIn(header) > header.recordCount;
     if (isThinned) this.#expectThinnedAllowed(request);
@@ -146,7 +147,7 @@ export class Produce {
     // The newer of the two catalogs decides, so a leader that is behind still serves current nodes.
     const layout = catalogIndex > lag.appliedIndex ? { partitions, hasStreams } : undefined;
     const topic = host.catalog.topicOfGroup(head.groupId);
-    if (topic !== undefined && layout === undefined) expectWriter(topic, mirrorEpoch);
+    if (topic !== undefined && layout === undefined) expectAppender(topic, head);
     const outcome = await partition.append(bytes, header, head.producer, { ...conditionsOf(head), layout });
     return answerOf(outcome, head.producer, bytes);
   }
@@ -196,12 +197,13 @@ export class Produce {
 
   /**
    * Checks the topic again: it may have been deleted, made a mirror or promoted while the append waited for a leader.
-   * @throws LogError TOPIC_NOT_FOUND, or as expectWriter(); 'unknown' if the batch may have been in its log.
+   * @throws LogError TOPIC_NOT_FOUND, or as expectAppender(); 'unknown' if the batch may have been in its log.
    */
-  #expectTopic({ route, isSent, mirrorEpoch }: Attempt): CatalogTopic {
+  #expectTopic(attempt: Attempt): CatalogTopic {
+    const { route, isSent } = attempt;
     try {
       const { topic } = this.#parts.routes.partition({ id: route.topic.id }, route.partition.partition);
-      expectWriter(topic, mirrorEpoch);
+      expectAppender(topic, attempt);
       return topic;
     } catch (error) {
       throw LogError.is(error) && isSent ? asUnknown(error) : error;

@@ -35,12 +35,11 @@ export function checkRecordSize({ key, value, headers = [] }: NewRecord, recordB
 }
 
 /**
- * Checks a batch that is appended now.
+ * Checks a batch that is appended now. The caller has checked that the topic accepts its writer.
  * @param mirrorEpoch The epoch of the mirror that writes. Undefined: the writer is not a mirror.
- * @throws LogError FORBIDDEN, PRODUCER_FENCED, TOO_LARGE, CRC, INVALID
+ * @throws LogError TOO_LARGE, CRC, INVALID
  */
 export function checkBatch(route: Route, batch: Uint8Array, limits: BatchLimits, mirrorEpoch?: number): BatchHeader {
-  expectWriter(route.topic, mirrorEpoch);
   if (mirrorEpoch !== undefined) return checkCopiedBatch(batch, limits, crc32c);
   const header = checkProducedBatch(batch, limits, crc32c);
   if (route.topic.compaction !== undefined) expectKeys(route, batch);
@@ -52,6 +51,7 @@ export function checkBatch(route: Route, batch: Uint8Array, limits: BatchLimits,
  * @throws LogError FORBIDDEN, TOO_LARGE, CRC, INVALID
  */
 export function checkDeferredBatch(route: Route, batch: Uint8Array, limits: BatchLimits): BatchHeader {
+  expectWriter(route.topic);
   const header = checkBatch(route, batch, limits);
   // Delivery decodes the records, so a batch that cannot be decoded would never be delivered.
   decodeRecords(batch);

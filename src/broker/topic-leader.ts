@@ -90,7 +90,7 @@ export class TopicLeader {
     const catalog = host.get(CATALOG_GROUP);
     if (catalog !== undefined) await waitApplied(env.timers, catalog, catalogIndex, CATALOG_WAIT_MS);
     if (catalog === undefined || catalog.reads.appliedIndex < catalogIndex) {
-      throw new LogError('NOT_YET', 'The leader of a partition has not learned of the promotion yet.');
+      throw new LogError('NOT_YET', 'The leader of a partition has not learned of the promotion or demotion yet.');
     }
     // This trim deletes nothing. It queues behind the admitted appends, and is accepted on a full disk too.
     return { tail: expectAppended(await this.#led(groupId).proposeTrim(0)).baseOffset! };

@@ -35,12 +35,13 @@ import {
   topicNameProblem,
 } from '../protocol/index.ts';
 import { expectCurrentCatalog } from './catalog-sync.ts';
+import { setDemotion } from './demotion.ts';
 import { canRaise, mustRaise, pendingInitialLevel, seemsBlocked } from './feature-level.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { limitReached } from './limit-reached.ts';
 import { expectWriter } from './mirrored-topic.ts';
 import { withoutStreams } from './produce.ts';
-import { promote } from './promotion.ts';
+import { type PromotionParts, promote } from './promotion.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { topicNamedBy } from './topic-changes.ts';
 import { TopicLeader, type TopicLeaderParts } from './topic-leader.ts';
@@ -253,6 +254,16 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   }
 
   async promoteTopic(fields: FieldsOf<'promoteTopic'>): Promise<TopicInfo> {
+    await promote(this.#promotionParts(fields.topic), fields);
+    return await this.describeTopic(fields);
+  }
+
+  async setDemotion(fields: FieldsOf<'setDemotion'>): Promise<object> {
+    await setDemotion(this.#promotionParts(fields.topic), fields);
+    return fields;
+  }
+
+  #promotionParts(name: string): PromotionParts {
     const { env, host, routes } = this.#parts;
     const deadlineMs = this.#deadline();
     const finalTail = async (groupId: number): Promise<number> => {
@@ -260,10 +271,9 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       if (catalogIndex === undefined) throw new LogError('NOT_YET', 'This node is recovering its catalog.');
       return (await this.#requests.send(groupId, 'final-tail', { groupId, catalogIndex }, deadlineMs)).head.tail;
     };
-    const topic = (): CatalogTopic => routes.topic({ name: fields.topic });
+    const topic = (): CatalogTopic => routes.topic({ name });
     const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.change(command, deadlineMs);
-    await promote({ random: env.random, topic, change, finalTail }, fields);
-    return await this.describeTopic(fields);
+    return { random: env.random, topic, change, finalTail };
   }
 
   /** Resolves when the change is committed. The new replicas are created and catch up afterward. */
@@ -493,9 +503,10 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
         ...(topic.wasSwitched === true && topic.streams !== true && { isStreamsFromFinal: false }),
       };
     });
-    const { name, id, retention, compaction, streams, mirror, timelines, isPromoting } = topic;
+    const { name, id, retention, compaction, streams, mirror, timelines, isPromoting, demotion, demotionEpoch } = topic;
     const copy = { ...(mirror && { mirror }), ...(timelines && { timelines }), ...(isPromoting && { isPromoting }) };
-    return { name, id, partitions, retention, compaction, ...(streams && { streams }), ...copy };
+    const demoted = { ...(demotion && { demotion }), ...(demotionEpoch !== undefined && { demotionEpoch }) };
+    return { name, id, partitions, retention, compaction, ...(streams && { streams }), ...copy, ...demoted };
   }
 
   /** Returns the offsets of a group that this node hosts. */

@@ -27,6 +27,7 @@ export type {
   BalanceStatus,
   CallerInfo,
   ClusterInfo,
+  Demotion,
   DescribeOptions,
   DropOptions,
   EnsuredTopic,

@@ -3,7 +3,7 @@
  * Driven by the node's tick; each job has a period of its own. Only leaders make decisions, which go through the log.
  */
 import { Background, onLogError } from '../base/background.ts';
-import { type CatalogPartition, type CatalogTopic, mirrorOf } from '../machines/index.ts';
+import { type CatalogPartition, type CatalogTopic, isReadOnly } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
 import type { NodeContext } from './context.ts';
 import type { ReadLevels } from './read-levels.ts';
@@ -196,8 +196,8 @@ export class Maintenance {
   ): number | undefined {
     const { env, host } = this.#parts;
     const topic = host.catalog.topicOfGroup(partition.groupId);
-    // The mirror trims what its source has trimmed.
-    if (topic === undefined || mirrorOf(topic) !== undefined) return undefined;
+    // The mirror trims what its source has trimmed, and a demoted topic keeps what it has.
+    if (topic === undefined || isReadOnly(topic)) return undefined;
     const before = trimTarget(segments, topic.retention, env.clock.nowMs(), keepFrom);
     return before > partition.reads.earliest ? Math.min(before, partition.reads.tail) : undefined;
   }

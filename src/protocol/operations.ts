@@ -12,7 +12,7 @@ import { checkNames, FIELD_CHECKS, type Fields, type FieldTypes } from './fields
 import type { Assignment, GroupInfo, GroupSummary, LockInfo } from './groups.ts';
 import type { FoundJobs, JobDetails } from './job-details.ts';
 import type { LaterList } from './later.ts';
-import type { Decided, PreparedInfo, PreparedList } from './outbox.ts';
+import type { Decided, OpenTransactions, PreparedInfo, PreparedList } from './outbox.ts';
 import type { Overview } from './overview.ts';
 import type { Answered, JobExport, JobList, QueueInfo, QueueSettings } from './queues.ts';
 import type { StreamInfo, StreamList } from './streams.ts';
@@ -109,6 +109,7 @@ interface ResultTypes {
   readonly cancelled: { readonly cancelled: boolean };
   readonly prepared: PreparedInfo;
   readonly preparedList: PreparedList;
+  readonly openTransactions: OpenTransactions;
   readonly verdict: Decided;
   readonly user: UserInfo;
   readonly users: { readonly users: readonly UserInfo[]; readonly versions?: Versions | undefined };
@@ -232,6 +233,15 @@ export const TOPIC_OPERATIONS = {
     fields: { topic: 'text', forgetSource: 'flag?', fenceOnly: 'flag?', topicId: 'count?' },
     result: 'topic',
     level: 10,
+  },
+  setDemotion: {
+    http: 'POST /v1/topics/:topic/demotion',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: { topic: 'text', topicId: 'count', epoch: 'count', reason: 'text?', clusterId: 'text?' },
+    result: 'done',
+    level: 11,
   },
   transferLeader: {
     http: 'POST /v1/topics/:topic/partitions/:partition/transfer',
@@ -771,10 +781,20 @@ export const LATER_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'manage',
-    fields: { topic: 'text', partition: 'number', later: 'objects', topicId: 'count?' },
+    fields: { topic: 'text', partition: 'number', later: 'objects', topicId: 'count?', mirrorEpoch: 'count?' },
     secretFields: ['later'],
     result: 'done',
     level: 10,
+  },
+  discardLater: {
+    http: 'POST /v1/topics/:topic/later/discard',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: { topic: 'text', later: 'objects', ifCopy: 'text?' },
+    secretFields: ['later'],
+    result: 'done',
+    level: 11,
   },
   resolveLater: {
     http: 'POST /v1/topics/:topic/later/resolve',
@@ -818,6 +838,15 @@ export const OUTBOX_OPERATIONS = {
     result: 'preparedList',
     level: 8,
     isRoutine: true,
+  },
+  findPrepared: {
+    http: 'GET /v1/topics/:topic/prepared',
+    status: 200,
+    effect: 'none',
+    permission: 'manage',
+    fields: { topic: 'text' },
+    result: 'openTransactions',
+    level: 11,
   },
   listPrepared: {
     http: 'GET /v1/outboxes',

@@ -42,3 +42,10 @@ export interface PreparedList {
   /** Partitions of `.later` that could not be asked, with `partial`. */
   readonly missing?: readonly MissingPartition[] | undefined;
 }
+
+/** The transactions without a verdict that have records for one topic. */
+export interface OpenTransactions {
+  readonly count: number;
+  /** Their ids, sorted: at most 1,000 for each partition of `.later`. */
+  readonly ids: readonly string[];
+}

@@ -60,6 +60,14 @@ export interface MirrorMark {
   readonly isPromoted?: true | undefined;
 }
 
+/** Why a topic refuses the writes of applications, and suspends retention and the delivery of delayed records. */
+export interface Demotion {
+  /** The procedure that demoted the topic. */
+  readonly reason: 'switch' | 'failback' | 'restore';
+  /** The id of the other cluster in that procedure. */
+  readonly clusterId: string;
+}
+
 export interface TopicInfo {
   readonly name: string;
   readonly id: number;
@@ -75,6 +83,10 @@ export interface TopicInfo {
   readonly timelines?: readonly Timeline[] | undefined;
   /** Set while a promotion is incomplete. Nobody can write until the promotion is repeated. */
   readonly isPromoting?: true | undefined;
+  /** Set while the topic is demoted. A promotion ends that. */
+  readonly demotion?: Demotion | undefined;
+  /** The epoch of the last `setDemotion`. The next one needs a higher epoch. */
+  readonly demotionEpoch?: number | undefined;
 }
 
 export interface MemberInfo extends NodeInfo {

@@ -108,6 +108,7 @@ const OTHERS: { readonly [Name in OperationName]?: object } = {
   createTopic: { name: 'orders.new', partitions: 1_000_000 },
   deleteTopic: { topic: 'orders.none' },
   setMirror: { topic: 'orders.none' },
+  setDemotion: { topic: 'orders.none', topicId: 1, epoch: 1 },
   promoteTopic: { topic: 'orders.none' },
   createQueue: { queue: 'not a name' },
   setGroup: { group: 'billing.none' },

@@ -10,7 +10,7 @@ import {
   listOf,
   optional,
 } from '../../cluster/index.ts';
-import type { ProducerTuple } from '../../protocol/index.ts';
+import type { LaterInfo, ProducerTuple } from '../../protocol/index.ts';
 import type { ImportedBatch, ImportTarget } from './importer.ts';
 import type { Accepted } from './leader.ts';
 import type { Due } from './machine/index.ts';
@@ -53,6 +53,7 @@ interface Types {
     readonly importedId?: string | undefined;
   };
   readonly resolution: { readonly targets: readonly number[]; readonly isDropped: boolean };
+  readonly discardedBatch: Pick<LaterInfo, 'id' | 'partition' | 'dueMs'> & { readonly target: number };
   readonly position: Due;
 }
 
@@ -86,6 +87,22 @@ const ROWS = {
     fields: { groupId: 'count', resolve: 'resolution' },
     answer: { records: 'count' },
     isRepeatable: false,
+  },
+  // These two calls need feature level 11. `drain` lists demoted targets.
+  drain: {
+    method: 'later',
+    form: 'drain',
+    fields: { groupId: 'count', drain: 'count[]' },
+    answer: {},
+    isRepeatable: true,
+  },
+  // `source` is the number of this partition of `.later`.
+  discard: {
+    method: 'later',
+    form: 'discard',
+    fields: { groupId: 'count', source: 'count', discard: 'discardedBatch[]' },
+    answer: {},
+    isRepeatable: true,
   },
   // With `hasBatches`, the record batches follow the answer. `trouble` has the stall reason of each target, or ''.
   list: {
@@ -151,5 +168,6 @@ export const LATER_CALLS: LaterCalls = defineCalls<typeof ROWS, Types>(ROWS, {
     importedId: optional(isText),
   }),
   resolution: having<Types['resolution']>({ targets: listOf(isCount), isDropped: isFlag }),
+  discardedBatch: having<Types['discardedBatch']>({ id: isText, partition: isCount, dueMs: isCount, target: isCount }),
   position,
 });

@@ -7,8 +7,9 @@
 import type { AppendRequest, AppendResult, Caller, Delay } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
-import { askAll, REQUEST_MS, sumOfChanges } from '../../broker/leader-requests.ts';
+import { askAll, failAsUnknown, REQUEST_MS, sumOfChanges } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
+import { expectWriter } from '../../broker/mirrored-topic.ts';
 import { checkBatch, checkDeferredBatch } from '../../broker/record-check.ts';
 import { expectTopicId } from '../../broker/topics.ts';
 import { type AnswerOf, type CallOf, type CallServer, WithBytes } from '../../cluster/index.ts';
@@ -33,11 +34,11 @@ import {
 } from '../../protocol/index.ts';
 import { LATER_CALLS, type LaterCalls } from './calls.ts';
 import { expectTargetsExist } from './deleted-targets.ts';
-import { publicIdOf, timelineOf } from './ids.ts';
+import { listedIdOf, timelineOf } from './ids.ts';
 import type { ImportedBatch } from './importer.ts';
 import { LATER_TOPIC, ROUTING_LEVEL } from './later-topic.ts';
 import { LaterLeader } from './leader.ts';
-import type { Due, LaterMachine } from './machine/index.ts';
+import { bucketAt, type Due, type LaterMachine } from './machine/index.ts';
 import { Outboxes } from './outbox/outboxes.ts';
 import { isChosenByKey } from './routing.ts';
 
@@ -80,6 +81,11 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
         isCancelled: await leader.cancel(target, id, minute, only && ((batch) => isWithin(only, batch)), timeline),
       }),
       resolve: async (leader, { resolve }) => ({ records: await leader.resolve(resolve.targets, resolve.isDropped) }),
+      drain: async (leader, { drain }) => {
+        await leader.drain(drain);
+        return {};
+      },
+      discard: discardBatches,
       list: listPage,
     });
     this.operations = { ...handlersOf(LATER_OPERATIONS, this), ...handlersOf(OUTBOX_OPERATIONS, this.outboxes) };
@@ -155,11 +161,13 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   }
 
   /** The source has admitted these batches, so the limits of this cluster apply only when they are due. */
-  async importLater({ topic: name, partition, later, topicId }: FieldsOf<'importLater'>): Promise<object> {
+  async importLater(fields: FieldsOf<'importLater'>): Promise<object> {
+    const { topic: name, partition, later, topicId, mirrorEpoch } = fields;
     const { routes, topics } = this.#context;
     const route = routes.partition({ name }, partition);
     expectTopicId(route.topic, topicId);
     const imported = later.map((given) => checkedImport(given, partition));
+    if (imported.length > 0) expectWriter(route.topic, mirrorEpoch);
     for (const { batch } of imported) {
       checkBatch(route, batch, { batchBytesMax: BATCH_BYTES_MAX });
       decodeRecords(batch);
@@ -219,9 +227,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const last = shown.length < ordered.length ? shown.at(-1) : end;
     return {
       later: shown.map(({ source, isCommitted, isByKey, timeline, importedId, ...row }): LaterInfo => {
-        // A committed batch gets an id that cancelLater() does not accept.
-        const ownId = isCommitted === true ? `${row.id}@${source}` : undefined;
-        const id = importedId ?? ownId ?? publicIdOf({ ...row, timeline }, row.partition);
+        const id = listedIdOf({ ...row, isCommitted, timeline, importedId }, row.partition, source);
         return { ...row, id, ...(hasBatches && isByKey !== undefined && { isByKey }) };
       }),
       ...(!isAll && last !== undefined && { next: `${last.dueMs}-${last.source}-${last.id}` }),
@@ -270,6 +276,38 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     return { records: await sumOfChanges(counts) };
   }
 
+  /** The last step of a demotion (broker/demotion.ts). */
+  async drain(topic: string): Promise<void> {
+    const drain = this.#context.routes.topic({ name: topic }).partitions.map(({ groupId }) => groupId);
+    const { sources } = await findListSources(this.#context, LATER_TOPIC, false);
+    await Promise.all(
+      sources.map(({ groupId }) => this.#leaders.ask(groupId, 'drain', { groupId, drain }, this.#deadlineMs)),
+    );
+  }
+
+  async discardLater({ topic: name, later }: FieldsOf<'discardLater'>): Promise<object> {
+    const { routes } = this.#context;
+    if (routes.topic({ name }).demotion === undefined) {
+      throw new LogError('INVALID', `Topic "${name}" is not demoted. Use cancelLater.`, { details: { topic: name } });
+    }
+    if (later.length > LATER_PER_PAGE_MAX)
+      throw new LogError('INVALID', `later has at most ${LATER_PER_PAGE_MAX} rows.`);
+    const discard = later.map((given) => {
+      const row = objectOf(given, ['id', 'partition', 'dueMs'], 'each of later');
+      const { partition, groupId: target } = routes.partition(
+        { name },
+        integerOf(row.partition, 'partition', 0),
+      ).partition;
+      return { id: FIELD_CHECKS.text(row.id, 'id'), dueMs: integerOf(row.dueMs, 'dueMs', 1), partition, target };
+    });
+    const { sources } = await findListSources(this.#context, LATER_TOPIC, false);
+    const discarded = sources.map(({ groupId, partition: source }) =>
+      this.#leaders.ask(groupId, 'discard', { groupId, source, discard }, this.#deadlineMs),
+    );
+    await Promise.all(discarded).catch(failAsUnknown);
+    return {};
+  }
+
   get #deadlineMs(): number {
     return this.#context.env.clock.monotonicMs() + REQUEST_MS;
   }
@@ -285,6 +323,19 @@ async function listPage(
     return { ...delayed, ...summaryOf(batch), bytes: batch.length };
   });
   return new WithBytes({ listed: rows, until, trouble }, hasBatches ? listed.map(({ batch }) => batch) : []);
+}
+
+async function discardBatches(
+  leader: LaterLeader,
+  { source, discard }: CallOf<'discard', LaterCalls>,
+): Promise<object> {
+  for (const [target, partition] of new Map(discard.map((row) => [row.target, row.partition]))) {
+    const rows = discard.filter((row) => row.target === target);
+    const ids = new Set(rows.map(({ id }) => id));
+    const buckets = [...new Set(rows.map(({ dueMs }) => bucketAt(dueMs)))];
+    await leader.discard(target, buckets, (entry) => ids.has(listedIdOf(entry, partition, source)));
+  }
+  return {};
 }
 
 function base64Of(batch: Uint8Array, from: number | undefined): string {

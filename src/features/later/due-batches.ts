@@ -112,6 +112,8 @@ export class DueBatches implements Source<Selection> {
   #singly = 0;
   #oldestMs: number | undefined;
   #isFinished = false;
+  /** The bucket that was current at the last onSuspended(). */
+  #releasedAt = 0;
 
   constructor(partition: LaterPartition, target: number) {
     this.#partition = partition;
@@ -120,12 +122,12 @@ export class DueBatches implements Source<Selection> {
   }
 
   get stall(): Stall | undefined {
-    return this.#sender.stall ?? this.#blockage?.stall;
+    return this.#sender.stall ?? (this.#sender.isSuspended ? undefined : this.#blockage?.stall);
   }
 
   /** The due time of the oldest batch that is in flight or stalled. */
   get oldestMs(): number | undefined {
-    return this.#oldestMs;
+    return this.#sender.isSuspended ? undefined : this.#oldestMs;
   }
 
   /** Whether the target was deleted, and all its batches were dropped. */
@@ -171,6 +173,38 @@ export class DueBatches implements Source<Selection> {
         await this.#dropRefused(refused, 'an operator dropped delayed records that their topic refuses');
       }
       return droppedBy(refused);
+    });
+  }
+
+  /** Completes or aborts the batch in flight to a demoted target. @throws LogError NOT_YET */
+  async drain(): Promise<void> {
+    await this.#whenDrained(async () => undefined);
+  }
+
+  /**
+   * Cancels pending batches of a demoted target, whether or not they are due.
+   * @param select Chooses them while nothing is in flight.
+   * @throws LogError NOT_YET
+   */
+  async discard(select: () => Promise<readonly BucketEntry[]>): Promise<void> {
+    await this.#whenDrained(async () => {
+      const { rewinds } = this.#partition.machine;
+      const revisions = (await select()).map((entry) => {
+        return { original: { ...entry, batch: new Uint8Array(0) }, kept: undefined, moved: [], dropped: entry.records };
+      });
+      if (revisions.length === 0) return;
+      [this.#refused, this.#blockage] = [undefined, undefined];
+      if (!(await this.#revise(revisions, rewinds))) throw new LogError('NOT_YET', 'The clock went back.');
+    });
+  }
+
+  async #whenDrained(task: () => Promise<void>): Promise<void> {
+    const sender = this.#sender;
+    if (!sender.isSuspended) throw new LogError('NOT_YET', 'A leader of ".later" has not learned of the demotion yet.');
+    sender.send();
+    await sender.decide(async () => {
+      if (this.state()?.inFlight === undefined) return await task();
+      throw new LogError('NOT_YET', `Due records are still in flight. ${sender.stall?.error.message ?? ''}`.trimEnd());
     });
   }
 
@@ -294,6 +328,20 @@ export class DueBatches implements Source<Selection> {
     if (this.#buckets.size > 0) return;
     if (machine.has(target)) await this.#propose({ kind: 'forget', target });
     this.#isFinished = true;
+  }
+
+  /** Releases the leading buckets without a pending batch once a minute, so that the log can be trimmed. */
+  async onSuspended(): Promise<void> {
+    const { machine, cache, readyMs } = this.#partition;
+    const current = bucketAt(readyMs());
+    if (current === this.#releasedAt) return;
+    for (const bucket of [...this.#buckets].filter((one) => one < current).sort((a, b) => a - b)) {
+      const loaded = await cache.load(bucket, Number.POSITIVE_INFINITY);
+      const [pending] = loaded.pending(this.#target, machine.stateOf(this.#target));
+      if (pending !== undefined) break;
+      this.#buckets.delete(bucket);
+    }
+    this.#releasedAt = current;
   }
 
   describeDoubt(doubt: string): string {

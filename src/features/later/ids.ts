@@ -31,6 +31,19 @@ export function publicIdOf(delayed: Identity, partition: number): string {
   return delayed.importedId ?? laterId(partition, numberOf(delayed), delayed.dueMs);
 }
 
+/**
+ * The id of a batch in a list. A committed batch gets one that cancelLater() does not accept.
+ * @param source The partition of `.later` that has the batch.
+ */
+export function listedIdOf(
+  delayed: Identity & { readonly isCommitted?: boolean | undefined },
+  partition: number,
+  source: number,
+): string {
+  const isOwnCommit = delayed.isCommitted === true && delayed.importedId === undefined;
+  return isOwnCommit ? `${delayed.id}@${source}` : publicIdOf(delayed, partition);
+}
+
 /** Whether a batch in this bucket has this number in its public id. */
 export function hasNumber(delayed: Identity, number: number, bucket: number): boolean {
   return delayed.importedId?.endsWith(`-${number}-${bucket}`) ?? numberOf(delayed) === number;

@@ -17,6 +17,7 @@ import type { TimerHandle } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Delay } from '../../broker/api.ts';
 import { expectAppended, expectLeading } from '../../broker/leader-requests.ts';
+import { expectNotDemoted } from '../../broker/mirrored-topic.ts';
 import { answerOf } from '../../broker/produce.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { type AppendOutcome, crc32c } from '../../partition/index.ts';
@@ -205,7 +206,12 @@ export class LaterLeader {
 
   /** Why records for a target are late. */
   stallReason(target: number): string | undefined {
-    return this.#targets.get(target)?.stall?.error.message ?? this.#lastError;
+    const reason = this.#targets.get(target)?.stall?.error.message ?? this.#lastError;
+    return reason ?? (this.#isDemoted(target) ? 'The topic is demoted.' : undefined);
+  }
+
+  #isDemoted(target: number): boolean {
+    return this.#parts.catalog().topicOfGroup(target)?.demotion !== undefined;
   }
 
   get stalled(): number {
@@ -252,6 +258,7 @@ export class LaterLeader {
     const dueMs = Math.max(wantedMs, this.#closedMs + 1);
     // A retry does not count against the limit, and must get the answer of the first attempt.
     const isRetry = producer !== undefined && log.checkProducer(producer).kind === 'known';
+    if (!isRetry) this.expectAccepting(target);
     if (!isRetry && this.#backlog?.reserve(target, bucketAt(dueMs), batch.length) === false) throw this.#full(target);
     const delayed = recordOf({ target, dueMs, batch, isCommitted: false, isByKey, timeline });
     const record = encodeRecordBatch([delayed], { nowMs, crc32c });
@@ -273,6 +280,11 @@ export class LaterLeader {
     }
     const number = numberOf(first ?? { id, timeline });
     return { id: number, dueMs: first?.dueMs ?? dueMs, appendTimeMs, term, isDuplicate };
+  }
+
+  /** Refuses records that another node admitted before their topic was demoted. @throws LogError FORBIDDEN */
+  expectAccepting(target: number): void {
+    expectNotDemoted(this.#parts.catalog().topicOfGroup(target));
   }
 
   async #appendImported(batches: readonly Omit<DelayedBatch, 'id' | 'offset'>[]): Promise<void> {
@@ -407,6 +419,7 @@ export class LaterLeader {
     // The batch may have been delivered before the clock went back, or a newer copy of it may be in flight.
     if (dueMs <= this.#closedMs || isDelivered({ watermarks }, delayed)) {
       await Promise.allSettled(this.#appends.keys());
+      if (this.#isDemoted(target)) await this.discard(target, [bucket], (entry) => entry.id === id);
       // Delivered buckets are kept for a while, together with their cancellations.
       const loaded = await this.#cache.load(bucket, Number.POSITIVE_INFINITY);
       return loaded.isCanceled(id) && !(await this.#cache.isMoved(bucket, id));
@@ -479,6 +492,34 @@ export class LaterLeader {
     let records = 0;
     for (const target of targets) records += (await this.#targets.get(target)?.resolve(isDropped)) ?? 0;
     return records;
+  }
+
+  /** Resolves when no batch is being accepted for these demoted targets, and none is in flight to them. */
+  async drain(targets: readonly number[]): Promise<void> {
+    await Promise.all(targets.map((target) => this.#dueBatchesOf(target).drain()));
+    await Promise.allSettled(this.#appends.keys());
+    await expectLeading(this.#parts.log);
+  }
+
+  /** Cancels the selected pending batches of a demoted target, including due and committed ones. */
+  async discard(
+    target: number,
+    buckets: readonly number[],
+    isSelected: (entry: BucketEntry) => boolean,
+  ): Promise<void> {
+    await this.#dueBatchesOf(target).discard(async () => {
+      const selected: BucketEntry[] = [];
+      for (const bucket of buckets) {
+        if (!this.#cache.isUsed(bucket)) continue;
+        const loaded = await this.#listingCache().load(bucket, Number.POSITIVE_INFINITY);
+        for (const entry of loaded.pending(target, this.#parts.machine.stateOf(target))) {
+          if (isSelected(entry)) selected.push(entry);
+        }
+      }
+      return selected;
+    });
+    for (const bucket of buckets) this.#backlog?.shrunk(target, bucket);
+    await expectLeading(this.#parts.log);
   }
 
   /** Lists the pending batches of these targets in due order: at most `max`, and little more than `bytesMax`. */

@@ -6,7 +6,7 @@
 import type { Env } from '../../base/env.ts';
 import type { Context } from '../../broker/feature.ts';
 import { notIndexed } from '../../broker/produce.ts';
-import { mirrorOf } from '../../machines/index.ts';
+import { isReadOnly } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { LogError, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';
@@ -117,8 +117,8 @@ export class IdleStreams {
     for (const partition of this.#host.open()) {
       if (!partition.isReadyLeader || nowMs < (this.#dueMs.get(partition) ?? 0)) continue;
       const topic = this.#host.catalog.topicOfGroup(partition.groupId);
-      // A mirrored topic follows its source.
-      if (topic === undefined || topic.streams !== true || mirrorOf(topic) !== undefined) continue;
+      // A mirrored topic follows its source, and a demoted one keeps its streams.
+      if (topic === undefined || topic.streams !== true || isReadOnly(topic)) continue;
       this.#dueMs.set(partition, nowMs + PERIOD_MS);
       try {
         if (topic.name === this.#durable) {
@@ -173,7 +173,7 @@ export class IdleStreams {
   async #deleteIdle(partition: Partition): Promise<void> {
     const topic = this.#host.catalog.topicOfGroup(partition.groupId);
     const idleMs = topic?.retention.streamIdleMs;
-    if (topic === undefined || idleMs === undefined || mirrorOf(topic) !== undefined) return;
+    if (topic === undefined || idleMs === undefined || isReadOnly(topic)) return;
     if (!partition.isReadyLeader) return;
     const holders = this.#holders.filter((each) => each.areIn(topic.name));
     if (holders.length > 0) await this.#deleteUnheld(topic.name, partition, idleMs, holders);

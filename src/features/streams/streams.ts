@@ -8,7 +8,7 @@ import { type Context, type Feature, handlersOf, type OperationHandlers } from '
 import { LeaderRequests, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { withoutStreams } from '../../broker/produce.ts';
 import type { AnswerOf, CallOf, CallServer } from '../../cluster/index.ts';
-import { type CatalogCommand, type CatalogPartition, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
+import { type CatalogCommand, type CatalogPartition, type CatalogTopic, isReadOnly } from '../../machines/index.ts';
 import { crc32c, type WantedVersion } from '../../partition/index.ts';
 import {
   encodeRecordBatch,
@@ -189,8 +189,8 @@ export class Streams implements Feature {
   /** See BrokerApi. The marker repeats the headers of the record before it. */
   async touchStream(topic: string, stream: string, everyMs: number): Promise<number> {
     const nowMs = this.#context.env.clock.nowMs();
-    // In a mirror, only uses in the source cluster extend the life of a stream.
-    if (mirrorOf(this.#context.routes.topic({ name: topic })) !== undefined) return nowMs;
+    // Only uses in the cluster that accepts writes extend the life of a stream.
+    if (isReadOnly(this.#context.routes.topic({ name: topic }))) return nowMs;
     const ends = await this.streamEnds(topic, stream);
     // Nothing revives a stream that was deleted or has expired.
     if (ends === undefined || isOver(ends, nowMs)) return nowMs;

@@ -21,7 +21,7 @@ import {
 } from '../../protocol/index.ts';
 import { type AppliedAt, type FrozenState, type StateMachine, UnsupportedEntry } from '../machine.ts';
 import { type AccessCommand, type AccessState, applyToAccess, isWellFormedAccessCommand, NO_ACCESS } from './access.ts';
-import { applyToCopy, type CopyCommand, TIMELINES_LEVEL } from './copies.ts';
+import { applyToCopy, type CopyCommand, DEMOTION_LEVEL, TIMELINES_LEVEL } from './copies.ts';
 import {
   applyToMembers,
   type CatalogMember,
@@ -152,6 +152,7 @@ export const COMMAND_TRAITS: Readonly<Record<CatalogCommand['kind'], CommandTrai
   'set-mirror': { level: 9 },
   'fence-mirror': { level: TIMELINES_LEVEL },
   'start-timeline': { level: TIMELINES_LEVEL },
+  'set-demotion': { level: DEMOTION_LEVEL, makesRoom: true },
   'set-user': { level: 4, makesRoom: true },
   'delete-user': { level: 4, makesRoom: true },
   'add-token': { level: 4, makesRoom: true },
@@ -380,6 +381,7 @@ export class Catalog implements StateMachine {
         return this.#setQueue(command);
       case 'delete-queue':
         return this.#deleteQueue(command);
+      case 'set-demotion':
       case 'set-mirror':
       case 'fence-mirror':
       case 'start-timeline':
@@ -655,7 +657,7 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
     (value ?? {}) as Record<string, unknown>;
   const isPlacing = COMMAND_TRAITS[kind as CatalogCommand['kind']]?.places === 'partitions';
   if (isPlacing && nodes !== undefined && !(Array.isArray(nodes) && nodes.every(Array.isArray))) return 'malformed';
-  const { timelines, topicId, number, firstOffsets } = (value ?? {}) as Record<string, unknown>;
+  const { timelines, topicId, number, firstOffsets, epoch, demotion = {} } = (value ?? {}) as Record<string, unknown>;
   if (timelines !== undefined && !isHistory(timelines)) return 'malformed';
   switch (kind as CatalogCommand['kind']) {
     case 'birth':
@@ -675,6 +677,8 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
       return typeof topic === 'string' && isObject(queue) ? undefined : 'malformed';
     case 'set-mirror':
       return typeof name === 'string' && isObject(mirror) ? undefined : 'malformed';
+    case 'set-demotion':
+      return [topicId, epoch].every(Number.isSafeInteger) && isObject(demotion) ? undefined : 'malformed';
     case 'fence-mirror':
       return Number.isSafeInteger(topicId) ? undefined : 'malformed';
     case 'start-timeline':

@@ -1,12 +1,21 @@
 /** The catalog's commands for copies of topics: who may write, and the history of timelines. */
-import { historyOf, type MirrorMark, TIMELINES_MAX, type Timeline } from '../../protocol/index.ts';
+import { type Demotion, historyOf, type MirrorMark, TIMELINES_MAX, type Timeline } from '../../protocol/index.ts';
 import { mirrorInOrder } from './state.ts';
 import type { CatalogOutcome, CatalogTopic } from './types.ts';
 
 /** The feature level at which topics store timelines, and copies accept gaps. */
 export const TIMELINES_LEVEL = 10;
+/** The feature level at which topics can be demoted. */
+export const DEMOTION_LEVEL = 11;
 
 export type CopyCommand =
+  /** Demotes a topic, or reinstates it if `demotion` is absent. The epoch fences late requests. */
+  | {
+      readonly kind: 'set-demotion';
+      readonly topicId: number;
+      readonly epoch: number;
+      readonly demotion?: Demotion | undefined;
+    }
   /** Makes a topic a copy that its mirror alone writes, names the next holder of its lock, or promotes it as 0.3.0. */
   | {
       readonly kind: 'set-mirror';
@@ -35,6 +44,11 @@ export function mirrorOf({ mirror }: Pick<CatalogTopic, 'mirror'>): MirrorMark |
   return mirror?.isPromoted === true ? undefined : mirror;
 }
 
+/** Whether the topic is a copy or demoted. Neither applications nor retention change such a topic. */
+export function isReadOnly(topic: Pick<CatalogTopic, 'mirror' | 'demotion'>): boolean {
+  return topic.demotion !== undefined || mirrorOf(topic) !== undefined;
+}
+
 /** @returns the changed topic, or why it stays as it is. */
 export function applyToCopy(
   topic: CatalogTopic,
@@ -44,6 +58,12 @@ export function applyToCopy(
   switch (command.kind) {
     case 'set-mirror':
       return setMirror(topic, command);
+    case 'set-demotion': {
+      const { epoch, demotion } = command;
+      if (epoch > (topic.demotionEpoch ?? 0)) return { ...topic, demotion, demotionEpoch: epoch };
+      const isSame = demotion?.reason === topic.demotion?.reason && demotion?.clusterId === topic.demotion?.clusterId;
+      return epoch === topic.demotionEpoch && isSame ? 'exists' : 'changed';
+    }
     case 'fence-mirror':
       if (mirrorOf(topic) === undefined) return 'exists';
       return { ...topic, timelines: historyOf(topic, clusterId), isPromoting: true };
@@ -52,7 +72,7 @@ export function applyToCopy(
       const { number, firstOffsets, forgetSource } = command;
       const timelines = withTimeline(topic.timelines!, { clusterId, number, firstOffsets });
       const mirror = forgetSource === true ? undefined : mirrorInOrder({ ...topic.mirror!, isPromoted: true });
-      return { ...topic, mirror, timelines, isPromoting: undefined };
+      return { ...topic, mirror, timelines, isPromoting: undefined, demotion: undefined };
     }
     default:
       return command satisfies never;
@@ -78,7 +98,8 @@ function setMirror(
     const isTakeover = again === true && command.timelines !== undefined;
     if (isTakeover && clusterId === mirror.clusterId && mirror.epoch === epoch) return 'used-up';
   }
-  return { ...topic, mirror: mirrorInOrder(mirror), timelines, isPromoting: undefined };
+  const demotion = mirror.isPromoted === true && mirrorOf(topic) !== undefined ? undefined : topic.demotion;
+  return { ...topic, mirror: mirrorInOrder(mirror), timelines, isPromoting: undefined, demotion };
 }
 
 /** A copy may end before a timeline of its source starts. That timeline then has no records here. */

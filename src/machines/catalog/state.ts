@@ -151,6 +151,8 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     mirror: mirror && mirrorInOrder(mirror),
     timelines: topic.timelines?.map(timelineInOrder),
     isPromoting: topic.isPromoting,
+    demotion: topic.demotion && { reason: topic.demotion.reason, clusterId: topic.demotion.clusterId },
+    demotionEpoch: topic.demotionEpoch,
   };
 }
 

@@ -1,5 +1,5 @@
 /** The types of the catalog: nodes, topics, replicas and the outcomes of commands. */
-import type { Compaction, MirrorMark, QueueSettings, Retention, Timeline } from '../../protocol/index.ts';
+import type { Compaction, Demotion, MirrorMark, QueueSettings, Retention, Timeline } from '../../protocol/index.ts';
 
 export interface CatalogNode {
   readonly id: string;
@@ -109,6 +109,10 @@ export interface CatalogTopic {
   readonly timelines?: readonly Timeline[] | undefined;
   /** The mirror is fenced, and the new timeline has not started yet. */
   readonly isPromoting?: true | undefined;
+  /** Set while the topic is demoted. It stays set when the topic becomes a copy. */
+  readonly demotion?: Demotion | undefined;
+  /** The epoch of the last `set-demotion`. */
+  readonly demotionEpoch?: number | undefined;
 }
 
 export interface CatalogQueue extends QueueSettings {

@@ -11,6 +11,27 @@ import { foundClustersAt } from '../../support/initial-level.ts';
 import { intercepted } from '../mirror/support.ts';
 import { createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
+test('a topic has all its delayed records before it becomes writable, and then delivers the overdue ones', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'orders' });
+  await source.topic('orders', utf8).appendLater({ value: 'overdue' }, { afterMs: DAY_MS });
+  const { id } = await source.topic('orders', utf8).appendLater({ value: 'far' }, { afterMs: 9 * DAY_MS });
+  await scene.save();
+  await scene.us.advance(2 * DAY_MS);
+  const pending: unknown[] = [];
+  const client = intercepted(target, async (method, _, call) => {
+    if (method !== 'promoteTopic') return await call();
+    await scene.us.advance(5_000);
+    pending.push(...(await listOf(target.admin.listLater('orders'))));
+    return await call();
+  });
+  await scene.restore(undefined, { client });
+  expect(pending).toMatchObject([{ trouble: 'The topic is demoted.' }, { id }]);
+  await eventually(async () => (await target.topic('orders').tail()).offset === 1, { what: 'the overdue record' });
+  expect(await target.admin.cancelLater('orders', id)).toBe(true);
+});
+
 describe('work queues', () => {
   test('keep the id and the state of each job, and run no finished job again', async () => {
     await using scene = await Scene.start();

@@ -5,7 +5,7 @@ import { switchOver } from '../../../bin/mirror/switch.ts';
 import { tailOf } from '../../../bin/mirror/topics.ts';
 import { type Client, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
 import { MARKER_HEADER } from '../../../src/protocol/index.ts';
-import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
+import { copy, Death, intercepted, listOf, Mirror, QUICK, Region, until, withoutDemotions } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -86,8 +86,8 @@ test('waits for an unfinished switch to streams in the first cluster before it c
 function beforeFence(change: () => Promise<unknown>): (client: Client) => Client {
   let changed: Promise<unknown> | undefined;
   return (client) =>
-    intercepted(client, async (method, _, call) => {
-      if (method === 'setMirror') changed ??= change();
+    intercepted(client, async (method, [operation], call) => {
+      if (method === 'setMirror' || operation === 'setDemotion') changed ??= change();
       await changed;
       return await call();
     });
@@ -291,13 +291,13 @@ test('follows what the source did to delayed records and queues, and keeps a que
   expect(await eu.queues('orders')).toEqual(['kept', 'own']);
 });
 
-test('keeps a record that is appended between the check and the takeover', async () => {
+test('keeps a record that is appended between the check and a takeover without a demotion', async () => {
   await eu.admin.createTopic({ name: 'orders' });
   await failOver('orders');
   let isFirst = true;
   await using mirror = new Mirror(us, eu, {
     target: (client) =>
-      intercepted(client, async (method, _, call) => {
+      intercepted(withoutDemotions(client), async (method, _, call) => {
         if (method === 'setMirror' && isFirst) {
           isFirst = false;
           await eu.append('orders', 'last moment');

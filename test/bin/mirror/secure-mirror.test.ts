@@ -73,3 +73,13 @@ test('copies a topic with a queue, a group and a record for later, and promotes 
   expect((await owner.topic('orders', utf8).read()).records.map(({ value }) => value)).toEqual(['a']);
   expect((await owner.admin.describeGroup('billing')).partitions[0]).toMatchObject({ next: 1 });
 });
+
+test('switches without the permission to demote, and says so', async () => {
+  await from!.owner.admin.createTopic({ name: 'orders-2' });
+  const flags = ['-t', 'orders-2', ...from!.flags, ...to!.flags];
+  const mirror = new Command(['mirror', ...flags]);
+  const { stderr } = await logdriveOk(['mirror', 'switch', ...flags]).finally(() => mirror.process.kill('SIGTERM'));
+  await mirror.finished();
+  expect(stderr).toContain('orders-2 stays writable in the source');
+  expect((await to!.owner.admin.describeTopic('orders-2')).mirror).toMatchObject({ isPromoted: true });
+});

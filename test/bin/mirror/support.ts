@@ -251,6 +251,13 @@ export function withoutRecords(topic: string, isBlocked: () => boolean): (client
     });
 }
 
+/** A client that may not demote topics, as if it lacked the permission `manage`. */
+export function withoutDemotions(client: Client): Client {
+  return intercepted(client, (_, [operation], call) =>
+    operation === 'findPrepared' || operation === 'setDemotion' ? Promise.reject(new LogError('FORBIDDEN')) : call(),
+  );
+}
+
 /** A client whose plain lists of topics come from a node that has not learned of one topic yet. */
 export function withLaggingCatalog(client: Client, unknown: string): Client {
   async function* listTopics(): AsyncGenerator<TopicInfo> {
@@ -279,7 +286,7 @@ export class Death {
 
   readonly of = (client: Client): Client =>
     intercepted(client, async (method, words, call) => {
-      const isChange = /^(set|create|delete|cancel|append|promote|save|import)/.test(
+      const isChange = /^(set|create|delete|cancel|discard|append|promote|save|import)/.test(
         method === 'run' ? String(words[0]) : method,
       );
       if (!this.hasHappened) {

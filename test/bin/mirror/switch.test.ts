@@ -1,11 +1,11 @@
-/** `mirror switch` promotes only copies that lack nothing. */
+/** `mirror switch` promotes only copies that lack nothing, even if it may not demote their sources. */
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Promoted } from '../../../bin/mirror/promotion.ts';
 import { type SwitchParts, switchOver } from '../../../bin/mirror/switch.ts';
 import { type Client, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { type Finished, logdrive } from '../../support/command.ts';
-import { copy, intercepted, Mirror, QUICK, Region, until, withLaggingCatalog } from './support.ts';
+import { copy, intercepted, Mirror, QUICK, Region, until, withLaggingCatalog, withoutDemotions } from './support.ts';
 
 let eu: Region;
 let us: Region;
@@ -61,7 +61,7 @@ test('moves everything that happened since the last round, there and back', asyn
 test('starts over if a record is appended while it waits', async () => {
   await using _mirror = new Mirror(eu, us);
   let reads = 0;
-  const source = intercepted(eu.client, async (method, _, call) => {
+  const source = intercepted(withoutDemotions(eu.client), async (method, _, call) => {
     if (method === 'tail' && ++reads === 3) {
       await eu.append('orders', 'late');
       await eu.appendLater('orders', 'late');
@@ -81,7 +81,7 @@ test.each(['before', 'during'])('waits for a trim made %s it, so that no deleted
   };
   if (when === 'before') await replace();
   let reads = 0;
-  const source = intercepted(eu.client, async (method, [name], call) => {
+  const source = intercepted(withoutDemotions(eu.client), async (method, [name], call) => {
     // The third read looks for appends after the round.
     if (when === 'during' && method === 'tail' && name === 'orders' && ++reads === 3) await replace();
     return await call();
@@ -110,7 +110,7 @@ test('includes a topic that a lagging catalog omits', async () => {
 test('promotes nothing while producers continue', async () => {
   await using _mirror = new Mirror(eu, us);
   let [reads, aheadMs] = [0, 0];
-  const source = intercepted(eu.client, async (method, _, call) => {
+  const source = intercepted(withoutDemotions(eu.client), async (method, _, call) => {
     if (method === 'tail') await eu.append('orders', 'more');
     if (method === 'tail' && ++reads === 6) aheadMs = 60_000;
     return await call();
@@ -167,7 +167,9 @@ test('reports a record that the source got during the promotion', async () => {
     if (method === 'promoteTopic') await eu.append('orders', 'too late');
     return result;
   });
-  expect(await run({ target })).toMatchObject([{ partitions: [{ copied: 0, sourceTail: 1 }] }]);
+  expect(await run({ source: withoutDemotions(eu.client), target })).toMatchObject([
+    { partitions: [{ copied: 0, sourceTail: 1 }] },
+  ]);
 });
 
 test('reports a record in a partition that the source got during the promotion', async () => {
@@ -180,7 +182,7 @@ test('reports a record in a partition that the source got during the promotion',
     return result;
   });
   const partitions = [{ sourceTail: 0 }, { partition: 1, copied: 0, sourceTail: 1 }];
-  expect(await run({ target })).toMatchObject([{ partitions }]);
+  expect(await run({ source: withoutDemotions(eu.client), target })).toMatchObject([{ partitions }]);
 });
 
 test.each(['deleted', 'replaced'])('promotes nothing if a copy is %s while it waits for the lock', async (fate) => {

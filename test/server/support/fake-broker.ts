@@ -266,6 +266,10 @@ export class FakeBroker implements BrokerApi, Operations {
     return this.#note(`mirror ${topic} ${mirror?.source}`);
   }
 
+  async setDemotion({ topic, reason }: FieldsOf<'setDemotion'>): Promise<object> {
+    return this.#note(`demotion ${topic} ${reason}`);
+  }
+
   promoteTopic({ topic }: FieldsOf<'promoteTopic'>): Promise<TopicInfo> {
     return this.describeTopic({ topic });
   }

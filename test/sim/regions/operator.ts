@@ -5,9 +5,11 @@
 
 import { restoreBackup } from '../../../bin/backup/restore.ts';
 import { saveBackup } from '../../../bin/backup/save.ts';
+import { ignoring } from '../../../bin/copy/refusal.ts';
 import { promote } from '../../../bin/mirror/promotion.ts';
+import { demotedIn, reinstate } from '../../../bin/mirror/reinstatement.ts';
 import { switchOver } from '../../../bin/mirror/switch.ts';
-import { TIMELINES_LEVEL } from '../../../src/machines/index.ts';
+import { DEMOTION_LEVEL, TIMELINES_LEVEL } from '../../../src/machines/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { APPLICATIONS } from './applications/all.ts';
@@ -28,7 +30,7 @@ const BACKUP = 'backup.logdrive';
 const COMMAND_MS = 400;
 const SWITCH_TIMEOUT_MS = 5_000;
 
-type Recovery = Pick<Fork, 'attempts' | 'warnings'> & { readonly recoveryMs: number };
+type Recovery = Pick<Fork, 'attempts' | 'isDemoted' | 'warnings'> & { readonly recoveryMs: number };
 
 export class Operator {
   readonly #world: World;
@@ -134,8 +136,11 @@ export class Operator {
     if (this.#mirror !== undefined) await this.#start(this.#standby);
     await this.#work();
     this.#stopMirror();
-    for (const { name } of this.#topics)
+    for (const { name } of this.#topics) {
       if (this.#active.isCopy(name)) this.#world.anomalies.add('not-promoted', `${name} is a copy after the move`);
+      if (this.#active.topic(name)?.demotion)
+        this.#world.anomalies.add('not-promoted', `${name} is demoted while in use`);
+    }
   }
 
   #stopMirror(): void {
@@ -192,6 +197,11 @@ export class Operator {
     const mirror = await this.#protect();
     await this.#deployment!.stop();
     const recoveryMs = world.nowMs;
+    const isDemoted = this.#active.view.catalog.level >= DEMOTION_LEVEL;
+    const left = world.newClient(this.#active, 'forgotten');
+    for (const each of this.#applications.values())
+      left.process.in(0, 'client', () => void each.duringSwitch?.(left, isDemoted));
+    if (world.plan.has('forgotten')) world.allowFaults(4 * COMMAND_MS);
     let attempts = 0;
     const run = async (it: SimClient): Promise<void> => {
       attempts += 1;
@@ -199,11 +209,21 @@ export class Operator {
       const say = (line: string): void => this.#say(line);
       const clients = { source: it.connect(this.#active.cluster), target: it.sdk };
       const timing = { env: it.process.env, intervals: mirror.intervals, timeoutMs: SWITCH_TIMEOUT_MS };
+      if (attempts > 1 && world.random.chance(0.5)) await this.#reinstate({ ...clients, ...timing, warn: say });
       await switchOver({ ...clients, ...timing, topics: ['*'], log: say, warn: say });
     };
     await world.command(this.#standby, 'switch', run, 4 * COMMAND_MS);
     mirror.leave();
-    return { recoveryMs, attempts, warnings: [] };
+    await world.sleep(world.random.below(COMMAND_MS));
+    world.kill(left);
+    return { recoveryMs, attempts, isDemoted, warnings: [] };
+  }
+
+  /** Abandons an interrupted switch. That is refused once a promotion has begun. */
+  async #reinstate(parts: Parameters<typeof reinstate>[0]): Promise<void> {
+    const topics = await demotedIn(parts.source, ['*']);
+    if (topics.length > 0)
+      await reinstate(parts, topics).then(() => this.#world.count('reinstated'), ignoring('INVALID'));
   }
 
   /** Starts a mirror, which is a failback after the first move, and lets the applications work on. */

@@ -21,8 +21,10 @@ export const MIRROR_FAULTS = ['mirror-kill', 'mirror-outage', 'mirror-pause', 'm
  * - `drill`: a small topic is promoted and then deleted while the mirror runs.
  * - `interrupt`: backups, restores, promotions and switches are killed and repeated.
  * - `old-mirror`: the mirror goes on after a promotion, and its source returns.
+ * - `forgotten`: a producer of reminders keeps writing to the source during a switch, and after it.
+ * - `steady`: reminders keep coming due during switches and failbacks.
  */
-const HABITS = ['same-setup', 'other-setup', 'drill', 'interrupt', 'old-mirror'] as const;
+const HABITS = ['same-setup', 'other-setup', 'drill', 'interrupt', 'old-mirror', 'forgotten', 'steady'] as const;
 
 /** Recovery points are times, and workers measure their leases, so no fault changes a clock. */
 const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter(({ name }) => !name.startsWith('clock'));

@@ -33,6 +33,14 @@ const ROWS = {
     answer: { prepared: 'preparedInfo[]' },
     isRepeatable: true,
   },
+  // `find` lists the Raft groups of a topic. The call needs feature level 11.
+  find: {
+    method: 'outbox',
+    form: 'find',
+    fields: { groupId: 'count', find: 'count[]' },
+    answer: { count: 'count', ids: 'text[]' },
+    isRepeatable: true,
+  },
   // `waitMs` is how long to wait for the delivery of a commit.
   decide: {
     method: 'outbox',

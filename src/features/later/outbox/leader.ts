@@ -43,6 +43,7 @@ import {
   encodeRecordBatch,
   LogError,
   type NewRecord,
+  type OpenTransactions,
   PREPARED_MAX,
   type PreparedInfo,
   readBatchHeader,
@@ -58,7 +59,7 @@ import { type Outcome, Verdicts } from './verdicts.ts';
 export interface OutboxLeaderParts {
   readonly env: Env;
   readonly log: StreamLog;
-  readonly later: Pick<LaterLeader, 'commit'>;
+  readonly later: Pick<LaterLeader, 'commit' | 'expectAccepting'>;
   /** Called when a commit appends nothing, because its ref was committed before. */
   onRepeated(): void;
 }
@@ -79,6 +80,8 @@ interface OpenTransaction {
   checks: number;
   /** Why the last caller was refused, so that its polls do not read the records again. */
   forbidden?: Destination;
+  /** The Raft groups that its records are for, once find() has read them. */
+  targets?: readonly number[];
 }
 
 /** The streams that list the open transactions. Each is rewritten in one batch, so there are many short ones. */
@@ -192,6 +195,7 @@ export class OutboxLeader {
     if (this.#attempts.size >= PREPARED_MAX) {
       throw new LogError('OVERLOADED', `${PREPARED_MAX} transactions wait for a verdict: see \`logdrive outbox ls\`.`);
     }
+    for (const { target } of parts) this.#parts.later.expectAccepting(target);
     this.#keptFrom = Math.min(this.#keptFrom, this.#parts.log.reads.tail);
     const added = this.#add(open);
     try {
@@ -391,6 +395,23 @@ export class OutboxLeader {
       if (listed.push(this.#infoOf(attempt)) === LISTED_MAX) break;
     }
     return listed.sort((a, b) => a.preparedMs - b.preparedMs);
+  }
+
+  /** Finds the open transactions that would append to one of these Raft groups. */
+  async find(targets: readonly number[]): Promise<OpenTransactions> {
+    await this.#loaded;
+    await expectLeading(this.#parts.log);
+    const ids: string[] = [];
+    for (const [at, name] of [...this.#attempts.keys()].entries()) {
+      if (at % LISTED_MAX === 0) await this.#nextTick();
+      await this.#serialized(name, async () => {
+        const attempt = this.#attempts.get(name);
+        if (attempt === undefined || attempt.open.isRepeated === true) return;
+        attempt.targets ??= (await this.#partsOf(name)).map(({ target }) => target);
+        if (attempt.targets.some((target) => targets.includes(target))) ids.push(attempt.open.id);
+      });
+    }
+    return { count: ids.length, ids: ids.sort().slice(0, LISTED_MAX) };
   }
 
   /** The first offset that the outboxes still need. */

@@ -31,6 +31,7 @@ import {
   NAMES_LEVEL,
   type NewRecord,
   nameProblem,
+  type OpenTransactions,
   type OUTBOX_OPERATIONS,
   PREPARED_BYTES_MAX,
   PREPARED_RECORDS_MAX,
@@ -84,6 +85,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
         prepared: await leader.takeChecks(check, mayAppend(patterns)),
       }),
       list: async (leader, { list }) => ({ prepared: await leader.list(list) }),
+      find: (leader, { find }) => leader.find(find),
       decide: async (leader, { decide, waitMs, patterns }) => {
         await leader.decide(decide, decide.isCommit ? 'commit' : 'rollback', mayAppend(patterns));
         return waitMs === undefined ? {} : { delivery: await leader.delivery(decide, waitMs) };
@@ -260,6 +262,18 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     );
     const prepared = answers.flatMap((answer) => answer.prepared);
     return { prepared: prepared.sort((a, b) => a.preparedMs - b.preparedMs), ...(missing.length > 0 && { missing }) };
+  }
+
+  async findPrepared({ topic }: FieldsOf<'findPrepared'>): Promise<OpenTransactions> {
+    const find = this.#context.routes.topic({ name: topic }).partitions.map(({ groupId }) => groupId);
+    const { sources } = await findListSources(this.#context, LATER_TOPIC, false);
+    const answers = await Promise.all(
+      sources.map(({ groupId }) => this.#leaders.ask(groupId, 'find', { groupId, find }, this.#deadlineMs)),
+    );
+    return {
+      count: answers.reduce((sum, { head }) => sum + head.count, 0),
+      ids: answers.flatMap(({ head }) => head.ids).sort(),
+    };
   }
 
   get #deadlineMs(): number {

@@ -114,7 +114,7 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     id: 'later-too-late-unconfirmed',
     mistake: 'A deposed leader answers that a cancel is too late, although its successor commits the cancellation.',
     test: 'test/features/later/deposed-leader.test.ts',
-    edits: [{ file: LEADER, from: 'await expectLeading(this.#parts.log);', to: '' }],
+    edits: [{ file: LEADER, from: 'await expectLeading(this.#parts.log);\n    return false;', to: 'return false;' }],
   },
   {
     id: 'outbox-unknown-while-recovering',

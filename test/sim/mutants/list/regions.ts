@@ -1,7 +1,8 @@
-/** Mistakes in backups, mirrors and promotions (P26). Version 0.3.0 had each of them. */
+/** Mistakes in backups, mirrors and promotions (P26). */
 import type { Mutant } from '../mutant.ts';
 
 const ADOPTION = 'bin/mirror/adoption.ts';
+const SWITCH = 'bin/mirror/switch.ts';
 
 export const REGION_MUTANTS: readonly Mutant[] = [
   {
@@ -13,7 +14,49 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     id: 'failback-cancels-delayed',
     mistake: 'A failback cancels delayed records that the source never received, without a flag.',
-    edits: [{ file: ADOPTION, from: 'const unreceived = await this.#unreceived(name);', to: 'const unreceived = [];' }],
+    edits: [
+      {
+        file: ADOPTION,
+        from: 'const unreceived = await this.#unreceived(name, delayed);',
+        to: 'const unreceived = [];',
+      },
+    ],
+    regions: ['promote', 'delayed'],
+  },
+  {
+    id: 'switch-compares-tails',
+    mistake: 'A switch leaves its source writable, and compares only the tails.',
+    edits: [
+      { file: SWITCH, from: 'await this.#demote(open);', to: '' },
+      { file: SWITCH, from: 'await this.#changingDelays(current)', to: 'undefined' },
+    ],
+    regions: ['switch', 'delayed', 'forgotten'],
+  },
+  {
+    id: 'switch-ignores-prepared',
+    mistake: 'A switch does not wait for the verdicts of prepared records.',
+    edits: [{ file: SWITCH, from: 'await this.#waitWhile(() => this.#missingVerdict(open));', to: '' }],
+    regions: ['switch', 'delayed', 'forgotten'],
+  },
+  {
+    id: 'failback-keeps-due',
+    mistake: 'A failback cannot cancel delayed records that are due, and ignores that.',
+    edits: [
+      { file: ADOPTION, from: 'if (canDemote) await discardDelayed(', to: 'if (false) await discardDelayed(' },
+      { file: 'src/features/later/leader.ts', from: 'if (this.#isDemoted(target)) await', to: 'if (false) await' },
+    ],
+    regions: ['switch', 'delayed', 'steady'],
+  },
+  {
+    id: 'failback-drops-prepared',
+    mistake: 'A failback deletes a topic that has prepared records, without a flag.',
+    edits: [{ file: ADOPTION, from: 'isReplaced && seesPrepared', to: 'false' }],
+    regions: ['promote', 'delayed'],
+  },
+  {
+    id: 'mirror-demotes-unasked',
+    mistake: 'A mirror demotes a topic that has data of its own, without a flag.',
+    edits: [{ file: ADOPTION, from: '|| assessment.isForkNamed', to: '|| true' }],
     regions: ['promote', 'delayed'],
   },
   {

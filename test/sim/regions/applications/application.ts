@@ -21,6 +21,8 @@ export type NewClient = (name: string, change?: PlatformChange) => SimClient;
 export interface Fork {
   /** How often the promotion was started. */
   readonly attempts: number;
+  /** The source was demoted before the last round, so nothing may be repeated. */
+  readonly isDemoted?: boolean;
   readonly warnings: readonly string[];
   readonly stranded: Stranded;
   /** The records that did not reach the new region. */
@@ -35,6 +37,8 @@ export interface Application {
   isReady?(): boolean;
   /** Produces until `isHealed` and consumes until `isOver`, unless its processes are lost with their region. */
   work(it: SimClient, newClient: NewClient): Promise<void>;
+  /** Runs in the source from the start of a switch until its process is killed, shortly after the end. */
+  duringSwitch?(it: SimClient, isDemoted: boolean): Promise<void>;
   moved?(fork: Fork): void;
   /** Checks the state in the new region before any process starts there. It is repeated if it fails. */
   check?(it: SimClient): Promise<void>;

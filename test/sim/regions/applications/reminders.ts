@@ -16,6 +16,10 @@ import { type Application, type ApplicationContext, type Fork, repeat } from './
 
 const TOPIC = 'reminders';
 const NEAR_MS_MAX = 3_000;
+/** Steady reminders outlast the next move, and usually the failback after it. */
+const STEADY = { count: 60, everyMs: 200 } as const;
+/** No process checks the transactions of this outbox. */
+const UNCHECKED_OUTBOX = 'unchecked';
 
 export class Reminders implements Application {
   readonly topics: readonly TopicRules[] = [{ name: TOPIC, isFedByNodes: true }];
@@ -32,6 +36,10 @@ export class Reminders implements Application {
   /** The calls that were acknowledged since the last move. */
   readonly #recent: DelayedCall[] = [];
   #isProducing = false;
+  /** A switch that demotes the source must keep whatever the source acknowledges meanwhile. */
+  #isSwitching = false;
+  /** The id of the topic in the active region, if a prepared record for it has no verdict. */
+  #undecidedIn: number | undefined;
   #left: { readonly calls: readonly DelayedCall[]; readonly stranded: Stranded } | undefined;
 
   constructor(context: ApplicationContext) {
@@ -50,6 +58,8 @@ export class Reminders implements Application {
     const outbox = it.sdk.outbox('shop', { check: () => 'commit', checkAfterMs: 400 });
     this.#isProducing = true;
     await Promise.all([
+      this.#leaveUndecided(it).catch(none),
+      this.#context.world.plan.has('steady') && this.#setSteady(it),
       repeat(it, 200, () => this.#set(it)),
       repeat(it, 500, () => this.#cancel(it)),
       repeat(it, 800, () => this.#commit(outbox)),
@@ -59,9 +69,29 @@ export class Reminders implements Application {
     await this.#watch(it);
   }
 
-  moved({ attempts, stranded }: Fork): void {
+  async duringSwitch(it: SimClient, isDemoted: boolean): Promise<void> {
+    const outbox = it.sdk.outbox('shop', { check: () => 'commit', checkAfterMs: 400 });
+    this.#undecidedIn = undefined;
+    this.#isSwitching = true;
+    const writes = [
+      () => this.#set(it, 'far'),
+      () => this.#set(it, 'near', it.random.below(300)),
+      () => this.#append(it),
+      () => this.#prepare(outbox),
+    ];
+    const isForgotten = isDemoted && this.#context.world.plan.has('forgotten');
+    const chosen = isForgotten ? [it.random.pick(writes), it.random.pick(writes)] : [];
+    await Promise.all([
+      repeat(it, 400, () => rollBack(it).catch(none)),
+      ...chosen.map((write) => repeat(it, 150, write)),
+    ]);
+  }
+
+  moved({ attempts, isDemoted, stranded }: Fork): void {
+    if (this.#undecidedIn !== undefined) stranded.addPrepared(TOPIC, this.#undecidedIn);
+    [this.#undecidedIn, this.#isSwitching] = [undefined, false];
     this.#collect();
-    for (const value of this.#calls.keys()) {
+    for (const value of isDemoted === true ? [] : this.#calls.keys()) {
       // Each attempt of a promotion may send a record that is due.
       const allowed = (this.#arrivals.get(value)?.length ?? 0) + attempts;
       if (!this.#delivered.has(value)) this.#allowed.set(value, Math.max(allowed, this.#allowed.get(value) ?? 0));
@@ -118,7 +148,7 @@ export class Reminders implements Application {
     }
   }
 
-  #begin(kind: 'near' | 'far' | 'committed'): DelayedCall {
+  #begin(kind: 'near' | 'far' | 'committed' | 'appended'): DelayedCall {
     const value = `${kind} reminder ${this.#calls.size}`;
     const call = this.#oracle.begin([{ topic: TOPIC, key: undefined, value }], 0);
     this.#calls.set(value, call);
@@ -132,15 +162,42 @@ export class Reminders implements Application {
     this.#ids.add(id);
     this.#oracle.accepted(call, id, dueMs);
     this.#recent.push(call);
+    if (this.#isSwitching) {
+      this.#context.world.count('written during a switch');
+      return;
+    }
     journal.note(() => {
       call.outcome = 'unknown';
     });
   }
 
-  async #set({ random, sdk }: SimClient): Promise<void> {
-    const call = this.#begin(random.pick(['near', 'far']));
+  async #setSteady(it: SimClient): Promise<void> {
+    await Promise.all(Array.from({ length: STEADY.count }, (_, at) => this.#set(it, 'near', at * STEADY.everyMs)));
+  }
+
+  async #append({ sdk }: SimClient): Promise<void> {
+    const call = this.#begin('appended');
     const { value } = call.records[0]!;
-    const afterMs = isFar(value) ? HOUR_MS : random.below(NEAR_MS_MAX);
+    if ((await sdk.topic(TOPIC, utf8).append({ value }).catch(none)) !== undefined) this.#accepted(call, value, 0);
+  }
+
+  /** The check of the outbox commits the record. */
+  async #prepare(outbox: Outbox): Promise<void> {
+    const call = this.#begin('committed');
+    const prepared = await outbox.prepare(call.records).catch(none);
+    if (prepared !== undefined) this.#accepted(call, prepared.id, 0);
+  }
+
+  async #leaveUndecided({ sdk: { admin } }: SimClient): Promise<void> {
+    const { id } = await admin.run('describeTopic', { topic: TOPIC, linearizable: true });
+    await admin.run('prepare', { outbox: UNCHECKED_OUTBOX, records: [{ topic: TOPIC, value: 'undecided' }] });
+    this.#undecidedIn = id;
+  }
+
+  async #set({ random, sdk }: SimClient, kind?: 'near' | 'far', nearMs?: number): Promise<void> {
+    const call = this.#begin(kind ?? random.pick(['near', 'far']));
+    const { value } = call.records[0]!;
+    const afterMs = isFar(value) ? HOUR_MS : (nearMs ?? random.below(NEAR_MS_MAX));
     const later = await sdk.topic(TOPIC, utf8).appendLater({ value }, { afterMs }).catch(none);
     if (later !== undefined) this.#accepted(call, later.id, later.dueMs);
   }
@@ -185,6 +242,12 @@ export class Reminders implements Application {
 
 function isFar(value: string): boolean {
   return value.startsWith('far');
+}
+
+/** The operator decides the transactions that a switch would wait for in vain. */
+async function rollBack({ sdk: { admin } }: SimClient): Promise<void> {
+  const { prepared } = await admin.run('listPrepared', { outbox: UNCHECKED_OUTBOX });
+  for (const { outbox, id } of prepared) await admin.run('decide', { outbox, id, verdict: 'rollback' });
 }
 
 /** The ids under which each value waits. */

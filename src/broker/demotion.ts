@@ -1,0 +1,54 @@
+/**
+ * Demotes a topic, so that another cluster can take over from a state that no longer changes.
+ *
+ *   1. A catalog entry refuses appends, trims, work on queues, and new delayed and prepared records. It suspends
+ *      retention and the senders of delayed records and dead letters (delivery.ts).
+ *   2. The leader of each partition commits an entry after it has applied that one, as in a promotion. The tails are
+ *      final from here on.
+ *   3. The leaders of `.later` finish the writes that they have admitted, and complete or abort each batch in flight.
+ *      Every delayed record is then either in the topic or pending, and never both. The API runs this step.
+ *
+ * After a crash the topic stays demoted, and a repeated call runs the remaining steps. A transaction that was prepared
+ * earlier can still be committed, because its database has decided already. Its records wait like other due records.
+ */
+import { DEMOTION_LEVEL } from '../machines/index.ts';
+import { type Demotion, type FieldsOf, LogError } from '../protocol/index.ts';
+import { type CatalogContext, expectCurrentCatalog } from './catalog-sync.ts';
+import { failAsUnknown } from './leader-requests.ts';
+import type { PromotionParts } from './promotion.ts';
+
+const REASONS: readonly Demotion['reason'][] = ['switch', 'failback', 'restore'];
+
+/** Runs steps 1 and 2, or reinstates the topic. */
+export async function setDemotion(parts: PromotionParts, fields: FieldsOf<'setDemotion'>): Promise<void> {
+  const { topic, topicId, epoch } = fields;
+  const demotion = demotionOf(fields);
+  const command = { kind: 'set-demotion', topicId, epoch, demotion } as const;
+  const outcome = parts.topic().id === topicId ? await parts.change(command) : 'not-found';
+  const options = { details: { topic } };
+  if (outcome === 'not-found') throw new LogError('TOPIC_NOT_FOUND', `Topic "${topic}" was deleted.`, options);
+  if (outcome === 'invalid') throw new LogError('INVALID', `Topic "${topic}" is internal, and never demoted.`, options);
+  if (outcome === 'changed') {
+    throw new LogError('VERSION_CONFLICT', `Topic "${topic}" was demoted, reinstated or promoted meanwhile.`, options);
+  }
+  if (demotion === undefined) return;
+  await Promise.all(parts.topic().partitions.map(({ groupId }) => parts.finalTail(groupId))).catch(failAsUnknown);
+}
+
+/**
+ * Demotions do not raise the feature level, because the commands that use them also work without them.
+ * @throws LogError UNSUPPORTED, NO_LEADER
+ */
+export async function expectDemotionLevel(context: CatalogContext): Promise<void> {
+  await expectCurrentCatalog(context);
+  const { level } = context.host.catalog;
+  if (level >= DEMOTION_LEVEL) return;
+  throw new LogError('UNSUPPORTED', `This needs feature level ${DEMOTION_LEVEL}, and the cluster has ${level}.`);
+}
+
+function demotionOf({ reason: given, clusterId }: FieldsOf<'setDemotion'>): Demotion | undefined {
+  if (given === undefined && clusterId === undefined) return undefined;
+  const reason = REASONS.find((known) => known === given);
+  if (reason !== undefined && clusterId !== undefined) return { reason, clusterId };
+  throw new LogError('INVALID', `A demotion needs clusterId and one of the reasons ${REASONS.join(', ')}.`);
+}
