@@ -23,6 +23,30 @@ function move(cluster: Growing, from: string, to: string, on = 'n1'): Promise<ob
   return cluster.run('moveReplica', { topic: 't', partition: 0, from, to }, on);
 }
 
+test.each(['no', 'a completed', 'a canceled'])(
+  'a move keeps to the rate limit after %s move to that node',
+  async (kind) => {
+    const cluster = await Growing.of(4, { replicas: 3 }, () => SLOW);
+    if (kind === 'a completed') {
+      await move(cluster, 'n3', 'n4');
+      await cluster.done();
+      await move(cluster, 'n4', 'n3');
+    } else if (kind === 'a canceled') {
+      for (let left = 4; left > 0; left -= 1) await cluster.append(0, MIB / 2);
+      await move(cluster, 'n3', 'n4');
+      await cluster.status(({ moves }) => (moves[0]?.copiedBytes ?? 0) > MIB / 4);
+      await cluster.run('stopBalance', {});
+    }
+    await cluster.done();
+    for (let left = 16; left > 0; left -= 1) await cluster.append(0, MIB / 2);
+    await cluster.time.advance(5_000);
+    await move(cluster, 'n3', 'n4');
+    await cluster.time.advance(7_000);
+    expect(await cluster.run('describeBalance', {})).toMatchObject({ moves: [{ to: 'n4' }] });
+    await cluster.done();
+  },
+);
+
 describe('a run', () => {
   test('spreads three nodes over six as the dry run said, and a second one moves nothing', async () => {
     foundClustersAt(0);

@@ -3,6 +3,7 @@
  * meanwhile are free, or a partition that is written faster than the limit could never move.
  */
 import type { Log } from '../../../storage/index.ts';
+import type { Membership } from '../../raft/index.ts';
 import type { Reservation, SnapshotPace } from '../snapshots/snapshot-pace.ts';
 
 /** Up to this many bytes are counted but not delayed: a caught-up learner must not queue behind other backlogs. */
@@ -11,12 +12,15 @@ const UNDELAYED_BYTES = 4096;
 const FREE_BYTES_MAX = 8 * 1024 * 1024;
 
 export class LearnerPace {
+  /** The accounts hold only for this membership. For a node that returns, what the log gained meanwhile is backlog. */
+  readonly membership: Membership;
   readonly #pace: SnapshotPace;
   readonly #log: Pick<Log, 'bytes'>;
   /** Maps each learner to the size of the log at the last send, and to the growth that it has not used. */
   readonly #accounts = new Map<string, { readonly logBytes: number; readonly freeBytes: number }>();
 
-  constructor(pace: SnapshotPace, log: Pick<Log, 'bytes'>) {
+  constructor(pace: SnapshotPace, log: Pick<Log, 'bytes'>, membership: Membership) {
+    this.membership = membership;
     this.#pace = pace;
     this.#log = log;
   }

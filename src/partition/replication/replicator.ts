@@ -102,7 +102,8 @@ export class Replicator {
   sendEntries(peer: NodeId, from: LogIndex, bytesMax: number): void {
     const { log, cache, raft, pace } = this.#parts;
     if (pace !== undefined && raft.membership.learners.includes(peer)) {
-      this.#learnerPace ??= new LearnerPace(pace, log);
+      if (this.#learnerPace?.membership !== raft.membership)
+        this.#learnerPace = new LearnerPace(pace, log, raft.membership);
       this.#sendPaced(peer, from, bytesMax, this.#learnerPace).catch((error: unknown) => this.#failed(peer, error));
       return;
     }
