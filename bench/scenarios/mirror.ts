@@ -153,7 +153,7 @@ async function startOverSlowLink(
   const source = await connectTo(context, { servers: [`ws://127.0.0.1:${port}`] }, { discover: false });
   const stop = new AbortController();
   const sides = { source, target, sourceName: 'source', topics: ['state-*'], discarded: new Set<string>() };
-  const parts = { env: nodePlatform, intervals: INTERVALS, ...sides, log: context.log, onBegun: () => undefined };
+  const parts = { env: nodePlatform, intervals: INTERVALS, ...sides, log: context.log };
   const running = runMirror(parts, stop.signal);
   context.cleanup.defer('the second mirror', () => {
     stop.abort();

@@ -1,5 +1,6 @@
 /** The point that the records of a copy must reach before an export takes full effect. */
 import type { ItemId } from '../state/index.ts';
+import type { FollowedPartition } from './followed-partition.ts';
 
 /** The end of an export. */
 export interface Checkpoint {
@@ -10,6 +11,8 @@ export interface Checkpoint {
   readonly tails: readonly number[];
   /** The stored items that the source no longer had. */
   readonly vanished: readonly ItemId[];
+  /** The tails of the topic's steps before the export. The map is empty if the queues could not be read. */
+  readonly stepTails: ReadonlyMap<FollowedPartition, number>;
   /** Whether all state could be read, and the copy had the settings of its source. */
   readonly isComplete: boolean;
 }

@@ -1,36 +1,38 @@
 /** Keeps the copy of a partition running, and knows how far behind it is. */
+import type { Tail } from '../../src/client/index.ts';
 import { LogError, type PartitionInfo } from '../../src/protocol/index.ts';
-import type { PartitionCopy } from './partition-copy.ts';
-import type { Progress } from './state.ts';
+import type { Goal, PartitionCopy } from './partition-copy.ts';
+import type { Progress, Report } from './state.ts';
 import type { Intervals, MirrorEnv } from './timing.ts';
 
-/** The latest time at which the source had nothing that is not copied now. */
+/** The latest time at which an offset of the source was no higher than that of the copy is now. */
 class Watermark {
   atMs: number | undefined;
-  /** The oldest observation that the copy has not reached. It is kept, so that a copy with a steady lag advances. */
-  #goal: { readonly tail: number; readonly atMs: number } | undefined;
+  /** The oldest and the latest observation that the copy has not reached, so that a copy with a steady lag advances. */
+  readonly #goals: { readonly offset: number; readonly atMs: number }[] = [];
 
   constructor(atMs: number | undefined) {
     this.atMs = atMs;
   }
 
-  observe(tail: number, atMs: number, next: number | undefined): void {
-    this.#goal ??= { tail, atMs };
-    this.advance(next);
+  observe(offset: number, atMs: number, reached: number | undefined): void {
+    this.advance(reached);
+    this.#goals.splice(1, 1, { offset, atMs });
+    this.advance(reached);
   }
 
-  advance(next: number | undefined): void {
-    if (this.#goal === undefined || next === undefined || next < this.#goal.tail) return;
-    this.atMs = this.#goal.atMs;
-    this.#goal = undefined;
+  advance(reached = -1): void {
+    while (this.#goals.length > 0 && this.#goals[0]!.offset <= reached) this.atMs = this.#goals.shift()!.atMs;
   }
 }
 
 export class FollowedPartition {
-  /** The first offset that the source has, as far as the polls have seen. */
+  /** The first offset that the source has, as far as the mirror has seen. */
   earliest = 0;
-  /** The copy may be trimmed up to here even if its topic holds trims back. */
+  /** The copy may be trimmed up to here. */
   releasedTrim = 0;
+  /** Deletions of streams below this offset may be copied. Only those of steps have to wait. */
+  releasedDeletions: number = Number.POSITIVE_INFINITY;
   /** Why the last attempt to copy failed. */
   error: LogError | undefined;
   readonly #env: MirrorEnv;
@@ -41,6 +43,7 @@ export class FollowedPartition {
   readonly #polled: Watermark;
   /** Linearizable reads of the tail are made once per round of state. */
   readonly #confirmed: Watermark;
+  readonly #trimmed: Watermark;
   readonly #firstMs: number;
   #trustsPolls = true;
   #tail: number;
@@ -50,14 +53,16 @@ export class FollowedPartition {
   /** The trim of the last attempt that has ended; undefined until one has. */
   #triedTrim: number | undefined;
 
-  /** @param known What an earlier mirror has reported. */
-  constructor(env: MirrorEnv, intervals: Intervals, copy: PartitionCopy, partition: number, known?: Progress) {
+  /** @param report What an earlier mirror has reported. */
+  constructor(env: MirrorEnv, intervals: Intervals, copy: PartitionCopy, partition: number, report?: Report) {
+    const known = report?.progress[partition];
     this.#env = env;
     this.#intervals = intervals;
     this.#copy = copy;
     this.#partition = partition;
     this.#polled = new Watermark(known?.syncedAtMs);
     this.#confirmed = new Watermark(known?.syncedAtMs);
+    this.#trimmed = new Watermark(report?.stateAtMs);
     this.#firstMs = env.clock.nowMs();
     this.#tail = known?.tail ?? 0;
     this.#tailAtMs = known?.tailAtMs;
@@ -69,6 +74,20 @@ export class FollowedPartition {
 
   get recoverable(): number | undefined {
     return this.#copy.recoverable;
+  }
+
+  /** Every trim that the source had made by this time is applied. */
+  get trimmedAtMs(): number | undefined {
+    return this.#trimmed.atMs;
+  }
+
+  /** Whether copying has stopped at a deletion that a round has to release. */
+  get isHeld(): boolean {
+    return this.#copy.isHeld(this.releasedDeletions);
+  }
+
+  get isTrimming(): boolean {
+    return (this.#triedTrim ?? 0) < this.releasedTrim;
   }
 
   /** Whether the absence of an error means nothing yet, because copying or a released trim has not been tried. */
@@ -89,7 +108,7 @@ export class FollowedPartition {
     return { partition, next, tail, tailAtMs: this.#tailAtMs, lagBytes, syncedAtMs: this.#confirmed.atMs };
   }
 
-  /** The time from which the metric counts the lag. */
+  /** The time from which the lag of the records is counted. */
   get lagSinceMs(): number {
     return (this.#trustsPolls ? this.#polled : this.#confirmed).atMs ?? this.#firstMs;
   }
@@ -99,38 +118,38 @@ export class FollowedPartition {
    * @param atMs When the poll was sent.
    * @param limit The copy must stop at this offset.
    */
-  follow({ earliest, tail, state }: PartitionInfo, atMs: number, holdsTrims: boolean, limit: number): void {
+  follow({ earliest, tail, state }: PartitionInfo, atMs: number, limit: number): void {
     if (state === 'unknown') return;
     this.earliest = Math.max(this.earliest, earliest);
     this.#tail = Math.max(this.#tail, tail);
     // A damaged replica may report a tail of 0.
     if (state === 'ok' && this.#trustsPolls) {
       this.#tailAtMs = atMs;
-      this.#polled.observe(this.#tail, atMs, this.next);
+      this.#polled.observe(this.#tail, atMs, this.#copy.covered);
     }
     if (this.#isBusy || this.#env.clock.monotonicMs() < this.#retryAtMs) return;
-    const trimTo = holdsTrims ? this.releasedTrim : this.earliest;
-    // An outdated tail may lie before the records that a trim relies on.
-    void this.#run({ trimTo: tail < this.#tail ? 0 : trimTo, tail: Math.min(tail, limit) });
+    void this.#run({ trimTo: this.releasedTrim, deletionsTo: this.releasedDeletions, tail: Math.min(tail, limit) });
   }
 
-  /** @param tail The result of a linearizable read that was sent after `atMs`. Undefined if it failed. */
-  confirm(tail: number | undefined, atMs: number): void {
-    this.#trustsPolls = tail !== undefined;
-    if (tail === undefined) return;
-    this.#tail = Math.max(this.#tail, tail);
+  /** @param bounds The result of a linearizable read that was sent after `atMs`. Undefined if it failed. */
+  confirm(bounds: Pick<Tail, 'earliest' | 'offset'> | undefined, atMs: number): void {
+    this.#trustsPolls = bounds !== undefined;
+    if (bounds === undefined) return;
+    this.earliest = Math.max(this.earliest, bounds.earliest);
+    this.#tail = Math.max(this.#tail, bounds.offset);
     this.#tailAtMs = Math.max(this.#tailAtMs ?? 0, atMs);
-    this.#confirmed.observe(tail, atMs, this.next);
+    this.#confirmed.observe(bounds.offset, atMs, this.#copy.covered);
+    this.#trimmed.observe(bounds.earliest, atMs, this.#copy.earliest);
   }
 
   close(): void {
     this.#copy.close();
   }
 
-  async #run(range: { readonly trimTo: number; readonly tail: number }): Promise<void> {
+  async #run(goal: Goal): Promise<void> {
     this.#isBusy = true;
     try {
-      await this.#copy.follow(range);
+      await this.#copy.follow(goal);
       this.error = undefined;
     } catch (error) {
       // Any other error is a broken invariant.
@@ -138,9 +157,10 @@ export class FollowedPartition {
       this.error = error;
       this.#retryAtMs = this.#env.clock.monotonicMs() + this.#intervals.partitionRetryMs;
     }
-    this.#polled.advance(this.next);
-    this.#confirmed.advance(this.next);
-    this.#triedTrim = range.trimTo;
+    this.#polled.advance(this.#copy.covered);
+    this.#confirmed.advance(this.#copy.covered);
+    this.#trimmed.advance(this.#copy.earliest);
+    this.#triedTrim = goal.trimTo;
     this.#isBusy = false;
   }
 }

@@ -5,21 +5,37 @@ import type { AddressInfo } from 'node:net';
 import { parseAddress } from '../../src/config/config.ts';
 import { ADDRESS } from '../../src/config/text.ts';
 import { UsageError } from '../cli/exit.ts';
+import type { Lags } from './session.ts';
 
-const NAME = 'logdrive_mirror_lag_seconds';
-const HEAD = `# HELP ${NAME} Time since the copy of a topic had everything that its source has.\n# TYPE ${NAME} gauge\n`;
+/** The gauges of a mirror, with their help texts. */
+export const MIRROR_METRICS = {
+  logdrive_mirror_active: 'Whether this mirror is copying. It is 0 on a standby, and until both clusters are reached.',
+  logdrive_mirror_lag_seconds: 'Age of the recovery point of a topic, with its steps and dead letters.',
+  logdrive_mirror_record_lag_seconds: 'Time since the copy of a topic had all records of its source.',
+} as const;
+
+function metricsOf(lags: Lags | undefined): string {
+  const byTopic = (values: Iterable<[string, number]> = []): readonly string[] =>
+    Array.from(values, ([topic, seconds]) => `{topic="${topic}"} ${Number.isFinite(seconds) ? seconds : '+Inf'}`);
+  const gauge = (name: keyof typeof MIRROR_METRICS, samples: readonly string[]): string =>
+    `# HELP ${name} ${MIRROR_METRICS[name]}\n# TYPE ${name} gauge\n${samples.map((one) => `${name}${one}\n`).join('')}`;
+  return [
+    gauge('logdrive_mirror_active', [lags === undefined ? ' 0' : ' 1']),
+    gauge('logdrive_mirror_lag_seconds', byTopic(lags?.recoveryAge())),
+    gauge('logdrive_mirror_record_lag_seconds', byTopic(lags?.recordLag())),
+  ].join('');
+}
 
 /** @param address `host:port`. @returns the port, and a function that closes the server. */
 export async function serveLag(
   address: string,
-  lag: () => ReadonlyMap<string, number>,
+  lags: () => Lags | undefined,
 ): Promise<{ readonly port: number; close(): void }> {
   if (!new RegExp(ADDRESS).test(address)) throw new UsageError(`--metrics must be host:port, not '${address}'`);
   const server = createServer((request, response) => {
     const isFound = request.url === '/metrics';
     response.writeHead(isFound ? 200 : 404, { 'content-type': 'text/plain; version=0.0.4' });
-    const rows = [...lag()].map(([topic, seconds]) => `${NAME}{topic="${topic}"} ${seconds}\n`);
-    response.end(isFound ? HEAD + rows.join('') : 'The metrics are at /metrics.\n');
+    response.end(isFound ? metricsOf(lags()) : 'The metrics are at /metrics.\n');
   });
   server.listen(parseAddress(address));
   await once(server, 'listening');

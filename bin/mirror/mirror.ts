@@ -7,13 +7,13 @@ import { sleep } from '../../src/base/sleep.ts';
 import type { Lock } from '../../src/client/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
-import { Session, type SessionParts } from './session.ts';
+import { type Lags, Session, type SessionParts } from './session.ts';
 import { lockOf } from './state.ts';
 import { clusterIdOf, isTooOld } from './topics.ts';
 
 export interface MirrorParts extends SessionParts {
-  /** @param lag For each topic: the time in seconds since the copy had all that its source has. */
-  onBegun(lag: () => ReadonlyMap<string, number>): void;
+  /** Is called when this mirror begins to copy, and with undefined when it stops. */
+  onSession?(lags: Lags | undefined): void;
 }
 
 const RETRY_MS_MAX = 10_000;
@@ -35,10 +35,10 @@ export async function runMirror(parts: MirrorParts, signal: AbortSignal): Promis
       lock = await target.lock(lockOf(sourceId), { signal, sessionMs }).finally(() => notice.cancel());
       const held = AbortSignal.any([signal, lock.signal]);
       const session = await Session.open(parts, { sourceId, targetId, epoch: lock.token }, held);
-      parts.onBegun(() => session.lag());
+      parts.onSession?.(session);
       log(`copying from ${parts.sourceName}`);
       [retryMs, problem] = [100, undefined];
-      await session.run();
+      await session.run().finally(() => parts.onSession?.(undefined));
     } catch (error) {
       if (signal.aborted) return;
       if (!LogError.is(error) || isTooOld(error)) throw error;

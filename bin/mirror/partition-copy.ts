@@ -13,17 +13,21 @@
  * gap, the mirror stores that the partition is unchecked. It compares the keys of both sides before the copy catches
  * up, and a mirror that finds the mark compares them first.
  *
- * A trim may rely on records that were appended before it, such as an application's snapshot or a job's dead letter.
- * So the copy is trimmed only when it has caught up, and round.ts holds the trim back until the dead letters are there.
- * A trim that overtakes the copy cannot wait that long, but the first records after it are read before it is applied.
+ * A deletion never takes effect before its cause:
+ *
+ *   - Trims and deletions of steps wait until round.ts releases them. A new mirror begins with none released.
+ *   - A gap cannot wait. What replaces its records, such as a key's next value or an application's snapshot, lies below
+ *     the tail of the read that met it. Until the copy has reached that tail, the recovery point stays before the gap,
+ *     and the trim that caused it is not applied. A new mirror reads only later tails, so it need not know the gap.
  */
 
 import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
-import { LogError, MARKER_HEADER, readBatchHeader } from '../../src/protocol/index.ts';
+import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import type { Semaphore } from '../../storage/index.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { isTrimmed, READ_BYTES } from '../copy/read-batches.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
+import { deletesStream, mayHaveMarkers } from '../copy/steps.ts';
 import { letterTailsOf } from './dead-letters.ts';
 import type { Writer } from './filling-writer.ts';
 import { differsAt, lacksTombstone, type Pair } from './records.ts';
@@ -36,11 +40,12 @@ export interface PartitionCopyParts extends Pair {
   readonly epoch: number;
   readonly isCompacted: boolean;
   readonly hasStreams: boolean;
+  /** The target is below feature level 10, and stores gaps as records. */
+  readonly hasFillers: boolean;
   readonly state: MirrorState;
   /** A slot holds the records of one read until they are appended. Reads that wait for a check have their own. */
   readonly slots: { readonly reads: Semaphore; readonly checks: Semaphore };
-  /** Whether trims wait for a round of state. */
-  holdsTrims(): boolean;
+  hasQueues(): boolean;
   openWriter(appender: BatchAppender, tail: number): Writer;
   /** @throws LogError if a response came from another topic than the one that is copied. */
   expectSource(topicId: number): void;
@@ -53,7 +58,15 @@ export class MissedTombstone extends LogError {
   }
 }
 
-/** 'behind': the replica that answered has nothing new. 'unchecked': the keys must be compared first. */
+/** How far a copy may follow its source. */
+export interface Goal {
+  readonly tail: number;
+  readonly trimTo: number;
+  /** The copy stops at the first deletion of a stream from this offset on. */
+  readonly deletionsTo: number;
+}
+
+/** 'behind': there is nothing that may be copied now. 'unchecked': the keys must be compared first. */
 type Step = 'copied' | 'behind' | 'unchecked';
 
 export class PartitionCopy {
@@ -65,6 +78,10 @@ export class PartitionCopy {
   #start: number | undefined;
   /** The end of the last gap that stands for trimmed records. */
   #gapEnd = 0;
+  /** The gaps from this offset on may lack their causes until the copy has reached that tail. */
+  #uncovered = { from: 0, tail: 0 };
+  /** The offset of the last deletion that the copy has stopped at. */
+  #deletionAt: number | undefined;
   /** The copy does not reach this offset before its keys were compared with those of the source. */
   #checkAt: number | undefined;
   #isClosed = false;
@@ -85,12 +102,22 @@ export class PartitionCopy {
     return this.#next;
   }
 
+  get earliest(): number {
+    return this.#earliest;
+  }
+
+  /** The copy has every record below this offset, or whatever has replaced it in the partition. */
+  get covered(): number | undefined {
+    const { from, tail } = this.#uncovered;
+    return this.#next !== undefined && this.#next < tail ? from : this.#next;
+  }
+
   /**
-   * A promotion keeps every job below this offset. It is lower than `next` while a gap waits for its trim, because the
-   * jobs of the gap exist only as dead letters, which a queue reads only in place of trimmed records.
+   * A promotion keeps every job below this offset. It is lower than `covered` while a gap waits for its trim, because
+   * the gap's jobs exist only as dead letters, which a queue reads only in place of trimmed records.
    */
   get recoverable(): number | undefined {
-    return this.#earliest < this.#gapEnd ? this.#earliest : this.#next;
+    return this.#earliest < this.#gapEnd ? this.#earliest : this.covered;
   }
 
   /** The average size of the records that were copied. */
@@ -98,22 +125,26 @@ export class PartitionCopy {
     return this.#records === 0 ? 0 : this.#bytes / this.#records;
   }
 
+  /** Whether the next record is a deletion that is not released. */
+  isHeld(deletionsTo: number): boolean {
+    return this.#next !== undefined && this.#next === this.#deletionAt && this.#next >= deletionsTo;
+  }
+
   /**
    * Copies the records below `tail`, and deletes those below `trimTo`.
    * @throws LogError; the next call begins at the tail of the copy.
    */
-  async follow({ trimTo, tail }: { readonly trimTo: number; readonly tail: number }): Promise<void> {
+  async follow(goal: Goal): Promise<void> {
     const { reads, checks } = this.#parts.slots;
     try {
       this.#writer ??= await this.#open();
-      // A trim lets the name of a closed stream be used again.
-      if (this.#parts.hasStreams) await this.#trim(trimTo);
-      while (!this.#isClosed && this.#next! < tail) {
-        let step = await reads.run(() => this.#copySome(tail, false));
-        if (step === 'unchecked') step = await checks.run(() => this.#copySome(tail, true));
+      await this.#trim(goal.trimTo);
+      while (!this.#isClosed && this.#next! < goal.tail && !this.isHeld(goal.deletionsTo)) {
+        let step = await reads.run(() => this.#copySome(goal, false));
+        if (step === 'unchecked') step = await checks.run(() => this.#copySome(goal, true));
         if (step === 'behind') break;
       }
-      if (this.#next! >= tail) await this.#trim(trimTo);
+      if (this.covered === this.#next && !this.#parts.hasQueues()) await this.#trim(this.#gapEnd);
     } catch (error) {
       this.#closeWriter();
       throw error;
@@ -143,7 +174,9 @@ export class PartitionCopy {
     }
     if (isCompacted || this.#next === undefined) {
       await state.rows.refresh();
-      this.#gapEnd = state.trimOf(topic, partition)?.before ?? 0;
+      const { before = 0, tail = 0 } = state.trimOf(topic, partition) ?? {};
+      this.#gapEnd = before;
+      if (tail > this.#uncovered.tail) this.#uncovered = { from: earliest, tail };
       if (state.isUnchecked(topic, partition)) await slots.checks.run(() => this.#checkKeys());
     }
     [this.#next, this.#earliest] = [offset, earliest];
@@ -160,18 +193,22 @@ export class PartitionCopy {
     this.#earliest = before;
   }
 
-  async #copySome(tail: number, mayCheck: boolean): Promise<Step> {
+  async #copySome({ tail, deletionsTo }: Goal, mayCheck: boolean): Promise<Step> {
     const { from, read } = await this.#read(this.#next!);
     this.#parts.expectSource(read.topicId);
     const isOvertaken = from > this.#next!;
     // A trim that overtakes the copy, and the records that it relies on, may be newer than the polled tail.
-    const limit = Math.min(isOvertaken ? read.tail : tail, await this.#markerLimit(read));
-    if (isOvertaken) await this.#skipTrimmed(from);
+    const wanted = isOvertaken ? read.tail : tail;
+    const limit = Math.min(wanted, await this.#markerLimit(read), this.#deletionLimit(read, deletionsTo));
+    if (isOvertaken) await this.#skipTrimmed(from, read.tail);
     const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < limit);
     const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, limit);
     if (end <= from) return 'behind';
     const records = batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0);
-    if (hasGaps(batches, from, end)) await this.#markUnchecked(tail);
+    if (hasGaps(batches, from, end)) {
+      this.#noteGap(read.tail);
+      await this.#markUnchecked(tail);
+    }
     if (end >= (this.#checkAt ?? Number.POSITIVE_INFINITY)) {
       if (!mayCheck) return 'unchecked';
       await this.#checkKeys();
@@ -208,17 +245,29 @@ export class PartitionCopy {
     return streams === true || isStreamsFromFinal === false ? streamsFrom : Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * Leaves a gap for the records that the source has trimmed. Unless its topic holds trims back, the copy is trimmed at
-   * once, so that its readers get TRIMMED. The trim is noted first, so that a promotion can make up for it.
-   */
-  async #skipTrimmed(earliest: number): Promise<void> {
-    const { source, topic, partition, state, holdsTrims } = this.#parts;
-    const letters = holdsTrims() ? await letterTailsOf(source, state.clusterId, topic) : [];
-    await state.setTrim(topic, partition, { before: earliest, letters });
+  #deletionLimit({ batches }: BatchReadResult, deletionsTo: number): number {
+    if (deletionsTo === Number.POSITIVE_INFINITY) return deletionsTo;
+    const held = batches.find(({ bytes }) => endOf(bytes) > deletionsTo && deletesStream(bytes));
+    this.#deletionAt = held && readBatchHeader(held.bytes).baseOffset;
+    return this.#deletionAt ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Must be called before the copy crosses the gap. */
+  #noteGap(sourceTail: number): void {
+    this.#uncovered = { from: this.covered!, tail: Math.max(this.#uncovered.tail, sourceTail) };
+  }
+
+  /** Leaves a gap for the records that the source has trimmed. The trim is noted first, for a promotion to finish. */
+  async #skipTrimmed(earliest: number, tail: number): Promise<void> {
+    const { source, topic, partition, state, hasQueues, hasFillers } = this.#parts;
+    const letters = hasQueues() ? await letterTailsOf(source, state.clusterId, topic) : [];
+    // An empty copy has nothing to keep, and nobody should read filler records.
+    const isWaiting = !hasFillers && this.#next! > this.#earliest;
+    await state.setTrim(topic, partition, { before: earliest, letters, ...(isWaiting && { tail }) });
     this.#gapEnd = earliest;
+    this.#noteGap(tail);
     await this.#append([], earliest);
-    if (!holdsTrims()) await this.#trim(earliest);
+    if (!isWaiting && !hasQueues()) await this.#trim(earliest);
   }
 
   async #append(batches: readonly Uint8Array[], end: number): Promise<void> {
@@ -243,10 +292,6 @@ export class PartitionCopy {
     this.#checkAt = undefined;
     await state.setUnchecked(topic, partition, false);
   }
-}
-
-function mayHaveMarkers(batch: Uint8Array): boolean {
-  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MARKER_HEADER);
 }
 
 function endOf(batch: Uint8Array): number {

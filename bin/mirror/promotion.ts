@@ -247,18 +247,23 @@ class Promotion {
     return new Set([...this.#load([topic])].flatMap(dependenciesOf));
   }
 
-  /** Trims the gaps that the mirror has left for trimmed records, unless a job could be lost by that. */
+  /** Trims the gaps that the mirror has left for trimmed records, unless what replaces them may be missing. */
   async #finishTrims(topic: Marked): Promise<void> {
     const { target, warn } = this.#parts;
     const { name, mirror, timelines } = topic;
     for (const [partition, tail] of this.#tails.get(name)!.entries()) {
-      const { before = 0, letters = [] } = stateOf(this.#rows, topic).trimOf(name, partition) ?? {};
+      const { before = 0, tail: needed = 0, letters = [] } = stateOf(this.#rows, topic).trimOf(name, partition) ?? {};
       if (before === 0 || before > tail || before <= (await target.topic(name).tail(partition)).earliest) continue;
+      const what = `${name}/${partition}: the source trimmed to offset ${before} before everything was copied`;
       // The gap of a copy without timelines consists of filler records, which must not become jobs.
       if (timelines !== undefined && !(await hasLetters(target, this.#dependenciesOf(topic), letters))) {
-        const what = `${name}/${partition}: the source trimmed to offset ${before} before everything was copied`;
         const why = 'The copy keeps its older records, because their dead letters may be missing.';
         warn(`${what}. ${why} Trim them when their jobs are done, and before a redrive.`);
+        continue;
+      }
+      if (tail < needed) {
+        const why = 'The copy keeps its older records, because those that replace them may be missing.';
+        warn(`${what}. ${why} Readers skip the gap. Trim it before a redrive or a backup.`);
         continue;
       }
       await this.#expectSameTopic(topic);

@@ -7,11 +7,15 @@
  *   3. Save the positions of groups, cut to what is copied.
  *   4. Store the held items whose dead letters are copied.
  *   5. For each topic that has stored an export and reached its tails, delete the items that the source no longer has.
- *   6. Release the trims that preceded the export, in the topics whose dead letters are copied up to that time.
+ *      The stored state now has the end of every job whose steps were deleted before, so release those deletions.
+ *   6. Release the trims that preceded the export, in the topics whose records and dead letters are copied up to then.
+ *   7. Give the copies some time to apply what was released. Topics with steps go through 4 to 6 only now.
  */
 import { sleep } from '../../src/base/sleep.ts';
-import { LogError, SCHEDULES_TOPIC, type TopicInfo } from '../../src/protocol/index.ts';
+import type { Tail } from '../../src/client/index.ts';
+import { LogError, SCHEDULES_TOPIC, stepsTopicOf, type TopicInfo } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
+import { jobsTopicOf } from '../copy/steps.ts';
 import {
   copyCondition,
   DELAYED,
@@ -28,10 +32,11 @@ import {
 } from '../state/index.ts';
 import { type Checkpoint, isReached } from './checkpoint.ts';
 import { type LetterProgress, progressOf } from './dead-letters.ts';
+import type { FollowedPartition } from './followed-partition.ts';
 import { type HeldExport, skipWarning } from './held-export.ts';
 import { hashOf, type LetterTails, nameOf } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
-import { currentTopicsOf, hasSameRetention, isCopy, isWanted, tailOf, topicsOf } from './topics.ts';
+import { currentTopicsOf, hasSameRetention, isCopy, isWanted, topicsOf } from './topics.ts';
 
 export type RoundParts = Pick<
   TopicCopyParts,
@@ -43,6 +48,7 @@ interface Visit {
   readonly copy: ActiveCopy;
   /** Where the partitions of the source began before the export. */
   readonly earliest: readonly number[];
+  readonly stepTails: Checkpoint['stepTails'];
   readonly followed: StateItem[];
   readonly dependencies: Set<string>;
   /** The queue items that are not stored yet, by name. */
@@ -76,12 +82,15 @@ export class Round {
     this.#startedAtMs = parts.env.clock.nowMs();
     this.#request = parts.state.lastRequest;
     this.#conditions = new Map(copies.map(({ name, info }) => [name, copyCondition(info, parts.mark.epoch)]));
+    const partitionsOf = new Map(copies.map(({ name, partitions }) => [name, partitions]));
     this.#visits = new Map(
       copies.map((copy) => {
         const earliest = copy.partitions.map((partition) => partition.earliest);
+        const steps = partitionsOf.get(stepsTopicOf(copy.name)) ?? [];
+        const stepTails = new Map(steps.map((partition) => [partition, partition.progress.tail]));
         return [
           copy.name,
-          { copy, earliest, followed: [], dependencies: new Set(), held: new Map(), awaited: new Set() },
+          { copy, earliest, stepTails, followed: [], dependencies: new Set(), held: new Map(), awaited: new Set() },
         ];
       }),
     );
@@ -91,7 +100,8 @@ export class Round {
   async run(signal: AbortSignal): Promise<readonly Gap[]> {
     await this.#export(signal);
     await this.#readTails();
-    await this.#waitForRecords(signal);
+    const { stateMs } = this.#parts.intervals;
+    await this.#waitWhile(isCopying, stateMs / 2, signal);
     // The groups and queues of a topic that was promoted meanwhile belong to the applications of the target.
     const inTarget = await topicsOf(this.#parts.target);
     await this.#readLetters(inTarget);
@@ -101,7 +111,11 @@ export class Round {
     });
     signal.throwIfAborted();
     await this.#savePositions(visits);
-    await this.#commit(visits);
+    await this.#commit(visits.filter((visit) => !hasSteps(visit)));
+    await this.#parts.state.remove(this.#vanished(SCHEDULES_TOPIC));
+    await this.#waitWhile(isApplyingDeletions, stateMs / 4, signal);
+    signal.throwIfAborted();
+    await this.#commit(visits.filter(hasSteps));
     // An earlier problem is over only now, because any step may have caused it.
     for (const { copy, problem } of visits) if (this.#hasOriginal(copy)) copy.rounds.problem = problem;
     return this.#gaps;
@@ -134,12 +148,15 @@ export class Round {
     const { env, source, expectSameCluster } = this.#parts;
     const atMs = env.clock.nowMs();
     const places = [...this.#visits.values()].flatMap(({ copy }) => copy.partitions.map((_, at) => ({ copy, at })));
-    const tails = new Map([...this.#visits.keys()].map((name) => [name, [] as (number | LogError)[]]));
+    const tails = new Map([...this.#visits.keys()].map((name) => [name, [] as (Tail | LogError)[]]));
     await concurrently(places, async ({ copy: { name }, at }) => {
-      tails.get(name)![at] = await tailOf(source, name, at).catch((error: unknown) => {
-        if (LogError.is(error)) return error;
-        throw error;
-      });
+      tails.get(name)![at] = await source
+        .topic(name)
+        .tail(at)
+        .catch((error: unknown) => {
+          if (LogError.is(error)) return error;
+          throw error;
+        });
     });
     this.#inSource = await currentTopicsOf(source);
     expectSameCluster();
@@ -149,6 +166,9 @@ export class Round {
       // The next poll deals with a topic that was deleted or replaced.
       if (now?.id !== original.id) continue;
       for (const [at, tail] of found.entries()) partitions[at]!.confirm(LogError.is(tail) ? undefined : tail, atMs);
+      const hasAllQueues = this.#hasAllQueues(name);
+      const related = new Set([stepsTopicOf(name), ...visit.dependencies, ...(hasAllQueues ? [] : rounds.related)]);
+      rounds.related = [...related].filter((other) => rounds.hasQueues && this.#inSource.has(other));
       const gap = this.#gaps.find(({ topic = name }) => topic === name || topic === SCHEDULES_TOPIC);
       const failure = found.find((tail) => LogError.is(tail));
       visit.problem = gap === undefined ? failure?.message : `Not copied: ${gap.what}. ${gap.error.message}`;
@@ -157,8 +177,18 @@ export class Round {
       // The polls apply changes of the settings, and may have missed one so far.
       const isWhole = gap === undefined && hasSameRetention(now, info) && now.streams === info.streams;
       const start = { startedAtMs: this.#startedAtMs, request: this.#request, isComplete: isWhole };
-      visit.checkpoint = { ...start, tails: found as number[], vanished: this.#vanished(name) };
+      const offsets = (found as Tail[]).map(({ offset }) => offset);
+      const stepTails = hasAllQueues ? visit.stepTails : new Map();
+      visit.checkpoint = { ...start, tails: offsets, stepTails, vanished: this.#vanished(name) };
+      const jobs = jobsTopicOf(info);
+      if (jobs === undefined || this.#wanted(jobs) !== undefined) continue;
+      // No job that is copied needs these steps.
+      releaseDeletions(partitions.map((partition, at) => [partition, offsets[at]!]));
     }
+  }
+
+  #hasAllQueues(topic: string): boolean {
+    return !this.#gaps.some((gap) => gap.topic === topic && (isQueueItem(gap) || gap.error.code === 'TOPIC_NOT_FOUND'));
   }
 
   #hasOriginal({ name, original }: ActiveCopy): boolean {
@@ -170,13 +200,12 @@ export class Round {
     return ids.filter((id) => !this.#seen.has(nameOf(id)) && isComplete(this.#gaps, id));
   }
 
-  async #waitForRecords(signal: AbortSignal): Promise<void> {
+  /** Waits while the condition holds for a topic that has no failure. */
+  async #waitWhile(condition: (visit: Visit) => boolean, timeoutMs: number, signal: AbortSignal): Promise<void> {
     const { env, intervals } = this.#parts;
-    const untilMs = env.clock.monotonicMs() + intervals.stateMs / 2;
-    const isAwaited = ({ checkpoint, copy }: Visit): boolean =>
-      checkpoint !== undefined &&
-      !isReached(checkpoint, endsOf(copy)) &&
-      copy.partitions.every(({ error }) => error === undefined);
+    const untilMs = env.clock.monotonicMs() + timeoutMs;
+    const isAwaited = (visit: Visit): boolean =>
+      condition(visit) && visit.copy.partitions.every(({ error }) => error === undefined);
     while ([...this.#visits.values()].some(isAwaited) && env.clock.monotonicMs() < untilMs && !signal.aborted) {
       await sleep(env.timers, intervals.pollMs / 4, signal);
     }
@@ -275,14 +304,20 @@ export class Round {
     // The delayed records of a copy exist only as items.
     const present = vanished.filter(({ feature }) => feature !== DELAYED);
     await removeState(target, present, this.#conditions);
-    await state.remove([...vanished, ...this.#vanished(SCHEDULES_TOPIC)]);
-    for (const { rounds, vanished: gone, isComplete: isWhole, startedAtMs, request } of reached) {
+    await state.remove(vanished);
+    for (const { rounds, vanished: gone, isComplete: isWhole, startedAtMs, request, stepTails } of reached) {
+      releaseDeletions(stepTails);
       for (const id of gone) rounds.imported.delete(nameOf(id));
       if (isWhole) rounds.completed = { stateAtMs: startedAtMs, answered: request };
     }
     for (const { copy, earliest, dependencies, checkpoint } of visits) {
-      if (checkpoint === undefined || this.#gaps.some(({ topic }) => topic === copy.name)) continue;
-      const trim = { earliest, dependencies, exportedAtMs: this.#startedAtMs };
+      if (checkpoint === undefined || !this.#hasAllQueues(copy.name)) continue;
+      // A group must not be left at a position that the trim has passed.
+      if (this.#gaps.length > 0 && state.itemsOf(copy.name).some((id) => isFollowed(id) && !isComplete(this.#gaps, id)))
+        continue;
+      // A target below feature level 10 refuses the records of a closed stream until the trim has reopened it.
+      const tails = copy.info.streams === true && copy.info.timelines === undefined ? [] : checkpoint.tails;
+      const trim = { earliest, dependencies, tails, exportedAtMs: this.#startedAtMs };
       copy.rounds.releaseTrims(trim, copy.partitions, (topic) => this.#syncedAtMs(topic));
     }
   }
@@ -310,6 +345,23 @@ export class Round {
 /** The queue items of a topic are stored in the order of their export, so all that follow a held one are held too. */
 function isHolding({ awaited, copy }: Visit): boolean {
   return awaited.size > 0 || copy.rounds.held.items.length > 0;
+}
+
+function hasSteps({ copy }: Visit): boolean {
+  return jobsTopicOf(copy.info) !== undefined;
+}
+
+/** Whether the copy is on its way to the tails of this round. */
+function isCopying({ checkpoint, copy: { partitions } }: Visit): boolean {
+  return checkpoint?.tails.some((tail, at) => (partitions[at]!.next ?? -1) < tail && !partitions[at]!.isHeld) === true;
+}
+
+function isApplyingDeletions(visit: Visit): boolean {
+  return (hasSteps(visit) && isCopying(visit)) || visit.copy.partitions.some(({ isTrimming }) => isTrimming);
+}
+
+function releaseDeletions(tails: Iterable<readonly [FollowedPartition, number]>): void {
+  for (const [partition, tail] of tails) partition.releasedDeletions = Math.max(partition.releasedDeletions, tail);
 }
 
 function endsOf({ partitions }: ActiveCopy): readonly (number | undefined)[] {

@@ -4,9 +4,10 @@ import { sleep } from '../../src/base/sleep.ts';
 import type { Client } from '../../src/client/index.ts';
 import { isCovered, LogError } from '../../src/protocol/index.ts';
 import { Semaphore } from '../../storage/index.ts';
-import { convertAll } from './legacy-state.ts';
+import { convertAll, lastReport } from './legacy-state.ts';
+import { recoveryPointOf } from './recovery-point.ts';
 import { Round } from './round.ts';
-import { LEGACY_DELAYED, MirrorState, stateRows } from './state.ts';
+import { LEGACY_DELAYED, MirrorState, type Report, stateRows } from './state.ts';
 import { type Intervals, type MirrorEnv, reportMs } from './timing.ts';
 import { type ActiveCopy, TopicCopy, type TopicCopyParts } from './topic-copy.ts';
 import { isCopy, isWanted, topicsOf } from './topics.ts';
@@ -37,15 +38,23 @@ const READS_MAX = 10;
 /** The partitions whose keys are compared with those of the source at a time. */
 const CHECKS_MAX = 1;
 
-export class Session {
+/** What a mirror reports to Prometheus, in seconds by topic. */
+export interface Lags {
+  /** The age of the recovery point of each topic that should be copied. It is infinite if there is none. */
+  recoveryAge(): ReadonlyMap<string, number>;
+  /** The time since each running copy last had all records of its source. */
+  recordLag(): ReadonlyMap<string, number>;
+}
+
+export class Session implements Lags {
   readonly #parts: TopicCopyParts;
   readonly #topics = new Map<string, TopicCopy>();
   readonly #works: Promise<void>[] = [];
   readonly #failed = new AbortController();
   /** Aborts when the session ends, for whatever reason. */
   readonly #signal: AbortSignal;
-  /** The copies of this source that the target listed last. */
-  #copies: ReadonlySet<string> = new Set();
+  /** The ids of the copies of this source that the target listed last, by name. */
+  #copies: ReadonlyMap<string, number> = new Map();
   /** When each topic was last reported, by the monotonic clock, and with which problem. */
   readonly #reported = new Map<string, { readonly atMs: number; readonly problem: string | undefined }>();
   readonly #reporting = new Semaphore(1);
@@ -96,8 +105,23 @@ export class Session {
     this.#failed.signal.throwIfAborted();
   }
 
-  /** The lag of each topic: seconds since the copy last had everything that its source has. */
-  lag(): ReadonlyMap<string, number> {
+  recoveryAge(): ReadonlyMap<string, number> {
+    const { env, state } = this.#parts;
+    const reportOf = (name: string): Report | undefined => {
+      const [topic, id] = [this.#topics.get(name), this.#copies.get(name)];
+      if (topic?.active !== undefined) return topic.report;
+      return id === undefined ? undefined : lastReport(state, { name, id });
+    };
+    const ages = new Map<string, number>();
+    for (const { name, isWanted } of this.#topics.values()) {
+      if (!isWanted) continue;
+      const { atMs = Number.NEGATIVE_INFINITY } = recoveryPointOf(name, reportOf);
+      ages.set(name, Math.max(0, env.clock.nowMs() - atMs) / 1_000);
+    }
+    return ages;
+  }
+
+  recordLag(): ReadonlyMap<string, number> {
     const nowMs = this.#parts.env.clock.nowMs();
     const lags = this.#active().map(({ name, partitions }) => {
       return [name, (nowMs - Math.min(...partitions.map(({ lagSinceMs }) => lagSinceMs))) / 1_000] as const;
@@ -186,7 +210,7 @@ export class Session {
     const listed = [...(await topicsOf(target)).values()];
     const copies = listed.filter((topic) => isCopy(topic) && topic.mirror.clusterId === mark.clusterId);
     const ids = new Map(copies.map(({ name, id }) => [name, id]));
-    this.#copies = new Set(ids.keys());
+    this.#copies = ids;
     // A copy whose topic is gone in the source is followed too, so that its report says so.
     for (const name of ids.keys()) if (isCovered(patterns, name)) this.#add(name);
     const checked = (): readonly TopicCopy[] => [...this.#topics.values()].filter(({ active }) => adopted.has(active!));

@@ -41,10 +41,12 @@ export interface Report {
   /** The id of the topic in the target; undefined if the mirror has not made the topic its copy. */
   readonly copyId: number | undefined;
   readonly progress: readonly Progress[];
-  /** The start of the last complete round of state whose records are copied too. */
+  /** The start of the last complete round of state whose records and trims are copied too. */
   readonly stateAtMs?: number | undefined;
   /** The last request that had been made before that round began. */
   readonly answered?: number | undefined;
+  /** The topics of the source that have its steps and dead letters. A mirror of 0.4.0 does not report them. */
+  readonly related?: readonly string[] | undefined;
   readonly problem?: string | undefined;
   /** The topic should be copied, but cannot be adopted, or waits for an operator's decision. */
   readonly isRefused?: boolean | undefined;
@@ -65,6 +67,8 @@ export interface NotedLetters extends LetterTails {
 /** A trim of the source beyond the end of the copy, which therefore has a gap up to that offset. */
 export interface OvertakingTrim {
   readonly before: number;
+  /** The tail of the source after the trim. The copy keeps its older records until it has reached it. */
+  readonly tail?: number;
   /** The tails of the topic's dead-letter topics after the trim, as far as they could be read. */
   readonly letters: readonly NotedLetters[];
 }

@@ -4,10 +4,11 @@ import type { Client, PartitionInfo } from '../../src/client/index.ts';
 import { isCovered } from '../../src/protocol/index.ts';
 import { isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { hasPromotion, lastReport } from './legacy-state.ts';
+import { type RecoveryPoint, recoveryPointOf } from './recovery-point.ts';
 import type { Rows } from './rows.ts';
 import { lockOf, MirrorState, type Report, stateRows } from './state.ts';
-import { type Intervals, type MirrorEnv, staleMs } from './timing.ts';
-import { isCopy, type Marked, markedIn } from './topics.ts';
+import { type Intervals, type MirrorEnv, recoveryAgeMsMax, staleMs } from './timing.ts';
+import { isCopy, type Marked, markedIn, topicsOf } from './topics.ts';
 
 export interface StatusParts {
   readonly env: MirrorEnv;
@@ -25,6 +26,7 @@ export interface StatusRow {
   readonly copied: number | undefined;
   /** The tail that the source last reported, however long ago. */
   readonly sourceTail: number | undefined;
+  /** How far the copy was behind at the last report. It is undefined unless a mirror is following the source. */
   readonly lagRecords: number | undefined;
   readonly lagBytes: number | undefined;
   /** The time from `syncedAtMs` until now. */
@@ -34,7 +36,9 @@ export interface StatusRow {
   readonly syncedAtMs: number | undefined;
   /** Like `syncedAtMs`, but for the state of groups, queues, delayed records and schedules. */
   readonly stateAtMs: number | undefined;
-  /** Why the copy does not follow its source, or may not. */
+  /** A promotion keeps everything of the topic, its steps and its dead letters that was acknowledged by this time. */
+  readonly recoveryPointMs: number | undefined;
+  /** Why the topic is not protected, or may not be. */
   readonly problem: string | undefined;
 }
 
@@ -49,13 +53,18 @@ const UNKNOWN: Omit<StatusRow, 'topic'> = {
   reportedAtMs: undefined,
   syncedAtMs: undefined,
   stateAtMs: undefined,
+  recoveryPointMs: undefined,
   problem: undefined,
 };
 
 export async function readStatus(parts: StatusParts): Promise<readonly StatusRow[]> {
   const { env, target, topics } = parts;
   const rows = stateRows(target);
-  const [marked, unreadable] = await Promise.all([markedIn(target, topics), refreshProblem(rows)]);
+  const [marked, inTarget, unreadable] = await Promise.all([
+    markedIn(target, topics),
+    topicsOf(target),
+    refreshProblem(rows),
+  ]);
   const nowMs = env.clock.nowMs();
   const isStale = (atMs: number | undefined): boolean => atMs === undefined || nowMs - atMs > staleMs(parts.intervals);
   const stopped = new Set<string>();
@@ -71,7 +80,20 @@ export async function readStatus(parts: StatusParts): Promise<readonly StatusRow
     const problem = isInterrupted
       ? 'Its promotion has not finished: run mirror promote again.'
       : (unreadable ?? mirrorProblem(topic, report, stopped.has(mirror.clusterId), isStale(report?.atMs)));
-    return partitions.map((partition) => rowOf({ topic, partition, report, problem, nowMs, isStale }));
+    const copyOf = (other: string): Marked | undefined => {
+      const info = other === name ? topic : inTarget.get(other);
+      return info !== undefined && isCopy(info) && info.mirror.clusterId === mirror.clusterId ? info : undefined;
+    };
+    const point = recoveryPointOf(name, (other) => {
+      const copy = copyOf(other);
+      return copy && lastReport(state, copy);
+    });
+    const isRecent = point.atMs !== undefined && nowMs - point.atMs <= recoveryAgeMsMax(parts.intervals);
+    const lateness = isRecent ? undefined : recoveryProblem(name, point, copyOf(point.limitedBy) !== undefined);
+    return partitions.map((partition) => {
+      const row = rowOf({ topic, partition, report, problem, nowMs, isStale });
+      return { ...row, recoveryPointMs: point.atMs, problem: row.problem ?? lateness };
+    });
   });
   const shown = new Set(found.map(({ topic }) => topic));
   const others = rows.topics().filter((name) => isCovered(topics, name) && !shown.has(name));
@@ -112,6 +134,14 @@ function mirrorProblem(
   return isStale ? `The mirror has not reported since ${new Date(report.atMs).toISOString()}.` : report.problem;
 }
 
+function recoveryProblem(topic: string, { atMs, limitedBy }: RecoveryPoint, isCopied: boolean): string {
+  const what =
+    atMs === undefined ? 'It has no recovery point' : `Its recovery point is ${new Date(atMs).toISOString()}`;
+  const which = limitedBy === topic ? 'its copy' : `topic "${limitedBy}" with its steps or dead letters`;
+  if (isCopied) return `${what}, because ${which} has not caught up.`;
+  return `${what}, because ${which} is not a copy. Add it to --topic, and delete it in the target if it was promoted.`;
+}
+
 interface RowFacts {
   readonly topic: Marked;
   readonly partition: PartitionInfo;
@@ -122,9 +152,16 @@ interface RowFacts {
   isStale(atMs: number | undefined): boolean;
 }
 
-function rowOf({ topic, partition: info, report, problem: ofTopic, nowMs, isStale }: RowFacts): StatusRow {
+function rowOf({
+  topic,
+  partition: info,
+  report,
+  problem: ofTopic,
+  nowMs,
+  isStale,
+}: RowFacts): Omit<StatusRow, 'recoveryPointMs'> {
   const { partition } = info;
-  const { tail, tailAtMs, lagBytes, syncedAtMs } = report?.progress[partition] ?? {};
+  const { next, tail, tailAtMs, lagBytes, syncedAtMs } = report?.progress[partition] ?? {};
   const copied = info.state === 'unknown' ? undefined : info.tail;
   let problem = ofTopic;
   if (copied === undefined) problem ??= 'The partition has no leader in the target.';
@@ -135,7 +172,7 @@ function rowOf({ topic, partition: info, report, problem: ofTopic, nowMs, isStal
     source: topic.mirror.source,
     copied,
     sourceTail: tailAtMs === undefined ? undefined : tail,
-    lagRecords: problem === undefined ? Math.max(0, tail! - copied!) : undefined,
+    lagRecords: problem === undefined ? Math.max(0, tail! - (next ?? copied!)) : undefined,
     lagBytes: problem === undefined ? lagBytes : undefined,
     lagSeconds: syncedAtMs === undefined ? undefined : Math.max(0, nowMs - syncedAtMs) / 1_000,
     reportedAtMs: report?.atMs,

@@ -43,3 +43,8 @@ export function reportMs({ stateMs }: Intervals): number {
 export function staleMs({ stateMs }: Intervals): number {
   return 3 * stateMs;
 }
+
+/** An older recovery point is a problem. The alert in docs/deploy/alerts.yaml has the same limit. */
+export function recoveryAgeMsMax({ stateMs }: Intervals): number {
+  return 6 * stateMs;
+}

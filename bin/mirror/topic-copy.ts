@@ -1,10 +1,11 @@
 /** Follows one topic: adopts it, polls its source, and applies changes of its settings. */
 import type { BatchAppender, PartitionInfo, TopicInfo } from '../../src/client/index.ts';
-import { historyOf, LogError } from '../../src/protocol/index.ts';
+import { historyOf, isCovered, LogError } from '../../src/protocol/index.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
 import { emptyAs, erasedAs } from '../copy/fill-gaps.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
+import { jobsTopicOf } from '../copy/steps.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
 import { Adoption, type AdoptionParts, Undecided } from './adoption.ts';
 import { FillingWriter, type Writer } from './filling-writer.ts';
@@ -12,6 +13,7 @@ import { FollowedPartition } from './followed-partition.ts';
 import { lastReport } from './legacy-state.ts';
 import { MissedTombstone, PartitionCopy, type PartitionCopyParts } from './partition-copy.ts';
 import { FILLER_PREFIX } from './records.ts';
+import { earliestOf } from './recovery-point.ts';
 import type { Report } from './state.ts';
 import type { Intervals, MirrorEnv } from './timing.ts';
 import { TopicRounds } from './topic-rounds.ts';
@@ -46,7 +48,8 @@ export class TopicCopy {
   readonly #adoption: Adoption;
   #active: ActiveCopy | undefined;
   #error: LogError | undefined;
-  #adoptionError: unknown;
+  /** False once the topic is gone in the source, or is a copy there. */
+  #isWanted = true;
   #isRefused: boolean;
   /** The last problem of an earlier attempt or mirror. It is reported until an attempt has shown that it is over. */
   #earlierProblem: string | undefined;
@@ -68,6 +71,10 @@ export class TopicCopy {
   /** The running copy; undefined if the topic is not a copy yet, or no longer one. */
   get active(): ActiveCopy | undefined {
     return this.#active;
+  }
+
+  get isWanted(): boolean {
+    return this.#isWanted;
   }
 
   /** Whether the topic should be copied, but cannot be adopted, or waits for an operator's decision. */
@@ -97,7 +104,8 @@ export class TopicCopy {
     );
     // A switch must not promote a copy that lacks records.
     const answered = lateStartError(this.#active) === undefined ? rounds.completed.answered : undefined;
-    return { copyId: info.id, progress, stateAtMs: rounds.completed.stateAtMs, answered, ...now };
+    const stateAtMs = earliestOf([rounds.completed.stateAtMs, ...partitions.map(({ trimmedAtMs }) => trimmedAtMs)]);
+    return { copyId: info.id, progress, stateAtMs, related: rounds.related, answered, ...now };
   }
 
   /** Asks the source what it has, and starts to copy that. @throws LogError if the session cannot go on. */
@@ -126,10 +134,9 @@ export class TopicCopy {
 
   #setError(error: LogError | undefined): void {
     this.#error = error;
-    if (error instanceof Undecided) this.#isRefused = !error.isPromoted;
-    else if (error !== undefined && error === this.#adoptionError) this.#isRefused = true;
-    // A source that does not answer ends no refusal.
-    else if (error === undefined || error.code === 'TOPIC_NOT_FOUND') this.#isRefused = false;
+    if (error === undefined || !this.#isWanted) this.#isRefused = false;
+    // Other errors, such as those of a source that does not answer, end no refusal.
+    else if (error instanceof Undecided || this.#active === undefined) this.#isRefused = true;
     if (error === undefined && !this.#isTried) return;
     this.#earlierProblem = error?.message;
     if (error?.message !== this.#logged) this.#parts.log(error?.message ?? `topic "${this.name}" is copied again`);
@@ -156,7 +163,7 @@ export class TopicCopy {
     for (const info of topic.partitions) {
       const limit = isSwitching ? (info.streamsFrom ?? 0) : Number.POSITIVE_INFINITY;
       active.partitions[info.partition] ??= this.#open(active, info.partition);
-      active.partitions[info.partition]!.follow(info, atMs, active.rounds.holdsTrims, limit);
+      active.partitions[info.partition]!.follow(info, atMs, limit);
     }
   }
 
@@ -171,13 +178,15 @@ export class TopicCopy {
     const { source, expectSameCluster } = this.#parts;
     const topic = await source.admin.describeTopic(this.name).catch((error: unknown) => {
       if (!isRefusal(error, 'TOPIC_NOT_FOUND')) throw error;
+      this.#isWanted = false;
       throw new LogError('TOPIC_NOT_FOUND', `topic "${this.name}" is gone in the source; the copy stays`);
     });
     expectSameCluster();
+    this.#isWanted = !isCopy(topic);
     if (!isCopy(topic)) return topic;
     this.drop();
     // Following it could close a circle of copies, to which nobody can write.
-    throw new Undecided(`Topic "${this.name}" is itself a copy in the source, of ${topic.mirror.source}.`, true);
+    throw new Undecided(`Topic "${this.name}" is itself a copy in the source, of ${topic.mirror.source}.`);
   }
 
   /** @returns undefined if the catalog of the source has no leader, or the topic is no longer the adopted one. */
@@ -209,10 +218,7 @@ export class TopicCopy {
   async #adopt(original: TopicInfo): Promise<ActiveCopy> {
     const { name } = this;
     const { state } = this.#parts;
-    const { copy: info, isResumed } = await this.#adoption.adopt(original).catch((error: unknown) => {
-      this.#adoptionError = error;
-      throw error;
-    });
+    const { copy: info, isResumed } = await this.#adoption.adopt(original);
     this.#isRefused = false;
     // The queues that a takeover has noted must hold trims back from the first poll on.
     await state.rows.refresh();
@@ -244,11 +250,15 @@ export class TopicCopy {
       hasStreams: info.streams === true,
       state,
       slots,
-      holdsTrims: () => rounds.holdsTrims,
+      hasFillers: info.timelines === undefined,
+      hasQueues: () => rounds.hasQueues,
       openWriter,
       expectSource,
     });
-    return new FollowedPartition(env, intervals, copy, partition, known?.progress[partition]);
+    const followed = new FollowedPartition(env, intervals, copy, partition, known);
+    const jobs = jobsTopicOf(info);
+    if (jobs !== undefined && isCovered(this.#parts.topics, jobs)) followed.releasedDeletions = 0;
+    return followed;
   }
 
   /** Whether every partition is copied up to the offset at which the streams of the source begin. */

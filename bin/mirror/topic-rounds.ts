@@ -2,7 +2,7 @@
  * What the rounds of state have achieved for one topic. An export takes full effect only when the copy has the records
  * that the source had at its end: until then, a delayed record that is missing from it may be in neither place.
  */
-import { DELAYED, type ItemId, isFollowed } from '../state/index.ts';
+import { type ItemId, isQueueItem } from '../state/index.ts';
 import { type Checkpoint, isReached } from './checkpoint.ts';
 import type { FollowedPartition } from './followed-partition.ts';
 import { HeldExports } from './held-export.ts';
@@ -12,19 +12,23 @@ import { nameOf, type Report } from './state.ts';
 export interface HeldTrim {
   readonly earliest: readonly number[];
   readonly exportedAtMs: number;
+  /** The topic's own tails after the export. A trim may rely on any earlier record, such as a snapshot. */
+  readonly tails: readonly number[];
   /** The topics whose records the exported state relies on. */
   readonly dependencies: ReadonlySet<string>;
 }
 
 export class TopicRounds {
   completed: Pick<Report, 'stateAtMs' | 'answered'>;
+  /** See Report. */
+  related: readonly string[];
   /** Why the last round could not read all state. */
   problem: string | undefined;
   hasHadRound = false;
   /** The followed items as they were imported into the target, by name. */
   readonly imported: Map<string, string> = new Map();
   readonly held: HeldExports = new HeldExports();
-  #holdsTrims = false;
+  #hasQueues = false;
   /**
    * The oldest checkpoint and the oldest trim are kept until they are due, so that a copy with a steady lag advances.
    */
@@ -33,19 +37,20 @@ export class TopicRounds {
 
   constructor(stored: readonly ItemId[], known: Report | undefined) {
     this.completed = { stateAtMs: known?.stateAtMs };
+    this.related = known?.related ?? [];
     this.noteItems(stored);
   }
 
   /**
-   * Whether trims wait for a round of state. A job that was dead-lettered and then trimmed would otherwise be lost by a
-   * promotion: the stored state calls it open, and its record is gone.
+   * With queues, even a trim that overtakes the copy waits for a round. A job that was dead-lettered and then trimmed
+   * would otherwise be lost by a promotion: the stored state calls it open, and its record is gone.
    */
-  get holdsTrims(): boolean {
-    return this.#holdsTrims;
+  get hasQueues(): boolean {
+    return this.#hasQueues;
   }
 
   noteItems(items: readonly ItemId[]): void {
-    this.#holdsTrims ||= items.some((item) => item.feature !== DELAYED && !isFollowed(item));
+    this.#hasQueues ||= items.some(isQueueItem);
   }
 
   /**
@@ -71,8 +76,9 @@ export class TopicRounds {
     partitions: readonly FollowedPartition[],
     syncedAtMs: (topic: string) => number,
   ): void {
-    const isDue = ({ exportedAtMs, dependencies }: HeldTrim): boolean =>
-      [...dependencies].every((topic) => syncedAtMs(topic) >= exportedAtMs);
+    const ends = partitions.map(({ next }) => next);
+    const isDue = ({ exportedAtMs, dependencies, tails }: HeldTrim): boolean =>
+      isReached({ tails }, ends) && [...dependencies].every((topic) => syncedAtMs(topic) >= exportedAtMs);
     const due = [latest, this.#trim].find((trim) => trim !== undefined && isDue(trim));
     if (due !== undefined || this.#trim === undefined) this.#trim = due === latest ? undefined : latest;
     for (const [at, earliest] of due?.earliest.entries() ?? []) partitions[at]!.releasedTrim = earliest;

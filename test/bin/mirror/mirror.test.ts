@@ -68,7 +68,6 @@ class QuickMirror implements AsyncDisposable {
         log: (line) => {
           this.log += `${line}\n`;
         },
-        onBegun: () => undefined,
       },
       this.#stop.signal,
     );
@@ -262,7 +261,7 @@ test('can be promoted: with queues, groups and records for later, and without th
   const soon = await orders.appendLater({ value: 'cancelled' }, { afterMs: HOUR_MS });
   await orders.appendLater([{ value: 'a' }, { value: 'b' }], { afterMs: 2 * HOUR_MS });
   await source!.schedule('report', { everyMs: 1_000 * HOUR_MS }, { topic: 'orders', value: 'run' });
-  await using mirror = new QuickMirror('orders');
+  await using mirror = new QuickMirror('orders*');
   await copied('orders');
   expect(await statusWithState('orders')).toMatchObject([
     { topic: 'orders', copied: 10, sourceTail: 10, lagRecords: 0, reportedAtMs: expect.any(Number) },
@@ -331,7 +330,7 @@ test('is never the copy of itself', async () => {
 test('can fail back, and deletes nothing until the operator names the offset', async () => {
   await source!.admin.createTopic({ name: 'back' });
   const [there, here] = [source!.topic('back', utf8), target!.topic('back', utf8)];
-  await source!.admin.ensureQueue({ topic: 'back', name: 'mails', from: 'earliest' });
+  await source!.admin.ensureQueue({ topic: 'back', name: 'mails', from: 'earliest', deadLetters: false });
   for (let at = 0; at < 10; at += 1) await there.append({ value: `v${at}` });
   {
     await using _mirror = new Mirror('back');

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { switchOver } from '../../../bin/mirror/switch.ts';
-import { nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { HANG_MS } from '../../support/real-time.ts';
 import { hasReleased, Released, type Version } from '../../support/released.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
@@ -28,19 +28,24 @@ async function expectContinued(region: Region): Promise<void> {
   expect((await region.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }]);
 }
 
-/** Runs the mirror of 0.3.0 until it has stored the state of the topic. */
-async function copyAsReleased(from: Region, to: Region): Promise<void> {
-  const { executable } = await Released.build('0.3.0');
+async function startReleasedMirror(version: Version, from: Region, to: Region): Promise<AsyncDisposable> {
+  const { executable } = await Released.build(version);
   const child = spawn(process.execPath, [executable, 'mirror', '--from', from.url, '--to', to.url], {
     stdio: 'ignore',
   });
   const ended = once(child, 'close');
-  try {
-    await until('its report', async () => (await to.status())[0]?.lagRecords === 0);
-  } finally {
-    child.kill('SIGTERM');
-    await ended;
-  }
+  return {
+    async [Symbol.asyncDispose]() {
+      child.kill('SIGTERM');
+      await ended;
+    },
+  };
+}
+
+/** Runs the mirror of 0.3.0 until it has stored the state of the topic. */
+async function copyAsReleased(from: Region, to: Region): Promise<void> {
+  await using _mirror = await startReleasedMirror('0.3.0', from, to);
+  await until('its report', async () => (await to.status())[0]?.lagRecords === 0);
 }
 
 async function runReleased(...words: readonly string[]): Promise<string> {
@@ -67,6 +72,32 @@ describe.runIf(hasReleased)('earlier releases', () => {
     await expectContinued(us);
     expect(await us.delayedIds('orders')).toEqual(ids);
     expect(await listOf(us.client.schedules())).toMatchObject([{ name: 'report' }]);
+  });
+
+  test('a mirror takes over from a running one of 0.4.0 without copying again', async () => {
+    await using eu = await startReleased('0.4.0');
+    await using us = await startReleased('0.4.0');
+    await fill(eu);
+    const ids = [await eu.appendLater('orders', 'x')];
+    const offsets: number[] = [];
+    const source = (client: Client): Client =>
+      intercepted(client, (method, [topic, request], call) => {
+        const { from, level } = (request ?? {}) as { from: { offset: number }; level?: string };
+        if (method === 'readBatches' && topic === 'orders' && level === undefined) offsets.push(from.offset);
+        return call();
+      });
+    await using old = await startReleasedMirror('0.4.0', eu, us);
+    await until('its recovery point', async () => (await us.status())[0]?.recoveryPointMs);
+    const { id } = await us.admin.describeTopic('orders');
+    await using mirror = new Mirror(eu, us, { source });
+    await old[Symbol.asyncDispose]();
+    await eu.append('orders', 'd');
+    await mirror.round('orders');
+    expect([...new Set(offsets)]).toEqual([3]);
+    await us.promote();
+    expect(await us.admin.describeTopic('orders')).toMatchObject({ id });
+    expect([await us.values('orders'), await us.delayedIds('orders')]).toEqual([[...'abcd'], ids]);
+    await expectContinued(us);
   });
 
   test('the commands of 0.3.0 show the status, and refuse a promotion that would lose state', async () => {

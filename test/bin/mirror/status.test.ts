@@ -41,6 +41,11 @@ test('exits with 0 while the mirror runs, and with 1 and an unknown lag once it 
   });
 });
 
+test('exits with 1 if no mirror has ever made a copy', async () => {
+  const { code, stderr } = await logdrive(['mirror', 'status', '--to', us.url, '-t', 'orders*']);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('orders*: no topic of these is a copy')]);
+});
+
 test('counts the lag from now, and distrusts a mirror that holds its lock but does not report', async () => {
   await using mirror = new Mirror(eu, us);
   await mirror.round('orders');

@@ -2,6 +2,7 @@
 import { expect } from 'vitest';
 import { runMirror } from '../../../bin/mirror/mirror.ts';
 import { type Promoted, promote } from '../../../bin/mirror/promotion.ts';
+import type { Lags } from '../../../bin/mirror/session.ts';
 import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
 import { INTERVALS, type Intervals, type MirrorEnv } from '../../../bin/mirror/timing.ts';
@@ -127,7 +128,7 @@ export interface MirrorOptions {
 
 export class Mirror implements AsyncDisposable {
   log = '';
-  lag: () => ReadonlyMap<string, number> = () => new Map();
+  lags: Lags | undefined;
   readonly #from: Region;
   readonly #to: Region;
   readonly #clients: readonly Client[];
@@ -151,11 +152,16 @@ export class Mirror implements AsyncDisposable {
       log: (line: string) => {
         this.log += `${line}\n`;
       },
-      onBegun: (lag: Mirror['lag']) => {
-        this.lag = lag;
+      onSession: (lags: Lags | undefined) => {
+        this.lags = lags;
       },
     };
     this.#running = runMirror(parts, this.#stop.signal);
+  }
+
+  /** The lag of the records of each topic that is being copied. */
+  lag(): ReadonlyMap<string, number> {
+    return this.lags?.recordLag() ?? new Map();
   }
 
   async requestRound(): Promise<{ readonly state: MirrorState; readonly request: number }> {

@@ -148,6 +148,8 @@ test('follows a trim only when it has the records that were appended before it',
   await mirror.logged('too slow');
   expect(await us.values('orders')).toEqual(['a']);
   isBlocked = false;
+  await until('the snapshot', async () => (await us.values('orders')).includes('snapshot'));
+  await mirror.round('orders');
   await until('the trim', async () => (await us.values('orders')).join() === 'snapshot');
 });
 

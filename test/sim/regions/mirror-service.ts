@@ -104,7 +104,6 @@ export class MirrorService {
       topics: ['*'],
       discarded: new Set(this.#discarded),
       log,
-      onBegun: () => undefined,
     };
     it.process.in(0, 'client', () => void runMirror(parts, new AbortController().signal));
   }
