@@ -43,6 +43,10 @@ export interface SavedTopic extends TopicSettings, TopicState {
   readonly id: number;
   /** The history of a topic that was copied, promoted or restored. Absent for an ordinary topic. */
   readonly timelines?: readonly Timeline[] | undefined;
+  /** The first offset of each partition when the backup began. Versions before 0.5.0 do not set this field. */
+  readonly earliestAtStart?: readonly number[];
+  /** The topic has steps, and must not be saved beyond its planned tails, where deletions of steps may follow. */
+  readonly endsAtTails?: true;
   /** Version 4 only: the topic has later blocks. */
   readonly hasLater?: true;
   /**

@@ -5,15 +5,18 @@
  */
 import type { Env } from '../../src/base/env.ts';
 import type { Client, Tail, TailOptions, TopicInfo } from '../../src/client/index.ts';
-import { historyOf, isSameTimeline, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { historyOf, isSameTimeline, LogError, SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
 import { groupDigits } from '../cli/render.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { Lookups } from '../copy/lookups.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
+import { jobsTopicOf } from '../copy/steps.ts';
 import { settingsOf } from '../copy/topic-settings.ts';
 import { DELAYED, exportState, type Gap, type StateItem } from '../state/index.ts';
-import { type SavedTopic, TAIL_UNKNOWN } from './format.ts';
+import { type BackupPlan, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
+import type { RetentionHold } from './retention-hold.ts';
 import type { PlannedRange } from './save-partition.ts';
+import { firstDeletion, type StepTails } from './steps.ts';
 import type { Report } from './summary.ts';
 import type { BackupWriter } from './writer.ts';
 
@@ -22,12 +25,14 @@ export interface Saving {
   readonly client: Client;
   readonly lookups: Lookups;
   readonly writer: BackupWriter;
+  readonly hold: RetentionHold;
   readonly withoutMajority: boolean;
   readonly report: Report;
 }
 
 interface TopicToPlan extends Pick<SavedTopic, 'name' | 'id'> {
   readonly partitions: { readonly length: number };
+  readonly streams?: boolean | undefined;
 }
 
 /** Time limit of a request for the tail of a partition. */
@@ -41,18 +46,21 @@ const BLOCK_CHARS = 1024 * 1024;
  */
 export async function writePlan(
   saving: Saving,
-  clusterId: string,
+  { clusterId, takenAtMs }: Pick<BackupPlan, 'clusterId' | 'takenAtMs'>,
   selected: readonly string[],
 ): Promise<{ readonly gaps: readonly Gap[]; readonly atStart: readonly TopicInfo[] }> {
-  const { env, lookups, writer, report } = saving;
-  const takenAtMs = env.clock.nowMs();
+  const { hold, lookups, writer, report } = saving;
   const hasSchedules = selected.length === 0 || selected.includes(SCHEDULES_TOPIC);
   const before = await describeAll(lookups, selected);
+  await hold.acquire(before.map(settingsOf));
+  const starts = await readStarts(saving, before);
   const names = [...before.map(({ name }) => name), ...(hasSchedules ? [SCHEDULES_TOPIC] : [])];
-  const { gaps, withDelayed } = await writeState(saving, names);
+  const { gaps, withDelayed, stepTails } = await writeState(saving, before, names);
   const planned = new Map<string, SavedTopic | undefined>();
   await concurrently(before, async (topic) => {
-    planned.set(topic.name, await planTopic(saving, clusterId, topic));
+    const found = await planTopic(saving, clusterId, topic, stepTails);
+    const earliestAtStart = found?.partitions.map(({ earliest }, at) => starts.get(topic.name)?.[at] ?? earliest) ?? [];
+    planned.set(topic.name, found && { ...found, earliestAtStart });
   });
   const topics = before.flatMap(({ name }) => {
     if (planned.get(name) === undefined) report.warn(deletedWarning(name));
@@ -64,6 +72,19 @@ export async function writePlan(
   const scope = selected.length === 0 && { hasAllTopics: true as const };
   await writer.write({ kind: 'plan', plan: { clusterId, takenAtMs, recordsTrims: true, ...scope, ...state, topics } });
   return { gaps, atStart: before };
+}
+
+/** The first offsets of the partitions that have a leader, by topic. A list of topics knows only local replicas. */
+async function readStarts(
+  { client, withoutMajority }: Saving,
+  topics: readonly TopicInfo[],
+): Promise<ReadonlyMap<string, readonly (number | undefined)[]>> {
+  const starts = new Map<string, readonly (number | undefined)[]>();
+  await concurrently(withoutMajority ? [] : topics, async ({ name }) => {
+    const info = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+    starts.set(name, info?.partitions.map(({ state, earliest }) => (state === 'ok' ? earliest : undefined)) ?? []);
+  });
+  return starts;
 }
 
 /**
@@ -84,7 +105,7 @@ export async function completeState(saving: Saving): Promise<readonly Gap[]> {
     report.warn(`${lacking.join(', ')}: groups, delayed records or work queues are not saved completely`);
     return [];
   }
-  const { gaps } = await writeState(saving, lacking, exportedAt);
+  const { gaps, stepTails } = await writeState(saving, plan.topics, lacking, exportedAt);
   const restarts = lacking.filter((name) => !isAffected(name, gaps));
   if (restarts.length === 0) return gaps;
   // Jobs that are done by now may have appended to any topic. Delayed records that were delivered since the first
@@ -92,7 +113,8 @@ export async function completeState(saving: Saving): Promise<readonly Gap[]> {
   const delivered = new Set(
     plan.mayHaveDelayed ?? plan.topics.filter(({ hasLater }) => hasLater).map(({ name }) => name),
   );
-  await revisePlan(saving, plan.topics, ({ name }) => !(delivered.has(name) && restarts.includes(name)));
+  const restarted = new Map([...stepTails].filter(([name]) => restarts.some((jobs) => stepsTopicOf(jobs) === name)));
+  await revisePlan(saving, plan.topics, ({ name }) => !(delivered.has(name) && restarts.includes(name)), restarted);
   await writer.write({ kind: 'state', state: { exportedAt, restarts, items: [] } });
   return gaps;
 }
@@ -104,12 +126,14 @@ function isAffected(name: string, gaps: readonly Gap[]): boolean {
 /**
  * Plans these topics with their present settings and tails. Those that the plan lacks are added to it.
  * @param mayKeepTails Whether the unreachable partitions of a topic may end at the tails that were planned before.
+ * @param stepTails The steps whose jobs were exported again. All other steps keep their tails.
  * @returns the topics that keep their earlier partitions and settings for that reason.
  */
 export async function revisePlan(
   saving: Saving,
   wanted: readonly TopicToPlan[],
   mayKeepTails: (now: SavedTopic) => boolean,
+  stepTails: StepTails = new Map(),
 ): Promise<readonly string[]> {
   if (wanted.length === 0) return [];
   const { clusterId, revision = 0, ...plan } = saving.writer.plan;
@@ -118,7 +142,8 @@ export async function revisePlan(
   await concurrently(wanted, async (topic) => {
     const { name } = topic;
     const before = topics.get(name);
-    const now = await planTopic(saving, clusterId, before ?? topic);
+    let now = await planTopic(saving, clusterId, before ?? topic, stepTails);
+    if (before?.endsAtTails === true && !stepTails.has(name)) now &&= { ...now, partitions: before.partitions };
     if (before === undefined) {
       if (now !== undefined) topics.set(name, now);
     } else if (now === undefined || now.partitions.every(({ tail }) => tail !== TAIL_UNKNOWN) || !mayKeepTails(now)) {
@@ -179,14 +204,48 @@ interface WrittenState {
   readonly gaps: readonly Gap[];
   /** The topics that have delayed records, or whose delayed records could not be read. */
   readonly withDelayed: ReadonlySet<string | undefined>;
+  readonly stepTails: StepTails;
+}
+
+/** The state of jobs counts as incomplete if the tails of their steps cannot be read before it. */
+async function readStepTails(
+  saving: Saving,
+  planned: readonly TopicToPlan[],
+  exported: readonly string[],
+): Promise<Pick<WrittenState, 'stepTails' | 'gaps'>> {
+  const stepTails = new Map<string, readonly number[]>();
+  const gaps: Gap[] = [];
+  // Without a majority, everything that can be read is saved, because there may be no later chance.
+  await concurrently(saving.withoutMajority ? [] : planned, async (topic) => {
+    const {
+      name,
+      partitions: { length },
+    } = topic;
+    const jobs = jobsTopicOf(topic);
+    if (jobs === undefined || !exported.includes(jobs)) return;
+    const ranges = await Promise.all(Array.from({ length }, (_, at) => rangeOf(saving, name, at)));
+    if (!ranges.includes(UNKNOWN))
+      stepTails.set(
+        name,
+        ranges.map(({ tail }) => tail),
+      );
+    else if (await saving.lookups.run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'))) {
+      const error = new LogError('NO_LEADER', `A partition of topic "${name}" has no leader.`);
+      gaps.push({ feature: 'steps', topic: jobs, what: `${jobs}: steps`, error });
+    }
+  });
+  return { stepTails, gaps };
 }
 
 /** Exports the state of these topics into the backup. @param exportedAt See StateBlock. */
 async function writeState(
-  { client, writer, withoutMajority }: Saving,
+  saving: Saving,
+  planned: readonly TopicToPlan[],
   topics: readonly string[],
   exportedAt?: number,
 ): Promise<WrittenState> {
+  const { client, writer, withoutMajority } = saving;
+  const { stepTails, gaps: stepGaps } = await readStepTails(saving, planned, topics);
   const withDelayed = new Set<string | undefined>();
   const pending: StateItem[] = [];
   let chars = 0;
@@ -204,7 +263,11 @@ async function writeState(
   });
   await flush();
   for (const { feature, topic } of gaps) if (feature === DELAYED) withDelayed.add(topic);
-  return { gaps: gaps.filter(({ error }) => error.code !== 'TOPIC_NOT_FOUND'), withDelayed };
+  return {
+    gaps: [...gaps.filter(({ error }) => error.code !== 'TOPIC_NOT_FOUND'), ...stepGaps],
+    withDelayed,
+    stepTails,
+  };
 }
 
 /** @returns undefined if the topic was deleted or recreated. */
@@ -212,13 +275,15 @@ async function planTopic(
   saving: Saving,
   clusterId: string,
   { name, id, partitions: known }: TopicToPlan,
+  stepTails: StepTails,
 ): Promise<SavedTopic | undefined> {
   const partitions: PlannedRange[] = [];
+  const earlier = stepTails.get(name);
   let info: TopicInfo | undefined;
   // If partitions were added meanwhile, all tails are read again, so that no record is saved without the earlier ones
   // of its key.
   for (let { length } = known; partitions.length < length; length = info.partitions.length) {
-    const ranges = await Promise.all(Array.from({ length }, (_, at) => rangeOf(saving, name, at)));
+    const ranges = await Promise.all(Array.from({ length }, (_, at) => rangeOf(saving, name, at, earlier?.[at])));
     partitions.splice(0, length, ...ranges);
     // If the topic is being switched to streams, no record before these tails closes or deletes a stream.
     info = await saving.lookups.run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
@@ -226,20 +291,28 @@ async function planTopic(
   }
   const timelines = historyOf(info!, clusterId);
   const isOrdinary = timelines.length === 1 && timelines[0]!.clusterId === clusterId && timelines[0]!.number === id;
-  return { ...settingsOf(info!), id, ...(!isOrdinary && { timelines }), partitions };
+  return {
+    ...settingsOf(info!),
+    id,
+    ...(!isOrdinary && { timelines }),
+    ...(earlier && { endsAtTails: true }),
+    partitions,
+  };
 }
 
 /** The placeholder for a range that is read only when the partition's records are saved. */
 const UNKNOWN: PlannedRange = { earliest: 0, tail: TAIL_UNKNOWN };
 
-async function rangeOf(saving: Saving, topic: string, partition: number): Promise<PlannedRange> {
+/** @param stepTail The tail of a partition with steps before the export. */
+async function rangeOf(saving: Saving, topic: string, partition: number, stepTail?: number): Promise<PlannedRange> {
   try {
     const { earliest, offset: tail } = await tailOf(saving, topic, partition);
-    return { earliest, tail };
+    if (stepTail === undefined) return { earliest, tail };
+    return { earliest, tail: await firstDeletion(saving.client, topic, partition, Math.max(earliest, stepTail), tail) };
   } catch (error) {
     // The caller notices that a topic was deleted, or recreated with fewer partitions.
     if (!isPartitionError(error) && !isRefusal(error, 'TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND')) throw error;
-    return UNKNOWN;
+    return stepTail === undefined ? UNKNOWN : { earliest: 0, tail: stepTail };
   }
 }
 

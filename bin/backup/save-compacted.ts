@@ -36,9 +36,9 @@ export async function saveCompacted(
   let earliest = Math.max(plannedEarliest, writer.check.trimOf(topic, partition));
   let damage: LogError | undefined;
   /** Newer records are saved up to this offset. */
-  let saveUpTo = progress === undefined ? tail : await tailNow();
+  let saveUpTo = progress === undefined || planned.endsAtTails === true ? tail : await tailNow();
   const write = async (read: BatchRead, from: number, below: number): Promise<number | undefined> => {
-    if (hasGaps(read, from)) saveUpTo = Math.max(saveUpTo, read.tail);
+    if (planned.endsAtTails !== true && hasGaps(read, from)) saveUpTo = Math.max(saveUpTo, read.tail);
     const found = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < below);
     if (found.length === 0) return undefined;
     const [firstOffset, nextOffset] = [readBatchHeader(found[0]!).baseOffset, nextOffsetOf(found.at(-1)!)];
@@ -79,7 +79,7 @@ export async function saveCompacted(
       break;
     }
     hasNewGaps ||= hasGaps(read, offset);
-    await write(read, offset, Number.POSITIVE_INFINITY);
+    await write(read, offset, planned.endsAtTails === true ? tail : Number.POSITIVE_INFINITY);
     offset = read.nextOffset;
   }
   const { nextOffset = offset, bytes = 0, records = 0 } = writer.check.progressOf(topic, partition) ?? {};

@@ -11,6 +11,7 @@
  */
 import type { Tail, TopicInfo } from '../../src/client/index.ts';
 import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { crc32c } from '../../storage/index.ts';
 import { UsageError } from '../cli/exit.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
 import { concurrently } from '../copy/concurrently.ts';
@@ -31,13 +32,14 @@ import {
   tailOf,
   writePlan,
 } from './plan.ts';
+import { RetentionHold } from './retention-hold.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
-import { type BackupSummary, readSummarizedItems, summaryOf } from './summary.ts';
+import { type BackupSummary, describeLoss, readSummarizedItems, summaryOf } from './summary.ts';
 import { recordTrim, unexplainedGapEnd } from './unrecorded-trims.ts';
 import { BackupWriter, partialOf } from './writer.ts';
 
-export interface SaveOptions extends Omit<Saving, 'lookups' | 'writer'> {
+export interface SaveOptions extends Omit<Saving, 'lookups' | 'writer' | 'hold'> {
   readonly files: Files;
   readonly path: string;
   /** The topics to save. An empty list selects all topics and the schedules. */
@@ -52,30 +54,37 @@ type SavingToFile = Saving & SaveOptions;
 type Missing = Pick<Gap, 'what' | 'error'>;
 
 export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
-  const { client, files, path, topics, resume, withoutMajority, report } = options;
+  const { env, client, files, path, topics, resume, withoutMajority, report } = options;
   if (await files.exists(path)) throw new UsageError(`${path} already exists`);
   const { clusterId } = await client.admin.cluster();
   if (clusterId === undefined)
     throw new UsageError('the nodes have not formed a cluster yet: there is nothing to save');
   const writer = await openWriter(options, clusterId);
   const lookups = new Lookups(client, withoutMajority);
-  const saving = { ...options, lookups, writer };
+  const takenAtMs = resume ? writer.plan.takenAtMs : env.clock.nowMs();
+  const hold = new RetentionHold(options, crc32c(Buffer.from(`${takenAtMs} ${path}`)));
+  const saving = { ...options, lookups, writer, hold };
   let atStart: readonly TopicInfo[] = [];
   try {
     if (resume) warnOfOtherTopics(saving);
     if (writer.check.end === undefined) {
       let gaps: readonly Gap[];
-      if (resume) gaps = await completeState(saving);
-      else ({ gaps, atStart } = await writePlan(saving, clusterId, topics));
+      if (resume) {
+        await hold.acquire(writer.plan.topics);
+        gaps = await completeState(saving);
+      } else ({ gaps, atStart } = await writePlan(saving, { clusterId, takenAtMs }, topics));
       await writer.write({ kind: 'end', end: await saveRecords(saving, gaps) });
     }
     await writer.finish();
   } catch (error) {
+    // The holds of a backup that can be resumed stay until they expire.
+    await (writer.isBegun ? hold.stop() : hold.release());
     await writer.abandon();
     if (!writer.isBegun) await files.remove(partialOf(path));
     else report.info(`logdrive: ${partialOf(path)} contains the records saved so far; continue with --resume`);
     throw error;
   }
+  await hold.release();
   const { plan, check, bytes } = writer;
   const backup = { plan, end: check.end!, bytes, check };
   const items = await readSummarizedItems(path, backup, files);
@@ -86,7 +95,9 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
     if (!LogError.is(error)) throw error;
     report.warn(`the backup is complete, but what it leaves out cannot be listed. ${error.message}`);
   }
-  return summaryOf(path, backup, items);
+  const summary = summaryOf(path, backup, items);
+  for (const topic of summary.topics) if (topic.lostRecords > 0) report.warn(describeLoss(topic));
+  return summary;
 }
 
 async function openWriter({ files, path, resume }: SaveOptions, clusterId: string): Promise<BackupWriter> {
@@ -156,7 +167,11 @@ async function saveTopics(
   for (let round = 0; pending.size > 0; round++) {
     const { clusterId, topics } = writer.plan;
     const atRisk = new Map<string, readonly SavedPartition[]>();
-    for (const [at, { name }] of topics.entries()) {
+    // Steps go first, because no hold keeps those of completed jobs from being erased.
+    const ordered = [...topics.entries()].sort(
+      ([, a], [, b]) => Number(b.endsAtTails ?? 0) - Number(a.endsAtTails ?? 0),
+    );
+    for (const [at, { name }] of ordered) {
       if (!pending.has(name)) continue;
       const [before, now] = [saved[at], await saveTopic(saving, at, missing)];
       const isTrimmed = now?.some(({ earliest }, partition) => earliest > (before?.[partition]?.earliest ?? 0));

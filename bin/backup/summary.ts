@@ -35,6 +35,8 @@ export interface BackupSummary {
     /** Consumer groups with positions in the topic. */
     readonly groups: readonly SavedGroup[];
     readonly queues: readonly SavedQueue[];
+    /** The number of offsets that were trimmed after the start of the backup, and before they were saved. */
+    readonly lostRecords: number;
     readonly partitions: readonly (SavedPartition & { readonly partition: number; readonly records: number })[];
   }[];
   /** The number of schedules. */
@@ -67,7 +69,8 @@ export function summaryOf(
   items: ReadonlyMap<string, readonly StateItem[]>,
 ): BackupSummary {
   const { clusterId, takenAtMs } = plan;
-  const topics = plan.topics.flatMap(({ name, retention }, at) => {
+  const topics = plan.topics.flatMap((topic, at) => {
+    const { name, retention } = topic;
     if (end.deleted?.includes(at)) return [];
     const partitions = end.topics[at]!.map((saved, partition) => ({
       partition,
@@ -75,18 +78,33 @@ export function summaryOf(
       ...saved,
     }));
     const { groups, queues } = summaryOfItems(items.get(name) ?? [], partitions.length);
-    return [{ name, retention, groups, queues, partitions }];
+    return [{ name, retention, groups, queues, lostRecords: lostRecordsOf(topic, partitions), partitions }];
   });
   return { file, clusterId, takenAtMs, bytes, topics, schedules: items.get(SCHEDULES_TOPIC)?.length ?? 0 };
 }
 
+function lostRecordsOf({ partitions, earliestAtStart }: SavedTopic, saved: readonly SavedPartition[]): number {
+  return partitions.reduce((sum, { earliest, tail }, at) => {
+    const first = earliestAtStart?.[at] ?? earliest;
+    return sum + Math.max(0, Math.min(saved[at]!.earliest, tail) - first);
+  }, 0);
+}
+
+export function describeLoss({
+  name,
+  lostRecords,
+}: Pick<BackupSummary['topics'][number], 'name' | 'lostRecords'>): string {
+  return `${name}: lacks up to ${countOf(lostRecords, 'record')} that the source had when the backup began`;
+}
+
 export function describeSummary({ file, clusterId, takenAtMs, bytes, topics, schedules }: BackupSummary): string {
   const lines = [`${file}: ${formatBytes(bytes)}, of cluster ${clusterId}, taken ${new Date(takenAtMs).toISOString()}`];
-  for (const { name, groups, queues, partitions } of topics) {
+  for (const { name, groups, queues, lostRecords, partitions } of topics) {
     for (const { partition, earliest, tail, records } of partitions) {
       const range = `offsets [${groupDigits(earliest)}, ${groupDigits(tail)})`;
       lines.push(`  ${name}/${partition}: ${range}, ${groupDigits(records)} records`);
     }
+    if (lostRecords > 0) lines.push(`  ${describeLoss({ name, lostRecords })}`);
     if (groups.length > 0) lines.push(`  ${name}: positions of ${groups.map((group) => group.name).join(', ')}`);
     if (queues.length > 0) lines.push(`  ${name}: queues ${queues.map((queue) => queue.name).join(', ')}`);
   }

@@ -17,6 +17,9 @@ import {
   type CatalogTopic,
   isInternalName,
   levelNeededBy,
+  RETENTION_HOLD_LEVEL,
+  RETENTION_HOLD_MS_MAX,
+  RETENTION_HOLDS_MAX,
   replicasAfterMove,
 } from '../machines/index.ts';
 import { type CatalogPeers, type InternalTopic, type ReadLevels, waitApplied } from '../node/index.ts';
@@ -232,6 +235,24 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const outcome = await this.change({ kind: 'set-retention', name: topic, retention }, this.#deadline());
     if (outcome === 'not-found') throw topicNotFound(topic);
     return { topic, retention };
+  }
+
+  /** Never raises the feature level, because the backup before an upgrade must not rule out a downgrade. */
+  async holdRetention({ topic, holder, leaseMs }: FieldsOf<'holdRetention'>): Promise<object> {
+    const { host, routes } = this.#parts;
+    routes.expectMember();
+    if (leaseMs > RETENTION_HOLD_MS_MAX) throw invalid(`leaseMs must be at most ${RETENTION_HOLD_MS_MAX}.`);
+    await expectCurrentCatalog(this.#parts);
+    const { level } = host.catalog;
+    if (level < RETENTION_HOLD_LEVEL) {
+      const need = `Holding retention needs feature level ${RETENTION_HOLD_LEVEL}`;
+      throw new LogError('UNSUPPORTED', `${need}, and the cluster is at level ${level}.`);
+    }
+    const topicId = routes.topic({ name: topic }).id;
+    const outcome = await this.change({ kind: 'hold-retention', topicId, holder, leaseMs });
+    if (outcome === 'not-found') throw topicNotFound(topic);
+    if (outcome === 'done') return { topic };
+    throw limitReached(`Topic "${topic}"`, RETENTION_HOLDS_MAX, 'retention holds', 'wait until a backup has ended');
   }
 
   async setMirror({ topic, mirror, again, timelines, topicId }: FieldsOf<'setMirror'>): Promise<object> {

@@ -3,7 +3,7 @@
  * Driven by the node's tick; each job has a period of its own. Only leaders make decisions, which go through the log.
  */
 import { Background, onLogError } from '../base/background.ts';
-import { type CatalogPartition, type CatalogTopic, isReadOnly } from '../machines/index.ts';
+import { type CatalogPartition, type CatalogTopic, isRetentionHeld, isReadOnly } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
 import type { NodeContext } from './context.ts';
 import type { ReadLevels } from './read-levels.ts';
@@ -198,7 +198,8 @@ export class Maintenance {
     const topic = host.catalog.topicOfGroup(partition.groupId);
     // The mirror trims what its source has trimmed, and a demoted topic keeps what it has.
     if (topic === undefined || isReadOnly(topic)) return undefined;
-    const before = trimTarget(segments, topic.retention, env.clock.nowMs(), keepFrom);
+    const nowMs = env.clock.nowMs();
+    const before = trimTarget(segments, topic.retention, nowMs, isRetentionHeld(topic, nowMs) ? () => 0 : keepFrom);
     return before > partition.reads.earliest ? Math.min(before, partition.reads.tail) : undefined;
   }
 

@@ -182,6 +182,15 @@ export const TOPIC_OPERATIONS = {
     },
     result: 'done',
   },
+  holdRetention: {
+    http: 'POST /v1/topics/:topic/retention/hold',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: { topic: 'text', holder: 'number', leaseMs: 'number' },
+    result: 'done',
+    level: 11,
+  },
   setReplicas: {
     http: 'POST /v1/topics/:topic/replicas',
     status: 202,

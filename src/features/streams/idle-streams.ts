@@ -6,7 +6,7 @@
 import type { Env } from '../../base/env.ts';
 import type { Context } from '../../broker/feature.ts';
 import { notIndexed } from '../../broker/produce.ts';
-import { isReadOnly } from '../../machines/index.ts';
+import { isReadOnly, isRetentionHeld } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { LogError, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';
@@ -174,7 +174,7 @@ export class IdleStreams {
     const topic = this.#host.catalog.topicOfGroup(partition.groupId);
     const idleMs = topic?.retention.streamIdleMs;
     if (topic === undefined || idleMs === undefined || isReadOnly(topic)) return;
-    if (!partition.isReadyLeader) return;
+    if (!partition.isReadyLeader || isRetentionHeld(topic, this.#env.clock.nowMs())) return;
     const holders = this.#holders.filter((each) => each.areIn(topic.name));
     if (holders.length > 0) await this.#deleteUnheld(topic.name, partition, idleMs, holders);
     else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition.reads, idleMs)));

@@ -32,6 +32,7 @@ import {
   placeable,
 } from './members.ts';
 import { type Applying, applyToMoves, BALANCING_LEVEL, isWellFormedMoveCommand, type MoveCommand } from './moves.ts';
+import { applyHold, type HoldCommand, isWellFormedHoldCommand, RETENTION_HOLD_LEVEL } from './retention-holds.ts';
 import {
   boundsOf,
   type CatalogState,
@@ -126,6 +127,7 @@ export type CatalogCommand =
   | { readonly kind: 'raise-level'; readonly level: number }
   | AccessCommand
   | CopyCommand
+  | HoldCommand
   | MemberCommand
   | MoveCommand;
 
@@ -163,6 +165,7 @@ export const COMMAND_TRAITS: Readonly<Record<CatalogCommand['kind'], CommandTrai
   'revoke-subject': { level: 4, makesRoom: true },
   'delete-topic': { makesRoom: true },
   'set-retention': { makesRoom: true },
+  'hold-retention': { level: RETENTION_HOLD_LEVEL, makesRoom: true },
   'set-replicas': { places: 'replicas' },
   'add-node': { makesRoom: true },
   'node-joined': { makesRoom: true },
@@ -400,6 +403,14 @@ export class Catalog implements StateMachine {
         const topic = this.#index.byName.get(command.name);
         if (topic === undefined) return 'not-found';
         this.#replace(topic, { ...topic, retention: boundsOf(command.retention) });
+        return 'done';
+      }
+      case 'hold-retention': {
+        const topic = this.topicById(command.topicId);
+        if (topic === undefined) return 'not-found';
+        const held = applyHold(topic, command, header.appendTimeMs);
+        if (held === 'too-many') return held;
+        this.#replace(topic, held);
         return 'done';
       }
       case 'raise-level':
@@ -687,6 +698,8 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
       return typeof topic === 'string' && typeof name === 'string' ? undefined : 'malformed';
     case 'set-retention':
       return typeof name === 'string' && isObject(retention) ? undefined : 'malformed';
+    case 'hold-retention':
+      return isWellFormedHoldCommand(value as Record<string, unknown>) ? undefined : 'malformed';
     case 'raise-level':
       return Number.isSafeInteger(level) ? undefined : 'malformed';
     case 'set-user':

@@ -147,6 +147,7 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
   return {
     ...inOrder,
     wasSwitched,
+    holds: topic.holds,
     queues: queues?.map(queueInOrder),
     mirror: mirror && mirrorInOrder(mirror),
     timelines: topic.timelines?.map(timelineInOrder),

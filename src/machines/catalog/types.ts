@@ -93,6 +93,8 @@ export interface CatalogTopic {
   /** The intended number of replicas of each partition; absent: the number at its creation. */
   readonly replicas?: number | undefined;
   readonly retention: Retention;
+  /** The leases that suspend retention, including expired ones. See isRetentionHeld(). */
+  readonly holds?: readonly { readonly holder: number; readonly untilMs: number }[] | undefined;
   readonly compaction: Compaction | undefined;
   /** The records of one key are a stream. */
   readonly streams?: true | undefined;

@@ -1,0 +1,143 @@
+/** What the source deletes during a backup is either saved or reported. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { LEASE_MS } from '../../../bin/backup/retention-hold.ts';
+import { ignoring } from '../../../bin/copy/refusal.ts';
+import { sleep } from '../../../src/base/sleep.ts';
+import { type Client, type Job, LogError, nodePlatform } from '../../../src/client/index.ts';
+import { RETENTION_HOLD_MS_MAX, RETENTION_HOLDS_MAX } from '../../../src/machines/index.ts';
+import { eventually } from '../../support/eventually.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
+import { intercepted } from '../mirror/support.ts';
+import { createJobs, jobsIn, listOf, Scene, work } from './support/scene.ts';
+
+/** Runs `act` once, after the first call of a method or operation. */
+function after(client: Client, name: string, act: () => Promise<unknown>): Client {
+  let acting: Promise<unknown> | undefined;
+  return intercepted(client, async (method, [operation], call) => {
+    const result = await call();
+    if (method !== name && operation !== name) return result;
+    acting ??= act();
+    await acting;
+    return result;
+  });
+}
+
+async function start(): Promise<Scene> {
+  const scene = await Scene.start();
+  await createJobs(scene.source, ['a', 'b']);
+  await scene.source.admin.setRetention('orders', { settled: true });
+  return scene;
+}
+
+/** Completes the jobs, and gives retention time to remove them. */
+async function complete({ source }: Scene): Promise<void> {
+  await work(source, 2);
+  await source.admin.snapshot('orders', 0);
+  await earliestSoon(source);
+}
+
+async function earliestSoon(client: Client): Promise<number> {
+  await sleep(nodePlatform.timers, 2_500);
+  return (await client.topic('orders').tail()).earliest;
+}
+
+test('saves jobs that are completed during the backup, and then releases retention', async () => {
+  await using scene = await start();
+  const { topics } = await scene.save('backup', { client: after(scene.source, 'exportJobs', () => complete(scene)) });
+  expect(topics[0]).toMatchObject({ name: 'orders', lostRecords: 0 });
+  expect(await earliestSoon(scene.source)).toBe(2);
+  await scene.restore();
+  expect(await work(scene.target, 2)).toEqual(['a', 'b']);
+});
+
+test('renews the hold of a backup that outlasts its lease', async () => {
+  await using scene = await start();
+  const client = after(scene.source, 'exportJobs', async () => {
+    await complete(scene);
+    for (let half = 0; half < 2; half++) {
+      await scene.eu.advance(LEASE_MS / 2);
+      await sleep(nodePlatform.timers, 61_000);
+    }
+  });
+  expect((await scene.save('backup', { client })).topics[0]).toMatchObject({ lostRecords: 0 });
+});
+
+test.each([
+  ['before', 0, 0],
+  ['after', LEASE_MS, 2],
+])('a backup that is resumed %s its lease has expired reports what it lost', async (_, pauseMs, lostRecords) => {
+  await using scene = await start();
+  const client = after(scene.source, 'readBatches', () => Promise.reject(new Error('killed')));
+  await expect(scene.save('backup', { client })).rejects.toThrow('killed');
+  await scene.eu.advance(pauseMs);
+  await complete(scene);
+  expect((await scene.save('backup', { resume: true })).topics[0]).toMatchObject({ lostRecords });
+  expect(await earliestSoon(scene.source)).toBe(2);
+});
+
+test.each(['trim', 'size limit'])('does not delay a %s, and reports the lost records', async (kind) => {
+  await using scene = await start();
+  const { admin } = scene.source;
+  const client = after(scene.source, 'exportJobs', async () => {
+    await admin.snapshot('orders', 0);
+    await scene.source.topic('orders').append({ value: new Uint8Array(10) });
+    await (kind === 'trim' ? admin.trim('orders', 2) : admin.setRetention('orders', { maxBytes: 1 }));
+    expect(await earliestSoon(scene.source)).toBe(2);
+  });
+  expect((await scene.save('backup', { client })).topics).toMatchObject([{ lostRecords: 2 }, { lostRecords: 0 }]);
+  expect(scene.lines).toContainEqual(expect.stringContaining('orders: lacks up to 2 records'));
+  expect((await scene.restore()).topics[0]).toMatchObject({ lostRecords: 2 });
+});
+
+test.each(['feature level 11', 'manage', 'a majority'])('saves without %s, and warns once', async (need) => {
+  if (need === 'feature level 11') foundClustersAt(10);
+  await using scene = await start();
+  const client = intercepted(scene.source, (_, [operation], call) =>
+    need === 'manage' && operation === 'holdRetention' ? Promise.reject(new LogError('FORBIDDEN', need)) : call(),
+  );
+  const { topics } = await scene.save('backup', { client, withoutMajority: need === 'a majority' });
+  expect(topics[0]!.partitions).toMatchObject([{ records: 2 }]);
+  expect(scene.lines.filter((line) => line.includes('retention'))).toEqual([expect.stringContaining(need)]);
+});
+
+test('limits the number and length of holds, and releases each one separately', async () => {
+  await using scene = await start();
+  const hold = (holder: number, leaseMs: number): Promise<unknown> =>
+    scene.source.admin.run('holdRetention', { topic: 'orders', holder, leaseMs });
+  await expect(hold(0, RETENTION_HOLD_MS_MAX + 1)).rejects.toThrow('at most');
+  for (let holder = 0; holder < RETENTION_HOLDS_MAX; holder++) await hold(holder, LEASE_MS);
+  await expect(hold(RETENTION_HOLDS_MAX, LEASE_MS)).rejects.toThrow('no more are allowed');
+  for (let holder = 1; holder < RETENTION_HOLDS_MAX; holder++) await hold(holder, 0);
+  await complete(scene);
+  expect(await earliestSoon(scene.source)).toBe(0);
+  await hold(0, 0);
+  expect(await earliestSoon(scene.source)).toBe(2);
+});
+
+test('keeps the steps of a job that completes after the export of its queue', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.ensureQueue({ topic: 'orders', name: 'mails', steps: true });
+  let [charges, id] = [0, ''];
+  const handle = async (job: Job<unknown, unknown>): Promise<void> => {
+    id = job.id;
+    await job.step('charge', () => ++charges);
+    await job.waitFor('approval');
+  };
+  const approve = async (client: Client): Promise<void> => {
+    await client.topic('orders').queue('mails').answer(id, 'approval', true).catch(ignoring('VERSION_CONFLICT'));
+    await (client === source ? scene.eu : scene.us).advance(2 * 3_600_000);
+    await work(client, 1, handle);
+    const isDeleted = async (): Promise<boolean> =>
+      (await listOf(client.admin.listStreams('orders.steps'))).length === 0;
+    await eventually(isDeleted, { what: 'the deletion of the steps' });
+  };
+  await work(source, 1, handle);
+  await scene.save('backup', { client: after(source, 'exportJobs', () => approve(source)) });
+  await scene.restore();
+  expect(await jobsIn(target)).toHaveLength(1);
+  await approve(target);
+  expect(charges).toBe(1);
+});
