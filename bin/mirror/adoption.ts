@@ -52,7 +52,7 @@ export interface Adopted {
 
 /** The topic cannot be copied until an operator has decided. */
 export class Undecided extends LogError {
-  /** The topic was promoted, and its source has not taken it back. Nobody expects it to be copied. */
+  /** The topic was promoted, and its source has not taken it back. */
   readonly isPromoted: boolean;
 
   constructor(message: string, isPromoted = false) {

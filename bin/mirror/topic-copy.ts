@@ -48,8 +48,8 @@ export class TopicCopy {
   readonly #adoption: Adoption;
   #active: ActiveCopy | undefined;
   #error: LogError | undefined;
-  /** False once the topic is gone in the source, or is a copy there. */
-  #isWanted = true;
+  /** What the last poll has found in the source. A topic that is a copy there counts as absent. */
+  #inSource: 'writable' | 'demoted' | 'absent' = 'writable';
   #isRefused: boolean;
   /** The last problem of an earlier attempt or mirror. It is reported until an attempt has shown that it is over. */
   #earlierProblem: string | undefined;
@@ -73,8 +73,10 @@ export class TopicCopy {
     return this.#active;
   }
 
+  /** Whether the topic should be copied. A switch ends that, and a drill does not. */
   get isWanted(): boolean {
-    return this.#isWanted;
+    const isPromoted = this.#error instanceof Undecided && this.#error.isPromoted;
+    return this.#inSource === 'writable' || (this.#inSource === 'demoted' && !isPromoted);
   }
 
   /** Whether the topic should be copied, but cannot be adopted, or waits for an operator's decision. */
@@ -134,7 +136,7 @@ export class TopicCopy {
 
   #setError(error: LogError | undefined): void {
     this.#error = error;
-    if (error === undefined || !this.#isWanted) this.#isRefused = false;
+    if (error === undefined || !this.isWanted) this.#isRefused = false;
     // Other errors, such as those of a source that does not answer, end no refusal.
     else if (error instanceof Undecided || this.#active === undefined) this.#isRefused = true;
     if (error === undefined && !this.#isTried) return;
@@ -178,12 +180,13 @@ export class TopicCopy {
     const { source, expectSameCluster } = this.#parts;
     const topic = await source.admin.describeTopic(this.name).catch((error: unknown) => {
       if (!isRefusal(error, 'TOPIC_NOT_FOUND')) throw error;
-      this.#isWanted = false;
+      this.#inSource = 'absent';
       throw new LogError('TOPIC_NOT_FOUND', `topic "${this.name}" is gone in the source; the copy stays`);
     });
     expectSameCluster();
-    this.#isWanted = !isCopy(topic);
+    this.#inSource = topic.demotion === undefined ? 'writable' : 'demoted';
     if (!isCopy(topic)) return topic;
+    this.#inSource = 'absent';
     this.drop();
     // Following it could close a circle of copies, to which nobody can write.
     throw new Undecided(`Topic "${this.name}" is itself a copy in the source, of ${topic.mirror.source}.`);

@@ -7,7 +7,7 @@ groups:
       - alert: LogdriveClusterDown
         expr: >-
           (group by (job) (last_over_time(logdrive_build_info[7d])) unless on (job) logdrive_build_info)
-          or max by (job) (up{job=~".*logdrive.*"}) == 0
+          or max by (job) (up{job=~".*logdrive.*", job!~".*logdrive-mirror.*"}) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -199,3 +199,15 @@ groups:
         annotations:
           summary: Many logins have failed.
           description: A client has an invalid or expired token, or is guessing tokens. `.audit` lists the addresses.
+
+      # Give the mirrors of each source a job of their own. It counts as one if a mirror has answered within a week, or
+      # if its name contains `logdrive-mirror`.
+      - alert: LogdriveMirrorBehind
+        expr: >-
+          group by (job) (last_over_time(logdrive_mirror_active[7d]) or up{job=~".*logdrive-mirror.*"})
+          unless max by (job) (logdrive_mirror_lag_seconds) <= 60
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The recovery point of a mirrored topic is unknown or over a minute old, or no mirror is copying.
+          description: '`logdrive mirror status` names the topic and the reason. Check that the mirror runs, and read its log.'

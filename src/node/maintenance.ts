@@ -3,7 +3,7 @@
  * Driven by the node's tick; each job has a period of its own. Only leaders make decisions, which go through the log.
  */
 import { Background, onLogError } from '../base/background.ts';
-import { type CatalogPartition, type CatalogTopic, isRetentionHeld, isReadOnly } from '../machines/index.ts';
+import { type CatalogPartition, type CatalogTopic, isReadOnly, isRetentionHeld } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
 import type { NodeContext } from './context.ts';
 import type { ReadLevels } from './read-levels.ts';

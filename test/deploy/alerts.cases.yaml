@@ -215,3 +215,25 @@ tests:
           - { labels: '{alertname="LogdriveMovesStalled", job="a"}', value: 1 }
           - { labels: '{alertname="LogdriveMovesStalled", job="c"}', value: 1 }
           - { labels: '{alertname="LogdriveLoginsFail", job="a"}', value: 1 }
+
+  - name: mirrors that are stuck, unconnected or dead, but not a takeover by the standby
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_mirror_active{job="takeover", instance="m1"}', values: '1x10 0x50' }
+      - { series: 'logdrive_mirror_lag_seconds{job="takeover", instance="m1"}', values: '12x10 stale' }
+      - { series: 'logdrive_mirror_active{job="takeover", instance="m2"}', values: '0x12 1x50' }
+      - { series: 'logdrive_mirror_lag_seconds{job="takeover", instance="m2"}', values: '_x12 130 12x50' }
+      - { series: 'logdrive_mirror_active{job="stuck", instance="m1"}', values: '1x60' }
+      - { series: 'logdrive_mirror_lag_seconds{job="stuck", instance="m1"}', values: '0+60x60' }
+      - { series: 'logdrive_mirror_active{job="unconnected", instance="m1"}', values: '0x60' }
+      - { series: 'logdrive_mirror_active{job="dead", instance="m1"}', values: '1x5 stale' }
+      - { series: 'logdrive_mirror_lag_seconds{job="dead", instance="m1"}', values: '12x5 stale' }
+      - { series: 'up{job="logdrive-mirror", instance="m1"}', values: '0x60' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (count_over_time(ALERTS{alertstate="firing"}[40m]))
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="LogdriveMirrorBehind", job="stuck"}', value: 1 }
+          - { labels: '{alertname="LogdriveMirrorBehind", job="unconnected"}', value: 1 }
+          - { labels: '{alertname="LogdriveMirrorBehind", job="dead"}', value: 1 }
+          - { labels: '{alertname="LogdriveMirrorBehind", job="logdrive-mirror"}', value: 1 }

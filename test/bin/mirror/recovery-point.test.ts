@@ -2,8 +2,16 @@
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { StatusRow } from '../../../bin/mirror/status.ts';
-import { type BatchReadResult, type Client, type Job, LogError, utf8 } from '../../../src/client/index.ts';
-import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until, withoutRecords } from './support.ts';
+import { switchOver } from '../../../bin/mirror/switch.ts';
+import {
+  type BatchReadResult,
+  type Client,
+  type Job,
+  LogError,
+  nodePlatform,
+  utf8,
+} from '../../../src/client/index.ts';
+import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until, withoutRecords } from './support.ts';
 
 const TOPICS = ['orders', 'orders.dead', 'orders.steps'];
 
@@ -158,4 +166,15 @@ test('is unknown for a topic that a drill has left promoted, until it is copied 
   await mirror.round(...TOPICS);
   await until('a healthy status', async () => (await us.status()).every(({ problem }) => problem === undefined));
   expect([...mirror.lags!.recoveryAge().values()].map(Number.isFinite)).toEqual([true, true, true]);
+});
+
+test('is not expected of topics that were switched', async () => {
+  await eu.admin.createTopic({ name: 'other' });
+  await using mirror = new Mirror(eu, us);
+  const sides = { source: eu.client, target: us.client, topics: ['orders*'], timeoutMs: 40_000 };
+  await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });
+  await mirror.round('other');
+  await until('the end of their metrics', () => mirror.lags!.recoveryAge().size === 1);
+  await mirror.round('other');
+  expect(await us.status()).toMatchObject([{ topic: 'other', problem: undefined }]);
 });

@@ -118,6 +118,7 @@ export interface MirrorOptions {
   readonly discarded?: readonly string[];
   readonly topics?: readonly string[];
   readonly requestTimeoutMs?: number;
+  readonly stateMs?: number;
   readonly env?: MirrorEnv;
   /** The platform of the mirror's client for the target. */
   readonly platform?: Platform;
@@ -143,7 +144,7 @@ export class Mirror implements AsyncDisposable {
     this.#clients = [source, target];
     const parts = {
       env: options.env ?? nodePlatform,
-      intervals: QUICK,
+      intervals: { ...QUICK, stateMs: options.stateMs ?? QUICK.stateMs },
       source: options.source?.(source) ?? source,
       target: options.target?.(target) ?? target,
       sourceName: 'source',

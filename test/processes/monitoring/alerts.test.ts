@@ -3,7 +3,9 @@
  * twice: unchanged, and with the label `scaled`, where a minute is a second and `for` is one second.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { serveLag } from '../../../bin/mirror/lag-server.ts';
 import { connect, utf8 } from '../../../src/client/index.ts';
+import { Mirror, Region } from '../../bin/mirror/support.ts';
 import { ALERTS, type Alert } from '../../deploy/support/monitoring.ts';
 import { eventually } from '../../support/eventually.ts';
 import { TestCluster } from '../support/test-cluster.ts';
@@ -11,6 +13,7 @@ import { FAULTS, FLAGS, LIMITS, type Scene, WITHOUT_FAULT } from './support/faul
 import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';
 
 const RESTART = 'rolling restart';
+const MIRROR_ALERT = 'LogdriveMirrorBehind';
 const WAIT = { pollMs: 250 };
 const MINUTES: Readonly<Record<string, number>> = { m: 1, h: 60, d: 1_440 };
 
@@ -27,7 +30,7 @@ function scaled({ alert, expr }: Alert): object {
 }
 
 test('each alert has a fault, or is listed without one', () => {
-  expect(new Set([...FAULTS.flatMap(({ raises }) => raises), ...WITHOUT_FAULT])).toEqual(
+  expect(new Set([...FAULTS.flatMap(({ raises }) => raises), MIRROR_ALERT, ...WITHOUT_FAULT])).toEqual(
     new Set(ALERTS.map(({ alert }) => alert)),
   );
 });
@@ -91,6 +94,26 @@ describe.skipIf(!HAS_PROMETHEUS)('with Prometheus', { concurrent: true }, () => 
         [],
       );
     }));
+
+  test(`${MIRROR_ALERT}: no mirror has connected, or the source is down`, async () => {
+    const job = 'copy';
+    const until = (what: string, query: string): Promise<boolean> =>
+      eventually(async () => (await prometheus.query(query)).length > 0, { what, ...WAIT });
+    const alert = `ALERTS{job="${job}", scaled="yes", alertname="${MIRROR_ALERT}", alertstate="firing"}`;
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await eu.admin.createTopic({ name: 'orders' });
+    let running: Mirror | undefined;
+    const server = await serveLag('127.0.0.1:0', () => running?.lags);
+    using _server = { [Symbol.dispose]: server.close };
+    await using _scraping = await prometheus.scrape(job, [`127.0.0.1:${server.port}`]);
+    await until('the alert without a mirror', alert);
+    await using mirror = new Mirror(eu, us, { stateMs: 500 });
+    running = mirror;
+    await until('its end', `absent(${alert})`);
+    await eu.broker.stop();
+    await until('the alert of the outage', `${alert} and on (job) logdrive_mirror_lag_seconds > 3`);
+  });
 
   for (const { name, nodes, raises, mayRaise = [], isSkipped, cause, repeat } of FAULTS) {
     test.skipIf(isSkipped)(`${raises.join(', ')}: ${name}`, () =>

@@ -13,6 +13,7 @@ import type { TestCluster } from '../../support/test-cluster.ts';
 /** Limits in the expressions of alerts, and what replaces them in the test. */
 export const LIMITS: Readonly<Record<string, readonly [string, string]>> = {
   LogdriveScrubLate: ['> 14 * 86400', '> 5'],
+  LogdriveMirrorBehind: ['<= 60', '<= 3'],
   LogdriveJobsWait: ['> 3600', '> 3'],
   LogdriveSchedulesLate: ['> 60', '> 2'],
 };
