@@ -241,6 +241,30 @@ test('a single replica on a full disk grows to three by using the reserve', asyn
   expect(await cluster.missing('n3')).toEqual([]);
 });
 
+test('a single replica serves reads while its growth waits for space, and grows afterward', async () => {
+  const cluster = new Growing(THREE);
+  endLater(cluster);
+  const disk = new ModelDisk({});
+  cluster.node('n1').disk = disk;
+  await cluster.startAll();
+  await cluster.ready();
+  await cluster.createTopic('t', { replicas: 1 });
+  await cluster.append();
+  // Releasing the reserve frees nothing.
+  disk.capacityBytes = 0;
+  await cluster.run('setReplicas', { topic: 't', replicas: 3 }, 'n3');
+  for (let look = 0; look < 4; look += 1) {
+    await cluster.time.advance(2_000);
+    expect(await cluster.missing('n3')).toEqual([]);
+    expect(await cluster.replicas('t', 'n3')).toEqual([['n1']]);
+  }
+  disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+  await cluster.time.advance(8_000);
+  expect(await cluster.replicas('t', 'n3')).toEqual([THREE]);
+  await cluster.append(0, 0, 'n3');
+  expect(await cluster.missing('n3')).toEqual([]);
+});
+
 test('after a damaged end was accepted, the old leader stops only that partition, and keeps its records', async () => {
   const cluster = await waiting(DAMAGES['zeros from a frame boundary']);
   await cluster.stop('n2');
