@@ -71,6 +71,11 @@ export function isUnreadable(error: unknown): boolean {
   return isStorageError(error, 'IO') && (error.cause as { readonly code?: unknown } | undefined)?.code === 'EIO';
 }
 
+/** The file does not exist (ENOENT). */
+export function isMissing(error: unknown): boolean {
+  return isStorageError(error, 'IO') && (error.cause as { readonly code?: unknown } | undefined)?.code === 'ENOENT';
+}
+
 const MEANINGS: Readonly<Record<string, string>> = {
   EACCES: 'permission denied',
   EDQUOT: 'the quota is used up',

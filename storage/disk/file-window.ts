@@ -96,26 +96,41 @@ export class FileWindow {
       return await this.#file.read(position, into);
     } catch (error) {
       if (!this.#isProven || !isUnreadable(error)) throw error;
-      return this.#readByPage(position, into);
+      return readByPage(this.#file, position, into);
     }
   }
+}
 
-  /** One bad sector fails a whole read, so the other pages are read one by one. */
-  async #readByPage(position: ByteCount, into: Uint8Array): Promise<number> {
-    let done = 0;
-    while (done < into.length) {
-      const at = position + done;
-      const page = into.subarray(done, done + PAGE_BYTES - (at % PAGE_BYTES));
-      try {
-        const count = await this.#file.read(at, page);
-        done += count;
-        if (count < page.length) break;
-      } catch (error) {
-        if (!isUnreadable(error)) throw error;
-        page.fill(FILLER);
-        done += page.length;
-      }
-    }
-    return done;
+/**
+ * Reads a small file, in which unreadable pages count as damage, so that a copy in another page can be used.
+ * @throws StorageError IO if no page is readable: the whole disk may be away, which says nothing about the file.
+ */
+export async function readAroundBadPages(file: Pick<File, 'read'>, into: Uint8Array): Promise<Uint8Array> {
+  try {
+    return into.subarray(0, await file.read(0, into));
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+    const bytes = into.subarray(0, await readByPage(file, 0, into));
+    if (bytes.every((byte) => byte === FILLER)) throw error;
+    return bytes;
   }
+}
+
+/** One bad sector fails a whole read, so the other pages are read one by one. */
+async function readByPage(file: Pick<File, 'read'>, position: ByteCount, into: Uint8Array): Promise<number> {
+  let done = 0;
+  while (done < into.length) {
+    const at = position + done;
+    const page = into.subarray(done, done + PAGE_BYTES - (at % PAGE_BYTES));
+    try {
+      const count = await file.read(at, page);
+      done += count;
+      if (count < page.length) break;
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      page.fill(FILLER);
+      done += page.length;
+    }
+  }
+  return done;
 }

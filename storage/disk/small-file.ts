@@ -9,6 +9,7 @@
 import { type Disk, type File, joinPath, PAGE_BYTES } from './disk.ts';
 import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from './envelope.ts';
 import { isStorageError } from './errors.ts';
+import { readAroundBadPages } from './file-window.ts';
 
 const TEMPORARY_SUFFIX = '.new';
 
@@ -64,9 +65,7 @@ export async function replaceFileBy(
 export async function readWhole(disk: Disk, path: string): Promise<Uint8Array> {
   const file = await disk.open(path, 'read');
   try {
-    const bytes = new Uint8Array(await file.bytes());
-    const count = await file.read(0, bytes);
-    return bytes.subarray(0, count);
+    return await readAroundBadPages(file, new Uint8Array(await file.bytes()));
   } finally {
     await file.close();
   }

@@ -12,6 +12,7 @@ import { type Disk, type File, joinPath, PAGE_BYTES } from '../disk/disk.ts';
 import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envelope.ts';
 import { StorageError } from '../disk/errors.ts';
 import { FieldReader, FieldWriter, fromHex, toHex } from '../disk/fields.ts';
+import { readAroundBadPages } from '../disk/file-window.ts';
 import type { ByteCount, GroupId, HardState } from '../types.ts';
 
 export const HARD_STATE_NAME = 'hard-state';
@@ -152,11 +153,6 @@ function newestOf(slots: readonly (Slot | undefined)[]): Slot | undefined {
 }
 
 async function readSlots(file: File, owner: Owner, path: string): Promise<(Slot | undefined)[]> {
-  const slots: (Slot | undefined)[] = [];
-  for (const position of SLOTS) {
-    const block = new Uint8Array(PAGE_BYTES);
-    const count = await file.read(position, block);
-    slots.push(decodeHardStateSlot(block.subarray(0, count), owner, path));
-  }
-  return slots;
+  const bytes = await readAroundBadPages(file, new Uint8Array(SLOTS.length * PAGE_BYTES));
+  return SLOTS.map((position) => decodeHardStateSlot(bytes.subarray(position, position + PAGE_BYTES), owner, path));
 }

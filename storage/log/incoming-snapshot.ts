@@ -11,6 +11,7 @@ import { crc32c } from '../disk/checksum.ts';
 import { type File, joinPath, PAGE_BYTES } from '../disk/disk.ts';
 import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envelope.ts';
 import { FieldReader, FieldWriter } from '../disk/fields.ts';
+import { readOrNothing } from '../disk/file-window.ts';
 import type { ByteCount, LogIndex } from '../types.ts';
 import type { LogContext } from './log-context.ts';
 
@@ -81,7 +82,7 @@ export class IncomingSnapshot {
     // Each event-loop tick checks one part, so that a large state does not block the loop.
     for (let at = 0; at < stateBytes; at += READ_BYTES) {
       const part = state.subarray(at, at + READ_BYTES);
-      await this.#file!.read(PAGE_BYTES + at, part);
+      part.set(await readOrNothing(this.#file!, PAGE_BYTES + at, part.length));
       sum = crc32c(part, sum);
     }
     if (sum === stateCrc) return state;
@@ -117,9 +118,7 @@ export async function readIncomingKey({ disk, directory, own }: LogHome): Promis
   if ((await disk.stat(path)) === undefined) return undefined;
   const file = await disk.open(path, 'read');
   try {
-    const page = new Uint8Array(PAGE_BYTES);
-    const count = await file.read(0, page);
-    return decodeIncomingKey(page.subarray(0, count), own, path);
+    return decodeIncomingKey(await readOrNothing(file, 0, PAGE_BYTES), own, path);
   } finally {
     await file.close();
   }

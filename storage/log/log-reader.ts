@@ -6,7 +6,7 @@
  * the damage recorded. Later reads of damaged entries are refused without reading the disk.
  */
 import assert from 'node:assert/strict';
-import { isStorageError, StorageError } from '../disk/errors.ts';
+import { isMissing, isStorageError, StorageError } from '../disk/errors.ts';
 import type { ByteCount, ChainSum, EntryHeader, LogEntry, LogIndex, Ms, Offset } from '../types.ts';
 import type { DamageList } from './damage.ts';
 import { entryBytes } from './format.ts';
@@ -233,6 +233,7 @@ export class LogReader {
       return generation === this.#generation ? result : CHANGED;
     } catch (error) {
       if (generation !== this.#generation) return CHANGED;
+      if (await this.recreateIfMissing(segment, error)) return CHANGED;
       if (!isStorageError(error, 'CORRUPT')) throw error;
       const isNew = !isRepeated && (await this.#checkSegment(segment, generation));
       if (generation !== this.#generation) return CHANGED;
@@ -242,6 +243,15 @@ export class LogReader {
       if (isRepeated) throw error;
       return this.#attempt(segment, index, read, true);
     }
+  }
+
+  /** If `error` says that a listed segment was deleted, turns that into damage of its entries and returns true. */
+  async recreateIfMissing(segment: StoredSegment, error: unknown): Promise<boolean> {
+    const { commit, segments } = this.#parts;
+    if (!isMissing(error) || !segments.isListed(segment) || commit.isFull || commit.hasFailed) return false;
+    this.#state.assertOpen();
+    await commit.step(0, () => segments.recreate(segment));
+    return true;
   }
 
   /** Scans a segment that the caller found damaged, and records or repairs the damage. */

@@ -11,7 +11,6 @@ import type { ReadableFile } from '../disk/disk.ts';
 import { isTransient, StorageError } from '../disk/errors.ts';
 import type { ByteCount, EntryHeader, LogIndex } from '../types.ts';
 import type { DamageList } from './damage.ts';
-import { readFooter } from './footer.ts';
 import type { GroupCommit } from './group-commit.ts';
 import { IndexTable } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
@@ -21,6 +20,7 @@ import type { LogEvent } from './options.ts';
 import { PackedFile } from './packed-file.ts';
 import { needsRepacking } from './segment-copy.ts';
 import { hasOwnHeader, writeHeader } from './segment-header.ts';
+import { readIndex } from './segment-reader.ts';
 import { scanProven } from './segment-scan.ts';
 import type { Segments } from './segments.ts';
 import type { StoredSegment } from './stored-segment.ts';
@@ -77,7 +77,10 @@ export async function scrub(parts: ScrubParts, log: ScrubLog, pace: Throttle): P
 async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSegment, pace: Throttle): Promise<number> {
   const { context, segments, commit, reader, damage } = parts;
   // The pass opens its own handle, so that it does not evict the handles of readers from the cache.
-  const file = await openSegment(context.disk, segment.path);
+  const file = await openSegment(context.disk, segment.path).catch(async (error: unknown) => {
+    if (!(await reader.recreateIfMissing(segment, error))) throw error;
+    return openSegment(context.disk, segment.path);
+  });
   try {
     const paced = throttledFile(file, async (bytes) => {
       await pace(bytes);
@@ -102,8 +105,11 @@ async function scrubSegment(parts: ScrubParts, log: ScrubLog, segment: StoredSeg
     }
     if (file instanceof PackedFile) {
       if (await needsRepacking(file, { own: context.own, segment })) await replaceFile(log, segment, 'pack');
-    } else if ((await readFooter(paced, segment)) === undefined) {
-      await rewriteDerived(parts, log, segment, () => segments.rewriteFooter(segment, marks.marks));
+    } else {
+      const footer = await readIndex(segment, paced);
+      if (footer.isUnreadable) await replaceFile(log, segment, 'rewrite');
+      else if (footer.marks === undefined)
+        await rewriteDerived(parts, log, segment, () => segments.rewriteFooter(segment, marks.marks));
     }
     return 0;
   } finally {

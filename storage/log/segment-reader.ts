@@ -314,9 +314,9 @@ export function isBefore(header: EntryHeader, { field, least }: Sought): boolean
 
 /** The marks in a sealed segment's footer; undefined when they are missing, damaged or outdated. If the disk cannot
  *  read them, they are not written again in place: a write of less than a page reads the page first. */
-async function readIndex(
+export async function readIndex(
   segment: StoredSegment,
-  file: ReadableFile,
+  file: Pick<ReadableFile, 'read' | 'bytes'>,
 ): Promise<{ readonly marks: readonly Mark[] | undefined; readonly isUnreadable: boolean }> {
   try {
     return { marks: await readFooter(file, segment), isUnreadable: false };

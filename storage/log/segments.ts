@@ -9,7 +9,7 @@
 
 import assert from 'node:assert/strict';
 import { totalBytes } from '../disk/disk.ts';
-import { isTransient } from '../disk/errors.ts';
+import { isMissing, isTransient, StorageError } from '../disk/errors.ts';
 import { temporaryOf } from '../disk/small-file.ts';
 import type { ByteCount, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment, type RunWrite } from './active-segment.ts';
@@ -19,7 +19,7 @@ import type { LogContext } from './log-context.ts';
 import { type LogPoint, samePoint } from './log-point.ts';
 import { type Manifest, storeManifest } from './manifest.ts';
 import { type CopySizes, removeCopy } from './segment-copy.ts';
-import { encodeSegmentHeader } from './segment-header.ts';
+import { encodeSegmentHeader, writeHeader } from './segment-header.ts';
 import { infoOf, type SegmentInfo, type StoredSegment, segmentPath } from './stored-segment.ts';
 
 /**
@@ -300,6 +300,21 @@ export class Segments {
     if (this.isListed(segment) && !this.isPacked(segment.segmentId)) await this.#writeEnd(segment, marks);
   }
 
+  /**
+   * Replaces the deleted file of a sealed segment by one without entries, as recovery does, so that they count as damage.
+   * @throws StorageError IO for the active segment, whose writes no longer reach any file.
+   */
+  async recreate(segment: StoredSegment): Promise<void> {
+    const { disk, directory, handles } = this.#context;
+    if (!this.isListed(segment)) return;
+    if (segment.segmentId === this.#active.segmentId) {
+      throw new StorageError('IO', 'the active segment was deleted', { file: segment.path });
+    }
+    if ((await disk.stat(segment.path)) === undefined) await writeHeader(this.#context, segment, 'create');
+    await disk.syncDirectory(directory);
+    await handles.drop(segment.path);
+  }
+
   /** Whether a segment is still listed and not shorter: it may have been cut or trimmed since the caller got it. */
   isListed({ segmentId, last }: StoredSegment): boolean {
     const isActive = segmentId === this.#active.segmentId;
@@ -410,7 +425,9 @@ export class Segments {
       for (let path = this.#unlisted[0]; path !== undefined; path = this.#unlisted[0]) {
         if (this.#withCopy.has(path)) await removeCopy(disk, path);
         this.#withCopy.delete(path);
-        await disk.remove(path);
+        await disk.remove(path).catch((error: unknown) => {
+          if (!isMissing(error)) throw error;
+        });
         this.#unlisted.shift();
         // The handle is dropped only after the removal: a read that began earlier may open the file until then, and its
         // handle would keep the space.

@@ -4,7 +4,7 @@
  * state just below that entry, never a later one. Changes run one after the other.
  */
 import { joinPath } from '../disk/disk.ts';
-import { StorageError } from '../disk/errors.ts';
+import { isMissing, StorageError } from '../disk/errors.ts';
 import type { LogIndex, Snapshot } from '../types.ts';
 import type { LogContext } from './log-context.ts';
 import { loadSnapshot, removeSnapshots, snapshotIndexOf, snapshotName, storeSnapshot } from './snapshot.ts';
@@ -50,9 +50,9 @@ export class SnapshotFiles {
     } catch (error) {
       // The snapshot was removed before it was opened, because the log's start has passed it.
       if (!this.#indexes.includes(index)) return undefined;
-      throw error;
+      if (!isMissing(error)) throw error;
     }
-    throw new StorageError('CORRUPT', 'a snapshot fails its checksum', {
+    throw new StorageError('CORRUPT', 'a snapshot is missing or fails its checksum', {
       file: joinPath(directory, snapshotName(index)),
     });
   }

@@ -23,7 +23,7 @@ import {
   isIntactEnvelope,
   sealEnvelope,
 } from '../disk/envelope.ts';
-import { StorageError } from '../disk/errors.ts';
+import { isUnreadable, StorageError } from '../disk/errors.ts';
 import { FieldReader, FieldWriter } from '../disk/fields.ts';
 import { replaceFileBy } from '../disk/small-file.ts';
 import type { LogIndex, Snapshot } from '../types.ts';
@@ -153,6 +153,9 @@ async function readBody(disk: Disk, path: string): Promise<Uint8Array | undefine
     return end !== undefined && isIntactEnvelope(KIND, bytes, sum, path)
       ? bytes.subarray(ENVELOPE_BYTES, end)
       : undefined;
+  } catch (error) {
+    if (isUnreadable(error)) return undefined;
+    throw error;
   } finally {
     await file.close();
   }
@@ -182,7 +185,7 @@ async function readClaim(disk: Disk, path: string, own: LogIdentity): Promise<Lo
     return isOwn ? readPoint(fields) : undefined;
   } catch (error) {
     // The page is damaged. The whole file is then read, and its checksum decides.
-    if (error instanceof RangeError || error instanceof TypeError) return undefined;
+    if (error instanceof RangeError || error instanceof TypeError || isUnreadable(error)) return undefined;
     throw error;
   } finally {
     await file.close();

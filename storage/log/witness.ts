@@ -13,7 +13,7 @@ import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envel
 import { isUnreadable } from '../disk/errors.ts';
 import { FieldReader, FieldWriter } from '../disk/fields.ts';
 import { Semaphore } from '../disk/semaphore.ts';
-import { readWhole } from '../disk/small-file.ts';
+import { readWhole, replaceFile } from '../disk/small-file.ts';
 import type { GroupId, LogIndex } from '../types.ts';
 
 export const WITNESS_NAME = 'witness';
@@ -149,6 +149,11 @@ export class Witness {
     const file = await this.#disk.open(path, exists ? 'write' : 'create');
     try {
       await file.writeDurable(0, [bytes]);
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      // A part of an unreadable page can never be written in place.
+      this.#isNameDurable = false;
+      await replaceFile(this.#disk, this.#directory, WITNESS_NAME, [bytes]);
     } finally {
       await file.close();
     }

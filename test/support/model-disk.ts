@@ -147,6 +147,20 @@ export class ModelDisk implements Disk {
     inode.replace(change(this.peek(path)));
   }
 
+  /** Reads of the page at this position, and writes to a part of it, fail with EIO until it is overwritten whole. */
+  makeUnreadable(path: string, position: number): void {
+    this.#inodeAt(path)!.makeUnreadable(Math.floor(position / PAGE_BYTES));
+  }
+
+  isReadable(path: string): boolean {
+    return this.#inodeAt(path)!.isReadable(0, Number.POSITIVE_INFINITY);
+  }
+
+  /** The disk after a power cut that loses everything unflushed. */
+  flushedCopy(): ModelDisk {
+    return new ModelDisk({}, this.#root.flushedCopy());
+  }
+
   /** Removes a file durably without a call, as a file system check might. */
   lose(path: string): void {
     this.#directoryAt(parentPath(path), 'unlink').lose(baseName(path));
@@ -363,6 +377,7 @@ class ModelFile implements File {
   async read(position: number, into: Uint8Array): Promise<number> {
     const halt = this.#disk.enter('read', this.#path);
     if (halt !== undefined) await halt;
+    if (!this.#inode.isReadable(position, into.length)) throw failure('EIO', 'read', this.#path);
     return readPages(this.#inode, position, into);
   }
 
@@ -415,6 +430,7 @@ class ModelFile implements File {
         if (!this.#inode.pages.has(page) && this.#disk.isFull()) {
           throw failure('ENOSPC', 'write', this.#path);
         }
+        if (part < PAGE_BYTES && !this.#inode.isReadable(at, part)) throw failure('EIO', 'write', this.#path);
         this.#inode.writePage(page, inPage, chunk.subarray(done, done + part));
         done += part;
         at += part;

@@ -31,6 +31,9 @@ function newPage(): Uint8Array {
 const UNIFORM_PAGES: readonly Uint8Array[] = [0x00, 0xff].map((byte) => new Uint8Array(PAGE_BYTES).fill(byte));
 const ZEROS = UNIFORM_PAGES[0]!;
 
+/** Page versions on a bad sector. Writing the whole page replaces the version, as a disk remaps the sector. */
+const unreadable = new WeakSet<Uint8Array>();
+
 function pageOf(whole: Uint8Array): Uint8Array {
   for (const page of UNIFORM_PAGES) if (whole[0] === page[0] && Buffer.compare(whole, page) === 0) return page;
   const page = newPage();
@@ -158,12 +161,32 @@ export class Inode {
     for (let page = 0; page * PAGE_BYTES < bytes.length; page++) {
       const content = newPage();
       content.set(bytes.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES));
+      if (!this.isReadable(page * PAGE_BYTES, 1)) unreadable.add(content);
       pages.set(page, content);
     }
     this.#pages = pages;
     this.bytes = bytes.length;
     this.#hasForgotten = false;
     this.flush();
+  }
+
+  makeUnreadable(page: number): void {
+    const content = (this.#pages.get(page) ?? ZEROS).slice();
+    unreadable.add(content);
+    this.#changePages().set(page, content);
+    this.flushPages(page, page, 0);
+  }
+
+  isReadable(position: number, length: number): boolean {
+    const end = Math.min(position + length, this.bytes);
+    for (let page = Math.floor(position / PAGE_BYTES); page * PAGE_BYTES < end; page++) {
+      if (unreadable.has(this.#pages.get(page) ?? ZEROS)) return false;
+    }
+    return true;
+  }
+
+  flushedCopy(): Inode {
+    return this.#settle().copy();
   }
 
   /** The current content. */

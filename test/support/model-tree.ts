@@ -46,6 +46,13 @@ export class Directory {
     this.unflushed = this.unflushed.map((changes) => changes.filter(([other]) => other !== name));
   }
 
+  flushedCopy(): Directory {
+    const copy = new Directory();
+    for (const [name, node] of this.durable) copy.entries.set(name, node.flushedCopy());
+    copy.flush();
+    return copy;
+  }
+
   flush(): void {
     this.durable = new Map(this.entries);
     this.unflushed = [];
