@@ -1,7 +1,8 @@
 /**
  * Checks the log lines of nodes about damage, lost logs and stopped partitions. Without a fault that explains them they
- * are violations. It also acts as the operator who restarts a node after its disk failed for some time.
+ * are violations. It also acts as the operator who attends to a stopped partition (docs/operations.md).
  */
+import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
 import { isStorageError } from '../../storage/index.ts';
 import type { Harm } from './faults/harm.ts';
 import { type View, Violation } from './invariants/view.ts';
@@ -29,17 +30,16 @@ export interface DamageReportsParts {
 
 export class DamageReports {
   readonly #parts: DamageReportsParts;
-  /** Partitions that the unlucky machine has stopped because of damage whose extent recovery cannot know. */
+  /** Partitions that a node has stopped because of damage whose extent recovery cannot know. */
   readonly #stopped = new Set<string>();
 
   constructor(parts: DamageReportsParts) {
     this.#parts = parts;
   }
 
-  /** Groups that the unlucky machine has stopped. */
-  lost(): readonly number[] {
-    const { view, harm } = this.#parts;
-    return [...view.groups.keys()].filter((id) => this.#stopped.has(`${harm.unlucky}/${id}`));
+  /** Groups that this node has stopped because of unrepaired damage. */
+  lost(node: string): readonly number[] {
+    return this.#parts.harm.damagedGroups(node).filter((id) => this.#stopped.has(`${node}/${id}`));
   }
 
   check(node: string, { message, fields }: LogLine): void {
@@ -74,12 +74,33 @@ export class DamageReports {
   /** A node continues without one of its partitions and reports that. */
   #partitionStopped(node: string, { group, err }: AlarmFields): void {
     const { cluster, fail } = this.#parts;
-    const { faults } = cluster.node(node);
+    const { faults, configured } = cluster.node(node);
     if (isStorageError(err, 'IO') && faults.mayFail) {
-      // The disk failed while the log was opened, so an operator restarts the node.
-      cluster.scheduler.in(OPERATOR_MS, 'world', undefined, () => void cluster.restart(node, 'kill', 10));
+      this.#restart(node, () => {
+        // A restart does not help against an unreadable sector, so its file is moved out of the data directory.
+        const { disk } = cluster.node(node);
+        for (const path of disk.files()) if (path === err.file && !disk.isReadable(path)) disk.lose(path);
+      });
+    } else if (
+      isStorageError(err, 'CORRUPT') &&
+      faults.mayLackData &&
+      group === CATALOG_GROUP &&
+      configured.length === 1
+    ) {
+      // Without its catalog, a node that was started alone knows of no other replica.
+      this.#restart(node, () => {
+        cluster.node(node).configured = [...cluster.peers.ids];
+      });
     } else if (isStorageError(err, 'CORRUPT') && (faults.isDamaged || faults.hasLostFlushedData)) {
       this.#stopped.add(`${node}/${group}`);
     } else fail(new Violation(`${node} stopped group ${group} without a fault: ${err}`));
+  }
+
+  #restart(node: string, whileDown: () => void): void {
+    const { cluster } = this.#parts;
+    cluster.scheduler.in(OPERATOR_MS, 'world', undefined, () => {
+      cluster.restart(node, 'kill', 10);
+      whileDown();
+    });
   }
 }

@@ -3,6 +3,7 @@
  * reports that it waits for a replica that will not return. While all its voters run, it must elect a leader by itself.
  */
 import { acceptEnd } from '../../storage/index.ts';
+import type { Harm } from './faults/harm.ts';
 import { type Invariant, type View, Violation } from './invariants/view.ts';
 import { DATA_PATH, type SimCluster } from './world/cluster.ts';
 import type { LogLine } from './world/process.ts';
@@ -12,6 +13,7 @@ const OPERATOR_MS = 1_000;
 
 export interface DoubtsParts {
   cluster(): SimCluster;
+  harm(): Harm;
   view(): View;
   fail(error: unknown): void;
 }
@@ -75,7 +77,7 @@ export class Doubts {
       .filter(isWaiting)
       .filter(({ membership }) => membership && [...membership.voters, ...membership.votersOutgoing].some(isAway))
       .map(({ node }) => node)
-      .filter((node) => ![...group.damaged].some((replica) => replica.node === node));
+      .filter((node) => !this.#parts.harm().damagedNodes(groupId).includes(node));
   }
 
   async #accept(id: string, groupId: number): Promise<void> {

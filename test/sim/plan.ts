@@ -8,7 +8,7 @@ import { Prng } from '../raft/support/prng.ts';
 import type { SimTopic } from './clients/client-world.ts';
 import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-process.ts';
 import { LATER_OPERATIONS, NEW_OPERATIONS, OPERATIONS } from './clients/operators.ts';
-import { FAULT_GENERATIONS } from './faults/all.ts';
+import { FAULT_GENERATIONS, FAULTS, NAMED_FAULTS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
 import { LASTING_FAULTS } from './faults/lasting-faults.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
@@ -42,11 +42,11 @@ const ERASING = { eraseMs: 400, compactionPeriods: { lookMs: 100, retryMs: 200, 
 
 /** All kinds that a seed may switch on and `without` may leave out. */
 export const KINDS: readonly string[] = [
-  ...[...FAULT_GENERATIONS.flat(), ...LASTING_FAULTS].map(({ name }) => name),
+  ...[...FAULTS, ...LASTING_FAULTS].map(({ name }) => name),
   ...[...OPERATIONS, 'create-topics', ...LATER_OPERATIONS, ...NEW_OPERATIONS],
   ...FEATURES,
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
-  ...['scrub', 'compaction', 'packing', 'interrupted-change'],
+  ...['scrub', 'compaction', 'packing', 'interrupted-change', 'single-founder'],
   ...COORDINATED,
   ...LEVEL_KINDS,
   ...WORKLOADS.map(({ name }) => name),
@@ -65,17 +65,18 @@ export class Plan {
   readonly random: Prng;
   readonly cluster: ClusterSettings;
   readonly clusterSeed: number;
-  /** The only machine whose disk may damage or lose acknowledged data. */
+  /** The machine that disk faults aim at first. */
   readonly unlucky: string;
   readonly topics: readonly SimTopic[];
-  /** With the number of its random stream. */
-  readonly faults: readonly { readonly fault: Fault; readonly number: number }[];
+  readonly faults: readonly { readonly fault: Fault; readonly random: Prng }[];
   readonly operations: readonly string[];
   readonly features: readonly Feature[];
   readonly inProcess: readonly InProcessKind[];
   readonly coordinated: readonly CoordinatedKind[];
   readonly workloads: readonly { readonly workload: Workload; readonly random: Prng }[];
   readonly levels: LevelPlan;
+  /** The random stream for growing the cluster from one node; undefined: all nodes found it. */
+  readonly growth: Prng | undefined;
   readonly chaosMs: number;
   /**
    * The random stream for interrupting a membership change at the end of the faults; undefined: none is interrupted.
@@ -132,7 +133,13 @@ export class Plan {
       return faults.filter(() => stream.chance(chance));
     })
       .concat(lasting.chance(shape.lastingFaultChance ?? 0.1) ? lasting.pick(LASTING_FAULTS) : [])
-      .map((fault, number) => ({ fault, number }))
+      .map((fault, number) => ({ fault, random: new Prng(seed * 64 + number) }))
+      .concat(
+        [...NAMED_FAULTS].flatMap(([fault, chance]) => {
+          const stream = namedStream(seed, fault.name);
+          return stream.chance(chance) ? { fault, random: stream } : [];
+        }),
+      )
       .filter(({ fault }) => !without.includes(fault.name))
       // Leases need clocks with a bounded drift.
       .filter(({ fault }) => fault.name !== 'clock-drift' || !features.includes('leases'));
@@ -157,8 +164,15 @@ export class Plan {
     this.chaosMs = options.chaosMs ?? chaosMs;
     this.paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
     this.clusterSeed = random.below(2 ** 31);
+    const levelNeeds = this.workloads.map(({ workload }) => workload);
+    this.levels = planLevels(namedStream(seed, 'levels'), nodeIds, levelNeeds, without);
+    const growth = namedStream(seed, 'single-founder');
+    // The other kinds of levels need several founders.
+    const mayGrow = this.levels.kinds.every((kind) => kind === 'upgrade') && !without.includes('single-founder');
+    this.growth = mayGrow && growth.chance(0.25) ? growth : undefined;
     this.cluster = {
       nodeIds,
+      hasSingleFounder: this.growth !== undefined,
       zones: shape.zones,
       broker: {
         ...brokerOptions(random),
@@ -173,8 +187,6 @@ export class Plan {
       flushMs: random.pick([0.3, 2, 8]),
     };
     this.unlucky = random.pick(nodeIds);
-    const levelNeeds = this.workloads.map(({ workload }) => workload);
-    this.levels = planLevels(namedStream(seed, 'levels'), nodeIds, levelNeeds, without);
   }
 
   /** The kinds of this run that can be left out. */
@@ -184,7 +196,7 @@ export class Plan {
     const packing = this.cluster.broker?.packAfterMs === undefined ? [] : ['packing'];
     const interruption = this.interruption === undefined ? [] : ['interrupted-change'];
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
-    const features = [...this.features, ...this.levels.kinds];
+    const features = [...this.features, ...this.levels.kinds, ...(this.growth === undefined ? [] : ['single-founder'])];
     return [...faults, ...this.operations, ...features, ...clients, ...compaction, ...packing, ...interruption];
   }
 }

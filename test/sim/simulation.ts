@@ -35,7 +35,7 @@ import { foundCluster } from './levels/founding.ts';
 import { Upgrade } from './levels/upgrade.ts';
 import { dropsTombstones } from './node-features.ts';
 import { interruptedCatchUps } from './oracle/interrupted-catch-ups.ts';
-import { Plan, type PlanOptions } from './plan.ts';
+import { namedStream, Plan, type PlanOptions } from './plan.ts';
 import { KeyOracle } from './queues/key-oracle.ts';
 import { LetterOracle } from './queues/letter-oracle.ts';
 import { QueueOracle } from './queues/queue-oracle.ts';
@@ -130,6 +130,7 @@ class Simulation {
   );
   readonly #doubts = new Doubts({
     cluster: () => this.#cluster,
+    harm: () => this.#harm,
     view: () => this.view,
     fail: (error) => this.#failed(error),
   });
@@ -165,6 +166,7 @@ class Simulation {
         logged: this.#logged,
         kinds: plan.kinds,
         view: () => this.view,
+        isIntact: (group) => this.#isIntact(group),
         newClient: (name, change) => this.#newClient(name, random, change),
         fail: (error) => this.#failed(error),
       }),
@@ -196,8 +198,15 @@ class Simulation {
     };
     this.#harm = new Harm(plan.unlucky, this.view, (node) => this.#cluster.nodes.has(node));
     this.#cluster.mayLosePower = (node) => !node.faults.hasIgnoredFlush || this.#harm.isRedundant(node.id);
+    this.#cluster.onLostFlushes = ({ id }) => this.#harm.noteSilentLoss(id);
     // In a group of fewer than three replicas, the loss of one could lose the data.
-    this.#machines = machinesOf(this.#cluster, this.#harm, this.view, !plan.operations.includes('create-topics'));
+    this.#machines = machinesOf(
+      this.#cluster,
+      this.#harm,
+      this.view,
+      !plan.operations.includes('create-topics'),
+      namedStream(options.seed, 'identity'),
+    );
     const fail = (violation: Violation): void => this.#failed(violation);
     this.#damageReports = new DamageReports({ cluster: this.#cluster, harm: this.#harm, view: this.view, fail });
     const recorder = new Recorder();
@@ -222,6 +231,7 @@ class Simulation {
     foundCluster({
       cluster: this.#cluster,
       plan: this.#plan.levels,
+      growth: this.#plan.growth,
       isReady: (nodes) => this.#isReady(nodes),
       until: (condition, what) => {
         if (!condition() && !this.#runUntil(condition, START_MS)) this.#until(condition, what, STEP_MS);
@@ -231,8 +241,7 @@ class Simulation {
     this.#prepareWorkloads();
     this.#startClients();
     this.#isChaos = true;
-    for (const { fault, number } of this.#plan.faults)
-      this.#schedule(fault, new Prng(this.#options.seed * 64 + number));
+    for (const { fault, random } of this.#plan.faults) this.#schedule(fault, random);
     this.#runFor(this.#plan.chaosMs);
     this.#isChaos = false;
     this.#trace(() => 'the faults have ended');
@@ -341,8 +350,16 @@ class Simulation {
       paceMs,
       hasLeases: this.#plan.features.includes('leases'),
       mayTrim: (group) => this.#mayTrim(this.view.catalog.topicOfGroup(group)?.name ?? ''),
-      mayVoteOut: () => !this.#cluster.node(this.#harm.unlucky).faults.mayLackData,
+      mayVoteOut: (group) => this.#isIntact(group),
     });
+  }
+
+  #isIntact(group: number): boolean {
+    return this.#harm.damagedNodes(group).length === 0;
+  }
+
+  #isDamaged(node: string): boolean {
+    return this.#harm.damagedGroups(node).length > 0;
   }
 
   /** Whether no oracle needs the records of this topic. Workloads keep state in records, also in internal topics. */
@@ -424,12 +441,12 @@ class Simulation {
     const ids = [...this.#cluster.nodes.keys()];
     const majority = Math.floor(ids.length / 2) + 1;
     // The other nodes may hold the only good copies of damaged data, so the majority must not need a damaged disk.
-    const isSpared = (id: string): boolean => this.#cluster.node(id).faults.isUnreliable;
+    const isEnough = ids.filter((id) => !this.#isDamaged(id)).length >= majority;
     const healed = ids
-      .map((id) => ({ id, draw: isSpared(id) ? 1 : this.#plan.random.next() }))
+      .map((id) => ({ id, draw: this.#isDamaged(id) ? 1 : this.#plan.random.next() }))
       .sort((a, b) => a.draw - b.draw)
       // During a membership change, a majority of the machines may be no majority of the voters.
-      .slice(0, this.#plan.random.chance(0.5) && !this.#machines.isChanging ? majority : ids.length)
+      .slice(0, this.#plan.random.chance(0.5) && isEnough && !this.#machines.isChanging ? majority : ids.length)
       .map(({ id }) => id);
     this.#trace(() => `healing ${healed}`);
     this.#healNodes(healed);
@@ -448,6 +465,7 @@ class Simulation {
       random,
       catalog,
       groups: [catalog, ...topics.flatMap(({ name }) => this.#groupOf(name) ?? [])],
+      isDamaged: (node) => this.#isDamaged(node),
       begin: () => {
         this.#directChanges?.change();
         return this.#directChanges !== undefined || this.#machines.isChanging;
@@ -523,16 +541,15 @@ class Simulation {
   #isReady(ids: readonly string[]): boolean {
     return ids.every((id) => {
       const { broker } = this.#cluster.node(id);
-      const mayWait = id === this.#harm.unlucky && this.#damageReports.lost().length > 0;
+      const mayWait = this.#damageReports.lost(id).length > 0;
       return broker?.api.readiness().every(({ isOk, name }) => isOk || (name === 'logs' && mayWait)) === true;
     });
   }
 
   #isConverged(): boolean {
-    const lost = this.#damageReports.lost();
     return isConverged(this.view.groups.values(), {
       exists: (node) => this.#cluster.nodes.has(node),
-      mayDiffer: (node, group) => node === this.#harm.unlucky && lost.includes(group),
+      mayDiffer: (node, group) => this.#damageReports.lost(node).includes(group),
     });
   }
 
@@ -542,7 +559,7 @@ class Simulation {
       const group = this.#groupOf(name)?.id;
       if (compaction === undefined || group === undefined) return [];
       const mayBeStuck = (id: string, isDamaged: boolean): boolean =>
-        id === this.#harm.unlucky && (isDamaged || this.#damageReports.lost().includes(group));
+        this.#isDamaged(id) && (isDamaged || this.#damageReports.lost(id).includes(group));
       return [{ group, compaction, mayBeStuck }];
     });
     const isDone = (): boolean => groups.every((group) => isCompacted(this.#cluster, group));
@@ -561,8 +578,8 @@ class Simulation {
 
   #checkReplicas(): void {
     let isDone = false;
-    const isLost = (node: string): boolean => node === this.#harm.unlucky && this.#damageReports.lost().length > 0;
-    const isDamaged = (node: string): boolean => this.#cluster.node(node).faults.isDamaged;
+    const isLost = (node: string): boolean => this.#damageReports.lost(node).length > 0;
+    const isDamaged = (node: string): boolean => this.#cluster.node(node).faults.isDamaged && this.#isDamaged(node);
     compareReplicas(this.#cluster, this.#plan.topics, this.#world.recorder, isLost, isDamaged).then(
       () => {
         isDone = true;
@@ -584,6 +601,7 @@ class Simulation {
       ...this.#effects,
       ...this.#world.done,
       ...this.#doubts.effects,
+      ...this.#harm.effects,
       ...effectsOf(this.view),
       ...effectsOn(this.#cluster),
       'record compacted': compacted,

@@ -3,7 +3,7 @@
  * of the run takes part, so the oracles of the other workloads check queues, streams and delayed records on the move.
  */
 import { hasWork } from '../../../src/broker/balancing/survey.ts';
-import { isInternalName, replicasWanted } from '../../../src/machines/index.ts';
+import { CATALOG_GROUP, isInternalName, replicasWanted } from '../../../src/machines/index.ts';
 import type { FieldsOf, OperationName } from '../../../src/protocol/index.ts';
 import { failure, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
@@ -15,6 +15,8 @@ const NAME = 'balancing';
 /** A topic of one or two replicas, in which no majority covers a mistake. */
 const SMALL = 'wandering';
 const SETTLE_MS = 60_000;
+/** No fault delays a request for this long on its way into the catalog's log. */
+const IN_FLIGHT_MS = 3_000;
 
 export const BALANCING: Workload = {
   name: NAME,
@@ -23,10 +25,10 @@ export const BALANCING: Workload = {
   excludes: ['direct-changes'],
   settleMs: 2 * SETTLE_MS,
   shape: (random) => ({ nodesMin: 4, zones: random.pick([0, 0, 2, 3]), chaosMsMin: 6_000 }),
-  create({ random, kinds, view }) {
+  create({ random, kinds, view, isIntact }) {
     const oracle = new MoveOracle(view);
     const run = async (it: SimClient): Promise<void> => {
-      const operator = new Operator(it, oracle, view(), kinds.includes('member-changes'));
+      const operator = new Operator(it, oracle, view(), kinds.includes('member-changes'), isIntact);
       // Without an operator, zones and a raised feature level must move nothing.
       if (random.chance(0.9)) await operator.work();
       await it.waitFor(() => it.world.isOver, Number.POSITIVE_INFINITY);
@@ -44,10 +46,18 @@ class Operator {
   readonly #hasMemberChanges: boolean;
   /** By group: the node that its last move left. */
   readonly #left = new Map<number, string>();
-  /** The topics that were asked to go from three replicas to two, with the number of unconfirmed requests. */
-  readonly #reduced = new Map<string, number>();
+  /** The topics that were asked to go from three replicas to two, with the times of the requests in flight. */
+  readonly #reduced = new Map<string, Set<number>>();
+  readonly #isIntact: (group: number) => boolean;
 
-  constructor(it: SimClient, oracle: MoveOracle, view: View, hasMemberChanges: boolean) {
+  constructor(
+    it: SimClient,
+    oracle: MoveOracle,
+    view: View,
+    hasMemberChanges: boolean,
+    isIntact: (group: number) => boolean,
+  ) {
+    this.#isIntact = isIntact;
     this.#it = it;
     this.#oracle = oracle;
     this.#view = view;
@@ -73,6 +83,7 @@ class Operator {
       ...(random.chance(0.6) ? [() => this.#changeBetweenThreeAndTwo()] : []),
     ];
     while (!world.isHealed) {
+      this.#endReductions();
       random.pick(acts)();
       await this.#it.sleep(20 + random.below(250));
     }
@@ -127,29 +138,41 @@ class Operator {
 
   /** Reduces a topic of another client, whose oracle then checks its records, or restores its third replica. */
   #changeBetweenThreeAndTwo(): void {
-    const { random, world } = this.#it;
+    const { random, process } = this.#it;
     const topic = random.pick(
       this.#view.catalog.topics().filter(({ name }) => !isInternalName(name) && name !== SMALL),
     );
     const { name, partitions } = topic;
     if (replicasWanted(partitions[0]!, topic) !== 3) {
-      if (this.#reduced.get(name) === 0) for (const { groupId } of partitions) this.#endReduction(groupId);
       if (this.#reduced.has(name)) this.#ask('setReplicas', { topic: name, replicas: 3 });
       return;
     }
     // One of two replicas that has lost its log cannot rejoin, because the other one is no majority.
-    if ([...world.cluster.nodes.values()].some(({ faults }) => faults.mayLackData)) return;
+    if (!partitions.every(({ groupId }) => this.#isIntact(groupId))) return;
     for (const { groupId } of partitions) this.#view.reducedGroups.add(groupId);
-    const count = (change: number): void => void this.#reduced.set(name, (this.#reduced.get(name) ?? 0) + change);
-    count(1);
-    this.#ask('reduceReplicas', { topic: name, replicas: 2, force: true }, () => count(-1));
+    const { nowMs } = process.scheduler;
+    const requests = this.#reduced.get(name) ?? new Set();
+    this.#reduced.set(name, requests.add(nowMs));
+    this.#ask('reduceReplicas', { topic: name, replicas: 2, force: true }, () => requests.delete(nowMs));
   }
 
-  /** Once a group has two voters, its membership alone decides when damage may resume. */
-  #endReduction(groupId: number): void {
-    const replicas = [...(this.#view.groups.get(groupId)?.replicas.values() ?? [])];
-    if (replicas.some(({ membership }) => membership?.voters.length === 2 && membership.votersOutgoing.length === 0))
-      this.#view.reducedGroups.delete(groupId);
+  /** Damage resumes once no request is in flight, and the catalogs of all nodes agree that three replicas stay. */
+  #endReductions(): void {
+    const { groups, reducedGroups } = this.#view;
+    const { replicas, commit } = groups.get(CATALOG_GROUP)!;
+    const isAgreed = [...replicas.values()].every(
+      (one) => one.commit === commit && one.observed.log.lastIndex === commit,
+    );
+    if (reducedGroups.size === 0 || !isAgreed) return;
+    const { catalog } = this.#view;
+    for (const [name, requests] of this.#reduced) {
+      const topic = catalog.topic(name);
+      if (topic === undefined || this.#it.process.scheduler.nowMs < Math.max(...requests) + IN_FLIGHT_MS) continue;
+      for (const placed of topic.partitions) {
+        const isDropping = placed.move !== undefined && placed.move.to === undefined;
+        if (replicasWanted(placed, topic) >= 3 && !isDropping) reducedGroups.delete(placed.groupId);
+      }
+    }
   }
 
   /** Asks any node in its own process, and does not wait: requests overlap, as those of several operators would. */

@@ -1,5 +1,5 @@
 /** Topics are recreated and switched to streams, queues change and users lose permissions, during a lasting fault. */
-import { FAULT_GENERATIONS } from '../faults/all.ts';
+import { FAULTS } from '../faults/all.ts';
 import { Anomalies } from '../workloads/anomalies.ts';
 import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
 import { NodeCalls } from './node-calls.ts';
@@ -22,7 +22,7 @@ export const CATALOG_WORKLOADS: readonly Workload[] = [
   {
     name: 'calm-catalog',
     chance: 0.03,
-    excludes: [...FAULT_GENERATIONS.flat().map(({ name }) => name), 'member-changes', 'direct-changes'],
+    excludes: [...FAULTS.map(({ name }) => name), 'member-changes', 'direct-changes'],
     preparedLevel: USERS_LEVEL,
     shape: () => ({ chaosMsMin: 11_000, lastingFaultChance: 1 }),
     create: (context) => changeCatalog(context, SCENARIOS, !DISRUPTIVE.some((name) => context.kinds.includes(name))),

@@ -20,11 +20,11 @@ const LOOK_MS = 6;
 export class DirectChanges {
   readonly #context: InProcess;
   /** False while only one machine may hold a good copy: no voter is removed then. */
-  readonly #mayVoteOut: () => boolean;
+  readonly #mayVoteOut: (group: number) => boolean;
   /** The nodes that were seen with a replica, by group. */
   readonly #hosts = new Map<number, Set<string>>();
 
-  constructor(context: InProcess, mayVoteOut: () => boolean) {
+  constructor(context: InProcess, mayVoteOut: (group: number) => boolean) {
     this.#context = context;
     this.#mayVoteOut = mayVoteOut;
   }
@@ -73,7 +73,7 @@ export class DirectChanges {
   #change(topic: GroupTopic, replica: LocalReplica, changes: number): void {
     const hosts = this.#hostsOf(topic);
     if (hosts === undefined) return;
-    const targets = Array.from({ length: changes }, () => this.#target(hosts));
+    const targets = Array.from({ length: changes }, () => this.#target(topic, hosts));
     inProcessOf(replica, () => {
       for (const target of targets) {
         if (replica.partition.membership.change(target).kind === 'begun') count(this.#context, 'direct change');
@@ -82,9 +82,9 @@ export class DirectChanges {
     });
   }
 
-  #target(hosts: readonly string[]): MembershipTarget {
+  #target({ group }: GroupTopic, hosts: readonly string[]): MembershipTarget {
     const { random } = this.#context;
-    if (!this.#mayVoteOut() || random.chance(0.4)) return { voters: hosts, learners: [] };
+    if (!this.#mayVoteOut(group) || random.chance(0.4)) return { voters: hosts, learners: [] };
     const first = random.pick(hosts);
     const voters = hosts.filter((host) => host === first || random.chance(0.5));
     const learners = hosts.filter((host) => !voters.includes(host) && random.chance(0.5));

@@ -22,7 +22,7 @@ export interface InProcessOptions {
   readonly paceMs: number;
   readonly hasLeases: boolean;
   /** See DirectChanges. */
-  mayVoteOut(): boolean;
+  mayVoteOut(group: number): boolean;
   /** Whether records of this group may be lost to a trim. */
   mayTrim(groupId: number): boolean;
 }

@@ -3,6 +3,8 @@
  * one first, so that there are too few for some time. Some are drained before. It repeats each request until the change
  * is done: if the cluster cannot finish a change, the run fails.
  */
+import type { Prng } from '../../raft/support/prng.ts';
+import { destroyIdentity } from '../faults/file-faults.ts';
 import type { Harm } from '../faults/harm.ts';
 import type { View } from '../invariants/view.ts';
 import type { SimCluster } from '../world/cluster.ts';
@@ -13,8 +15,8 @@ import { failure, type SimClient } from './client-world.ts';
 export interface Machines {
   /** Starts a new machine with an empty disk and returns its id. */
   addMachine(): string;
-  /** Removes a machine and its disk while it is a member. */
-  lose(id: string): void;
+  /** Stops a member for good, by destroying the identity on its disk. */
+  lose(id: string): Promise<void>;
   /** Removes a machine that has left the cluster, unless it is lost already. */
   removeMachine(id: string): void;
   /** Machines that may be removed. */
@@ -31,11 +33,14 @@ export interface Machines {
   isChanging: boolean;
 }
 
-export function machinesOf(cluster: SimCluster, harm: Harm, view: View, mayLose: boolean): Machines {
+export function machinesOf(cluster: SimCluster, harm: Harm, view: View, mayLose: boolean, random: Prng): Machines {
   return {
     isChanging: false,
     addMachine: () => cluster.addMachine(),
-    lose: (id) => cluster.lose(id),
+    lose: (id) => {
+      cluster.lose(id);
+      return destroyIdentity(cluster.node(id), random);
+    },
     removeMachine: (id) => {
       cluster.removeMachine(id);
       harm.isShrinkingToTwo = false;
@@ -44,19 +49,16 @@ export function machinesOf(cluster: SimCluster, harm: Harm, view: View, mayLose:
     // neither be repaired nor rejoin. One that finds a forged entry cannot rejoin with a single peer either.
     beginShrinking: () => {
       if (cluster.nodes.size > 3) return true;
-      const { mayHaveLatentDamage, hasForgedEntry } = cluster.node(harm.unlucky).faults;
-      harm.isShrinkingToTwo = !mayHaveLatentDamage && !hasForgedEntry;
+      harm.isShrinkingToTwo = ![...cluster.nodes.values()].some(
+        ({ id, faults }) => (faults.mayHaveLatentDamage || faults.hasForgedEntry) && harm.damagedGroups(id).length > 0,
+      );
       return harm.isShrinkingToTwo;
     },
-    // The unlucky machine stays for the whole run.
+    // Disk faults keep a target. They may move to a machine that is leaving, or away from a damaged one.
     removable: () => [...cluster.nodes.keys()].filter((id) => id !== harm.unlucky),
-    // The unlucky machine may lack acknowledged data, so its replica does not count. No machine is lost while others
-    // are kept down.
+    // No machine is lost while others are kept down.
     canBeLost: (id) =>
-      mayLose &&
-      [...cluster.nodes.values()].every(({ isKeptDown }) => !isKeptDown) &&
-      !cluster.node(harm.unlucky).faults.mayLackData &&
-      harm.isSpare(id),
+      mayLose && [...cluster.nodes.values()].every(({ isKeptDown }) => !isKeptDown) && harm.isSpare(id),
     states: () =>
       [...cluster.running()].map(
         ({ broker }) => new Map(broker.api.cluster().nodes.map(({ id, state }) => [id, state])),
@@ -113,7 +115,7 @@ async function removeOne(
   if (random.chance(0.3)) await drain(it, leaver);
   if (random.chance(0.5)) {
     const isLost = machines.canBeLost(leaver);
-    if (isLost) machines.lose(leaver);
+    if (isLost) await machines.lose(leaver);
     await repeat(it, () => sdk.admin.replaceNode(leaver, newcomer), hasLeft);
     count(it, isLost ? 'lost member replaced' : 'member replaced');
   } else {

@@ -14,6 +14,7 @@ const TRIES_MAX = 40;
 export interface InterruptParts {
   readonly cluster: SimCluster;
   readonly random: Prng;
+  isDamaged(node: string): boolean;
   readonly catalog: GroupView;
   /** The groups whose changes may be interrupted. */
   readonly groups: readonly GroupView[];
@@ -39,7 +40,7 @@ export function interruptChange(
   if (!isInTheMiddle(group)) return undefined;
   const ids = [...cluster.nodes.keys()];
   // The other machines may hold the only good copies of damaged data.
-  const sound = ids.filter((id) => !cluster.node(id).faults.isUnreliable);
+  const sound = ids.filter((id) => !parts.isDamaged(id));
   const left = fewestFor(group === catalog ? [catalog] : [catalog, group], sound, random);
   if (left === undefined) return undefined;
   for (const id of ids) if (!left.includes(id)) cluster.keepDown(id);

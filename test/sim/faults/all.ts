@@ -1,10 +1,12 @@
 import { DISK_FAULTS } from './disk-faults.ts';
 import { END_FAULTS } from './end-faults.ts';
 import type { Fault } from './fault.ts';
+import { FILE_FAULTS } from './file-faults.ts';
 import { FORGED_ENTRIES } from './forged-entries.ts';
 import { LEADER_FAULTS, WRITING_LEADER_FAULTS } from './leader-faults.ts';
 import { NETWORK_FAULTS } from './network-faults.ts';
 import { PROCESS_FAULTS } from './process-faults.ts';
+import { MOVING_DAMAGE } from './repairs.ts';
 import { REPLICA_FAULTS } from './replica-faults.ts';
 
 /**
@@ -19,3 +21,11 @@ export const FAULT_GENERATIONS: readonly (readonly Fault[])[] = [
   WRITING_LEADER_FAULTS,
   END_FAULTS,
 ];
+
+/** Faults whose random streams depend only on their names, with the share of the seeds that have each. */
+export const NAMED_FAULTS: ReadonlyMap<Fault, number> = new Map([
+  [MOVING_DAMAGE, 0.5],
+  ...FILE_FAULTS.map((fault) => [fault, 0.15] as const),
+]);
+
+export const FAULTS: readonly Fault[] = [...FAULT_GENERATIONS.flat(), ...NAMED_FAULTS.keys()];

@@ -38,7 +38,7 @@ export const FORGED_ENTRIES: readonly Fault[] = [
       const lateMs = random.below(LATE_MS_MAX);
       for (const other of nodeIds) if (other !== unlucky) cluster.network.stall(other, unlucky, lateMs);
       const attempt = (from: string, to: string, group: number, bytes: Uint8Array): Uint8Array => {
-        if (to !== unlucky || isTransferMessage(bytes) || !harm.mayForgeEntry(group)) return bytes;
+        if (to !== harm.unlucky || isTransferMessage(bytes) || !harm.mayForgeEntry(group)) return bytes;
         // Messages that arrive while the log is opened are processed later, when its state may be another one.
         if (cluster.node(to).partitions.get(group)?.isClosed !== false) return bytes;
         const { message, entries, previousChain } = decodePeerMessage(bytes, from, to);

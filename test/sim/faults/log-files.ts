@@ -7,8 +7,10 @@ import { segmentIdOf, segmentPath } from '../../../storage/log/stored-segment.ts
 import { decodeWitness, WITNESS_NAME } from '../../../storage/log/witness.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { spoil } from '../../support/spoil.ts';
-import type { SimNode } from '../world/cluster.ts';
+import { DATA_PATH, type SimNode } from '../world/cluster.ts';
 import type { Harm } from './harm.ts';
+
+export const IDENTITY_PATH: string = `${DATA_PATH}/identity`;
 
 function groupOf(path: string): number {
   return Number(/\/(\d{10})\b/.exec(path)?.[1]);
@@ -28,7 +30,7 @@ export function groupFiles({ disk }: SimNode, groups: readonly number[]): string
 }
 
 /** The path of the witness, unless it is missing or empty. */
-function witnessFile({ disk }: SimNode): string | undefined {
+export function witnessFile({ disk }: SimNode): string | undefined {
   return disk.files().find((path) => path.endsWith(`/${WITNESS_NAME}`) && disk.peek(path).length > 0);
 }
 
@@ -83,16 +85,23 @@ export function deleteFile(harm: Harm, node: SimNode, path: string): void {
   node.disk.lose(path);
 }
 
-/** Damages one copy of the identity, if both are intact. */
-export function damageIdentity({ disk, faults }: SimNode, random: Prng): void {
-  const path = disk.files().find((file) => file.endsWith('/identity'));
-  if (path === undefined) return;
-  const bytes = disk.peek(path);
-  const copies = [bytes.subarray(0, bytes.length / 2), bytes.subarray(bytes.length / 2)] as const;
-  if (Buffer.compare(...copies) !== 0) return;
-  faults.isDamaged = true;
-  spoil(random.pick(copies), random);
-  disk.damage(path, () => bytes);
+function copiesOf(bytes: Uint8Array): [Uint8Array, Uint8Array] {
+  return [bytes.subarray(0, bytes.length / 2), bytes.subarray(bytes.length / 2)];
+}
+
+export function isIdentityWhole({ disk }: SimNode): boolean {
+  if (!disk.files().includes(IDENTITY_PATH) || !disk.isReadable(IDENTITY_PATH)) return false;
+  return Buffer.compare(...copiesOf(disk.peek(IDENTITY_PATH))) === 0;
+}
+
+/** Damages one copy of the identity, if both are intact. Losing both loses the machine: see destroyIdentity(). */
+export function damageIdentity(node: SimNode, random: Prng): void {
+  if (!isIdentityWhole(node)) return;
+  node.faults.isDamaged = true;
+  node.disk.damage(IDENTITY_PATH, (bytes) => {
+    spoil(random.pick(copiesOf(bytes)), random);
+    return bytes;
+  });
 }
 
 export function damageWitness(node: SimNode, random: Prng): void {

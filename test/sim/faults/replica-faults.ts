@@ -59,6 +59,7 @@ export const REPLICA_FAULTS: readonly Fault[] = [
         }
         cluster.restart(node.id, 'kill', awhile(random));
         node.faults.hasLostFlushedData = true;
+        harm.noteSilentLoss(node.id);
         cluster.restoreOldDisk(node.id, copy);
       };
       later(50 + random.below(COPY_AGE_MS_MAX), check);

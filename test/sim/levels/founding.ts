@@ -1,12 +1,19 @@
 /** Founds the cluster of a run, with crashes in some seeds, and checks the feature level at which it starts. */
 import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
+import type { Prng } from '../../raft/support/prng.ts';
+import { failure } from '../clients/client-world.ts';
 import { Violation } from '../invariants/view.ts';
 import type { SimCluster } from '../world/cluster.ts';
+import { peerAddressOf } from '../world/peer-network.ts';
 import type { LevelPlan } from './plan.ts';
+
+const RETRY_MS = 200;
 
 export interface FoundingParts {
   readonly cluster: SimCluster;
   readonly plan: LevelPlan;
+  /** See Plan.growth. */
+  readonly growth: Prng | undefined;
   isReady(ids: readonly string[]): boolean;
   /** Runs until the event after which the condition holds. @throws if it does not hold in time. */
   until(condition: () => boolean, what: string): void;
@@ -20,7 +27,34 @@ export function foundCluster(parts: FoundingParts): void {
   else cluster.nodeOptions.set(holder, { featureLevelMax: initialLevel });
   for (const id of ids) cluster.boot(id);
   if (kinds.includes('interrupted-founding')) interrupt(parts, ids);
+  if (parts.growth !== undefined) grow(parts, ids, parts.growth);
   expectStart(parts, ids);
+}
+
+/** Adds the other nodes to the first, one by one, with a power cut during some of these changes. */
+function grow(parts: FoundingParts, ids: readonly string[], random: Prng): void {
+  const { cluster, until } = parts;
+  const { scheduler } = cluster;
+  const founder = cluster.node(ids[0]!);
+  expectStart(parts, [founder.id]);
+  for (const id of ids.slice(1)) {
+    const isMember = (): boolean =>
+      founder.broker?.api.cluster().nodes.some((node) => node.id === id && node.state === 'member') === true;
+    const add = (): void => {
+      if (isAdded) return;
+      const { process, broker } = founder;
+      const fields = { id, peerAddress: peerAddressOf(id) };
+      process?.in(0, 'client', () => void broker?.api.run('addNode', fields).catch(failure));
+      scheduler.in(RETRY_MS, 'world', undefined, add);
+    };
+    let isAdded = false;
+    add();
+    const cutAtMs = scheduler.nowMs + random.below(random.pick([50, 300]));
+    until(() => scheduler.nowMs >= cutAtMs, 'the crash is due');
+    if (random.chance(0.5)) cluster.restart(random.pick([founder.id, id]), 'power', 10);
+    until(isMember, `${id} is a member`);
+    isAdded = true;
+  }
 }
 
 /** Once two founders have entry 1, one node stays down and the others may lose power. They must start without it. */

@@ -42,6 +42,8 @@ export interface WorkloadContext {
   readonly kinds: readonly string[];
   /** Not available while create() runs. */
   view(): View;
+  /** Whether no replica of this group has unrepaired damage. */
+  isIntact(group: number): boolean;
   /** Starts another client process, which the workload has to close or end. */
   newClient(name: string, change?: PlatformChange): SimClient;
   /** Ends the run with this error. For callbacks whose errors the client library would catch. */

@@ -72,6 +72,8 @@ export interface ClusterSettings {
   /** With several clusters in a run: the name of the process in which this one dials its links and starts nodes. */
   readonly name?: string;
   readonly nodeIds: readonly string[];
+  /** The first node founds the cluster alone, with no peers in its configuration. The others wait to be added. */
+  readonly hasSingleFounder?: boolean;
   /** The nodes are assigned to so many zones in turn. Absent or 0: they have none. */
   readonly zones?: number | undefined;
   readonly broker: Partial<BrokerOptions>;
@@ -98,6 +100,8 @@ export class SimCluster {
   forge: ((from: string, to: string, groupId: number, bytes: Uint8Array) => Uint8Array) | undefined;
   /** Whether this machine may lose its unflushed data now; otherwise a power cut only kills its process. */
   mayLosePower: (node: SimNode) => boolean = () => true;
+  /** Called when a power cut removes data that was reported as flushed. */
+  onLostFlushes: (node: SimNode) => void = () => undefined;
   /** Options that an operator has changed during the run. A node gets them at its next start. */
   reconfigured: Partial<BrokerOptions> = {};
   /** Options of single nodes, which take effect in the same way. */
@@ -133,6 +137,7 @@ export class SimCluster {
       blockedUntilMs: (from, to) => network.blockedUntilMs(from, to),
     });
     for (const id of settings.nodeIds) this.#addMachine(id, settings.nodeIds);
+    if (settings.hasSingleFounder) this.node(settings.nodeIds[0]!).configured = settings.nodeIds.slice(0, 1);
     this.#dialLater();
   }
 
@@ -272,6 +277,7 @@ export class SimCluster {
     if (isPowerCut && node.faults.hasIgnoredFlush) {
       node.faults.hasIgnoredFlush = false;
       node.faults.hasLostFlushedData = true;
+      this.onLostFlushes(node);
     }
     node.disk = isPowerCut ? disk.afterCrash(this.#random.below(2 ** 31), options) : disk.afterKill(options);
     node.disk.capacityBytes = disk.capacityBytes;
@@ -414,12 +420,12 @@ export class SimCluster {
   }
 
   #brokerOptions(id: string): BrokerOptions {
-    const { zones = 0 } = this.#settings;
+    const { zones = 0, nodeIds, hasSingleFounder } = this.#settings;
     return {
       nodeId: id,
       zone: zones === 0 ? undefined : `z${Number(id.slice(1)) % zones}`,
-      nodeIds: [...new Set([...this.#settings.nodeIds, id])],
-      bootstrap: this.#settings.nodeIds.includes(id),
+      nodeIds: [...new Set([...(hasSingleFounder ? this.node(id).configured : nodeIds), id])],
+      bootstrap: hasSingleFounder ? id === nodeIds[0] : nodeIds.includes(id),
       version: '0.0.0-sim',
       clientUrl: `ws://${id}/v1/ws`,
       peerAddress: peerAddressOf(id),

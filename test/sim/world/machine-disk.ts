@@ -27,7 +27,6 @@ export interface DiskFaults {
   /** Duration of the next read, ms; 0: it returns at once. */
   readMs(): number;
   resultOf(call: DurableCall, path: string): DurableResult;
-  failsRead(path: string): boolean;
   /** Counts a write on the main thread. */
   blocked(result: DurableResult): void;
 }
@@ -52,14 +51,9 @@ export class MachineDisk extends WrappedDisk {
     if (result !== 'lie') await super.syncDirectory(path);
   }
 
-  read(file: File, path: string, position: number, into: Uint8Array): Promise<number> {
+  read(file: File, position: number, into: Uint8Array): Promise<number> {
     const ms = this.#faults.readMs();
-    if (ms > 0) return this.#after(ms).then(() => this.#readNow(file, path, position, into));
-    return this.#readNow(file, path, position, into);
-  }
-
-  #readNow(file: File, path: string, position: number, into: Uint8Array): Promise<number> {
-    return this.#faults.failsRead(path) ? Promise.reject(ioError('read', path)) : file.read(position, into);
+    return ms > 0 ? this.#after(ms).then(() => file.read(position, into)) : file.read(position, into);
   }
 
   async writeDurable(
@@ -112,7 +106,7 @@ class MachineFile extends WrappedFile {
   }
 
   override read(position: number, into: Uint8Array): Promise<number> {
-    return this.#disk.read(this.below, this.#path, position, into);
+    return this.#disk.read(this.below, position, into);
   }
 
   override writeDurable(position: number, chunks: readonly Uint8Array[], thread?: WriteThread): Promise<void> {

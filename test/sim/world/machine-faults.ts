@@ -8,7 +8,7 @@ const TORN_SHARE = 0.3;
 /** After an injected error, the process may end for this long. */
 const EXPECTED_MS = 5_000;
 
-type Effect = Exclude<DurableResult, 'done'> | 'slow' | 'read-EIO' | 'inline' | 'inline never';
+type Effect = Exclude<DurableResult, 'done'> | 'slow' | 'inline' | 'inline never';
 
 export class MachineFaults implements DiskFaults {
   readonly #scheduler: Scheduler;
@@ -28,8 +28,6 @@ export class MachineFaults implements DiskFaults {
   isHanging = false;
   /** How the next durable call fails. */
   nextFailure: 'EIO' | 'dropped' | 'short' | undefined;
-  /** The number of reads that fail from now on. */
-  readFailures = 0;
   wallSkewMs = 0;
   clockRate = 1;
   /** How often each fault occurred. */
@@ -41,7 +39,6 @@ export class MachineFaults implements DiskFaults {
     lie: 0,
     never: 0,
     slow: 0,
-    'read-EIO': 0,
     inline: 0,
     'inline never': 0,
   };
@@ -71,11 +68,6 @@ export class MachineFaults implements DiskFaults {
     );
   }
 
-  /** Whether data on the disk is or was wrong. */
-  get isUnreliable(): boolean {
-    return this.isDamaged || this.hasForgedEntry || this.hasLostFlushedData;
-  }
-
   durableMs(): number {
     const base = this.#flushMs * (0.2 + this.#random.next());
     if (this.slowMs === 0) return base;
@@ -103,14 +95,6 @@ export class MachineFaults implements DiskFaults {
     return this.#random.chance(TORN_SHARE) ? this.#counted('torn') : 'done';
   }
 
-  failsRead(_path: string): boolean {
-    if (this.readFailures === 0) return false;
-    this.readFailures -= 1;
-    this.effects['read-EIO'] += 1;
-    this.#failureExpectedUntilMs = this.#scheduler.nowMs + EXPECTED_MS;
-    return true;
-  }
-
   blocked(result: DurableResult): void {
     this.#counted(result === 'never' ? 'inline never' : 'inline');
   }
@@ -132,7 +116,6 @@ export class MachineFaults implements DiskFaults {
     this.ignoresFlushes = false;
     this.isHanging = false;
     this.nextFailure = undefined;
-    this.readFailures = 0;
     this.wallSkewMs = 0;
     this.clockRate = 1;
   }
