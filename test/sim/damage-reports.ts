@@ -3,6 +3,7 @@
  * are violations. It also acts as the operator who attends to a stopped partition (docs/operations.md).
  */
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
+import { LogError } from '../../src/protocol/index.ts';
 import { isStorageError } from '../../storage/index.ts';
 import type { Harm } from './faults/harm.ts';
 import { type View, Violation } from './invariants/view.ts';
@@ -76,6 +77,7 @@ export class DamageReports {
     const { cluster, fail } = this.#parts;
     const { faults, configured } = cluster.node(node);
     if (isStorageError(err, 'IO') && faults.mayFail) {
+      cluster.node(node).process?.in(OPERATOR_MS / 2, 'client', () => this.#expectForwarding(node, group));
       this.#restart(node, () => {
         // A restart does not help against an unreadable sector, so its file is moved out of the data directory.
         const { disk } = cluster.node(node);
@@ -94,6 +96,24 @@ export class DamageReports {
     } else if (isStorageError(err, 'CORRUPT') && (faults.isDamaged || faults.hasLostFlushedData)) {
       this.#stopped.add(`${node}/${group}`);
     } else fail(new Violation(`${node} stopped group ${group} without a fault: ${err}`));
+  }
+
+  /** A node with links to all its peers forwards the reads of its stopped replica. */
+  #expectForwarding(node: string, group: number): void {
+    const { cluster, view, harm, fail } = this.#parts;
+    const { catalog } = view;
+    const [topic, placed] = [catalog.topicOfGroup(group), catalog.partitionOf(group)];
+    if (topic === undefined || placed === undefined) return;
+    const isLinked = (): boolean => cluster.peers.node(node)?.list.every(({ isUp }) => isUp) === true;
+    if (`${harm.damagedNodes(group)}` !== node || placed.founders !== undefined || !isLinked()) return;
+    const where = { topic: { id: topic.id }, partition: placed.partition, start: { kind: 'earliest' } } as const;
+    cluster
+      .node(node)
+      .broker?.api.read({ ...where, bytesMax: 1, waitMs: 0, level: 'any' })
+      .catch((error: unknown) => {
+        if (!LogError.is(error)) throw error;
+        if (error.code === 'STORAGE_CORRUPT' && isLinked()) fail(new Violation(`${node} forwards no read: ${error}`));
+      });
   }
 
   #restart(node: string, whileDown: () => void): void {

@@ -2,9 +2,9 @@
  * Counts the doubts that crashes raise, and acts as the operator who runs `logdrive wal accept-end` when a partition
  * reports that it waits for a replica that will not return. While all its voters run, it must elect a leader by itself.
  */
-import { acceptEnd } from '../../storage/index.ts';
+import { acceptEnd, type Log } from '../../storage/index.ts';
 import type { Harm } from './faults/harm.ts';
-import { type Invariant, type View, Violation } from './invariants/view.ts';
+import { type GroupView, type Invariant, type ReplicaView, type View, Violation } from './invariants/view.ts';
 import { DATA_PATH, type SimCluster } from './world/cluster.ts';
 import type { LogLine } from './world/process.ts';
 
@@ -25,6 +25,8 @@ export class Doubts {
   readonly #counted = new Set<string>();
   /** The number of a node's crashes when it last opened a log, by node and group. */
   readonly #crashesAtOpen = new Map<string, number>();
+  /** Replicas whose end the operator has accepted, as their last process knew them. */
+  readonly #accepted = new WeakSet<ReplicaView>();
   readonly #watched = new Set<number>();
 
   constructor(parts: DoubtsParts) {
@@ -36,6 +38,7 @@ export class Doubts {
       const { faults, crashes } = this.#parts.cluster().node(node);
       const since = crashes.slice(this.#crashesAtOpen.get(`${node} ${group.id}`));
       this.#crashesAtOpen.set(`${node} ${group.id}`, crashes.length);
+      if (before !== undefined && !faults.hasLostFlushedData) this.#expectDoubt(group, before, observed.log);
       // The last process may have ended before it removed an earlier doubt.
       if (before === undefined || before.observed.log.isEndInDoubt || faults.mayLackData) return;
       // A kill during recovery leaves the torn bytes of an earlier crash.
@@ -47,6 +50,15 @@ export class Doubts {
         throw new Violation(`${node} doubts the log of group ${group.id} after a kill between writes`);
     },
   };
+
+  /** A log opens in doubt if it has lost committed entries, or if its last process was still in doubt. */
+  #expectDoubt({ id }: GroupView, before: ReplicaView, log: Log): void {
+    if (log.isEndInDoubt || this.#accepted.has(before) || before.core?.isRejoining !== false) return;
+    const held = Math.min(before.durableIndex, before.commit);
+    if (log.lastIndex < held)
+      throw new Violation(`${before.node} lost entries ${log.lastIndex + 1} to ${held} of group ${id} without a doubt`);
+    if (before.core.doubtTerm !== undefined) throw new Violation(`${before.node} forgot its doubt about group ${id}`);
+  }
 
   check({ message, fields }: LogLine): void {
     if (message !== WAITS) return;
@@ -82,6 +94,7 @@ export class Doubts {
 
   async #accept(id: string, groupId: number): Promise<void> {
     const cluster = this.#parts.cluster();
+    this.#accepted.add(this.#parts.view().groups.get(groupId)!.replicas.get(id)!);
     cluster.restart(id, 'kill', 10);
     const { disk, crashes } = cluster.node(id);
     disk.capacityBytes = Number.MAX_SAFE_INTEGER;

@@ -23,6 +23,7 @@ import { hasMajorities, interruptChange, isFinished } from './end/interrupted-ch
 import { type CompactedGroup, cleanRecords, isCompacted, passesMs } from './end/is-compacted.ts';
 import { isConverged } from './end/is-converged.ts';
 import { isPlaced } from './end/is-placed.ts';
+import { catalogIsWitnessed } from './end/is-witnessed.ts';
 import type { Fault } from './faults/fault.ts';
 import { Harm } from './faults/harm.ts';
 import { TOPIC as CONSUMED_TOPIC, GROUP, useGroup } from './groups/consumers.ts';
@@ -517,6 +518,7 @@ class Simulation {
     this.#until(() => this.#isConverged(), 'all replicas end with the same entry', RECOVERY_MS);
     this.#until(() => isPlaced(this.view), 'every partition is where the catalog has it', RECOVERY_MS);
     this.#untilCompacted();
+    this.#until(catalogIsWitnessed(this.#cluster), 'every witness is current', START_MS);
   }
 
   #hasMajority(topic: string, ids: readonly string[]): boolean {

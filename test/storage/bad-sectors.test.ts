@@ -7,7 +7,12 @@ import { ModelDisk } from '../support/model-disk.ts';
 import { DATA_PATH, readAll } from '../support/storage-fixture.ts';
 import { expectEntries, FIRST, LOG_PATH, open, prepare, UNTHROTTLED } from './packing/fixture.ts';
 
-test.each([`${DATA_PATH}/identity`, `${DATA_PATH}/standing/0000000001`, `${LOG_PATH}/manifest`, `${LOG_PATH}/hard-state`])(
+test.each([
+  `${DATA_PATH}/identity`,
+  `${DATA_PATH}/standing/0000000001`,
+  `${LOG_PATH}/manifest`,
+  `${LOG_PATH}/hard-state`,
+])(
   'a start restores an unreadable copy in %s, and fails without calling it damaged if both are unreadable',
   async (path) => {
     const { disk, entries } = await prepare('plain');
@@ -39,14 +44,17 @@ test.each([
   ['plain', 'scrub'],
   ['packed', 'read'],
   ['packed', 'scrub'],
-] as const)('a %s segment that is deleted from an open log is damage to a %s, and is repaired', async (form, finder) => {
-  const { disk, entries } = await prepare(form);
-  const { log, directory } = await open(disk);
-  disk.lose(FIRST);
-  if (finder === 'scrub') await log.scrub(UNTHROTTLED);
-  else await expect(readAll(log)).rejects.toMatchObject({ code: 'CORRUPT' });
-  expect(log.damage).toMatchObject([{ firstIndex: 1, lastIndex: 12 }]);
-  await log.rewrite(1, 1, { ...LOCAL_REPAIR, supply: async (index) => entries[index - 1] });
-  await expectEntries(log, entries);
-  await directory.close();
-});
+] as const)(
+  'a %s segment that is deleted from an open log is damage to a %s, and is repaired',
+  async (form, finder) => {
+    const { disk, entries } = await prepare(form);
+    const { log, directory } = await open(disk);
+    disk.lose(FIRST);
+    if (finder === 'scrub') await log.scrub(UNTHROTTLED);
+    else await expect(readAll(log)).rejects.toMatchObject({ code: 'CORRUPT' });
+    expect(log.damage).toMatchObject([{ firstIndex: 1, lastIndex: 12 }]);
+    await log.rewrite(1, 1, { ...LOCAL_REPAIR, supply: async (index) => entries[index - 1] });
+    await expectEntries(log, entries);
+    await directory.close();
+  },
+);

@@ -180,7 +180,7 @@ export const SCENARIOS: readonly Scenario[] = [
   serveEverywhere,
 ];
 
-function appendTo(name: string, partition: number, key = 'k', bytes = 1): Parameters<BrokerApi['append']>[0] {
+export function appendTo(name: string, partition: number, key = 'k', bytes = 1): Parameters<BrokerApi['append']>[0] {
   const record = { key: Buffer.from(key), value: Buffer.alloc(bytes) };
   const batch = encodeRecordBatch([record], { nowMs: EPOCH_MS, crc32c: crc32cPortable });
   return { topic: { name }, partition, batch, producer: undefined, redirect: false };

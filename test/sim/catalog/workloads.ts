@@ -1,8 +1,10 @@
 /** Topics are recreated and switched to streams, queues change and users lose permissions, during a lasting fault. */
 import { FAULTS } from '../faults/all.ts';
+import { LASTING_FAULTS } from '../faults/lasting-faults.ts';
 import { Anomalies } from '../workloads/anomalies.ts';
 import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
 import { NodeCalls } from './node-calls.ts';
+import { runRaces } from './races.ts';
 import { SCENARIOS, type ScenarioRun } from './scenarios.ts';
 
 /** Workloads that restart nodes or move replicas. */
@@ -26,6 +28,18 @@ export const CATALOG_WORKLOADS: readonly Workload[] = [
     preparedLevel: USERS_LEVEL,
     shape: () => ({ chaosMsMin: 11_000, lastingFaultChance: 1 }),
     create: (context) => changeCatalog(context, SCENARIOS, !DISRUPTIVE.some((name) => context.kinds.includes(name))),
+  },
+  {
+    name: 'catalog-races',
+    chance: 0.02,
+    excludes: [...[...FAULTS, ...LASTING_FAULTS].map(({ name }) => name), 'member-changes', 'direct-changes'],
+    shape: () => ({ chaosMsMin: 10_000 }),
+    create: (context) =>
+      changeCatalog(
+        context,
+        [runRaces],
+        ![...DISRUPTIVE, 'calm-catalog', 'held-level'].some((name) => context.kinds.includes(name)),
+      ),
   },
 ];
 

@@ -1,5 +1,5 @@
 import { DISK_FAULTS } from './disk-faults.ts';
-import { END_FAULTS } from './end-faults.ts';
+import { END_FAULTS, TORN_FOLLOWER } from './end-faults.ts';
 import type { Fault } from './fault.ts';
 import { FILE_FAULTS } from './file-faults.ts';
 import { FORGED_ENTRIES } from './forged-entries.ts';
@@ -25,6 +25,7 @@ export const FAULT_GENERATIONS: readonly (readonly Fault[])[] = [
 /** Faults whose random streams depend only on their names, with the share of the seeds that have each. */
 export const NAMED_FAULTS: ReadonlyMap<Fault, number> = new Map([
   [MOVING_DAMAGE, 0.5],
+  [TORN_FOLLOWER, 0.08],
   ...FILE_FAULTS.map((fault) => [fault, 0.15] as const),
 ]);
 

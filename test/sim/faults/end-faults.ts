@@ -1,6 +1,7 @@
 /** Damage at the end of a log, which recovery cannot tell from an unfinished write. */
 import { PAGE_BYTES } from '../../../storage/disk/disk.ts';
 import type { Prng } from '../../raft/support/prng.ts';
+import type { SimNode } from '../world/cluster.ts';
 import { framesOf } from './disk-faults.ts';
 import { awhile, type Fault } from './fault.ts';
 import { activeSegments, damageFile, damageWitness } from './log-files.ts';
@@ -17,6 +18,36 @@ function damageEnd(bytes: Uint8Array, random: Prng): void {
   else if (how === 2) bytes.fill(0, after(frames[0]!));
   else bytes[after(frames.at(-1)!)]! ^= 1 << random.below(8);
 }
+
+/** Leaves the first byte of an unfinished write in these segments of a node that has just lost power. */
+function tear({ crashes, disk }: SimNode, paths: readonly string[]): void {
+  crashes.splice(-1, 1, 'a forced tear');
+  for (const path of paths) disk.damage(path, (bytes) => Buffer.concat([bytes, Buffer.of(1)]));
+}
+
+/**
+ * One node stays down while another returns with torn logs. Their leaders have stepped down by then, or else hand over
+ * to it before its doubt has ended.
+ */
+export const TORN_FOLLOWER: Fault = {
+  name: 'torn-follower',
+  everyMs: 1_800,
+  strike({ cluster, harm, nodeIds, later }, random) {
+    const torn = cluster.node(random.pick(nodeIds));
+    const downMs = random.pick([1, 900]);
+    if (nodeIds.length < 3 || !cluster.restart(torn.id, 'power', downMs)) return false;
+    tear(torn, activeSegments(torn, harm.groups()));
+    cluster.restart(random.pick(nodeIds.filter((id) => id !== torn.id)), 'kill', downMs + 700);
+    later(random.below(100), () => {
+      for (const { process, partitions } of cluster.running()) {
+        process?.in(0, 'client', () => {
+          for (const partition of partitions.values()) if (!partition.isClosed) partition.transferTo(torn.id);
+        });
+      }
+    });
+    return true;
+  },
+};
 
 export const END_FAULTS: readonly Fault[] = [
   {
@@ -53,10 +84,10 @@ export const END_FAULTS: readonly Fault[] = [
     strike({ cluster, harm, nodeIds }, random) {
       const struck = nodeIds.filter((id) => cluster.restart(id, 'power', random.below(800)));
       for (const node of struck.map((id) => cluster.node(id))) {
-        node.crashes.splice(-1, 1, 'a forced tear');
-        for (const path of activeSegments(node, harm.groups())) {
-          if (random.chance(0.5)) node.disk.damage(path, (bytes) => Buffer.concat([bytes, Buffer.of(1)]));
-        }
+        tear(
+          node,
+          activeSegments(node, harm.groups()).filter(() => random.chance(0.5)),
+        );
       }
       return struck.length > 0;
     },

@@ -4,7 +4,7 @@ import { FRAME_HEADER_BYTES, frameSeed, parseFrameHeader } from '../../../storag
 import { decodeManifest, MANIFEST_NAME, type Manifest } from '../../../storage/log/manifest.ts';
 import { SEGMENT_HEADER_BYTES } from '../../../storage/log/segment-header.ts';
 import { segmentIdOf, segmentPath } from '../../../storage/log/stored-segment.ts';
-import { decodeWitness, WITNESS_NAME } from '../../../storage/log/witness.ts';
+import { decodeWitness, type LogEnd, WITNESS_NAME } from '../../../storage/log/witness.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { spoil } from '../../support/spoil.ts';
 import { DATA_PATH, type SimNode } from '../world/cluster.ts';
@@ -129,9 +129,11 @@ function endOfFrames(
 
 /** The last entry of a segment that the witness records. 0 while the process runs, since a write may be in progress. */
 function witnessedIndex(node: SimNode, groupId: number, segmentId: number): number {
-  const { disk, process } = node;
-  const path = witnessFile(node);
-  if (path === undefined || process !== undefined) return 0;
-  const end = decodeWitness(disk.peek(path), path).logs.get(groupId)?.end;
+  const end = node.process === undefined ? witnessedEnd(node, groupId) : undefined;
   return end?.segmentId === segmentId ? end.index : 0;
+}
+
+export function witnessedEnd(node: SimNode, groupId: number): LogEnd | undefined {
+  const path = witnessFile(node);
+  return path === undefined ? undefined : decodeWitness(node.disk.peek(path), path).logs.get(groupId)?.end;
 }

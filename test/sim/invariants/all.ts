@@ -10,6 +10,7 @@ import { coreInvariants } from './core-invariants.ts';
 import { cutBatchesAreForgotten } from './cut-batches-are-forgotten.ts';
 import { cutsOnlyOnConflict } from './cuts-only-on-conflict.ts';
 import { damagedReplicasAreSilent } from './damaged-replicas-are-silent.ts';
+import { doubtsAreReported, doubtsDelayNoSafeElection, growthIsSealed } from './doubts-are-weighed.ts';
 import { hardStateNeverGoesBack } from './hard-state-never-goes-back.ts';
 import { installsGoForward } from './installs-go-forward.ts';
 import { leaderCommitsOwnTerm } from './leader-commits-own-term.ts';
@@ -58,6 +59,9 @@ export function allInvariants(): readonly Invariant[] {
     snapshotsHoldTheirIndex(),
     snapshotBeforeTrim(),
     damagedReplicasAreSilent(),
+    doubtsAreReported(),
+    doubtsDelayNoSafeElection(),
+    growthIsSealed(),
     votersRestartTheirTimeout(),
     changesOneByOne(),
     readsCoverCommits(),

@@ -2,7 +2,7 @@
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';
-import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
+import { CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
@@ -28,7 +28,7 @@ import type { Mutant, TestedMutant } from './mutant.ts';
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...OTHER_TESTED_MUTANTS,
   ...TESTED_BALANCING_MUTANTS,
-  ...TESTED_CATALOG_MUTANTS,
+
   ...TESTED_GROUP_MUTANTS,
   ...TESTED_LOG_END_MUTANTS,
   ...TESTED_LATER_MUTANTS,

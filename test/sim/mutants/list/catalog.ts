@@ -1,10 +1,9 @@
 /** Mistakes that let a node decide with a stale catalog, or keep it from the current one. */
-import type { Edit, Mutant, TestedMutant } from '../mutant.ts';
+import type { Edit, Mutant } from '../mutant.ts';
 
 const LAG = 'src/node/catalog-lag.ts';
 const PEERS = 'src/node/catalog-peers.ts';
 const CHANGES = 'src/broker/topic-changes.ts';
-const STALE_TEST = 'test/broker/stale-catalog.test.ts';
 
 const NO_LEARNING: Edit = { file: LAG, from: 'if (index <= this.#applied) return;', to: 'if (index >= 0) return;' };
 const NO_FETCH: Edit = { file: PEERS, from: 'ahead.length === 0', to: 'ahead.length >= 0' };
@@ -42,31 +41,24 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
     mistake: "The catalog's leader checks a change of a topic while its deletion is in flight.",
     edits: [{ file: CHANGES, from: '(this.#last.get(name) ?? Promise.resolve())', to: 'Promise.resolve()' }],
   },
-];
-
-export const TESTED_CATALOG_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'topic-id-ignored',
     mistake: 'A change applies to a topic that has replaced the one for which it was checked.',
     edits: [{ file: CHANGES, from: 'topicId !== undefined && topic?.id !== topicId', to: 'false' }],
-    test: 'test/broker/recreated-topic.test.ts',
   },
   {
     id: 'serves-before-contact',
     mistake: 'After a start or a pause, a node serves before it has heard of the other catalogs.',
     edits: [{ file: LAG, from: 'return this.#ticks < untilTick &&', to: 'return false &&' }],
-    test: STALE_TEST,
   },
   {
     id: 'deleted-target-acknowledged',
     mistake: 'A node that was cut off acknowledges a delayed record for a deleted topic.',
     edits: [{ file: 'src/features/later/deleted-targets.ts', from: 'host.catalog.isDeleted(target)', to: 'false' }],
-    test: STALE_TEST,
   },
   {
     id: 'stale-leader-places-keys',
     mistake: 'A leader checks the keys of a forwarded append with its own, older number of partitions.',
     edits: [{ file: 'src/broker/produce.ts', from: 'catalogIndex > lag.appliedIndex ?', to: 'false ?' }],
-    test: STALE_TEST,
   },
 ];

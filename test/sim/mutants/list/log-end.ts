@@ -78,21 +78,62 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     mistake: 'Replicas in doubt wait for one that reports the loss of its log.',
     edits: [{ file: 'src/raft/doubt.ts', from: 'minority - knownLosses', to: 'minority' }],
   },
-];
-
-export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'witness-only-at-shutdown',
     mistake: 'The witness is not written while the node runs.',
     edits: [{ file: 'src/node/log-ends.ts', from: 'if (!this.#isSaving) void this.saveWitness();', to: '' }],
-    test: 'test/broker/log-end.test.ts',
   },
   {
     id: 'last-leader-waits',
     mistake: 'A leader that has kept running needs extra votes for its next term.',
     edits: [{ file: 'src/raft/election.ts', from: 'state.ledTerm = state.term;', to: '' }],
-    test: 'test/broker/log-end.test.ts',
   },
+  {
+    id: 'growth-not-sealed',
+    mistake: 'An entry that adds voters commits in the active segment, where recovery may cut it.',
+    edits: [
+      {
+        file: 'src/partition/replication/flush-reports.ts',
+        from: 'return isGrowing(raft.membership) &&',
+        to: 'return false &&',
+      },
+    ],
+  },
+  {
+    id: 'old-damage-report-counts',
+    mistake: 'A refused pre-vote of any age cancels a doubt.',
+    edits: [
+      {
+        file: 'src/raft/election.ts',
+        from: 'const damaged = new Set<NodeId>();',
+        to: 'const damaged = new Set(state.campaign?.damaged);',
+      },
+    ],
+  },
+  {
+    id: 'transfer-waits-in-doubt',
+    mistake: 'The vote of the old leader does not outweigh the doubt of its successor.',
+    edits: [{ file: 'src/raft/doubt.ts', from: 'if (isLogComplete) return true;', to: '' }],
+  },
+  {
+    id: 'stopped-replica-fails-reads',
+    mistake: 'A node does not forward the reads of its stopped replica.',
+    edits: [
+      {
+        file: 'src/broker/fetch.ts',
+        from: 'host.breakage(partition.groupId) === undefined || !routes.replica(partition)',
+        to: 'true',
+      },
+    ],
+  },
+  {
+    id: 'witness-damage-ignored',
+    mistake: 'A damaged slot of the witness raises no doubt.',
+    edits: [{ file: 'storage/log/witness.ts', from: 'isDamaged: logs.size + free < count', to: 'isDamaged: false' }],
+  },
+];
+
+export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'contradiction-ends-node',
     mistake: 'A leader that contradicts a committed entry ends the whole process.',
@@ -106,52 +147,10 @@ export const TESTED_LOG_END_MUTANTS: readonly TestedMutant[] = [
     test: 'test/broker/log-end.test.ts',
   },
   {
-    id: 'growth-not-sealed',
-    mistake: 'An entry that adds voters commits in the active segment, where recovery may cut it.',
-    edits: [
-      {
-        file: 'src/partition/replication/flush-reports.ts',
-        from: 'return isGrowing(raft.membership) &&',
-        to: 'return false &&',
-      },
-    ],
+    id: 'transfer-during-growth',
+    mistake: 'A single replica hands over to a new voter while its full disk delays the seal.',
+    edits: [{ file: 'src/raft/transfer.ts', from: 'if (holdsUpGrowth(state)) return false;', to: '' }],
     test: 'test/broker/log-end.test.ts',
-  },
-  {
-    id: 'old-damage-report-counts',
-    mistake: 'A refused pre-vote of any age cancels a doubt.',
-    edits: [
-      {
-        file: 'src/raft/election.ts',
-        from: 'const damaged = new Set<NodeId>();',
-        to: 'const damaged = new Set(state.campaign?.damaged);',
-      },
-    ],
-    test: 'test/raft/doubt.test.ts',
-  },
-  {
-    id: 'transfer-waits-in-doubt',
-    mistake: 'The vote of the old leader does not outweigh the doubt of its successor.',
-    edits: [{ file: 'src/raft/doubt.ts', from: 'if (isLogComplete) return true;', to: '' }],
-    test: 'test/raft/doubt.test.ts',
-  },
-  {
-    id: 'stopped-replica-fails-reads',
-    mistake: 'A node does not forward the reads of its stopped replica.',
-    edits: [
-      {
-        file: 'src/broker/fetch.ts',
-        from: 'host.breakage(partition.groupId) === undefined || !routes.replica(partition)',
-        to: 'true',
-      },
-    ],
-    test: 'test/broker/stopped-replica.test.ts',
-  },
-  {
-    id: 'witness-damage-ignored',
-    mistake: 'A damaged slot of the witness raises no doubt.',
-    edits: [{ file: 'storage/log/witness.ts', from: 'isDamaged: logs.size + free < count', to: 'isDamaged: false' }],
-    test: 'test/storage/witness.test.ts',
   },
   {
     id: 'unreadable-witness-keeps-slots',
