@@ -161,13 +161,15 @@ class Drain {
   /** Reinstates the topics that this run has demoted, if no promotion of them has begun. */
   async undo(): Promise<void> {
     const { log, warn } = this.#parts;
+    const stays = 'Topics stay demoted in the source: repeat the switch, or run mirror reinstate.';
+    if (this.#demoted.size > this.#undoable.length) warn(`${stays} An earlier command has demoted them.`);
     if (this.#undoable.length === 0) return;
     try {
       await reinstate(this.#parts, this.#undoable);
       log(`reinstated ${countOf(this.#undoable.length, 'topic')} in the source`);
     } catch (error) {
       if (!LogError.is(error)) throw error;
-      warn(`Topics stay demoted in the source: repeat the switch, or run mirror reinstate. ${error.message}`);
+      warn(`${stays} ${error.message}`);
     }
   }
 
