@@ -97,7 +97,7 @@ export default defineConfig({
     experimental: { fsModuleCache: true },
     tags: [{ name: 'slow' }],
     ...(SUITE !== undefined && {
-      globalSetup: 'test/support/compiled.ts',
+      globalSetup: ['test/support/compiled.ts', ...(SUITE === 'fast' ? [] : ['test/support/build-releases.ts'])],
       silent: 'passed-only',
       slowTestThreshold: Number.POSITIVE_INFINITY,
     }),
