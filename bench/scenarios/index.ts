@@ -17,6 +17,7 @@ import { growth } from './growth.ts';
 import { http } from './http.ts';
 import { idle } from './idle.ts';
 import { job } from './job.ts';
+import { jobResult } from './job-result.ts';
 import { latency } from './latency.ts';
 import { limit } from './limit.ts';
 import { memory } from './memory.ts';
@@ -65,6 +66,7 @@ export const SCENARIOS: readonly Scenario[] = [
   work,
   turns,
   job,
+  jobResult,
   failures,
   mirror,
   memory,

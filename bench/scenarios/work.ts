@@ -18,9 +18,10 @@ export const work: Scenario = defineScenario({
     partitions: { default: 3, least: 1, description: 'partitions of the topic' },
     workers: { default: 10, least: 1, description: 'workers, all in one client process' },
     concurrency: { default: 15, least: 1, description: 'handlers of a worker that run at a time' },
+    history: { default: 0, least: 0, description: '1: the queue has history, and each job returns a result' },
     repeats: { default: 5, least: 1, description: 'repeats, after one that is not counted' },
   },
-  async run(context, { records, partitions, workers, concurrency, repeats }) {
+  async run(context, { records, partitions, workers, concurrency, history, repeats }) {
     const cluster = await BenchCluster.start(context, { nodes: NODES });
     const values = makeValues(VALUES, SIZE);
     const samples: number[] = [];
@@ -31,7 +32,7 @@ export const work: Scenario = defineScenario({
       if (repeat === 1) before = await cluster.look();
       await cluster.createTopic(topic, partitions);
       const client = await connectTo(context, cluster);
-      await client.admin.ensureQueue({ topic, name: 'work' });
+      await client.admin.ensureQueue({ topic, name: 'work', ...(history > 0 && { history: true }) });
       let settled = 0;
       let finish = (): void => undefined;
       const finished = new Promise<void>((resolve) => {
@@ -45,6 +46,7 @@ export const work: Scenario = defineScenario({
             () => {
               settled += 1;
               if (settled === records) finish();
+              return history > 0 ? { receipt: settled } : undefined;
             },
             { concurrency },
           ),
@@ -59,9 +61,10 @@ export const work: Scenario = defineScenario({
       context.log(`${nameOfRepeat(repeat)}: ${Math.round(perSecond)} records/s`);
       if (repeat > 0) samples.push(perSecond);
     }
+    const target = history > 0 ? Math.round(TARGET_PER_SECOND / 3) : TARGET_PER_SECOND;
     return {
       durability: durabilityOf(NODES, context.machine.fileSystem),
-      figures: [figureOf({ name: 'settled', unit: 'records/s', better: 'higher', target: TARGET_PER_SECOND }, samples)],
+      figures: [figureOf({ name: 'settled', unit: 'records/s', better: 'higher', target }, samples)],
       processes: cluster.useBetween(before!, await cluster.look()),
     };
   },

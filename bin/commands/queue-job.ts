@@ -1,8 +1,9 @@
-/** `logdrive queue job | run`: one job of a work queue. */
+/** `logdrive queue job | result | run`: one job of a work queue. */
 import { escapeControls, escapeForTerminal } from '../../src/base/control-characters.ts';
 import { formatError } from '../../src/base/error-info.ts';
 import {
   type FailedAttempt,
+  isFinishedState,
   type JobDetails,
   type JobRecord,
   type JobStep,
@@ -49,6 +50,30 @@ export const queueJob: Command = {
   },
 };
 
+export const queueResult: Command = {
+  flags: {
+    ...CLIENT_FLAGS,
+    job: { kind: 'text', description: 'The id of the job.', placeholder: 'ID' },
+    name: { kind: 'text', description: 'The name of the job.', placeholder: 'NAME' },
+  },
+  examples: [['$0 queue result mails send --name order-7', 'wait for the job, and print its result as JSON']],
+  run: async (invocation) => {
+    const [topic, queue] = namesOf(invocation);
+    const [job, name] = [invocation.text('job'), invocation.text('name')];
+    if ((job === undefined) === (name === undefined)) throw new UsageError('give either --job or --name');
+    const { terminal, output } = invocation;
+    await withClient(invocation, async (client) => {
+      const onProgress = (progress: unknown): void => terminal.info(`Progress: ${JSON.stringify(progress)}`);
+      const result = await client
+        .topic(topic)
+        .queue(queue)
+        .result(job ?? { name: name! }, { onProgress });
+      const text = result === undefined ? '' : `${escapeControls(JSON.stringify(result))}\n`;
+      terminal.out.writeText(renderDocument(output, { topic, queue, result }, () => text));
+    });
+  },
+};
+
 export const queueRun: Command = {
   flags: CLIENT_FLAGS,
   examples: [['$0 queue run orders mails 12-0-1042', 'retry now instead of after the backoff']],
@@ -70,7 +95,10 @@ function describeJob(job: JobDetails): string {
     ['Job', job.job],
     ['State', deadSinceMs === undefined ? state : `${state} since ${timeOf(deadSinceMs)}`],
     ['Waits for', waitsFor && describeWait(waitsFor)],
-    ['Deliveries', state === 'completed' ? undefined : String(deliveries)],
+    ['Deliveries', isFinishedState(state) && job.outcome === undefined ? undefined : String(deliveries)],
+    ['Finished', job.finishedMs === undefined ? undefined : `${timeOf(job.finishedMs)}, ${job.outcome}`],
+    ['Progress', JSON.stringify(job.progress)],
+    ['Result', job.resultOmitted === undefined ? JSON.stringify(job.result) : `(${job.resultOmitted})`],
     ['Worker', worker],
     ['Last error', waitsFor?.kind === 'answer' ? undefined : error],
     ...(record === undefined ? [] : recordFacts(record)),

@@ -5,7 +5,6 @@ import {
   historyOf,
   type JobExport,
   LogError,
-  type OffsetSpan,
   type QueueInfo,
   type QueueSettings,
   type Timeline,
@@ -105,7 +104,7 @@ async function exportPartition(
   deadLetters: string | undefined,
 ): Promise<ReadonlySet<string>> {
   const letterTopics = new Set<string>();
-  const dispatched: (readonly OffsetSpan[])[] = [];
+  const pages: Pick<JobExport, 'dispatched' | 'dropped' | 'finished'>[] = [];
   let firstOpen = Number.POSITIVE_INFINITY;
   let held: readonly ExportedJob[] = [];
   let unscannedBelow: number | undefined;
@@ -113,7 +112,7 @@ async function exportPartition(
   let page: JobExport | undefined;
   do {
     page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next });
-    dispatched.push(page.dispatched);
+    pages.push({ dispatched: page.dispatched, dropped: page.dropped, finished: page.finished });
     for (const { letter } of page.jobs) if (letter?.topic !== undefined) letterTopics.add(letter.topic);
     firstOpen = Math.min(firstOpen, page.firstOpen);
     // A scan that ends between two pages has not added its jobs to the earlier ones.
@@ -123,8 +122,19 @@ async function exportPartition(
     held = page.next === undefined ? [] : jobs.filter((job) => spanOf(job) === spanOf(jobs.at(-1)!));
     await write(spanItems(topic, { queue, partition, jobs: jobs.slice(0, jobs.length - held.length) }), letters());
   } while (page.next !== undefined);
-  const { originalPartitions, orderBarrier } = page;
-  const exact = { dispatched: dispatched.flat(), originalPartitions, unscannedBelow, orderBarrier };
+  const { originalPartitions, orderBarrier, unknownBelow } = page;
+  const [dropped, finished] = [
+    pages.flatMap((each) => each.dropped ?? []),
+    pages.flatMap((each) => each.finished ?? []),
+  ];
+  const outcomes = { unknownBelow, ...(dropped.length > 0 && { dropped }), ...(finished.length > 0 && { finished }) };
+  const exact = {
+    dispatched: pages.flatMap((each) => each.dispatched),
+    originalPartitions,
+    unscannedBelow,
+    orderBarrier,
+    ...outcomes,
+  };
   await write([partitionItem(topic, { queue, partition, firstOpen, exact })], letters());
   return letterTopics;
 }

@@ -3,7 +3,13 @@
  * last. So an interrupted import has settled no job that the source had not, and the next one starts over.
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
-import { deadLettersOf, HIDDEN_TOPIC, type QueueSettings } from '../../src/protocol/index.ts';
+import {
+  deadLettersOf,
+  type FieldsOf,
+  HIDDEN_TOPIC,
+  type JobExport,
+  type QueueSettings,
+} from '../../src/protocol/index.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
@@ -20,6 +26,8 @@ export interface QueueTarget {
 
 const JOBS_AT_ONCE = 500;
 const RANGES_AT_ONCE = 4_000;
+/** Each of these may have a result of 16 KiB. */
+const FINISHED_AT_ONCE = 25;
 
 /** Replaces any queue of the same name. @returns false if the cluster refuses the queue. */
 export async function importQueue(context: ImportContext, target: QueueTarget, given: ExportedQueue): Promise<boolean> {
@@ -48,7 +56,7 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
         client.admin.ensureQueue({ topic, ...settings, firstOffsets: starts, ...fields }),
       );
   } catch (error) {
-    // The cluster has nodes of 0.1.0, or a topic that cannot take the dead letters.
+    // The cluster is too old for the queue's settings, or has a topic that cannot take the dead letters.
     if (!isRefusal(error, 'UNSUPPORTED', 'INVALID')) throw error;
     warn(`${topic}: queue ${name} was not restored. ${error.message}`);
     return false;
@@ -110,6 +118,11 @@ async function importJobs(
     for (let at = 0; at < jobs.length; at += JOBS_AT_ONCE) {
       await admin.run('importJobs', { ...fields, jobs: jobs.slice(at, at + JOBS_AT_ONCE) });
     }
+    const { exact, jobs: all = [] } = exported.partitions.get(partition) ?? {};
+    const linked = new Set(jobs.map(({ offset }) => offset));
+    // A job that is left out for lack of its dead letter has not succeeded either.
+    const lost = all.filter(({ offset }) => !linked.has(offset)).map(({ offset }) => ({ first: offset, last: offset }));
+    await importOutcomes(context, fields, { ...exact, dropped: [...(exact?.dropped ?? []), ...lost] });
     for (let at = 0; at === 0 || at < dispatched.length; at += RANGES_AT_ONCE) {
       await admin.run('importJobs', {
         ...fields,
@@ -117,7 +130,7 @@ async function importJobs(
         unscannedBelow,
       });
     }
-    const { orderBarrier } = exported.partitions.get(partition)?.exact ?? {};
+    const { orderBarrier } = exact ?? {};
     if (orderBarrier === undefined) return;
     // New jobs reuse the offsets that the copy lacks.
     const tails = orderBarrier.map((offset, at) => Math.min(offset, context.tails.get(topic)![at]!));
@@ -132,6 +145,27 @@ async function importJobs(
     const what = `queue ${queue} lacks ${countOf(count, 'dead or redriven job')} without topic ${letters}`;
     const remedy = 'Once that topic is restored, a redrive finds all its letters, including those that were handled.';
     context.warn(`${topic}: ${what}.${letters === exported.settings.deadLetters ? ` ${remedy}` : ''}`);
+  }
+}
+
+async function importOutcomes(
+  { client: { admin }, warn }: ImportContext,
+  fields: FieldsOf<'importJobs'>,
+  { dropped = [], finished = [], unknownBelow }: Pick<JobExport, 'dropped' | 'finished' | 'unknownBelow'>,
+): Promise<void> {
+  try {
+    if (unknownBelow !== undefined) await admin.run('importJobs', { ...fields, unknownBelow });
+    for (let at = 0; at < dropped.length; at += RANGES_AT_ONCE) {
+      await admin.run('importJobs', { ...fields, dropped: dropped.slice(at, at + RANGES_AT_ONCE) });
+    }
+  } catch (error) {
+    const isTooOld = ['unknownBelow', 'dropped'].some((field) => isUnknownField(error, field));
+    if (!isTooOld && !isRefusal(error, 'UNSUPPORTED')) throw error;
+    const what = `dropped jobs of queue ${fields.queue} in partition ${fields.partition} are shown as completed`;
+    if (dropped.length > 0) warn(`${fields.topic}: ${what}, because the cluster is below feature level 11.`);
+  }
+  for (let at = 0; at < finished.length; at += FINISHED_AT_ONCE) {
+    await admin.run('importJobs', { ...fields, finished: finished.slice(at, at + FINISHED_AT_ONCE) });
   }
 }
 

@@ -46,7 +46,10 @@ export interface PartitionValue {
   /** All records before this offset are settled. */
   readonly firstOpen: number;
   /** The exact state. It is absent in a summary, which is all that a source before 0.4.0 provides. */
-  readonly exact?: Pick<JobExport, 'dispatched' | 'originalPartitions' | 'unscannedBelow' | 'orderBarrier'>;
+  readonly exact?: Pick<
+    JobExport,
+    'dispatched' | 'originalPartitions' | 'unscannedBelow' | 'orderBarrier' | 'dropped' | 'unknownBelow' | 'finished'
+  >;
   /** In a summary, the offsets of the dead jobs. If they are unknown, every dead letter stands for one. */
   readonly dead?: readonly number[] | undefined;
 }

@@ -402,7 +402,8 @@ export class Guard implements BrokerApi {
     const { authorize } = operation;
     if (authorize !== undefined) await this.#context.latest.confirmed(() => authorize(fields, permissions));
     const wait = { waitMs: Number(fields.waitMs ?? 0), signal };
-    const expectAllowed = (): void => this.#expect(permission, resources);
+    const expectAllowed = (): void =>
+      this.#expect(operation.permission?.(fields, permissions.principal.rights) ?? permission, resources);
     const handle = async (waitSignal?: AbortSignal): Promise<object> => {
       if (typeof ifCopy === 'string') this.#expectCopy(ifCopy);
       const hidden = operation.hiddenTopic?.(fields, permissions.principal.rights);

@@ -18,9 +18,11 @@ import {
   mayDescribeTopic,
   OPERATIONS,
   type OperationName,
+  type Permission,
   type ResultOf,
   type Rights,
   SCHEDULES_TOPIC,
+  stepsTopicOf,
 } from '../protocol/index.ts';
 import { type Permissions, type Resources, streamsIn } from './access/permissions.ts';
 import { deferredStateError } from './access/schedule-states.ts';
@@ -31,6 +33,8 @@ import type { ApiContext } from './context.ts';
 export interface Operation<Input = Fields, Result = object> {
   /** Returns what the permission of the operation's row is checked on. */
   resources(fields: Input): Resources;
+  /** Returns a permission that this caller needs in place of the row's. */
+  permission?(fields: Input, rights: Rights): Permission;
   /** Checks permissions on resources that the request does not name. */
   authorize?(fields: Input, caller: Permissions): Promise<void>;
   /** Answers a caller that lacks the row's permission but may get a result anyway. Returns undefined for others. */
@@ -106,7 +110,7 @@ function rulesOf(context: ApiContext): Rules {
 
     createQueue: {
       ...readsCatalog,
-      resources: withDeadLetterTopic,
+      resources: (fields) => withStepsTopic(fields, withDeadLetterTopic(fields)),
       hiddenTopic,
       handle: (fields, _, { principal: { rights } }) => queues.createQueue(fields, (name) => mayManage(rights, name)),
       // A worker that starts with ensureQueue() finds its queue without the permission to create it, like its topic.
@@ -118,7 +122,8 @@ function rulesOf(context: ApiContext): Rules {
     },
     setQueue: {
       ...readsCatalog,
-      resources: (fields) => (fields.deadLetters === undefined ? namedResources(fields) : withDeadLetterTopic(fields)),
+      resources: (fields) =>
+        withStepsTopic(fields, fields.deadLetters === undefined ? namedResources(fields) : withDeadLetterTopic(fields)),
       hiddenTopic,
       handle: (fields, _, { principal: { rights } }) => queues.setQueue(fields, (name) => mayManage(rights, name)),
     },
@@ -139,6 +144,10 @@ function rulesOf(context: ApiContext): Rules {
         quota?.useAnyway('readBytesPerSecond', Buffer.byteLength(job.record?.value ?? ''));
         return job;
       },
+    },
+    jobResult: {
+      resources: ({ topic, name }) => namedResources({ topic, stream: name }),
+      permission: ({ topic, name }, { work }) => (name === undefined || isCovered(work, topic) ? 'work' : 'read'),
     },
     findJobs: { hiddenTopic },
     importJobs: {
@@ -230,6 +239,16 @@ function withDeadLetterTopic(fields: Pick<FieldsOf<'createQueue'>, 'topic' | 'de
   return { ...namedResources(fields), newTopics: deadLetters === false ? [] : [deadLetters] };
 }
 
+/** A queue with history writes to its steps topic, and deletes streams there. */
+function withStepsTopic(
+  { topic, history }: Pick<FieldsOf<'setQueue'>, 'topic' | 'history'>,
+  resources: Resources,
+): Resources {
+  return history === true
+    ? { ...resources, newTopics: [...(resources.newTopics ?? []), stepsTopicOf(topic)] }
+    : resources;
+}
+
 /**
  * Imported jobs move records: a rejected job sends its record to the dead-letter topic, and a job can name any letter
  * of any topic for its worker to get. So the caller must be allowed to read them.
@@ -239,6 +258,7 @@ function expectMayImport(fields: FieldsOf<'importJobs'>, deadLetters: string | f
   if (jobs.length > 0) caller.expect('read', namedResources(fields));
   const { rights } = caller.principal;
   if (rights.admin === true) return;
+  if (fields.finished !== undefined) caller.expect('manage', { newTopics: [stepsTopicOf(fields.topic)] });
   const expect = (permission: 'manage' | 'read', topic: unknown): void => {
     if (typeof topic !== 'string' || isCovered(rights[permission], topic)) return;
     // The error names no topic, because the caller may not know it.

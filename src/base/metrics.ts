@@ -96,6 +96,7 @@ export type MetricName =
   | 'logdrive_queue_settled_total'
   | 'logdrive_queue_workers_lost_total'
   | 'logdrive_queue_trimmed_total'
+  | 'logdrive_queue_history_evicted_total'
   | 'logdrive_queue_attempts_dropped_total'
   | 'logdrive_audit_lost_total'
   | 'logdrive_relay_open'
@@ -207,6 +208,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_queue_settled_total: { kind: 'counter', help: 'Jobs settled by workers.', labels: ['how'] },
   logdrive_audit_lost_total: { kind: 'counter', help: "Audit events that reached this node's log but not the topic .audit.", labels: [] },
   logdrive_queue_trimmed_total: { kind: 'counter', help: 'Jobs removed by retention or a trim before they were settled.', labels: [] },
+  logdrive_queue_history_evicted_total: { kind: 'counter', help: 'Finished jobs whose history was deleted early to save memory for streams.', labels: [] },
   logdrive_queue_attempts_dropped_total: { kind: 'counter', help: 'Failed attempts whose errors could not be stored.', labels: [] },
   logdrive_queue_workers_lost_total: { kind: 'counter', help: 'Workers whose lease expired while they had jobs.', labels: [] },
   logdrive_relay_open: { kind: 'gauge', help: 'Records in transit to another topic, such as dead letters.', labels: [] },

@@ -138,9 +138,14 @@ export interface ListJobsOptions extends AdminCallOptions {
   readonly state?: JobState;
 }
 
+export interface FinishedJobsOptions extends AdminCallOptions {
+  /** Lists completed and dropped jobs. */
+  readonly state: 'finished';
+}
+
 /** The queue settings to change. Omitted settings keep their current values, and `null` removes a limit. */
 export type QueueChanges = Partial<
-  Pick<QueueSettings, 'holdMs' | 'maxDeliveries' | 'backoffMs' | 'deadLetters'> & {
+  Pick<QueueSettings, 'holdMs' | 'maxDeliveries' | 'backoffMs' | 'deadLetters' | 'history'> & {
     readonly [Limit in 'ratePerSecond' | 'ratePerKey' | 'perKey' | 'concurrency' | 'expiresAfterMs']: number | null;
   } & { readonly [Rule in 'order' | 'share']: 'key' | 'none' } & { readonly paused: boolean }
 >;
@@ -345,6 +350,8 @@ export interface Admin {
   describeQueue(topic: string, queue: string, options?: DescribeOptions): Promise<QueueInfo>;
   /** Changes the given settings of a queue, and keeps its jobs and other settings. @throws LogError QUEUE_NOT_FOUND */
   setQueue(topic: string, queue: string, changes: QueueChanges, options?: AdminCallOptions): Promise<QueueInfo>;
+  /** Lists the finished jobs of a queue with `history`, newest first. */
+  listJobs(topic: string, queue: string, options: FinishedJobsOptions): AsyncIterable<ListedJob>;
   /** Lists a queue's waiting, running, postponed and dead jobs. */
   listJobs(topic: string, queue: string, options?: ListJobsOptions): AsyncIterable<JobInfo>;
   /** Returns the job with an id or name, or the first that findJobs() finds for a key. @throws LogError NOT_FOUND */
@@ -720,8 +727,12 @@ export class ClientAdmin implements Admin {
     checkOptions('ensureQueue()', options, CALL_OPTIONS);
     checkSpec('ensureQueue', spec);
     // The steps topic is created before the queue, whose workers may already be waiting.
-    if (steps) await this.#ensureSteps(spec.topic, options);
-    return await requiringNewFields(['concurrency'], this.#run('createQueue', { queue: name, ...spec }, options));
+    // With history, the cluster creates it.
+    if (steps && spec.history !== true) await this.#ensureSteps(spec.topic, options);
+    return await requiringNewFields(
+      ['concurrency', 'history'],
+      this.#run('createQueue', { queue: name, ...spec }, options),
+    );
   }
 
   async #ensureSteps(topic: string, options?: AdminCallOptions): Promise<void> {
@@ -752,10 +763,16 @@ export class ClientAdmin implements Admin {
     checkSpec('setQueue', changes);
     const fields = checkedFields('setQueue', { topic, queue, ...changes });
     const changed = this.#requests.run('setQueue', { ...fields, ...removedBy(changes) }, options);
-    return await requiringNewFields(['concurrency'], changed);
+    return await requiringNewFields(['concurrency', 'history'], changed);
   }
 
-  async *listJobs(topic: string, queue: string, options: ListJobsOptions = {}): AsyncGenerator<JobInfo> {
+  listJobs(topic: string, queue: string, options: FinishedJobsOptions): AsyncGenerator<ListedJob>;
+  listJobs(topic: string, queue: string, options?: ListJobsOptions): AsyncGenerator<JobInfo>;
+  async *listJobs(
+    topic: string,
+    queue: string,
+    options: ListJobsOptions | FinishedJobsOptions = {},
+  ): AsyncGenerator<ListedJob> {
     checkOptions('listJobs()', options, { state: true, signal: true });
     const { state: chosen, signal } = options;
     const missing: MissingPartition[] = [];

@@ -32,6 +32,7 @@ export type {
   DropOptions,
   EnsuredTopic,
   ExportedUser,
+  FinishedJobsOptions,
   GroupInfo,
   GroupSummary,
   IssuerSettings,
@@ -91,6 +92,7 @@ export type { BatchAppender, BatchAppenderOptions } from './producer/batch-appen
 export type { AppendOptions, Producer } from './producer/producer.ts';
 export type { ProducerOptions } from './producer/producer-options.ts';
 export { type Job, type PostponeOptions, Reject, type RetryOptions, type WaitOptions } from './queue/job.ts';
+export type { ResultOptions } from './queue/result.ts';
 export type { JobsOptions, PriorityOptions, WorkOptions, WorkQueue } from './queue/work-queue.ts';
 export type { Worker } from './queue/worker.ts';
 export { bytes, type Codec, type Decoder, type Encoder, json, type RecordMeta, utf8 } from './records/codec.ts';

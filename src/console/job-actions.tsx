@@ -1,6 +1,7 @@
 /** The buttons that retry, run, answer or drop one job. */
 import type { JSX } from 'preact';
 import type { JobDetails } from '../client/browser.ts';
+import { isFinished } from './job-state.ts';
 import { may, mayRetry } from './rights.ts';
 import type { Session } from './session.ts';
 import { Action, type Entered } from './ui.tsx';
@@ -54,7 +55,7 @@ export function JobActions({ client, caller, topic, queue, job, onChanged }: Job
           run={answer}
         />
       )}
-      {state !== 'completed' && mayWork && (
+      {!isFinished(state) && mayWork && (
         <Action
           label="Drop"
           isDestructive

@@ -64,7 +64,9 @@ export function Timeline({ job, topic }: { job: JobDetails; topic: string }): JS
         ))}
       </ol>
       {job.areResultsHidden && <p class="quiet">Results require the “read” permission on {topic}.steps.</p>}
-      {job.state === 'completed' && <p class="quiet">Steps are deleted when their job completes.</p>}
+      {job.state === 'completed' && job.outcome == null && (
+        <p class="quiet">Steps are deleted when their job completes.</p>
+      )}
     </section>
   );
 }

@@ -5,6 +5,7 @@ import type { JobDetails } from '../client/browser.ts';
 import { count, counted, dateTime, size } from './format.ts';
 import { JobActions, type JobRef } from './job-actions.tsx';
 import { Failures, Timeline } from './job-history.tsx';
+import { isFinished } from './job-state.ts';
 import { usePolled } from './polled.ts';
 import { bestView, shownAs } from './record-text.ts';
 import { may } from './rights.ts';
@@ -89,7 +90,7 @@ function summaryOf({ state, waitsFor, worker, deadSinceMs, deliveries }: JobDeta
   if (state === 'running') return `Attempt ${count(deliveries)} is running${worker == null ? '' : ` on ${worker}`}.`;
   if (state === 'dead')
     return `Dead${deadSinceMs == null ? '' : ` since ${dateTime(deadSinceMs)}`}. It runs again only if you retry it.`;
-  return state === 'completed' ? 'A worker has completed this job, or it was dropped.' : `This job is ${state}.`;
+  return state === 'completed' ? 'A worker has completed this job.' : `This job is ${state}.`;
 }
 
 function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayRead: boolean }): JSX.Element {
@@ -107,7 +108,7 @@ function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayR
           ['Key', isKeyUnknown ? 'unknown' : (key ?? '–')],
           ['Created', <Time key="created" ms={record?.timestampMs} />],
           // The queue forgets the attempts and the worker of a completed job.
-          ...(state === 'completed'
+          ...(isFinished(state)
             ? []
             : ([
                 ['Attempts used', count(deliveries)],

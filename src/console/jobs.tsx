@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import type { JobInfo, JobState, ListedJob } from '../client/browser.ts';
 import { count, counted } from './format.ts';
 import { JobActions } from './job-actions.tsx';
+import { isFinished } from './job-state.ts';
 import { useRows } from './polled.ts';
 import { may, mayRetry } from './rights.ts';
 import { linkTo, replaceQuery, route } from './route.ts';
@@ -115,7 +116,7 @@ export function jobColumns<Row extends ListedJob>(
       title: 'Key',
       cell: ({ key, isKeyUnknown }) => (isKeyUnknown ? <span class="quiet">unknown</span> : (key ?? '–')),
     },
-    { title: 'Attempts', cell: (job) => (job.state === 'completed' ? '–' : job.deliveries), isNumber: true },
+    { title: 'Attempts', cell: (job) => (isFinished(job.state) ? '–' : job.deliveries), isNumber: true },
     { title: state === 'postponed' ? 'Reason' : 'Last error', cell: ({ error }) => error ?? '–' },
     { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
   ];

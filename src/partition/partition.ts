@@ -312,6 +312,11 @@ export class Partition implements Replica {
     return size && { ...size, toErase: this.#eraser.waiting };
   }
 
+  /** See StreamIndex. */
+  get liveStreams(): number {
+    return this.#streams.whole?.liveStreams ?? 0;
+  }
+
   /** See LogStreams. */
   forgetDeletedStreams(isShort: boolean, keptMs: number): void {
     this.#streams.forgetDeleted(isShort, keptMs);

@@ -15,6 +15,7 @@ export * from './fields.ts';
 export * from './frame.ts';
 export * from './groups.ts';
 export type * from './job-details.ts';
+export * from './job-history.ts';
 export * from './job-marks.ts';
 export * from './key-partition.ts';
 export * from './later.ts';

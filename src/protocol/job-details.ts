@@ -1,11 +1,15 @@
 /** The results of the operations `getJob` and `findJobs`. */
 import type { FailedAttempt } from './attempts.ts';
-import type { JobInfo, JobState } from './queues.ts';
+import type { FinishedState, JobOutput } from './job-history.ts';
+import type { JobInfo, JobOutcome, JobState } from './queues.ts';
 
 /** A job that may be settled already. */
 export interface ListedJob extends Omit<JobInfo, 'state'> {
-  /** A 'completed' job was acknowledged, dropped or skipped. The queue does not record which. */
-  readonly state: JobState | 'completed';
+  readonly state: JobState | FinishedState;
+  /** How the job has ended. Present if it has a history. */
+  readonly outcome?: JobOutcome | undefined;
+  /** When the job ended, in ms since the epoch. Present if it has a history. */
+  readonly finishedMs?: number | undefined;
 }
 
 export interface FoundJobs {
@@ -14,7 +18,7 @@ export interface FoundJobs {
   readonly next?: string | undefined;
 }
 
-export interface JobDetails extends ListedJob {
+export interface JobDetails extends ListedJob, JobOutput {
   /** Absent if retention has removed both the record and its dead letter. */
   readonly record?: JobRecord | undefined;
   /** Present for waiting and postponed jobs. */
@@ -23,7 +27,7 @@ export interface JobDetails extends ListedJob {
   readonly attempts?: readonly FailedAttempt[] | undefined;
   /** The list of attempts has reached its limit, so earlier ones may be missing. */
   readonly hasEarlierAttempts?: true | undefined;
-  /** The timeline, oldest first. A job's steps are deleted when it completes. */
+  /** The timeline, oldest first. Without `history`, a job's steps are deleted when it completes. */
   readonly steps?: readonly JobStep[] | undefined;
   /** The steps have no results, because the caller lacks the permission `read` on the steps topic. */
   readonly areResultsHidden?: true | undefined;
@@ -77,6 +81,6 @@ export interface JobStep {
 }
 
 export interface MissingJobPart {
-  readonly part: 'record' | 'attempts' | 'steps';
+  readonly part: 'record' | 'attempts' | 'steps' | 'history';
   readonly reason: string;
 }

@@ -326,6 +326,13 @@ export const PARTS = {
     // marks a return of jobs that the application has not seen, which then do not count toward a rate
     isSurplus: [10, 'flag?', 'surplus'],
   },
+  // The output of one delivery. A node before 0.5.0 ignores it.
+  JobReport: {
+    offset: [1, 'u64'],
+    grant: [2, 'u64'],
+    progress: [3, 'text?'], // JSON, up to 1 KiB
+    result: [4, 'text?'], // of a job that this request acknowledges: JSON up to 16 KiB, `too large` or `not JSON`
+  },
   // Takes jobs from a queue, renews the worker's lease, and settles jobs.
   Take: {
     topic: [1, 'topic', 3],
@@ -343,6 +350,7 @@ export const PARTS = {
     sequence: [14, 'u64?'], // increases with each request of the worker to this partition
     // the worker lists or settles every job that it has started, so an unlisted job may be sent any number of times
     mayResend: [15, 'flag?'],
+    reports: [16, 'JobReport[]?'],
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],
@@ -362,6 +370,7 @@ export const PARTS = {
     topicId: [4, 'u64'],
     timelines: [5, 'PartitionTimeline[]?'], // oldest first; if empty, job ids use the cluster id and topic id
     nowMs: [6, 'u64?'], // cluster time, sent with jobs for the deadlines of their steps
+    hasHistory: [7, 'flag?', 'history'], // the queue stores results, and workers must not delete steps
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {
@@ -478,6 +487,7 @@ export type NodeInfo = MembersOf<Parts['Node']>;
 export type ReadToken = MembersOf<Parts['ReadToken']>;
 export type JobOptions = MembersOf<Parts['JobOptions']>;
 export type JobRange = MembersOf<Parts['JobRange']>;
+export type JobReport = MembersOf<Parts['JobReport']>;
 export type JobSettlement = MembersOf<Parts['JobSettlement']>;
 export type TakenRange = MembersOf<Parts['TakenRange']>;
 export type PartitionTimeline = MembersOf<Parts['PartitionTimeline']>;

@@ -10,7 +10,8 @@ import type { BalancePlan, BalanceStatus } from './balance.ts';
 import { LogError } from './errors.ts';
 import { checkNames, FIELD_CHECKS, type Fields, type FieldTypes } from './fields.ts';
 import type { Assignment, GroupInfo, GroupSummary, LockInfo } from './groups.ts';
-import type { FoundJobs, JobDetails } from './job-details.ts';
+import type { FoundJobs, JobDetails, ListedJob } from './job-details.ts';
+import type { JobStatus } from './job-history.ts';
 import type { LaterList } from './later.ts';
 import type { Decided, OpenTransactions, PreparedInfo, PreparedList } from './outbox.ts';
 import type { Overview } from './overview.ts';
@@ -98,7 +99,8 @@ interface ResultTypes {
     readonly next?: string | undefined;
     readonly missing?: readonly MissingPartition[] | undefined;
   };
-  readonly jobs: JobList;
+  readonly jobs: JobList<ListedJob>;
+  readonly jobStatus: JobStatus;
   readonly job: JobDetails;
   readonly foundJobs: FoundJobs;
   readonly answered: Answered;
@@ -520,6 +522,7 @@ export const QUEUE_OPERATIONS = {
       concurrency: 'count?',
       paused: 'flag?',
       expiresAfterMs: 'count?',
+      history: 'flag?',
       firstOffsets: 'numbers?',
       originalPartitions: 'count?',
       ifCopy: 'text?',
@@ -547,6 +550,7 @@ export const QUEUE_OPERATIONS = {
       concurrency: 'bound?',
       paused: 'flag?',
       expiresAfterMs: 'bound?',
+      history: 'flag?',
       ifCopy: 'text?',
     },
     result: 'queue',
@@ -606,7 +610,7 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'work',
-    fields: { topic: 'text', queue: 'text', state: 'text', after: 'text?', max: 'count?', partial: 'flag?' },
+    fields: { topic: 'text', queue: 'text', state: 'text', after: 'cursor?', max: 'count?', partial: 'flag?' },
     result: 'jobs',
     level: 7,
   },
@@ -618,6 +622,16 @@ export const QUEUE_OPERATIONS = {
     fields: { topic: 'text', queue: 'text', job: 'text', byName: 'flag?' },
     result: 'job',
     level: 10,
+  },
+  jobResult: {
+    http: 'GET /v1/topics/:topic/queues/:queue/result',
+    status: 200,
+    effect: 'none',
+    permission: 'work',
+    fields: { topic: 'text', queue: 'text', job: 'text?', name: 'text?', waitMs: 'number?', after: 'text?' },
+    secretFields: ['name'],
+    result: 'jobStatus',
+    level: 11,
   },
   findJobs: {
     http: 'GET /v1/topics/:topic/queues/:queue/search',
@@ -691,9 +705,12 @@ export const QUEUE_OPERATIONS = {
       jobs: 'objects?',
       unscannedBelow: 'number?',
       orderBarrier: 'numbers?',
+      dropped: 'objects?',
+      unknownBelow: 'number?',
+      finished: 'objects?',
       ifCopy: 'text?',
     },
-    secretFields: ['dispatched', 'jobs'],
+    secretFields: ['dispatched', 'jobs', 'dropped', 'finished'],
     result: 'done',
     level: 10,
   },

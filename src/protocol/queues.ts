@@ -36,6 +36,8 @@ export interface QueueSettings {
   readonly paused?: true | undefined;
   /** Deletes the queue after this long without workers. Default: never. */
   readonly expiresAfterMs?: number | undefined;
+  /** Keeps the outcome, result and steps of finished jobs in `TOPIC.steps`. Default: false. */
+  readonly history?: boolean | undefined;
 }
 
 /** Shown as `deadLetters` to a user who may not know that topic. No topic can have this name. */
@@ -128,8 +130,8 @@ export interface JobInfo {
   readonly deadLetter?: { readonly partition: number; readonly offset: number } | undefined;
 }
 
-export interface JobList {
-  readonly jobs: readonly JobInfo[];
+export interface JobList<Job = JobInfo> {
+  readonly jobs: readonly Job[];
   /** `after` of the next page. Absent: there is none. */
   readonly next?: string | undefined;
   /** Partitions that could not be asked, with `partial`. */
@@ -174,6 +176,23 @@ interface ExportedLetter {
   readonly offset: number;
 }
 
+export const JOB_OUTCOMES = ['completed', 'dropped', 'rejected'] as const;
+/** How a job has ended. A `rejected` job has failed for good and has no dead letter. */
+export type JobOutcome = (typeof JOB_OUTCOMES)[number];
+
+/** Consecutive jobs that ended alike, and whose history has not been written yet. Absent texts are empty. */
+export interface FinishedJobs extends OffsetSpan {
+  readonly outcome: JobOutcome;
+  /** When they ended, in ms since the epoch. */
+  readonly timeMs: number;
+  readonly deliveries: number;
+  readonly error: string;
+  /** JSON text, or one of RESULT_OMISSIONS, which are not valid JSON. */
+  readonly result: string;
+  /** JSON text. */
+  readonly progress: string;
+}
+
 /** One page of the state of a queue in one partition. */
 export interface JobExport {
   /** All records before this offset are settled. */
@@ -187,6 +206,12 @@ export interface JobExport {
   readonly unscannedBelow?: number | undefined;
   /** For each partition before an added one of an ordered queue, the offset below which its jobs go first. */
   readonly orderBarrier?: readonly number[] | undefined;
+  /** The records of this page that have left the queue without success. */
+  readonly dropped?: readonly OffsetSpan[] | undefined;
+  /** Below this offset, `dropped` may be incomplete. */
+  readonly unknownBelow?: number | undefined;
+  /** The history that the steps topic has not accepted yet. */
+  readonly finished?: readonly FinishedJobs[] | undefined;
   /** `from` of the next page. Absent on the last page. */
   readonly next?: number | undefined;
 }

@@ -7,7 +7,10 @@ import type { Platform } from '../connection/platform.ts';
 import { type Races, WaitGroup } from './races.ts';
 import type { WaitResult } from './waits.ts';
 
-export type Outcome = { readonly kind: 'done' } | { readonly kind: 'failed'; readonly error: unknown } | Waiting;
+export type Outcome =
+  | { readonly kind: 'done'; readonly result: unknown }
+  | { readonly kind: 'failed'; readonly error: unknown }
+  | Waiting;
 
 export interface Waiting {
   readonly kind: 'waiting';

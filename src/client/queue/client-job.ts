@@ -1,6 +1,8 @@
 /** A job as the application sees it. Thousands are created per second, so rarely needed parts are created lazily. */
 import {
   type DecodedRecord,
+  encodeOutput,
+  encodeProgress,
   eventIdOf,
   type JobSource,
   jobIdOf,
@@ -8,6 +10,7 @@ import {
   NUMBER_MAX,
   producerHeaders,
   REASON_CHARS_MAX,
+  RESULT_BYTES_MAX,
 } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { checkOptions, number } from '../connection/options.ts';
@@ -45,6 +48,9 @@ export class HeldJob {
   isLost = false;
   /** Whether the application has received the job. */
   isBegun = false;
+  /** The latest progress and the result, as they are sent. */
+  progress: string | undefined;
+  result: string | undefined;
   /** Why the work on the job was aborted. */
   #abortedFor: LogError | undefined;
   #controller: AbortController | undefined;
@@ -76,6 +82,10 @@ export class HeldJob {
 
 /** The jobs that this worker has leased from one partition. */
 export interface JobHolder {
+  /** Whether the queue had `history` at the last response. */
+  readonly hasHistory: boolean;
+  /** Sends the progress of the jobs soon. */
+  reportProgress(): void;
   settle(job: HeldJob, how: HowSettled): Promise<void>;
   /** The monotonic time until which the lease is known to be valid. */
   heldUntilMs(job: HeldJob): number;
@@ -213,7 +223,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   /** Ends the attempt, unless the application has settled the job itself, or the job is lost. */
   end(outcome: Outcome): Promise<void> | undefined {
     if (this.#isDecided || this.isLost) return undefined;
-    if (outcome.kind === 'done') return this.#ack();
+    if (outcome.kind === 'done') return this.#ack(outcome.result);
     if (outcome.kind === 'failed') return this.#holder.settle(this.#held, settlementOfFailure(outcome.error));
     return this.#postponeFor(outcome);
   }
@@ -239,13 +249,21 @@ export class ClientJob<V, K> implements Job<V, K> {
     return this.#steps;
   }
 
-  ack(): Promise<void> {
-    return this.#refusal() ?? this.#ack();
+  progress(value: unknown): void {
+    const progress = encodeProgress(value);
+    if (this.isSettled || this.isLost || progress === this.#held.progress) return;
+    this.#held.progress = progress;
+    this.#holder.reportProgress();
   }
 
-  #ack(): Promise<void> {
+  ack(result?: unknown): Promise<void> {
+    return this.#refusal() ?? this.#ack(result);
+  }
+
+  #ack(result: unknown): Promise<void> {
+    if (result !== undefined && this.#holder.hasHistory) this.#held.result = encodeOutput(result, RESULT_BYTES_MAX);
     const settled = this.#holder.settle(this.#held, { how: 'ack' });
-    this.#steps?.forgetAfter(settled);
+    this.#steps?.forgetAfter(settled, () => this.#holder.hasHistory);
     return settled;
   }
 

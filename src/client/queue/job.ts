@@ -54,8 +54,16 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
    * waits without a worker.
    */
   sleep(name: string, ms: number): Promise<void>;
-  /** Completes the job. Resolves once it cannot be redelivered. @throws LogError NOT_HELD if another worker has it. */
-  ack(): Promise<void>;
+  /**
+   * Reports how far the job is, to `result()` and `getJob()`. Only the latest value is kept.
+   * @throws LogError INVALID unless the value is JSON of at most 1 KiB.
+   */
+  progress(value: unknown): void;
+  /**
+   * Completes the job. Resolves once it cannot be redelivered. A queue with `history` stores `result`.
+   * @throws LogError NOT_HELD if another worker has it.
+   */
+  ack(result?: unknown): Promise<void>;
   /** Fails this attempt, so that the job is delivered again. */
   retry(options?: RetryOptions): Promise<void>;
   /** Delivers the job again after a delay. This delivery does not count as an attempt. */

@@ -8,9 +8,11 @@
 import type { TimerHandle } from '../../base/env.ts';
 import {
   type JobRange,
+  type JobReport,
   type JobSettlement,
   LEASE_EXPIRED_REASON,
   LogError,
+  RESULTS_BYTES_MAX,
   recordsOfJobs,
   splitBatches,
   verifyBatch,
@@ -66,11 +68,14 @@ const BYTES_MAX = 1024 * 1024;
 const LEAVE_MS = 1_000;
 /** The lease duration that is assumed until the first response. */
 const HOLD_MS_MIN = 1_000;
+/** Changes of progress are collected for this long, and then share a request. */
+const PROGRESS_MS = 100;
 /** The settlement of a started job that the worker has given up. Like an expired lease, it counts as a delivery. */
 const GIVEN_UP = { how: 'retry', delayMs: 0, reason: LEASE_EXPIRED_REASON } as const;
 
 export class PartitionJobs implements JobHolder {
   readonly ref: PartitionRef;
+  hasHistory = false;
   readonly #host: SubscriptionHost;
   readonly #queue: string;
   readonly #worker: string;
@@ -101,6 +106,8 @@ export class PartitionJobs implements JobHolder {
   #isRenewalDue = false;
   #renewal: TimerHandle | undefined;
   #retry: TimerHandle | undefined;
+  #isProgressDue = false;
+  #progressTimer: TimerHandle | undefined;
 
   constructor(host: SubscriptionHost, ref: PartitionRef, queue: string, worker: string, events: PartitionEvents) {
     this.#host = host;
@@ -118,9 +125,11 @@ export class PartitionJobs implements JobHolder {
     return this.#holdMs;
   }
 
-  /** Whether a request must be sent even without a free slot, to settle jobs or renew the lease. */
+  /** Whether a request must be sent even without a free slot, to settle jobs, report progress or renew the lease. */
   get mustSend(): boolean {
     if (this.#end !== undefined || this.#retry !== undefined) return false;
+    // Progress ends a long poll, but waits for other requests.
+    if (this.#isProgressDue && this.#inFlight.size === (this.isWaiting ? 1 : 0)) return true;
     return (
       (this.#pending.length > 0 && this.#settling.length === 0) || (this.#isRenewalDue && this.#inFlight.size === 0)
     );
@@ -185,6 +194,14 @@ export class PartitionJobs implements JobHolder {
     return job.settled;
   }
 
+  reportProgress(): void {
+    this.#progressTimer ??= this.#host.platform.timers.after(PROGRESS_MS, () => {
+      this.#progressTimer = undefined;
+      this.#isProgressDue = true;
+      this.#events.onChange();
+    });
+  }
+
   /** Sends the last request, which returns the unsettled jobs. */
   async leave(): Promise<void> {
     // The application need not wait for its settlements.
@@ -225,14 +242,14 @@ export class PartitionJobs implements JobHolder {
     if (this.#end !== undefined) return;
     this.#end = why;
     this.#session.end();
-    for (const timer of [this.#renewal, this.#retry]) timer?.cancel();
+    for (const timer of [this.#renewal, this.#retry, this.#progressTimer]) timer?.cancel();
     for (const { reject } of this.#pending.splice(0)) reject?.(why);
     for (const job of [...this.#held.values()]) if (job.settled === undefined) this.#lose(job, why);
   }
 
   /** Sends the pending settlements, and takes new jobs. */
   async ask({ slots, ahead, waits }: Ask): Promise<void> {
-    const [pending, left] = this.#settling.length > 0 ? [[], this.#pending] : splitBySize(this.#pending);
+    const [pending, left] = this.#settling.length > 0 ? [[], this.#pending] : splitForRequest(this.#pending);
     this.#pending = left;
     if (pending.length > 0) this.#settling = pending;
     this.#lastRequest += 1;
@@ -245,10 +262,19 @@ export class PartitionJobs implements JobHolder {
     this.#inFlight.set(request, { slots: demand.recordsMax, sentMs, isWaiting });
     if (slots > 0) this.#askedMs = sentMs;
     this.#isRenewalDue = false;
+    this.#isProgressDue = false;
     const waitMs = isWaiting ? Math.min(WAIT_MS, Math.floor(this.#holdMs / REQUESTS_PER_SESSION)) : 0;
     try {
       const settle = pending.map(({ settlement }) => settlement);
-      const answer = await this.#take({ held: rangesOf(held), settle, ...demand, waitMs, isLeaving: false });
+      const reports = reportsOf(held, pending);
+      const answer = await this.#take({
+        held: rangesOf(held),
+        settle,
+        ...reports,
+        ...demand,
+        waitMs,
+        isLeaving: false,
+      });
       const isInTime = this.#answered(sentMs, answer.holdMs);
       // A request that has left the budget to the others tells nothing about the jobs of the partition.
       const hasAsked = demand.recordsMax > 0 || (slots > 0 && held.length >= WORKER_JOBS_MAX);
@@ -312,6 +338,7 @@ export class PartitionJobs implements JobHolder {
     options: {
       readonly held: readonly JobRange[];
       readonly settle: readonly JobSettlement[];
+      readonly reports?: readonly JobReport[];
       readonly recordsMax: number;
       readonly ahead: number;
       readonly waitMs: number;
@@ -334,6 +361,7 @@ export class PartitionJobs implements JobHolder {
     );
     // A node of 0.3.0 does not send its time.
     const { taken, notHeld, holdMs, timelines, nowMs = platform.clock.nowMs() } = body;
+    this.hasHistory = body.hasHistory === true;
     const source = { topicId, partition, timelines };
     const receivedMs = platform.clock.monotonicMs();
     const clockOffsetMs = nowMs - receivedMs;
@@ -423,6 +451,33 @@ export class PartitionJobs implements JobHolder {
     });
     return this.#session.confirm(sentMs, holdMs);
   }
+}
+
+/** Splits settlements into those whose results and errors fit into one request, and the others. */
+function splitForRequest(all: readonly Pending[]): [Pending[], Pending[]] {
+  let bytes = 0;
+  const end = all.findIndex(({ job }) => {
+    // A UTF-16 code unit takes at most three bytes.
+    bytes += 3 * (job.result?.length ?? 0);
+    return bytes > RESULTS_BYTES_MAX;
+  });
+  if (end < 0) return splitBySize(all);
+  const [sent, left] = splitBySize(all.slice(0, end));
+  return [sent, [...left, ...all.slice(end)]];
+}
+
+/** Every request repeats the progress, because a new leader does not know it. */
+function reportsOf(
+  held: readonly HeldJob[],
+  settling: readonly Pending[],
+): { readonly reports?: readonly JobReport[] } {
+  const reports: JobReport[] = [];
+  const add = ({ record: { offset }, grant, progress }: HeldJob, result?: string): void => {
+    if ((progress ?? result) !== undefined) reports.push({ offset, grant, progress, result });
+  };
+  for (const job of held) add(job);
+  for (const { job } of settling) add(job, job.result);
+  return reports.length === 0 ? {} : { reports };
 }
 
 function rangeOf({ record, grant }: HeldJob): JobRange {

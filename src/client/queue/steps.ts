@@ -189,10 +189,11 @@ export class JobSteps {
   }
 
   /** Deletes the job's streams once it is done. The topic's retention removes those that cannot be deleted then. */
-  forgetAfter(done: Promise<void>): void {
+  forgetAfter(done: Promise<void>, hasHistory: () => boolean): void {
     const { heldUntilMs } = this.#job;
     const forget = async (): Promise<void> => {
       await done;
+      if (hasHistory()) return;
       // A job that was confirmed after its lease may be a dead letter, which resumes at its last step when redriven.
       if (this.#host.platform.clock.monotonicMs() >= heldUntilMs) return;
       // By this order, a node can tell an answer that was used from one that took the place of a deleted timeout.

@@ -7,6 +7,7 @@ import type { Decoder } from '../records/codec.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
 import type { Job } from './job.ts';
+import { awaitResult, type ResultOptions } from './result.ts';
 import type { QueueRef } from './taken-jobs.ts';
 import { HandlerWorker, JobLoop, type Worker } from './worker.ts';
 
@@ -55,6 +56,15 @@ export interface WorkQueue<V, K = Uint8Array> {
     value: unknown,
     options?: Pick<JobsOptions, 'signal'>,
   ): Promise<AnswerResult>;
+  /**
+   * Waits until the job with this id or name has completed, and returns what its handler returned. Without `history`,
+   * that is undefined.
+   * @throws LogError JOB_FAILED if the job dies or is dropped, RESULT_UNAVAILABLE, NOT_FOUND
+   */
+  result<Result = unknown, Progress = unknown>(
+    job: string | { readonly name: string },
+    options?: ResultOptions<Progress>,
+  ): Promise<Result>;
   /** Iterates over jobs that the application settles itself. */
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
 }
@@ -122,6 +132,17 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
     const fields = checkedFields('answerJob', { topic, queue, ...jobFieldsOf('answer()', job), name, value });
     const { wasWaiting } = await requiringNewFields(['byName'], this.#host.requests.run('answerJob', fields, options));
     return { wasWaiting } as AnswerResult;
+  }
+
+  async result<Result, Progress>(
+    job: string | { readonly name: string },
+    options: ResultOptions<Progress> = {},
+  ): Promise<Result> {
+    checkOptions('result()', options, { onProgress: true, signal: true });
+    if (typeof job === 'object') checkOptions('result()', job, { name: true });
+    const { topic, queue } = this.#ref;
+    const fields = checkedFields('jobResult', { topic, queue, ...(typeof job === 'object' ? job : { job }) });
+    return (await awaitResult(this.#host, fields, options)) as Result;
   }
 
   async *jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {

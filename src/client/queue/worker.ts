@@ -50,8 +50,6 @@ const HOLDS_AFTER_LOOP = 3;
 /** How long a drain() of the client without `timeoutMs` waits for an abandoned job. Docker allows 10 s for a stop. */
 const ABANDONED_DRAIN_MS = 8_000;
 
-const DONE: HandlerEnd = { kind: 'done' };
-
 /** A loop over jobs that the application settles itself. */
 export class JobLoop<V, K> implements OpenSubscription {
   readonly #host: StreamHost;
@@ -251,7 +249,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
       result = Promise.reject(error);
     }
     // A handler that waits for nothing needs no timer.
-    if (!isAsync && job.attempt === undefined) this.#endAttempt(job, begunMs, DONE);
+    if (!isAsync && job.attempt === undefined) this.#endAttempt(job, begunMs, { kind: 'done', result });
     else void this.#outcomeOf(job, result).then((outcome) => this.#endAttempt(job, begunMs, outcome));
   }
 
@@ -284,7 +282,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
         void attempt.close().then(() => finish(afterSteps()));
       };
       Promise.resolve(result).then(
-        () => onEnd(DONE),
+        (value) => onEnd({ kind: 'done', result: value }),
         (error: unknown) => onEnd({ kind: 'failed', error }),
       );
     });

@@ -4,6 +4,7 @@ import type {
   ExportedJob,
   JobExport,
   JobInfo,
+  JobOutput,
   JobRange,
   JobState,
   JobWait,
@@ -21,7 +22,10 @@ export interface PartitionJob extends Omit<JobInfo, 'job' | 'partition' | 'deadL
 }
 
 /** A job in any state, with what it waits for. */
-export interface InspectedJob extends Omit<PartitionJob, 'state'>, Pick<ListedJob, 'state'> {
+export interface InspectedJob
+  extends Omit<PartitionJob, 'state'>,
+    Pick<ListedJob, 'state' | 'outcome' | 'finishedMs'>,
+    JobOutput {
   readonly waitsFor?: JobWait | undefined;
 }
 
@@ -98,6 +102,14 @@ const ROWS = {
     answer: { jobs: 'inspectedJob[]?' },
     isRepeatable: true,
   },
+  // A long poll for the job at the offset `awaited`. Needs feature level 11.
+  'await-job': {
+    method: 'take',
+    form: 'awaited',
+    fields: { groupId: 'count', queue: 'text', awaited: 'count', after: 'text?', waitMs: 'count' },
+    answer: { jobs: 'inspectedJob[]?' }, // empty if there is no such job; absent if the caller must ask again
+    isRepeatable: true,
+  },
   'change-jobs': {
     method: 'take',
     form: 'steer',
@@ -153,7 +165,7 @@ const ROWS = {
   take: {
     form: 'take',
     fields: { groupId: 'count', queue: 'text', take: 'take' },
-    answer: { taken: 'takenRange[]', notHeld: 'jobRange[]', holdMs: 'count' },
+    answer: { taken: 'takenRange[]', notHeld: 'jobRange[]', holdMs: 'count', hasHistory: 'flag?' },
     isRepeatable: false,
   },
   // With `changedBy`, a catalog index, the leader answers once it follows the settings of that index. 0.3.0 ignores it.

@@ -4,6 +4,7 @@ import type { CatalogTopic } from '../../machines/index.ts';
 import {
   type DecodedRecord,
   type FieldsOf,
+  isFinishedState,
   isForQueue,
   type JobDetails,
   jobIdOf,
@@ -13,6 +14,7 @@ import {
 } from '../../protocol/index.ts';
 import type { InspectedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
+import { findEarlierJob, withHistory } from './history/read.ts';
 import { expectJob, jobSourceOf } from './job-ids.ts';
 import { jobNamed } from './job-names.ts';
 import { inTime, jobRecordOf, keyField, placedJob, recordInLetter } from './job-records.ts';
@@ -27,9 +29,10 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   const { partition, offset } = expectJob(context.host.catalog, topic, id);
   const notFound = (why: string): LogError =>
     new LogError('NOT_FOUND', `Queue "${queue}" has no job ${id}: ${why}.`, { details: { topic: topic.name } });
-  const [inspected] = await inspectJobs(context, topic, partition, queue, [offset]);
+  const place = { topic, queue, partition };
+  const [known] = await inspectJobs(context, topic, partition, queue, [offset]);
+  const inspected = known ?? (await findEarlierJob(context, place, offset));
   if (inspected === undefined) throw notFound('its offset lies before the start of the queue or after the last record');
-  const { waitsFor, ...job } = inspected;
 
   const missing: MissingJobPart[] = [];
   const readPart = async <T>(part: MissingJobPart['part'], reading: Promise<T>): Promise<T | undefined> => {
@@ -42,13 +45,16 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
       return undefined;
     }
   };
+  const { waitsFor, ...job } = (await readPart('history', withHistory(context, place, inspected))) ?? inspected;
   const reading = context.deadLetters.readRecord({ group: topic.partitions[partition]!.groupId, offset });
   const readingAny = reading.then((found) => found ?? recordInLetter(context, job));
-  // Only its record tells a completed job from an offset that never held one.
-  const record = job.state === 'completed' ? await readingAny : await readPart('record', readingAny);
-  if (record === undefined && job.state === 'completed') throw notFound('it is settled, and its record is gone');
+  // Only its record or its history tells a finished job from an offset that never held one.
+  const needsRecord = isFinishedState(job.state) && job.outcome === undefined && missing.length === 0;
+  const record = needsRecord ? await readingAny : await readPart('record', readingAny);
+  if (record === undefined && needsRecord) throw notFound('it is settled, and its record is gone');
   if (record !== undefined && !isJobOf(topic, queue, record)) throw notFound('its record is not a job of this queue');
-  if (record === undefined && missing.length === 0) missing.push({ part: 'record', reason: 'is gone or malformed' });
+  if (record === undefined && !missing.some(({ part }) => part === 'record'))
+    missing.push({ part: 'record', reason: 'is gone or malformed' });
 
   const placed = placedJob(context, topic, partition, job);
   // A record that was appended again from a dead letter keeps its steps under the id of the first job.

@@ -9,7 +9,6 @@ import {
   answerStreamOf,
   type FieldsOf,
   JOB_STATES,
-  type JobList,
   type JobState,
   LogError,
   type MissingPartition,
@@ -22,6 +21,7 @@ import {
 import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
+import { listFinished } from './history/list.ts';
 import { canonicalJobId, expectJob } from './job-ids.ts';
 import { findJobNamed, jobNamed } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
@@ -88,11 +88,13 @@ export class JobOperations {
     return await this.#changeAll(topic, { ...fields, job }, { state: hasAgeFilter(fields) ? 'dead' : state });
   }
 
-  async list(fields: FieldsOf<'listJobs'>): Promise<JobList> {
+  async list(fields: FieldsOf<'listJobs'>): Promise<ResultOf<'listJobs'>> {
     const { topic: name, queue, state, after, max = LISTED_DEFAULT, partial = false } = fields;
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
-    const [wanted, limit] = [parseState(state), Math.min(max, LISTED_MAX)];
+    const limit = Math.min(max, LISTED_MAX);
+    if (state === 'finished') return await listFinished(this.#context, topic, fields, limit);
+    const wanted = parseState(state);
     await this.#context.jobsLevel.raise();
     const deadlineMs = this.#context.env.clock.monotonicMs() + REQUEST_MS;
     const rows: JobOfPartition[] = [];
@@ -167,7 +169,12 @@ export class JobOperations {
     // A repeated answer wakes the job too, because the node that stored the first one may have died.
     const after = await wake(1);
     if (after.state === 'running') void this.#wakeWhenPostponed(() => wake(1));
-    if (after.state === undefined && (await this.#isUnused(stepsTopicOf(name), stepsStreamOf(queue, job), stream))) {
+    // With history, workers delete nothing.
+    const deletesWithinMs = expectQueue(topic, queue).history === true ? 0 : DELETES_WITHIN_MS;
+    if (
+      after.state === undefined &&
+      (await this.#isUnused(stepsTopicOf(name), stepsStreamOf(queue, job), stream, deletesWithinMs))
+    ) {
       throw done();
     }
     // A caller that got no response repeats its answer, which is not a conflict.
@@ -186,11 +193,11 @@ export class JobOperations {
    * Whether a job that has finished did so without this answer, which may have taken the place of a deleted answer or
    * timeout. A worker deletes the answers that it has used, then the job's steps, and then its timeouts.
    */
-  async #isUnused(topic: string, steps: string, answer: string): Promise<boolean> {
+  async #isUnused(topic: string, steps: string, answer: string, deletesWithinMs: number): Promise<boolean> {
     const exists = async (stream: string): Promise<boolean> =>
       (await this.#context.streams.streamEnds(topic, stream)) !== undefined;
     const { clock, timers } = this.#context.env;
-    const untilMs = clock.monotonicMs() + DELETES_WITHIN_MS;
+    const untilMs = clock.monotonicMs() + deletesWithinMs;
     while (await exists(steps)) {
       // A worker without the permission `manage` deletes nothing.
       if (!(await exists(answer)) || clock.monotonicMs() >= untilMs) return false;

@@ -11,7 +11,7 @@ import {
   LogError,
   visitKeys,
 } from '../../protocol/index.ts';
-import type { PartitionJob } from './calls.ts';
+import type { InspectedJob, PartitionJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { recordIn } from './dead-letters/index.ts';
 import { jobIdAt } from './job-ids.ts';
@@ -49,13 +49,21 @@ export function visitRecords(batch: Uint8Array, visit: (record: KeyedRecord) => 
   }
 }
 
+/** A job as lists show it. */
+export function summaryOf(job: InspectedJob): InspectedJob {
+  const { waitsFor: _waitsFor, progress: _progress, result: _result, resultOmitted: _omitted, ...summary } = job;
+  return summary;
+}
+
+type Placed<Job> = Omit<Job, 'copy'> & Pick<JobInfo, 'job' | 'partition' | 'deadLetter'>;
+
 /** Adds the fields that come from the catalog to a job as its leader describes it. */
 export function placedJob<Job extends Pick<PartitionJob, 'offset' | 'copy'>>(
   { host }: Pick<QueueContext, 'host'>,
   topic: CatalogTopic,
   partition: number,
   { copy, ...job }: Job,
-): Omit<Job, 'copy'> & Pick<JobInfo, 'job' | 'partition' | 'deadLetter'> {
+): Placed<Job> {
   const letters = copy && host.catalog.topicOfGroup(copy.group)?.partitions;
   const letterPartition = letters?.find((other) => other.groupId === copy?.group)?.partition;
   const deadLetter = letterPartition === undefined ? undefined : { partition: letterPartition, offset: copy!.offset };
@@ -71,22 +79,22 @@ export async function recordInLetter(
   return letter && recordIn(letter);
 }
 
-export interface JobOfPartition {
+export interface JobOfPartition<Job = PartitionJob> {
   readonly partition: number;
-  readonly job: PartitionJob;
+  readonly job: Job;
 }
 
 /** Completes the jobs of a list, and adds their keys. @param jobs In the order of partitions and offsets. */
-export async function withKeys(
+export async function withKeys<Job extends InspectedJob>(
   context: QueueContext,
   topic: CatalogTopic,
-  jobs: readonly JobOfPartition[],
-): Promise<readonly JobInfo[]> {
+  jobs: readonly JobOfPartition<Job>[],
+): Promise<readonly (Placed<Job> & Pick<JobInfo, 'key' | 'isKeyUnknown'>)[]> {
   const keys = new Map<string, Pick<JobInfo, 'key'>>();
   const { env, time } = context;
   const untilMs = time.nowMs + KEYS_MS;
   const wanted = new Set(jobs.map(({ partition, job }) => `${partition}-${job.offset}`));
-  const readKey = async ({ partition, job }: JobOfPartition): Promise<void> => {
+  const readKey = async ({ partition, job }: JobOfPartition<Job>): Promise<void> => {
     const start = { kind: 'offset', offset: job.offset } as const;
     // Records never change, so any replica will do. One that lags waits for the record.
     const how = { bytesMax: KEYS_READ_BYTES, level: 'any', waitMs: KEYS_MS } as const;
@@ -118,7 +126,7 @@ export async function withKeys(
   }
   return jobs.map(({ partition, job }) => ({
     ...placedJob(context, topic, partition, job),
-    ...(keys.get(`${partition}-${job.offset}`) ?? { isKeyUnknown: true }),
+    ...(keys.get(`${partition}-${job.offset}`) ?? { isKeyUnknown: true as const }),
   }));
 }
 

@@ -20,7 +20,7 @@ import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
 import { inspectJobs, isJobOf } from './job-details.ts';
 import { findJob } from './job-ids.ts';
-import { keyField, placedJob, readLog, visitRecords } from './job-records.ts';
+import { keyField, placedJob, readLog, summaryOf, visitRecords } from './job-records.ts';
 import { expectQueue } from './settings.ts';
 
 /** How long one request searches. */
@@ -193,6 +193,5 @@ async function hasRecord(context: QueueContext, { topic, partition }: Source, of
 }
 
 function listed(context: QueueContext, topic: CatalogTopic, partition: number, inspected: InspectedJob): ListedJob {
-  const { waitsFor: _, ...job } = inspected;
-  return placedJob(context, topic, partition, job);
+  return placedJob(context, topic, partition, summaryOf(inspected));
 }

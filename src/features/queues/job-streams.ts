@@ -1,10 +1,11 @@
-/** Tells whether a stream of a steps topic belongs to a job that still exists. Such a stream is never idle. */
+/** Tells whether a stream of a steps topic belongs to a job that still exists or has a history, and so must stay. */
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
-import { stepsTopicOf } from '../../protocol/index.ts';
+import { historyStreamOf, isFinishedState, stepsTopicOf } from '../../protocol/index.ts';
 import type { IdleStream, StreamHolder } from '../streams/index.ts';
 import type { QueueContext } from './context.ts';
-import { findJob } from './job-ids.ts';
+import { inspectJobs } from './job-details.ts';
+import { findJob, jobIdAt } from './job-ids.ts';
 import { queueIn } from './settings.ts';
 
 const STEPS_SUFFIX: string = stepsTopicOf('');
@@ -35,6 +36,12 @@ export class JobStreams implements StreamHolder {
     const { groupId } = jobs.partitions[job.partition]!;
     // Below that level, a leader may not know the request.
     if (!jobsLevel.isReached) return true;
+    if (queueIn(jobs, queue)?.history === true) {
+      const [found] = await inspectJobs(this.#context, jobs, job.partition, queue, [job.offset]);
+      if (found !== undefined && (!isFinishedState(found.state) || found.outcome !== undefined)) return true;
+      const history = historyStreamOf(queue, jobIdAt(jobs, job.partition, job.offset));
+      return (await this.#context.streams.streamEnds(topic, history)) !== undefined;
+    }
     // With `max: 0` it changes nothing, and returns the job's state.
     const change = { offset: job.offset, state: 'postponed', from: 0, to: '', max: 0 } as const;
     const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;

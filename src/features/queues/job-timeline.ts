@@ -99,7 +99,7 @@ export async function readOpenWaits(
   return [...open];
 }
 
-async function* recordsIn(context: QueueContext, topic: CatalogTopic, stream: string): AsyncGenerator<Stored> {
+export async function* recordsIn(context: QueueContext, topic: CatalogTopic, stream: string): AsyncGenerator<Stored> {
   const name = Buffer.from(stream);
   if (name.length > STREAM_NAME_BYTES_MAX) return;
   const where = { topic: { id: topic.id }, partition: partitionOfKey(name, topic.partitions.length), stream };

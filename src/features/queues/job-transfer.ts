@@ -5,7 +5,11 @@ import {
   EXPORTED_STATES,
   FIELD_CHECKS,
   type FieldsOf,
+  type FinishedJobs,
+  firstChars,
+  HISTORY_LEVEL,
   integerOf,
+  JOB_OUTCOMES,
   type JobExport,
   LogError,
   type OffsetSpan,
@@ -17,11 +21,13 @@ import {
 import { checkedAttempts, withAttempts } from './attempts/index.ts';
 import type { PartitionExportedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
+import { admittedResult, checkProgress } from './history/entries.ts';
 import { keyHashOf } from './key-hash.ts';
-import { BARRIER_LEVEL, type DeadLetterRef, IMPORT_LEVEL } from './machine/index.ts';
+import { BARRIER_LEVEL, type DeadLetterRef, ERROR_CHARS_MAX, IMPORT_LEVEL, ROW_JOBS_MAX } from './machine/index.ts';
 import { expectQueue } from './settings.ts';
 
 const JOB_FIELDS = 'offset state timeMs deliveries losses keyHash letter error worker awaits attempts'.split(' ');
+const FINISHED_FIELDS = 'first last outcome timeMs deliveries error result progress'.split(' ');
 
 export async function exportJobs(context: QueueContext, fields: FieldsOf<'exportJobs'>): Promise<JobExport> {
   const { routes, host, env, ask } = context;
@@ -54,6 +60,7 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
     throw new LogError('INVALID', what, { details: { topic: topic.name } });
   }
   if (orderBarrier !== undefined) checkBarrier(context, orderBarrier, partition.partition);
+  const outcomes = checkedOutcomes(context, fields);
   const letterAt = (given: unknown): DeadLetterRef => {
     const letter = objectOf(given, ['topic', 'partition', 'offset'], 'letter');
     const name = letter.topic ?? deadLetters;
@@ -70,7 +77,13 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
     const letter = job.keyHash === undefined && job.copy ? await context.deadLetters.readRecord(job.copy) : undefined;
     jobs.push(letter === undefined ? job : { ...job, keyHash: keyHashOf(letter.key) });
   }
-  const imported = { dispatched: (fields.dispatched ?? []).map(checkedSpan), jobs, unscannedBelow, orderBarrier };
+  const imported = {
+    dispatched: (fields.dispatched ?? []).map(checkedSpan),
+    jobs,
+    unscannedBelow,
+    orderBarrier,
+    ...outcomes,
+  };
   const { groupId } = partition;
   const failed = checked.map(({ offset, attempts = [] }) => ({ partition: partition.partition, offset, attempts }));
   await context.attempts.import(topic, queue, failed);
@@ -86,8 +99,43 @@ function checkBarrier({ host }: QueueContext, tails: readonly number[], partitio
     throw new LogError('UNSUPPORTED', `orderBarrier needs feature level ${BARRIER_LEVEL}.`);
 }
 
+/** Like the barrier, outcomes do not raise the feature level. */
+function checkedOutcomes(
+  { host, options }: QueueContext,
+  { dropped, unknownBelow, finished }: FieldsOf<'importJobs'>,
+): Pick<JobExport, 'dropped' | 'unknownBelow' | 'finished'> {
+  if ((dropped ?? unknownBelow ?? finished) !== undefined && host.catalog.level < HISTORY_LEVEL) {
+    throw new LogError('UNSUPPORTED', `The outcomes of jobs need feature level ${HISTORY_LEVEL}.`);
+  }
+  return {
+    dropped: dropped?.map(checkedSpan),
+    unknownBelow,
+    finished: finished?.map((row) => checkedFinished(row, options.batchBytesMax)),
+  };
+}
+
+function checkedFinished(given: object, batchBytesMax: number): FinishedJobs {
+  const row = objectOf(given, FINISHED_FIELDS, 'each of finished');
+  const { result, progress } = row;
+  const { first, last } = checkedSpan({ first: row.first, last: row.last });
+  const outcome = JOB_OUTCOMES.find((known) => known === row.outcome);
+  if (outcome === undefined) throw new LogError('INVALID', `The outcome of a job is ${JOB_OUTCOMES.join(', ')}.`);
+  if (typeof result !== 'string' || typeof progress !== 'string')
+    throw new LogError('INVALID', 'result and progress must be strings.');
+  if (progress !== '') checkProgress(progress);
+  const isCompleted = outcome === 'completed';
+  const error = firstChars(checkedText(row.error, 'error'), ERROR_CHARS_MAX);
+  if (last - first >= (isCompleted ? 1 : ROW_JOBS_MAX) || (isCompleted ? error : result) !== '') {
+    const what = `one completed job without an error, or up to ${ROW_JOBS_MAX} others without a result`;
+    throw new LogError('INVALID', `Each of finished has ${what}.`);
+  }
+  const timeMs = Math.min(integerOf(row.timeMs, 'timeMs', 0), TIME_MS_MAX);
+  const deliveries = integerOf(row.deliveries, 'deliveries', 0);
+  return { first, last, outcome, timeMs, deliveries, error, result: admittedResult(result, batchBytesMax), progress };
+}
+
 function checkedSpan(given: object): OffsetSpan {
-  const span = objectOf(given, ['first', 'last'], 'each of dispatched');
+  const span = objectOf(given, ['first', 'last'], 'each range');
   const first = integerOf(span.first, 'first', 0);
   return { first, last: integerOf(span.last, 'last', first) };
 }

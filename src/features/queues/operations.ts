@@ -13,7 +13,6 @@ import {
 import {
   type FieldsOf,
   type Handlers,
-  type JobList,
   jobCountsOf,
   LogError,
   nameProblem,
@@ -25,6 +24,8 @@ import {
   topicNameProblem,
 } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
+import { jobResult } from './history/result.ts';
+import { ensureStepsTopic } from './history/steps-topic.ts';
 import { getJob } from './job-details.ts';
 import { JobOperations } from './job-operations.ts';
 import { findJobs } from './job-search.ts';
@@ -82,6 +83,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       const settings = changedSettings(before, fields);
       const { deadLetters, expiresAfterMs } = settings;
       this.#checkDeadLetters(deadLetters);
+      if (fields.history === true) await ensureStepsTopic(this.#context, topic);
       // Below that level, the period starts again only in partitions whose leader sees the change.
       const isNewPeriod = expiresAfterMs !== undefined && expiresAfterMs !== before.expiresAfterMs;
       if (isNewPeriod && (await topics.tryRaiseLevel(EXPIRY_START_LEVEL))) settings.expirySetAtMs = env.clock.nowMs();
@@ -147,12 +149,16 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     return this.#jobs.redrive(fields);
   }
 
-  listJobs(fields: FieldsOf<'listJobs'>): Promise<JobList> {
+  listJobs(fields: FieldsOf<'listJobs'>): Promise<ResultOf<'listJobs'>> {
     return this.#jobs.list(fields);
   }
 
   getJob(fields: FieldsOf<'getJob'>): Promise<ResultOf<'getJob'>> {
     return getJob(this.#context, fields);
+  }
+
+  jobResult(fields: FieldsOf<'jobResult'>, signal?: AbortSignal): Promise<ResultOf<'jobResult'>> {
+    return jobResult(this.#context, fields, signal);
   }
 
   findJobs(fields: FieldsOf<'findJobs'>): Promise<ResultOf<'findJobs'>> {
@@ -207,6 +213,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     this.#checkDeadLetters(settings.deadLetters);
     if (originalPartitions !== undefined && host.catalog.level < IMPORT_LEVEL)
       await topics.change({ kind: 'raise-level', level: IMPORT_LEVEL });
+    if (settings.history === true) await ensureStepsTopic(this.#context, topic);
     await this.#closeDeleted(topic, queue);
     await jobsLevel.raiseForFirstQueue();
     // The time gives the queue a version of its own, so that a late expiry of an earlier queue cannot delete it.

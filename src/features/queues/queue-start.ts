@@ -4,13 +4,13 @@
  * which it was opened.
  */
 import { unreadable } from '../../broker/stored-records.ts';
-import { LogError } from '../../protocol/index.ts';
+import { isFinishedState, LogError } from '../../protocol/index.ts';
 import type { InspectedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import type { PartitionLeader } from './leader/partition-leader.ts';
 import { queueIn } from './settings.ts';
 
-/** Leaves out the 'completed' jobs whose records precede such a queue in the log. */
+/** Leaves out the finished jobs whose records precede such a queue in the log. */
 export async function withoutEarlierRecords(
   { host }: Pick<QueueContext, 'host'>,
   { groupId, machine }: Pick<PartitionLeader, 'groupId' | 'machine'>,
@@ -25,11 +25,13 @@ export async function withoutEarlierRecords(
   if (queue.from !== 'latest' || partition >= (queue.originalPartitions ?? queue.partitions)) return jobs;
   const isAfterStart = async (offset: number): Promise<boolean> => {
     const outcome = await reads.indexOf(offset);
-    if (outcome.kind === 'trimmed') return false;
+    // There is no record left to reveal.
+    if (outcome.kind === 'trimmed') return state.outcomes.isTracked;
     if (outcome.kind !== 'index') throw unreadable(offset, outcome.kind);
     return outcome.index > state.id;
   };
   const kept: InspectedJob[] = [];
-  for (const job of jobs) if (job.state !== 'completed' || (await isAfterStart(job.offset))) kept.push(job);
+  for (const job of jobs)
+    if (!isFinishedState(job.state) || job.outcome !== undefined || (await isAfterStart(job.offset))) kept.push(job);
   return kept;
 }

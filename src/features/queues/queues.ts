@@ -36,9 +36,11 @@ import type { QueueContext } from './context.ts';
 import { DeadJobPruner } from './dead-job-pruner.ts';
 import { DeadLetters } from './dead-letters/index.ts';
 import { type Append, type EnqueueRequest, enqueue } from './enqueue.ts';
+import { HistoryEviction } from './history/eviction.ts';
 import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
+import { checkReports } from './leader/job-reports.ts';
 import { findName } from './leader/name-index.ts';
 import { PartitionLeader } from './leader/partition-leader.ts';
 import type { TakeAnswer } from './leader/queue-leader.ts';
@@ -75,6 +77,7 @@ export class Queues implements Feature {
   readonly #leaders: LocalLeaders<PartitionLeader, QueueCalls>;
   readonly #operations: QueueOperations;
   readonly #pruner: DeadJobPruner;
+  readonly #eviction: HistoryEviction;
 
   constructor(context: Context, streams: Streams) {
     this.#leaders = new LocalLeaders<PartitionLeader, QueueCalls>(context, QUEUE_CALLS, ({ groupId }) => groupId, {
@@ -84,6 +87,10 @@ export class Queues implements Feature {
       'inspect-jobs': async (leader, { queue, inspect }) => {
         const { jobs = [] } = await leader.inspectJobs(queue, inspect);
         return { jobs: await withoutEarlierRecords(context, leader, queue, jobs) };
+      },
+      'await-job': async (leader, request) => {
+        const { jobs } = await leader.awaitJob(request);
+        return { jobs: jobs && (await withoutEarlierRecords(context, leader, request.queue, jobs)) };
       },
       'change-jobs': (leader, { queue, steer }) => leader.changeJobs(queue, steer),
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
@@ -113,6 +120,7 @@ export class Queues implements Feature {
     };
     this.#operations = new QueueOperations(this.#context);
     this.#pruner = new DeadJobPruner(this.#context);
+    this.#eviction = new HistoryEviction(this.#context);
     this.operations = handlersOf(QUEUE_OPERATIONS, this.#operations);
     this.calls = { ...this.#leaders.calls, ...deadLetters.calls, ...attempts.calls };
     this.topicMachine = {
@@ -135,6 +143,7 @@ export class Queues implements Feature {
     if (jobsLevel.isReached) this.#pruner.tick(this.#leaders.values());
     deadLetters.tick();
     attempts.tick();
+    this.#eviction.tick();
   }
 
   versionFor(command: CatalogCommand, topic: CatalogTopic): string | undefined {
@@ -153,6 +162,7 @@ export class Queues implements Feature {
       jobsLevel.raiseInBackground();
     checkJobCount('held', asked.held);
     checkJobCount('settled', asked.settle);
+    if (asked.reports !== undefined) checkReports(asked.reports);
     const waitMs = Math.min(asked.waitMs, WAIT_MS_MAX);
     const take = { ...asked, waitMs, bytesMax: Math.min(asked.bytesMax, READ_BYTES_MAX) };
     const { groupId } = route.partition;

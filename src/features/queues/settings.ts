@@ -27,6 +27,7 @@ const NAMES = [
   'concurrency',
   'paused',
   'expiresAfterMs',
+  'history',
 ] as const satisfies readonly (keyof QueueSettings)[];
 
 type GivenSettings = Omit<FieldsOf<'createQueue'>, 'firstOffsets' | 'originalPartitions'> | FieldsOf<'setQueue'>;
@@ -83,7 +84,10 @@ export function settingsOf(queue: CatalogQueue): QueueSettings {
 function givenIn(fields: GivenSettings): Partial<QueueSettings> {
   const given = NAMES.filter((name) => name in fields).map((name) => {
     const value = (fields as Partial<Record<string, unknown>>)[name];
-    const isOff = name === 'paused' ? value === false : (name === 'order' || name === 'share') && value === 'none';
+    const isOff =
+      name === 'paused' || name === 'history'
+        ? value === false
+        : (name === 'order' || name === 'share') && value === 'none';
     return [name, isOff ? undefined : value];
   });
   return Object.fromEntries(given);

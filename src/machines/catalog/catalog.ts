@@ -10,6 +10,7 @@ import type { Chunked } from '../../base/chunks.ts';
 import {
   type Compaction,
   FEATURE_LEVEL,
+  HISTORY_LEVEL,
   hasStreamRights,
   type MirrorMark,
   PARTITIONS_PER_TOPIC_MAX,
@@ -622,6 +623,7 @@ export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'set-queue') {
     const { ratePerKey, paused, expiresAfterMs, expirySetAtMs } = command.queue;
     if (command.queue.concurrency !== undefined) return CONCURRENCY_LEVEL;
+    if (command.queue.history !== undefined) return HISTORY_LEVEL;
     if (expirySetAtMs !== undefined) return EXPIRY_START_LEVEL;
     if ((ratePerKey ?? paused ?? expiresAfterMs) !== undefined) return 7;
   }

@@ -174,9 +174,9 @@ export function queueInOrder(queue: CatalogQueue): InOrder<CatalogQueue> & Catal
   const later = { ratePerKey, paused, expiresAfterMs };
   // These need feature level 10.
   const latest = { expirySetAtMs, originalPartitions: queue.originalPartitions };
-  // This needs feature level 11.
-  const { concurrency } = queue;
-  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, ...latest, concurrency };
+  // These need feature level 11.
+  const newest = { concurrency: queue.concurrency, history: queue.history };
+  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, ...latest, ...newest };
 }
 
 function partitionInOrder(placed: CatalogPartition): InOrder<CatalogPartition> {

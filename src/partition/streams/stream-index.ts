@@ -143,6 +143,11 @@ export class StreamIndex {
     return this.#hasClosed;
   }
 
+  /** The number of streams that are not deleted. One that was recently deleted and created again is not counted. */
+  get liveStreams(): number {
+    return Math.max(0, this.#table.size - this.countDeletions(this.#forgotten, Number.POSITIVE_INFINITY));
+  }
+
   get size(): StreamIndexSize {
     const places = this.#ranges.reduce((sum, range) => sum + range.bytes, 0);
     return {

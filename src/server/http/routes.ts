@@ -91,7 +91,10 @@ export class Routes {
         run: async (request, reply, broker) => {
           // An aborted operation still takes effect: a lock would be granted without its owner being told.
           // A consumer that hangs up must stop waiting, so that its session can end.
-          const signal = this.#world.signalOf(reply, name === 'syncConsumer' ? 'returns' : 'continues');
+          const signal = this.#world.signalOf(
+            reply,
+            name === 'syncConsumer' || name === 'jobResult' ? 'returns' : 'continues',
+          );
           const answer = await runOperation(broker, name as OperationName, request, signal);
           return status === 204 ? undefined : reply.type(JSON_TYPE).send(answer);
         },

@@ -10,12 +10,15 @@ import type { Env, TimerHandle, Timers } from '../../base/env.ts';
 import { captureError, ERROR_BYTES_MAX, shortReason, summarizeError } from '../../base/error-info.ts';
 import { parseJson } from '../../base/json.ts';
 import {
+  encodeOutput,
+  encodeProgress,
   eventIdOf,
   FIELD_CHECKS,
   type Fields,
   integerOf,
   isForQueue,
   type JobRange,
+  type JobReport,
   type JobSettlement,
   type JobSource,
   jobIdOf,
@@ -24,6 +27,7 @@ import {
   producerHeaders,
   READ_BYTES_MAX,
   REASON_CHARS_MAX,
+  RESULT_BYTES_MAX,
   recordsOfJobs,
   WAIT_MS_MAX,
   WORKER_JOBS_MAX,
@@ -55,7 +59,9 @@ interface JobRef {
   readonly grant: number;
 }
 
-interface Settlement extends JobRef {
+type ReportedJob = JobRef & JobReport;
+
+interface Settlement extends ReportedJob {
   readonly how: JobSettlement['how'];
   readonly delayMs?: number | undefined;
   readonly reason?: string | undefined;
@@ -69,7 +75,7 @@ interface TakeFields {
   /** The topic that the worker's jobs came from. A recreated topic reuses their offsets and grants. */
   readonly topicId: number | undefined;
   readonly partition: number | undefined;
-  readonly held: readonly JobRef[];
+  readonly held: readonly ReportedJob[];
   readonly settle: readonly Settlement[];
   readonly max: number;
   readonly waitMs: number;
@@ -138,7 +144,7 @@ class Taking {
    * All jobs that the worker has in flight. A lost job stays listed, because the worker runs it until it gets the
    * response, and the leader frees the key of a removed job that is no longer listed.
    */
-  readonly #held: Map<string, JobRef>;
+  readonly #held: Map<string, ReportedJob>;
   #unsettled: Settlement[];
   /**
    * Partitions that have not confirmed their settlements and renewals. They get no further call, because it would not
@@ -154,6 +160,7 @@ class Taking {
   #bytesLeft = READ_BYTES_MAX;
   /** The shortest lease duration of the partitions; undefined until one has answered. */
   #holdMs: number | undefined;
+  #hasHistory: true | undefined;
   #failure: LogError | undefined;
 
   constructor(
@@ -265,7 +272,14 @@ class Taking {
       }
     }
     const [notHeld, unavailable] = [[...this.#notHeld.values()], [...this.#unavailable]];
-    const answer = JSON.stringify({ jobs, notHeld, unavailable, holdMs: this.#holdMs, topicId });
+    const answer = JSON.stringify({
+      jobs,
+      notHeld,
+      unavailable,
+      holdMs: this.#holdMs,
+      topicId,
+      history: this.#hasHistory,
+    });
     for (const partition of new Set(this.#unsettled.map((job) => job.partition))) await this.#tryToAsk(partition, 0);
     return answer;
   }
@@ -293,20 +307,25 @@ class Taking {
     const settle = this.#unsettled.filter(isHere).map(({ how, delayMs, reason, error, isSurplus, ...job }) => {
       return { ...rangeOf(job), how, delayMs, reason, error, isSurplus };
     });
+    const reports = [...this.#held.values(), ...this.#unsettled]
+      .filter((job) => isHere(job) && (job.progress ?? job.result) !== undefined)
+      .map(({ offset, grant, progress, result }) => ({ offset, grant, progress, result }));
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const { topicId, queue } = this.#names;
-    const { taken, notHeld, holdMs, batches, timelines } = await this.#broker.take({
+    const { taken, notHeld, holdMs, batches, timelines, hasHistory } = await this.#broker.take({
       topic: { id: topicId },
       partition,
       queue,
       ...this.#worker,
       settle,
+      ...(reports.length > 0 && { reports }),
       waitMs,
       isLeaving: false,
       held: [...this.#held.values()].filter(isHere).map(rangeOf),
       recordsMax: max,
       bytesMax: Math.max(1, this.#bytesLeft),
     });
+    if (hasHistory === true) this.#hasHistory = true;
     this.#holdMs = Math.min(holdMs, this.#holdMs ?? holdMs);
     for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(deliveryOf(job), job);
     for (const { deliveries, ...range } of taken) {
@@ -334,7 +353,8 @@ function jobsIn(partition: number, ranges: readonly JobRange[]): JobRef[] {
 }
 
 const JOB_FIELDS = ['partition', 'offset', 'grant'] as const;
-const SETTLEMENT = [...JOB_FIELDS, 'how', 'afterMs', 'reason', 'error'] as const;
+const HELD = [...JOB_FIELDS, 'progress'] as const;
+const SETTLEMENT = [...HELD, 'how', 'afterMs', 'reason', 'error', 'result'] as const;
 const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return'];
 
 /** @throws LogError INVALID */
@@ -360,7 +380,7 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     workerName,
     topicId: topicId === undefined ? undefined : integerOf(topicId, 'topicId', 0),
     partition: partition === undefined ? undefined : integerOf(partition, 'partition', 0),
-    held: listOf(held, 'held').map((job) => jobRefOf(objectOf(job, JOB_FIELDS, 'each of held'), 'held')),
+    held: listOf(held, 'held').map((job) => jobRefOf(objectOf(job, HELD, 'each of held'), 'held')),
     settle: await settlementsOf(settle, timers),
     max: max === undefined ? 1 : integerOf(max, 'max', 0),
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
@@ -389,11 +409,13 @@ async function settlementsOf(settle: unknown, timers: Timers): Promise<readonly 
 }
 
 function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
-  const { how = 'ack', afterMs } = fields;
+  const { how = 'ack', afterMs, result } = fields;
   const known = HOWS.find((name) => name === how);
   if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
+  if (result !== undefined && known !== 'ack') throw new LogError('INVALID', 'settle.result needs how: ack');
   return {
     ...jobRefOf(fields, 'settle'),
+    result: result === undefined ? undefined : encodeOutput(result, RESULT_BYTES_MAX),
     how: known,
     delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
     ...failureIn(fields, known, errorBytesMax),
@@ -425,7 +447,8 @@ function listOf(value: unknown, name: string): readonly unknown[] {
   throw new LogError('INVALID', `${name} must be a list of at most ${WORKER_JOBS_MAX} jobs`);
 }
 
-function jobRefOf(job: Fields, name: string): JobRef {
+function jobRefOf(job: Fields, name: string): ReportedJob {
   const [partition, offset, grant] = JOB_FIELDS.map((field) => integerOf(job[field], `${name}.${field}`, 0));
-  return { partition: partition!, offset: offset!, grant: grant! };
+  const progress = job.progress === undefined ? undefined : encodeProgress(job.progress);
+  return { partition: partition!, offset: offset!, grant: grant!, progress };
 }

@@ -101,6 +101,25 @@ test('job shows one job by its id or key, and run ends its backoff', { tags: 'sl
   expect((await queue('job', 'refunds', 'pay', `${topicId}-0-1`)).code).toBe(7);
 });
 
+test('result waits for a job, which job and jobs then show as finished', { tags: 'slow' }, async () => {
+  await using client = await connect(node.httpUrl!);
+  await client.admin.createTopic({ name: 'exports', streams: true });
+  expect(await resultOf('create', 'exports', 'run', '--history')).toMatchObject({ history: true });
+  const topic = client.topic('exports', utf8);
+  const { id } = await topic.enqueue({ name: 'may', value: 'rows' });
+  await using _worker = topic.queue('run').work(() => ({ rows: 3 }));
+  expect(await resultOf('result', 'exports', 'run', '--name', 'may')).toMatchObject({ result: { rows: 3 } });
+  const textOf = async (...words: string[]) =>
+    (await logdriveOk(['queue', ...words, '-s', node.httpUrl!])).stdout.toString();
+  expect(await textOf('result', 'exports', 'run', '--job', id)).toBe('{"rows":3}\n');
+  expect(await textOf('job', 'exports', 'run', id)).toMatch(/^Result +\{"rows":3\}$/m);
+  await eventually(async () => (await textOf('jobs', 'exports', 'run', '--state', 'finished')).includes(id), {
+    what: 'the history',
+  });
+  expect((await queue('result', 'exports', 'run')).code).toBe(2);
+  expect(await resultOf('set', 'exports', 'run', '--no-history')).toMatchObject({ history: null });
+});
+
 test('jobs escapes the control characters of an error', { tags: 'slow' }, async () => {
   await using client = await connect(node.httpUrl!);
   await client.admin.createTopic({ name: 'builds' });

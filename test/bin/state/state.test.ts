@@ -69,6 +69,27 @@ function refuse({ admin }: Client, operation: string, code: ErrorCode): void {
 }
 
 describe('a queue', () => {
+  test('keeps its dropped jobs, and the results that its steps topic has not accepted', async () => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(
+      source,
+      Array.from({ length: 61 }, (_, at) => `job ${at}`),
+    );
+    await source.admin.setQueue('orders', 'mails', { history: true });
+    await source.admin.deleteTopic('orders.steps');
+    const [dropped, ...ids] = (await listOf(source.admin.listJobs('orders', 'mails'))).map(({ job }) => job);
+    await source.admin.dropJobs('orders', 'mails', { job: dropped! });
+    await work(source, ids.length, (job) => job.ack(job.id.padEnd(16_000)));
+    const items = await exported(source);
+    await copy(scene, 'orders');
+    await importAt('prepare', scene, items);
+    await target.admin.promoteTopic('orders');
+    const queue = target.topic('orders').queue('mails');
+    for (const id of ids) expect(await queue.result(id)).toBe(id.padEnd(16_000));
+    await expect(queue.result(dropped!)).rejects.toThrow('was dropped');
+  });
+
   test('writes a new dead letter for a job whose letter was not copied, even if the import is repeated', async () => {
     await using scene = await Scene.start();
     await createJobs(scene.source, ['a']);

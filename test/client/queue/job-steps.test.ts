@@ -173,7 +173,10 @@ test.each([
     },
   };
   const open = (): never => stream as never;
-  new JobSteps(host, { ...job, expectHeld: () => undefined, lose: () => undefined }, open).forgetAfter(delayed);
+  new JobSteps(host, { ...job, expectHeld: () => undefined, lose: () => undefined }, open).forgetAfter(
+    delayed,
+    () => false,
+  );
   await running;
   expect(deleted).toBe(deletions);
 });

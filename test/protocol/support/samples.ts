@@ -642,6 +642,35 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       jobId: '7-0-1042',
     },
   },
+  {
+    name: 'take with progress and a result',
+    message: {
+      kind: 'request',
+      requestId: 26,
+      body: {
+        kind: 'take',
+        topic: { id: 7 },
+        partition: 0,
+        queue: 'send',
+        worker: '000102030405060708090a0b0c0d0e0f',
+        held: [],
+        settle: [],
+        recordsMax: 1,
+        bytesMax: 1,
+        waitMs: 0,
+        isLeaving: false,
+        reports: [{ offset: 3, grant: 9, progress: '0.5', result: '"sent"' }],
+      },
+    },
+  },
+  {
+    name: 'taken from a queue with history',
+    message: {
+      kind: 'response',
+      requestId: 26,
+      body: { kind: 'taken', taken: [], notHeld: [], holdMs: 1_000, topicId: 7, hasHistory: true },
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

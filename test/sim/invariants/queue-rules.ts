@@ -1,5 +1,7 @@
 /** The rules of work queues, checked after each command and each trim on each replica of a partition. */
+
 import { decodeQueueCommand } from '../../../src/features/queues/machine/commands.ts';
+import { isAck } from '../../../src/features/queues/machine/index.ts';
 import { type OffsetRange, offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import type { Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { DeliveryState, OpenRecord, QueueCommand } from '../../../src/features/queues/machine/types.ts';
@@ -108,7 +110,8 @@ function countProblem(queue: Queue): string | undefined {
 function givenProblem(before: Queue, queue: Queue, change: QueueChange): string | undefined {
   const isKept = before.ahead.runs.every(({ first, last }) => queue.isDispatched(first) && queue.isDispatched(last));
   if (queue.next < before.next || !isKept) return 'what was given out is no more';
-  if (change.kind === 'trim' || change.kind === 'skip' || change.kind === 'import') return undefined;
+  if (change.kind === 'trim' || change.kind === 'skip' || change.kind === 'import' || change.kind === 'drop')
+    return undefined;
   const given = givenCount(queue) - givenCount(before);
   const opened = [...openIn(queue).keys()].filter((offset) => !before.isDispatched(offset)).length;
   return given === opened ? undefined : `${given} records were given out, and ${opened} opened`;
@@ -175,13 +178,14 @@ function changedRecordProblem(
 function maySettle(before: Queue, offset: number, { grant, reason }: OpenRecord, change: QueueChange): boolean {
   switch (change.kind) {
     case 'settle':
-      return change.settlement.kind === 'ack' && change.grant === grant && isIn(offset, change.ranges);
+      return isAck(change.settlement) && change.grant === grant && isIn(offset, change.ranges);
     case 'delivered':
     case 'dead-lettered': {
       const route = before.targets.get(change.target);
       return route?.inFlight !== undefined && isAt(route, change) && isIn(offset, route.inFlight);
     }
     case 'skip':
+    case 'drop':
       return isIn(offset, change.ranges);
     case 'trim':
       return offset < change.logStart && reason === undefined;

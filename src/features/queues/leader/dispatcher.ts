@@ -89,7 +89,7 @@ export class Dispatcher {
     const barrier = OrderBarrier.of(context, queue, log, () => this.candidates.tick(true, env.clock.nowMs()));
     this.#barrier = barrier;
     const marked = new MarkedJobs(context, queue, log, {
-      drop: (ranges) => this.skip(ranges),
+      drop: (ranges) => this.drop(ranges),
       onDeferred: (offset, dueMs) => this.candidates.add(offset, dueMs),
     });
     this.marked = marked;
@@ -200,10 +200,15 @@ export class Dispatcher {
     }
   }
 
-  /** Settles jobs in any state without a worker, and unblocks their keys. */
-  async skip(ranges: readonly OffsetRange[]): Promise<void> {
+  /** Drops jobs in any state. */
+  drop(ranges: readonly OffsetRange[]): Promise<void> {
+    return this.#remove(this.#log.hasHistory ? 'drop' : 'skip', ranges);
+  }
+
+  /** Settles records without a worker, and unblocks their keys. */
+  async #remove(kind: 'drop' | 'skip', ranges: readonly OffsetRange[]): Promise<void> {
     const settled = this.candidates.settling(ranges);
-    await this.#log.propose({ kind: 'skip', queue: this.#queue.name, ranges });
+    await this.#log.propose({ kind, queue: this.#queue.name, ranges });
     settled();
   }
 
@@ -416,7 +421,7 @@ export class Dispatcher {
     const { env, metrics } = this.#context;
     const { topic, name } = this.#queue;
     const records = ranges.flatMap((range) => this.#log.state?.unsettledIn(range) ?? []).length;
-    await this.skip(ranges);
+    await this.#remove('skip', ranges);
     if (records === 0) return;
     env.logger.warn({ topic, queue: name, records }, 'records were removed before workers settled them');
     metrics.add('logdrive_queue_trimmed_total', records);
@@ -489,6 +494,7 @@ export class Dispatcher {
   /** How many jobs may be dispatched now. */
   #allowed(): number {
     if (this.candidates.holdsAll) return 0;
+    if (this.#log.state?.outcomes.isBacklogged === true) return 0;
     const { paused, concurrency } = this.#log.settings ?? {};
     if (this.#barrier?.holdsAll === true || paused === true) return 0;
     if (concurrency === undefined) return this.#rate.allowed;

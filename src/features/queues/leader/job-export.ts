@@ -2,9 +2,9 @@
  * Converts between the state of a queue in one partition and the form in which backups and mirrors carry it. That form
  * has no workers and no log indexes, because these mean nothing in another cluster.
  */
-import { firstChars, type OffsetSpan } from '../../../protocol/index.ts';
+import { type FinishedJobs, firstChars, type OffsetSpan } from '../../../protocol/index.ts';
 import type { JobExportPage, PartitionExportedJob } from '../calls.ts';
-import type { ImportedJob, OffsetRange, Queue, QueueCommand } from '../machine/index.ts';
+import { type ImportedJob, type Queue, type QueueCommand, textBytesOf } from '../machine/index.ts';
 
 /** The limits of one page: its jobs, and the characters of their errors and names. */
 const JOBS_MAX = 2_000;
@@ -26,10 +26,12 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
       if (left === 0) break;
     }
   }
+  const { pending, unknownBelow } = queue.outcomes;
   const jobs: PartitionExportedJob[] = [];
-  let next: number | undefined;
+  let next = endOfRows(within(pending, from));
   let chars = 0;
   for (const [at, offset] of [...candidates].sort((a, b) => a - b).entries()) {
+    if (next !== undefined && offset >= next) break;
     if (at === JOBS_MAX || chars > CHARS_MAX) {
       next = offset;
       break;
@@ -43,14 +45,29 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
   const unarchivedBelow = archive?.hasAdopted === false ? archive.next : undefined;
   // Below feature level 7 a queue does not know its dead jobs, so any dispatched record may have a dead letter.
   const unscannedBelow = queue.hasAdopted ? unarchivedBelow : runs.at(-1)!.last + 1;
+  const [dropped, finished] = [within(queue.outcomes.dropped, from, next), within(pending, from, next)];
   return {
     firstOpen: queue.firstUnsettled,
     dispatched: within(runs, from, next),
     jobs,
     unscannedBelow,
     orderBarrier: queue.barrier?.tails,
+    ...(dropped.length > 0 && { dropped }),
+    ...(unknownBelow > 0 && { unknownBelow }),
+    ...(finished.length > 0 && { finished }),
     next,
   };
+}
+
+/** The offset at which pending rows fill a page, or undefined if they all fit. */
+function endOfRows(rows: readonly FinishedJobs[]): number | undefined {
+  const sorted = rows.toSorted((a, b) => a.first - b.first);
+  let bytes = 0;
+  for (const [at, row] of sorted.entries()) {
+    if ((at >= JOBS_MAX || bytes > CHARS_MAX) && row.first > sorted[0]!.first) return row.first;
+    bytes += textBytesOf(row);
+  }
+  return undefined;
 }
 
 function jobAt(queue: Queue, offset: number): PartitionExportedJob | undefined {
@@ -82,6 +99,17 @@ export function importCommand(
   return { kind: 'import', queue, ranges: within(dispatched, 0, tail), jobs: kept.map(importedJob) };
 }
 
+/** The command that adds exported outcomes, if there are any. New jobs reuse the offsets from `tail` on. */
+export function importOutcomes(
+  queue: string,
+  { dropped = [], finished = [], unknownBelow = 0 }: Pick<JobExportPage, 'dropped' | 'finished' | 'unknownBelow'>,
+  tail: number,
+): readonly QueueCommand[] {
+  if (dropped.length + finished.length + unknownBelow === 0) return [];
+  const kept = { dropped: within(dropped, 0, tail), finished: within(finished, 0, tail) };
+  return [{ kind: 'import-outcomes', queue, unknownBelow: Math.min(unknownBelow, tail), ...kept }];
+}
+
 function importedJob({ copy, error = '', worker = '', awaits = [], ...job }: PartitionExportedJob): ImportedJob {
   const { offset, state, timeMs, deliveries, losses, keyHash = 0 } = job;
   const counts = { timeMs, deliveries, losses, keyHash };
@@ -89,8 +117,12 @@ function importedJob({ copy, error = '', worker = '', awaits = [], ...job }: Par
 }
 
 /** The parts of the ranges that lie in [from, to). */
-function within(ranges: readonly OffsetSpan[], from: number, to = Number.POSITIVE_INFINITY): readonly OffsetRange[] {
+function within<Range extends OffsetSpan>(
+  ranges: readonly Range[],
+  from: number,
+  to = Number.POSITIVE_INFINITY,
+): readonly Range[] {
   return ranges
-    .map(({ first, last }) => ({ first: Math.max(first, from), last: Math.min(last, to - 1) }))
+    .map((range) => ({ ...range, first: Math.max(range.first, from), last: Math.min(range.last, to - 1) }))
     .filter(({ first, last }) => first <= last);
 }

@@ -9,6 +9,7 @@ import {
   waitingReasonOf,
 } from '../../../protocol/index.ts';
 import type { InspectedJob, PartitionJob } from '../calls.ts';
+import { decodeEntry, describes, encodeEntry, stateAfter } from '../history/entries.ts';
 import { ERROR_CHARS_MAX, type Queue } from '../machine/index.ts';
 import { awaitedIn } from './awaited-names.ts';
 
@@ -98,7 +99,7 @@ type Staffing = Pick<Extract<JobWait, { kind: 'worker' }>, 'workers' | 'isPaused
 /** Describes a job in any state, with what it waits for. @param offset Below the tail. */
 export function inspect(view: JobsView, offset: number, staffing: Staffing): InspectedJob {
   const state = stateOf(view, offset);
-  if (state === undefined) return { offset, state: 'completed', deliveries: 0 };
+  if (state === undefined) return describeFinished(view.queue, offset);
   const { queue } = view;
   const job = describe(view, offset, state);
   if (state === 'waiting') return { ...job, waitsFor: { kind: 'worker', ...staffing, ahead: newBelow(queue, offset) } };
@@ -110,6 +111,13 @@ export function inspect(view: JobsView, offset: number, staffing: Staffing): Ins
     ...job,
     waitsFor: names.length > 0 ? { kind: 'answer', names, untilMs } : { kind: 'time', untilMs: untilMs! },
   };
+}
+
+/** Describes a job that has left the queue, with its history if that is still pending. */
+export function describeFinished({ outcomes }: Queue, offset: number): InspectedJob {
+  const [state, row] = [outcomes.stateOf(offset), outcomes.pendingAt(offset)];
+  const entry = row !== undefined && describes(row, state) ? decodeEntry(encodeEntry(row)) : undefined;
+  return entry === undefined ? { offset, state, deliveries: 0 } : { offset, state: stateAfter(entry), ...entry };
 }
 
 /** How many records below an offset have never been dispatched. */

@@ -9,9 +9,10 @@ import type { AnswerOf, CallOf } from '../../../cluster/index.ts';
 import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { LogError } from '../../../protocol/index.ts';
-import type { JobChange, QueueCalls } from '../calls.ts';
+import type { InspectedJob, JobChange, QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { DeadJobArchive, readDeadLetter } from '../dead-letters/index.ts';
+import { summaryOf } from '../job-records.ts';
 import {
   ARCHIVE_PREFIX,
   encodeQueueCommand,
@@ -27,10 +28,12 @@ import { adoptLetters } from './adoption.ts';
 import { batchingLog } from './batching-log.ts';
 import { CatalogCheck } from './catalog-check.ts';
 import { changeJobs, hasAgeFilter } from './job-changes.ts';
-import { exportPage, importCommand } from './job-export.ts';
-import { dueCountOf, inspect, type JobsView, jobsOf, stateOf } from './jobs.ts';
+import { exportPage, importCommand, importOutcomes } from './job-export.ts';
+import { endsWait } from './job-waiters.ts';
+import { describe, describeFinished, dueCountOf, inspect, type JobsView, jobsOf, stateOf } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { QueueLeader } from './queue-leader.ts';
+import { configureCommand } from './queue-log.ts';
 
 export class PartitionLeader implements Leader {
   readonly groupId: number;
@@ -99,6 +102,8 @@ export class PartitionLeader implements Leader {
     if (changedBy !== undefined) {
       this.#expectCatalog(changedBy);
       if (this.#isOutdated(name)) await this.#restart(name);
+      const { history } = queueIn(this.#context.host.catalog.topicOfGroup(this.groupId), name) ?? {};
+      if (history === true) await this.expectQueue(name).configure();
     }
     // A deposed leader would report the queue as drained, or a tail that lets an added partition overtake its jobs.
     if (mayBeStale !== true) await expectLeading(this.log);
@@ -139,7 +144,38 @@ export class PartitionLeader implements Leader {
     const view = this.#viewOf(leader, name);
     const isPaused = queueIn(this.#context.host.catalog.topicOfGroup(this.groupId), name)?.paused === true;
     const staffing = { workers: [...leader.workerIds].length, isPaused };
-    return { jobs: offsets.filter((offset) => offset < view.tail).map((offset) => inspect(view, offset, staffing)) };
+    const jobs = offsets.filter((offset) => offset < view.tail).map((offset) => inspect(view, offset, staffing));
+    // The results of many jobs would not fit into the answer.
+    return { jobs: jobs.map((job) => (offsets.length === 1 ? withProgress(leader, job) : summaryOf(job))) };
+  }
+
+  async awaitJob(request: CallOf<'await-job', QueueCalls>): Promise<AnswerOf<'await-job', QueueCalls>> {
+    const { queue: name, awaited: offset, after, waitMs } = request;
+    const { clock } = this.#context.env;
+    const untilMs = clock.monotonicMs() + waitMs;
+    const leader = this.expectQueue(name);
+    await Promise.all([this.#adopt(name), leader.configure()]);
+    for (let [isConfirmed, hasWaited] = [false, false]; !leader.isEnded || !hasWaited; ) {
+      if (leader.isEnded) throw new LogError('NOT_LEADER');
+      const view = this.#viewOf(leader, name);
+      const job = offset < view.tail ? withProgress(leader, describeAny(view, offset)) : undefined;
+      const leftMs = untilMs - clock.monotonicMs();
+      if (job !== undefined && leftMs > 0 && !endsWait(job, after)) {
+        await leader.waiters.wait(
+          offset,
+          Math.ceil(Math.min(leftMs, (job.dueMs ?? Number.POSITIVE_INFINITY) - view.nowMs)),
+        );
+        hasWaited = true;
+      } else if (isConfirmed || (hasWaited && job?.state === 'completed')) {
+        // A completion that was committed during the wait needs no further round trip.
+        return { jobs: job === undefined ? [] : [job] };
+      } else {
+        // A deposed leader would report a redriven job as dead, or not know a new one.
+        await expectLeading(this.log);
+        isConfirmed = true;
+      }
+    }
+    return {};
   }
 
   async changeJobs(name: string, change: JobChange): Promise<AnswerOf<'change-jobs', QueueCalls>> {
@@ -198,13 +234,24 @@ export class PartitionLeader implements Leader {
     if (this.#context.jobsLevel.isReached) await this.#adopt(name);
     // A deposed leader would export jobs as open that were settled before the backup began.
     await expectLeading(this.log);
-    return { page: exportPage(this.#viewOf(leader, name).queue, this.machine.get(ARCHIVE_PREFIX + name), from) };
+    const { queue } = this.#viewOf(leader, name);
+    const { finished, ...page } = exportPage(queue, this.machine.get(ARCHIVE_PREFIX + name), from);
+    // The caller copies the steps topic afterward, so the page needs only the history that has not arrived there.
+    return {
+      page: finished === undefined || (await leader.history.flush(queue.outcomes)) ? page : { ...page, finished },
+    };
   }
 
   async importJobs(name: string, imported: CallOf<'import-jobs', QueueCalls>['imported']): Promise<object> {
-    this.expectQueue(name);
+    await this.expectQueue(name).configure();
+    if (imported.finished?.length && this.machine.get(name)?.outcomes.isFull === true) {
+      throw new LogError('OVERLOADED', `The history of queue "${name}" waits to be written to its steps topic.`);
+    }
     const { unscannedBelow, orderBarrier: tails } = imported;
-    const commands = [importCommand(name, imported, this.log.reads)];
+    const commands = [
+      importCommand(name, imported, this.log.reads),
+      ...importOutcomes(name, imported, this.log.reads.tail),
+    ];
     if (tails !== undefined) commands.push({ kind: 'barrier', queue: name, tails, isPassed: false });
     if (unscannedBelow !== undefined) {
       commands.push({
@@ -295,6 +342,7 @@ export class PartitionLeader implements Leader {
     const { partition } = topic.partitions.find(({ groupId }) => groupId === this.groupId)!;
     const start = (): void => this.#start(topic, partition, name);
     const open = { kind: 'open', queue: name, next: firstOffsetOf(queue, partition, this.log) } as const;
+    const configure = configureCommand(this.#context.host, queue);
     if (this.machine.get(name) !== undefined) start();
     else if (!this.#catalogCheck.poll()) this.#reconciledVersion = undefined;
     else if (!this.#context.jobsLevel.isReached) this.#propose(open, start);
@@ -302,6 +350,7 @@ export class PartitionLeader implements Leader {
       // The dead letters of a restored queue come from the backup, so it needs no new archive.
       for (const command of this.#archive.forgetDelivered(name, open.next)) this.#propose(command);
       this.#propose(open, () => this.#adoptInBackground(name));
+      if (configure !== undefined) this.#propose(configure);
     } else {
       // An imported queue gets the dead jobs of its source instead of those that this cluster has archived.
       const isImported = queue.originalPartitions !== undefined;
@@ -310,6 +359,7 @@ export class PartitionLeader implements Leader {
       for (const command of isImported ? [closeArchive] : this.#archive.beforeOpen(name, open.next))
         this.#propose(command);
       this.#propose(open);
+      if (configure !== undefined) this.#propose(configure);
       this.#propose({ kind: 'adopt', queue: name, isLast: true, dead: [] }, start);
     }
   }
@@ -389,6 +439,16 @@ export class PartitionLeader implements Leader {
       }
     });
   }
+}
+
+function describeAny(view: JobsView, offset: number): InspectedJob {
+  const state = stateOf(view, offset);
+  return state === undefined ? describeFinished(view.queue, offset) : describe(view, offset, state);
+}
+
+function withProgress({ reports }: QueueLeader, job: InspectedJob): InspectedJob {
+  const progress = reports.progressOf(job.offset);
+  return progress === undefined ? job : { progress: JSON.parse(progress), ...job };
 }
 
 /** A topic with streams always dispatches by key, because only that finds its markers, which are not jobs. */

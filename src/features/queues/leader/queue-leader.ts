@@ -7,6 +7,7 @@ import type { CatalogQueue } from '../../../machines/index.ts';
 import {
   answerStreamOf,
   type JobRange,
+  type JobReport,
   type JobSettlement,
   LogError,
   type QueuePartitionInfo,
@@ -17,13 +18,16 @@ import { reportedAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { answeredIdsAt } from '../job-ids.ts';
-import { countOf, type OffsetRange, offsetsOf, rangesOf, WAITS_LEVEL } from '../machine/index.ts';
+import { countOf, isAck, type OffsetRange, offsetsOf, type Queue, rangesOf, WAITS_LEVEL } from '../machine/index.ts';
 import { SlotAllocator, type Slots } from '../rate.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
 import { DelayGuard } from './delay-guard.ts';
 import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
+import { HistoryWriter } from './history-writer.ts';
+import { JobReports } from './job-reports.ts';
+import { JobWaiters } from './job-waiters.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { Leases, type Renewal } from './leases.ts';
 import { hasCutNames, withAllNames } from './long-waits.ts';
@@ -37,6 +41,7 @@ export interface TakeAnswer extends Dispatched {
   readonly notHeld: readonly JobRange[];
   /** The duration of the lease. */
   readonly holdMs: number;
+  readonly hasHistory?: boolean | undefined;
 }
 
 /** How long an operator's request waits for dead letters to be written. */
@@ -47,6 +52,9 @@ const PAUSE_MS = 20;
 const WAIT_FRACTION = 1 / 4;
 
 export class QueueLeader {
+  readonly waiters: JobWaiters;
+  readonly reports: JobReports;
+  readonly history: HistoryWriter;
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
@@ -89,6 +97,13 @@ export class QueueLeader {
     });
     this.#slots = new SlotAllocator(env.clock.monotonicMs());
     this.#completed = new Meter(env.clock.monotonicMs());
+    this.waiters = new JobWaiters(env.timers);
+    this.reports = new JobReports(context.options.batchBytesMax, (offset) => this.waiters.wake(offset, offset));
+    this.history = new HistoryWriter(context, queue, log, {
+      progressOf: (offset) => this.reports.progressOf(offset),
+      onRecorded: () => this.#dispatcher.wake(),
+    });
+    if (log.state !== undefined) log.state.onChange = (first, last) => this.waiters.wake(first, last);
     // Earlier leaders have reported the records that were trimmed in their terms.
     log.state?.takeTrimmed();
     if (log.state !== undefined) log.state.onLeaseRemoved = (job) => this.#leases.onRemoved(job);
@@ -96,6 +111,15 @@ export class QueueLeader {
 
   get dispatcher(): Dispatcher {
     return this.#dispatcher;
+  }
+
+  get isEnded(): boolean {
+    return this.#log.isEnded;
+  }
+
+  /** Resolves when the state has the current `history` setting. */
+  async configure(): Promise<void> {
+    await this.#log.configure();
   }
 
   get rules(): KeyRules | undefined {
@@ -119,7 +143,10 @@ export class QueueLeader {
   end(): Promise<void> {
     const { state, isEnded } = this.#log;
     if (state !== undefined && !isEnded) state.onLeaseRemoved = undefined;
+    if (state !== undefined && !isEnded) state.onChange = undefined;
     const ended = this.#log.end();
+    this.history.end();
+    this.waiters.wake(0, Number.POSITIVE_INFINITY);
     this.#answers.end();
     this.#dispatcher.end();
     return ended;
@@ -130,6 +157,7 @@ export class QueueLeader {
     if (revocation !== undefined) await revocation;
     const { settings, state } = this.#log;
     if (settings === undefined || state === undefined) throw this.#notFound();
+    if (request.reports !== undefined) this.#admit(state, request.reports);
     this.#expiry.use();
     const renewal = this.#leases.renew(request, state, settings);
     const { worker } = renewal;
@@ -141,6 +169,14 @@ export class QueueLeader {
     }
   }
 
+  /** @throws LogError OVERLOADED while there is no room for results. The worker then repeats its request. */
+  #admit(state: Queue, reports: readonly JobReport[]): void {
+    if (state.outcomes.isFull && reports.some(({ result }) => result !== undefined)) {
+      throw new LogError('OVERLOADED', `Queue "${state.name}" accepts no results: ${this.history.blockedReason}.`);
+    }
+    this.reports.noteProgress(state, reports);
+  }
+
   async #serve(
     request: TakeRequest,
     { worker, missing, budget, storing }: Renewal,
@@ -150,7 +186,7 @@ export class QueueLeader {
     const { held, settle, recordsMax, bytesMax, isLeaving, ahead = 0 } = request;
     const { holdMs } = settings;
     const { env } = this.#context;
-    const settled = this.#storeAndSettle(settle, settings, worker);
+    const settled = this.#storeAndSettle(settle, settings, worker, request.reports);
     const capacity = { recordsMax: recordsMax - countOf(missing), ahead, bytesMax, budget };
     const released = isLeaving ? this.#release(worker, settle) : undefined;
     const dispatching = isLeaving ? NOTHING : this.#dispatcher.dispatch(worker, capacity, settings);
@@ -189,6 +225,7 @@ export class QueueLeader {
       batches: [...resent.batches, ...dispatched.batches],
       notHeld: [...fenced, ...revokedByNow],
       holdMs,
+      ...(this.#log.hasHistory && { hasHistory: true }),
     };
   }
 
@@ -206,6 +243,8 @@ export class QueueLeader {
     }
     this.#dispatcher.tick(trimmed > 0);
     this.#answers.tick();
+    this.history.schedule();
+    if (state !== undefined) this.reports.tick(state);
     const overdue = state === undefined ? [] : this.#delays.takeOverdue(state.postponed);
     if (overdue.length > 0) this.#log.inBackground(this.#endDelays(overdue));
     if (state !== undefined) this.#leases.tick(state, settings.holdMs);
@@ -233,7 +272,7 @@ export class QueueLeader {
       dead: this.#context.jobsLevel.isReached ? (state?.dead.size ?? 0) : undefined,
       lag: Math.max(0, tail - (state?.next ?? 0) - (state?.ahead.size ?? 0)),
       firstOpen: state?.firstUnsettled ?? tail,
-      blocked: this.#dispatcher.blockedReason,
+      blocked: this.history.blockedReason ?? this.#dispatcher.blockedReason,
     };
   }
 
@@ -259,7 +298,8 @@ export class QueueLeader {
   /** Drops jobs in any state, for an operator. */
   async drop(ranges: readonly OffsetRange[]): Promise<void> {
     const canceled = offsetsOf(ranges).filter((offset) => this.#log.state?.dead.has(offset) !== true).length;
-    await this.#dispatcher.skip(ranges);
+    await this.#dispatcher.drop(ranges);
+    this.history.schedule();
     if (canceled > 0) this.#context.metrics.add('logdrive_queue_settled_total', canceled, { how: 'cancel' });
     // Ending the long polls tells the workers at once which jobs they have lost.
     for (const worker of this.#leases.workers.values()) worker.endPoll?.();
@@ -315,11 +355,12 @@ export class QueueLeader {
     settlements: readonly JobSettlement[],
     settings: CatalogQueue,
     { id, name }: Worker,
+    reports: readonly JobReport[] | undefined,
   ): Promise<readonly JobRange[]> {
     const { env, attempts } = this.#context;
     const failed = reportedAttempts(this.#log.state, settlements, { worker: name || id, timeMs: env.clock.nowMs() });
     const hasWholeError = failed.length > 0 && settlements.some(({ error }) => error !== undefined);
-    const settle = (): Promise<readonly JobRange[]> => this.#settle(settlements, settings, name);
+    const settle = (): Promise<readonly JobRange[]> => this.#settle(settlements, settings, name, reports);
     return attempts.store(this.#queue, failed, settings.holdMs, hasWholeError)?.then(settle) ?? settle();
   }
 
@@ -328,16 +369,20 @@ export class QueueLeader {
     settlements: readonly JobSettlement[],
     settings: CatalogQueue,
     worker: string,
+    reports: readonly JobReport[] = [],
   ): Promise<readonly JobRange[]> {
     const { env, host, topics } = this.#context;
     if (settlements.some(({ isUntilAnswered }) => isUntilAnswered)) await topics.tryRaiseLevel(WAITS_LEVEL);
     const named = settlements.some(hasCutNames)
       ? await withAllNames(this.#context, this.#queue, settlements, settings.holdMs * WAIT_FRACTION)
       : settlements;
+    const complete = this.#log.hasHistory ? this.reports.completer(reports) : undefined;
     const settled = named.flatMap((jobs) => {
       if (jobs.how === 'return' && jobs.isSurplus === true) this.#dispatcher.refund(jobs);
       const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
-      return settleCommands(jobs, inputs).map((command) => this.#applySettlement(command, jobs.delayMs));
+      return settleCommands(jobs, inputs).map((command) =>
+        this.#applySettlement(complete?.(command) ?? command, jobs.delayMs),
+      );
     });
     return (await Promise.all(settled)).flat();
   }
@@ -351,10 +396,11 @@ export class QueueLeader {
     const proposedMs = env.clock.nowMs();
     const { outcome } = await this.#log.propose(command);
     settled();
+    this.history.schedule();
     metrics.add('logdrive_queue_settled_total', countOf(ranges), { how: SETTLEMENT_LABELS[settlement.kind] });
-    if (settlement.kind === 'ack') this.#completed.add(countOf(ranges));
+    if (isAck(settlement)) this.#completed.add(countOf(ranges));
     const nowMs = env.clock.nowMs();
-    for (const offset of settlement.kind === 'ack' ? [] : offsetsOf(ranges)) {
+    for (const offset of isAck(settlement) ? [] : offsetsOf(ranges)) {
       const record = this.#log.state?.find(offset);
       const isFree = record?.grant === grant && record.worker === undefined && record.reason === undefined;
       // Below feature level 7, the state does not store the due time of a postponed job.
@@ -365,8 +411,7 @@ export class QueueLeader {
     }
     this.#dispatcher.wake();
     if (outcome.kind !== 'settled') return [];
-    const notHeld =
-      settlement.kind === 'ack' ? notCompleted(this.#log.state, ranges, outcome.notHeld) : outcome.notHeld;
+    const notHeld = isAck(settlement) ? notCompleted(this.#log.state, ranges, outcome.notHeld) : outcome.notHeld;
     return notHeld.map((range) => ({ ...range, grant }));
   }
 

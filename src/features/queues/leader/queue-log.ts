@@ -2,9 +2,9 @@
 import { onLogError } from '../../../base/background.ts';
 import type { Context } from '../../../broker/feature.ts';
 import { expectAppended } from '../../../broker/leader-requests.ts';
-import type { CatalogQueue } from '../../../machines/index.ts';
+import { CATALOG_GROUP, type CatalogQueue } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
-import { LogError } from '../../../protocol/index.ts';
+import { HISTORY_LEVEL, LogError } from '../../../protocol/index.ts';
 import {
   encodeQueueCommand,
   LETTER_TOPIC_LEVEL,
@@ -27,6 +27,16 @@ export interface QueuePartition {
   readonly log: TopicLog;
 }
 
+/** The command that stores the `history` setting of a queue. Undefined below the feature level that it needs. */
+export function configureCommand(
+  host: Context['host'],
+  { name, history }: CatalogQueue,
+): Extract<QueueCommand, { kind: 'configure' }> | undefined {
+  if (host.catalog.level < HISTORY_LEVEL) return undefined;
+  const catalogIndex = host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
+  return { kind: 'configure', queue: name, hasHistory: history === true, catalogIndex };
+}
+
 export class QueueLog {
   readonly #context: Pick<Context, 'env' | 'host'>;
   readonly #queue: QueuePartition;
@@ -36,6 +46,8 @@ export class QueueLog {
   #letterTopic: string | false | undefined;
   /** The setting that is stored or being stored. Undefined if that is unknown. */
   #proposedLetterTopic: string | false | undefined;
+  /** The `configure` command in flight. */
+  #configuring: { readonly hasHistory: boolean; readonly applied: Promise<unknown> } | undefined;
   #isEnded = false;
 
   constructor(context: Pick<Context, 'env' | 'host'>, queue: QueuePartition) {
@@ -55,6 +67,28 @@ export class QueueLog {
     return queueIn(this.#context.host.catalog.topicById(this.#queue.topicId), this.#queue.name);
   }
 
+  /** Whether the queue has history by the catalog or by its state, either of which may be the newer one. */
+  get hasHistory(): boolean {
+    return this.state?.outcomes.hasHistory === true || this.settings?.history === true;
+  }
+
+  /** Stores the `history` setting if it has changed. @returns the proposal in flight, which need not be awaited. */
+  configure(): Promise<unknown> | undefined {
+    const { state, settings } = this;
+    if (state === undefined || settings === undefined) return undefined;
+    const { outcomes } = state;
+    const stored = this.#configuring ?? (outcomes.isTracked ? outcomes : undefined);
+    if (stored?.hasHistory === (settings.history === true)) return this.#configuring?.applied;
+    const command = configureCommand(this.#context.host, settings);
+    if (command === undefined || command.catalogIndex <= outcomes.configuredBy) return undefined;
+    const applied: Promise<unknown> = this.propose(command).finally(() => {
+      if (this.#configuring?.applied === applied) this.#configuring = undefined;
+    });
+    this.#configuring = { hasHistory: command.hasHistory, applied };
+    this.inBackground(applied);
+    return applied;
+  }
+
   get isEnded(): boolean {
     return this.#isEnded;
   }
@@ -69,6 +103,7 @@ export class QueueLog {
   async propose(command: QueueCommand): Promise<{ readonly outcome: QueueOutcome; readonly index: number }> {
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     if (command.kind === 'settle' && 'reason' in command.settlement) this.#storeLetterTopic();
+    if (command.kind === 'settle' || command.kind === 'skip' || command.kind === 'drop') void this.configure();
     const proposed = this.#queue.log.propose(encodeQueueCommand(command));
     this.#pending.add(proposed);
     try {
@@ -79,8 +114,9 @@ export class QueueLog {
     }
   }
 
-  /** Keeps the stored dead-letter topic current while there are rejected jobs. */
+  /** Keeps the stored settings current: `history`, and the dead-letter topic while there are rejected jobs. */
   tick(): void {
+    void this.configure();
     this.#letterTopic = this.settings?.deadLetters ?? this.#letterTopic;
     if ((this.state?.counts.rejected ?? 0) > 0) this.#storeLetterTopic();
   }

@@ -34,6 +34,7 @@ export interface SettleInputs {
 /** The label `how` of logdrive_queue_settled_total. */
 export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
   ack: 'ack',
+  complete: 'ack',
   retry: 'retry',
   fail: 'retry',
   reject: 'reject',

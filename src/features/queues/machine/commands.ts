@@ -1,11 +1,12 @@
 /** Byte layouts of the work queue commands. A new command needs a new tag and a feature level. */
 import { MalformedBytes } from '../../../base/byte-fields.ts';
 import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
-import { EXPORTED_STATES, type ExportedState } from '../../../protocol/index.ts';
+import { EXPORTED_STATES, type FinishedJobs, JOB_OUTCOMES } from '../../../protocol/index.ts';
 import type { OffsetRange } from './offset-set.ts';
 import type {
   Adopted,
   Barrier,
+  CompletedJob,
   DeadLetterRef,
   DeferredJob,
   GrantedJob,
@@ -66,18 +67,31 @@ const optionalCopy: Layout<DeadLetterRef | undefined> = {
   read: (reader) => (flag.read(reader) ? copy.read(reader) : undefined),
 };
 
-const state: Layout<ExportedState> = {
-  write: (writer, value) => writer.u8(EXPORTED_STATES.indexOf(value)),
-  read(reader) {
-    const value = EXPORTED_STATES[reader.u8()];
-    if (value === undefined) throw new MalformedBytes('an imported job in an unknown state');
-    return value;
-  },
-};
+function oneOf<T>(values: readonly T[], problem: string): Layout<T> {
+  return {
+    write: (writer, value) => writer.u8(values.indexOf(value)),
+    read(reader) {
+      const value = values[reader.u8()];
+      if (value === undefined) throw new MalformedBytes(problem);
+      return value;
+    },
+  };
+}
+
+export const FINISHED_JOBS: Layout<FinishedJobs> = struct<FinishedJobs>({
+  first: varint,
+  last: varint,
+  outcome: oneOf(JOB_OUTCOMES, 'a finished job with an unknown outcome'),
+  timeMs: varint,
+  deliveries: varint,
+  error: text,
+  result: text,
+  progress: text,
+});
 
 const imported = struct<ImportedJob>({
   offset: varint,
-  state,
+  state: oneOf(EXPORTED_STATES, 'an imported job in an unknown state'),
   timeMs: varint,
   deliveries: varint,
   losses: varint,
@@ -98,6 +112,7 @@ const settlement = union<Settlement>((tag) => `settlement ${tag} of a work queue
   refuse: [6, { reason: text, worker: text }],
   wait: [7, { dueMs: varint, error: text, worker: text }],
   await: [8, { dueMs: varint, error: text, worker: text, names: NAMES }],
+  complete: [9, { jobs: list(varint, struct<CompletedJob>({ offset: varint, result: text, progress: text })) }],
 });
 
 const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
@@ -126,6 +141,13 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   narrow: [40, { queue: text, before: varint }],
   defer: [30, { queue: text, jobs: list(varint, deferred) }],
   replace: [31, { queue: text, ranges: RANGES }],
+  configure: [25, { queue: text, hasHistory: flag, catalogIndex: varint }],
+  drop: [26, { queue: text, ranges: RANGES }],
+  recorded: [27, { queue: text, before: varint }],
+  'import-outcomes': [
+    28,
+    { queue: text, unknownBelow: varint, dropped: RANGES, finished: list(varint, FINISHED_JOBS) },
+  ],
 });
 
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {

@@ -1,6 +1,7 @@
 /** What the rest of the feature uses of its state machine. */
 export * from './commands.ts';
 export * from './offset-set.ts';
+export * from './outcomes.ts';
 export * from './queue.ts';
 export * from './queues.ts';
 export { deliveryKey } from './removed-jobs.ts';

@@ -84,6 +84,29 @@ export class OffsetSet {
     else this.#runs.splice(from, to - from, joined);
   }
 
+  delete(offset: number): void {
+    const at = this.#at(offset);
+    const run = this.#runs[at];
+    if (run === undefined || run.first > offset) return;
+    const parts = [
+      { first: run.first, last: offset - 1 },
+      { first: offset + 1, last: run.last },
+    ];
+    this.#runs.splice(at, 1, ...parts.filter(({ first, last }) => first <= last));
+    this.#size -= 1;
+  }
+
+  /** The parts of a range that are not in the set. */
+  gapsIn(range: OffsetRange): readonly OffsetRange[] {
+    const gaps: OffsetRange[] = [];
+    for (let first = this.nextOutside(range.first); first <= range.last; ) {
+      const last = Math.min(range.last, (this.#runs[this.#at(first)]?.first ?? Number.POSITIVE_INFINITY) - 1);
+      gaps.push({ first, last });
+      first = this.nextOutside(last + 1);
+    }
+    return gaps;
+  }
+
   /**
    * Removes everything below `offset`, and the run that contains it. @returns nextOutside(offset) before the removal.
    */

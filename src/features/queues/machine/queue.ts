@@ -4,15 +4,17 @@
  */
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
-import { firstChars } from '../../../protocol/index.ts';
+import { type FinishedJobs, firstChars } from '../../../protocol/index.ts';
 import { type JobRow, JobTable } from './job-table.ts';
 import { type Note, Notes } from './notes.ts';
-import { type OffsetRange, OffsetSet, offsetsOf } from './offset-set.ts';
+import { type OffsetRange, OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
+import { DROPPED_RANGES_MAX, Outcomes } from './outcomes.ts';
 import { RemovedJobs } from './removed-jobs.ts';
 import type {
   Adopted,
   Barrier,
   BatchId,
+  CompletedJob,
   DeferredJob,
   DeliveryState,
   DispatchedRange,
@@ -39,6 +41,8 @@ const SCANNED_MAX = 10_000;
 const NO_RECORDS: ReadonlyMap<number, OpenRecord> = new Map();
 /** The state of a record that is sent to another partition without ever having had a worker. */
 const NEVER_LEASED = { keyHash: 0, deliveries: 0, losses: 0, worker: undefined, dueMs: 0, reason: '' } as const;
+/** The history of a job that is dropped before its first delivery. */
+const NEVER_STARTED = { outcome: 'dropped', deliveries: 0, error: '', result: '', progress: '' } as const;
 
 export class Queue {
   readonly name: string;
@@ -70,6 +74,9 @@ export class Queue {
   onLeaseRemoved: ((job: RemovedJob) => void) | undefined;
   /** The replaced jobs, in order. The leader drops each one when it is not running. */
   replaced: ReadonlySet<number> = new Set();
+  outcomes: Outcomes = new Outcomes();
+  /** Tells the leader of jobs whose state is changing, in the middle of a command. Not part of the state. */
+  onChange: ((first: number, last: number) => void) | undefined;
   /** The records leased to each worker. */
   readonly #leased = new Map<string, Map<number, OpenRecord>>();
   /** The number of leased records, by key hash. */
@@ -200,6 +207,7 @@ export class Queue {
     for (const { offset, dueMs: timeMs, keyHash } of jobs) {
       if (this.isDispatched(offset)) continue;
       this.#markDispatched({ first: offset, last: offset });
+      this.onChange?.(offset, offset);
       this.#postponed.set({ offset, grant: this.id, timeMs, deliveries: 0, losses: 0, keyHash, copy: undefined });
     }
   }
@@ -211,7 +219,9 @@ export class Queue {
   }
 
   /** @returns the records that are open under another grant. */
-  settle(ranges: readonly OffsetRange[], grant: number, settlement: Settlement): readonly OffsetRange[] {
+  settle(ranges: readonly OffsetRange[], grant: number, settlement: Settlement, nowMs = 0): readonly OffsetRange[] {
+    const outputs =
+      settlement.kind === 'complete' ? new Map(settlement.jobs.map((job) => [job.offset, job])) : undefined;
     const notHeld: { first: number; last: number }[] = [];
     for (const { first, last } of ranges) {
       for (let offset = first; offset <= last; offset += 1) {
@@ -220,6 +230,8 @@ export class Queue {
         if (record === undefined && this.isDispatched(offset)) continue;
         if (record?.grant === grant) {
           this.#settleOne(offset, record, settlement);
+          if (isAck(settlement) && record.reason === undefined)
+            this.#noteCompleted(offset, record, nowMs, outputs?.get(offset));
           continue;
         }
         const run = notHeld.at(-1);
@@ -241,6 +253,77 @@ export class Queue {
     if (settlement.kind === 'refuse') this.#notes.set(offset, noteOf(settlement.reason, settlement.worker));
   }
 
+  #noteCompleted(offset: number, { deliveries }: OpenRecord, timeMs: number, output: CompletedJob | undefined): void {
+    this.outcomes.markCompleted(offset);
+    if (!this.outcomes.hasHistory) return;
+    const { result = '', progress = '' } = output ?? {};
+    this.outcomes.addPending({
+      first: offset,
+      last: offset,
+      outcome: 'completed',
+      timeMs,
+      deliveries,
+      error: '',
+      result,
+      progress,
+    });
+  }
+
+  /** Notes that open, postponed or dead jobs are about to leave the queue without success. */
+  #noteDropped(offsets: readonly number[], timeMs: number): void {
+    if (!this.outcomes.isTracked) return;
+    const sorted = offsets.toSorted((a, b) => a - b);
+    this.#markDropped(rangesOf(sorted));
+    if (!this.outcomes.hasHistory) return;
+    const rows: FinishedJobs[] = [];
+    for (const offset of sorted) {
+      const record = this.find(offset);
+      const { deliveries } = record ?? this.#dead.get(offset)!;
+      const outcome = record?.reason === undefined ? 'dropped' : 'rejected';
+      const error = firstChars(record?.reason ?? this.#notes.get(offset)?.error ?? '', ERROR_CHARS_MAX);
+      const row = rows.at(-1);
+      const continues =
+        row?.last === offset - 1 && row.outcome === outcome && row.deliveries === deliveries && row.error === error;
+      rows.push({
+        ...NEVER_STARTED,
+        first: continues ? rows.pop()!.first : offset,
+        last: offset,
+        outcome,
+        timeMs,
+        deliveries,
+        error,
+      });
+    }
+    for (const row of rows) this.outcomes.addPending(row);
+  }
+
+  /** Trimmed jobs get no history, because a trim can remove billions of them. */
+  #noteTrimmed(logStart: number): void {
+    this.#markDropped(this.#undispatchedIn({ first: 0, last: logStart - 1 }));
+    if (this.#first >= logStart) return;
+    const offsets: number[] = [];
+    for (const { offset, copy } of this.#postponed.from(0)) {
+      if (offset >= logStart) break;
+      if (copy !== undefined || offsets.push(offset) < DROPPED_RANGES_MAX) continue;
+      // Listing them all would block the event loop.
+      this.outcomes.markUnknown(logStart);
+      break;
+    }
+    for (const [offset, { reason, copy }] of this.#open) {
+      if (offset < logStart && reason === undefined && copy === undefined) offsets.push(offset);
+    }
+    this.#markDropped(rangesOf(offsets.sort((a, b) => a - b)));
+  }
+
+  #markDropped(ranges: readonly OffsetRange[]): void {
+    this.outcomes.markDropped(ranges);
+    for (const { first, last } of ranges) this.onChange?.(first, last);
+  }
+
+  #undispatchedIn({ first, last }: OffsetRange): readonly OffsetRange[] {
+    return this.#ahead.gapsIn({ first: Math.max(first, this.#next), last });
+  }
+
   #postpone(offset: number, { grant, dueMs, deliveries, losses, keyHash, copy }: OpenRecord): void {
     const note = this.#notes.get(offset);
     this.set(offset, undefined);
@@ -248,8 +331,17 @@ export class Queue {
     this.#postponed.set({ offset, grant, timeMs: dueMs, deliveries, losses, keyHash, copy });
   }
 
-  /** Settles the records, including postponed and dead jobs. */
-  skip(ranges: readonly OffsetRange[]): void {
+  /**
+   * Settles the records, including postponed and dead jobs.
+   * @param areJobs Whether the undispatched records get a history. Otherwise they are markers, or have been erased.
+   */
+  skip(ranges: readonly OffsetRange[], nowMs = 0, areJobs = false): void {
+    const jobs = ranges.flatMap((range) => [...this.unsettledIn(range), ...this.#dead.offsetsIn(range)]);
+    const undispatched = ranges.flatMap((range) => this.#undispatchedIn(range));
+    this.#noteDropped(jobs, nowMs);
+    this.#markDropped(undispatched);
+    for (const range of areJobs ? undispatched : [])
+      this.outcomes.addPending({ ...NEVER_STARTED, ...range, timeMs: nowMs });
     for (const range of ranges) {
       this.#markDispatched(range);
       for (const offset of this.#openIn(range)) this.#remove(offset);
@@ -275,11 +367,17 @@ export class Queue {
   }
 
   /** @returns how many dead or postponed jobs were reopened. */
-  reopen(ranges: readonly OffsetRange[], to: Queue, index: number): number {
+  reopen(ranges: readonly OffsetRange[], to: Queue, index: number, nowMs: number): number {
+    if (to !== this)
+      this.#noteDropped(
+        ranges.flatMap((range) => this.#dead.offsetsIn(range)),
+        nowMs,
+      );
     let jobs = 0;
     for (const offset of to === this ? ranges.flatMap((range) => this.#postponed.offsetsIn(range)) : []) {
       const row = this.#postponed.get(offset)!;
       if (row.timeMs === 0) continue;
+      this.onChange?.(offset, offset);
       this.#postponed.set({ ...row, timeMs: 0 });
       this.#notes.delete(offset);
       this.#waits.delete(offset);
@@ -328,11 +426,14 @@ export class Queue {
   }
 
   /** Removes dead jobs whose dead letters are gone. A job that has died again has a later dead letter, and stays. */
-  forget({ group, before, ranges }: Extract<QueueCommand, { kind: 'forget' }>): void {
+  forget({ group, before, ranges }: Extract<QueueCommand, { kind: 'forget' }>, nowMs: number): void {
+    const expired: number[] = [];
     for (const offset of ranges.flatMap((range) => this.#dead.offsetsIn(range))) {
       const { copy } = this.#dead.get(offset)!;
-      if (copy?.group === group && copy.offset < before) this.#forget(offset);
+      if (copy?.group === group && copy.offset < before) expired.push(offset);
     }
+    this.#noteDropped(expired, nowMs);
+    for (const offset of expired) this.#forget(offset);
   }
 
   /** The open and postponed offsets in a range, which may span billions of erased records. */
@@ -426,6 +527,7 @@ export class Queue {
 
   /** Forgets the records that retention has removed. Rejected ones stay, and get a dead letter without their value. */
   trimmed(logStart: number): void {
+    if (this.outcomes.isTracked) this.#noteTrimmed(logStart);
     if (logStart > this.#next) {
       let dispatched = 0;
       for (const { first, last } of this.#ahead.runs) dispatched += Math.max(0, Math.min(last + 1, logStart) - first);
@@ -495,6 +597,7 @@ export class Queue {
 
   /** Replaces an open record, or settles it if `record` is undefined. */
   set(offset: number, record: OpenRecord | undefined): void {
+    this.onChange?.(offset, offset);
     const before = this.#open.get(offset);
     if (this.#postponed.size > 0) {
       this.#postponed.delete(offset);
@@ -563,6 +666,7 @@ export class Queue {
     copy.leaseMs = this.leaseMs;
     copy.letterTopic = this.letterTopic;
     copy.removed = new RemovedJobs(this.removed.all);
+    copy.outcomes = this.outcomes.copy();
     return copy;
   }
 
@@ -621,6 +725,10 @@ function isAt(delivery: DeliveryState, epoch: number, sequence: number): boolean
   return delivery.epoch === epoch && delivery.sequence === sequence;
 }
 
+export function isAck({ kind }: Settlement): boolean {
+  return kind === 'ack' || kind === 'complete';
+}
+
 /** Whether the record can be leased. */
 export function isFree({ worker, reason }: OpenRecord): boolean {
   return worker === undefined && reason === undefined;
@@ -631,6 +739,7 @@ function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undef
   if (record.reason !== undefined) return record;
   switch (settlement.kind) {
     case 'ack':
+    case 'complete':
       return undefined;
     case 'retry':
       return { ...record, worker: undefined, dueMs: settlement.dueMs };

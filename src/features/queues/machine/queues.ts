@@ -74,10 +74,11 @@ export class Queues implements StateMachine {
       }
       case 'settle': {
         const { ranges, grant, settlement } = command;
-        return { kind: 'settled', notHeld: queue.settle(ranges, grant, settlement) };
+        return { kind: 'settled', notHeld: queue.settle(ranges, grant, settlement, appendTimeMs) };
       }
       case 'skip':
-        queue.skip(command.ranges);
+      case 'drop':
+        queue.skip(command.ranges, appendTimeMs, command.kind === 'drop');
         return DONE;
       case 'lose':
         queue.lose(command.worker);
@@ -100,13 +101,13 @@ export class Queues implements StateMachine {
         const to = command.to === '' ? queue : this.#queues.get(command.to);
         return to === undefined
           ? { kind: 'not-found' }
-          : { kind: 'changed', jobs: queue.reopen(command.ranges, to, index) };
+          : { kind: 'changed', jobs: queue.reopen(command.ranges, to, index, appendTimeMs) };
       }
       case 'adopt':
         queue.adopt(command.dead, command.isLast);
         return DONE;
       case 'forget':
-        queue.forget(command);
+        queue.forget(command, appendTimeMs);
         return DONE;
       case 'import':
         queue.import(command, index);
@@ -139,6 +140,19 @@ export class Queues implements StateMachine {
         return DONE;
       case 'letter-topic':
         queue.letterTopic = command.topic;
+        return DONE;
+      case 'configure':
+        queue.outcomes.configure(command.hasHistory, command.catalogIndex);
+        // The records before the start of a new queue count as settled, although no worker has completed them.
+        if (index === queue.id) queue.outcomes.markUnknown(queue.next);
+        return DONE;
+      case 'recorded':
+        queue.outcomes.markRecorded(command.before);
+        return DONE;
+      case 'import-outcomes':
+        queue.outcomes.markUnknown(command.unknownBelow);
+        queue.outcomes.markDropped(command.dropped);
+        for (const jobs of command.finished) queue.outcomes.addPending(jobs);
         return DONE;
       case 'used':
         queue.usedAtMs = appendTimeMs;

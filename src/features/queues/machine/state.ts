@@ -5,7 +5,8 @@
  *
  * Version 1 is a version byte and then, for each queue: name, id, next, ahead, workers, leases, open records and
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
- * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier and the dead-letter topic.
+ * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier, the dead-letter topic
+ * and the outcomes.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
@@ -14,6 +15,7 @@ import type { Chunked } from '../../../base/chunks.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
 import { BARRIER, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
+import { Outcomes } from './outcomes.ts';
 import { Queue } from './queue.ts';
 import { RemovedJobs } from './removed-jobs.ts';
 import type { DeliveryState, OpenRecord } from './types.ts';
@@ -57,6 +59,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     if (queue.barrier !== undefined) BARRIER.write(writer, queue.barrier);
     writer.u8(queue.letterTopic === undefined ? 0 : 1);
     if (queue.letterTopic !== undefined) LETTER_TOPIC.write(writer, queue.letterTopic);
+    yield* queue.outcomes.encode(writer);
   }
   return writer.finish();
 }
@@ -64,6 +67,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
 function versionOf(queue: Queue): number {
   if (queue.leaseMs > 0 || queue.barrier !== undefined || queue.letterTopic !== undefined) return VERSION_WITH_LEASES;
   if (queue.replaced.size > 0) return VERSION_WITH_LEASES;
+  if (queue.outcomes.isTracked) return VERSION_WITH_LEASES;
   if (queue.waits.size > 0) return VERSION_WITH_WAITS;
   return queue.needsJobsLevel ? VERSION_WITH_JOBS : FIRST_VERSION;
 }
@@ -91,6 +95,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
       queue.replaced = new Set(offsetsOf(RANGES.read(reader)));
       if (reader.u8() === 1) queue.barrier = BARRIER.read(reader);
       if (reader.u8() === 1) queue.letterTopic = LETTER_TOPIC.read(reader);
+      queue.outcomes = yield* Outcomes.decode(reader);
     }
     queues.push(queue);
   }

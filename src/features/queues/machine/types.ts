@@ -1,5 +1,5 @@
 /** State and commands of the work queues of a partition. Records in the state are replaced, never mutated. */
-import type { ExportedState } from '../../../protocol/index.ts';
+import type { ExportedState, FinishedJobs } from '../../../protocol/index.ts';
 import type { OffsetRange } from './offset-set.ts';
 
 /** A record that was dispatched to a worker and is not settled. */
@@ -107,8 +107,15 @@ export interface Barrier {
   readonly isPassed: boolean;
 }
 
+/** What a worker has reported of a job that it has completed. */
+export interface CompletedJob extends Pick<FinishedJobs, 'result' | 'progress'> {
+  readonly offset: number;
+}
+
 export type Settlement =
   | { readonly kind: 'ack' }
+  /** Like `ack`, with the output of some of the jobs. Needs feature level 11. */
+  | { readonly kind: 'complete'; readonly jobs: readonly CompletedJob[] }
   /** Dispatch the job again, but not before `dueMs`. */
   | { readonly kind: 'retry'; readonly dueMs: number }
   /** Move the job to the dead-letter topic. */
@@ -213,6 +220,20 @@ export type QueueCommand =
   | { readonly kind: 'defer'; readonly queue: string; readonly jobs: readonly DeferredJob[] }
   /** These jobs have lost their names, and are never leased again. Needs feature level 11. */
   | { readonly kind: 'replace'; readonly queue: string; readonly ranges: readonly OffsetRange[] }
+  /** Stores the `history` setting, and starts the tracking of outcomes. Needs feature level 11. */
+  | { readonly kind: 'configure'; readonly queue: string; readonly hasHistory: boolean; readonly catalogIndex: number }
+  /** Like `skip`, but the undispatched records are jobs, and get a history. Needs feature level 11. */
+  | { readonly kind: 'drop'; readonly queue: string; readonly ranges: readonly OffsetRange[] }
+  /** The steps topic has the pending rows below this sequence number. Needs feature level 11. */
+  | { readonly kind: 'recorded'; readonly queue: string; readonly before: number }
+  /** Adds the outcomes of an exported queue. Needs feature level 11. */
+  | {
+      readonly kind: 'import-outcomes';
+      readonly queue: string;
+      readonly unknownBelow: number;
+      readonly dropped: readonly OffsetRange[];
+      readonly finished: readonly FinishedJobs[];
+    }
   /** Stores the order barrier. Its first tails stay, and it stays passed. Needs feature level 11. */
   | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */

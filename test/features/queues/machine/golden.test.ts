@@ -103,6 +103,25 @@ const LEASE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'letter-topic', queue: 'other', topic: false },
   { kind: 'defer', queue, jobs: [6, 20].map((offset) => ({ offset, dueMs: 2 ** 41, keyHash: 2 ** 50 })) },
   { kind: 'replace', queue, ranges: [{ first: 20, last: 21 }] },
+  { kind: 'configure', queue, hasHistory: true, catalogIndex: 40 },
+  { kind: 'drop', queue, ranges: [{ first: 30, last: 31 }] },
+  {
+    kind: 'settle',
+    queue,
+    grant: 3,
+    ranges: [{ first: 0, last: 0 }],
+    settlement: { kind: 'complete', jobs: [{ offset: 0, result: '"sent"', progress: '1' }] },
+  },
+  { kind: 'recorded', queue, before: 1 },
+  {
+    kind: 'import-outcomes',
+    queue,
+    unknownBelow: 4,
+    dropped: [{ first: 5, last: 5 }],
+    finished: [
+      { first: 5, last: 5, outcome: 'rejected', timeMs: 9, deliveries: 2, error: 'late', result: '', progress: '' },
+    ],
+  },
 ];
 
 function hexOf(bytes: Uint8Array): string {

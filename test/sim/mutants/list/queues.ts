@@ -81,7 +81,7 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
     id: 'late-ack-of-a-dead-job',
     mistake: 'The `ack()` of a dead job resolves, although a redrive runs the job again.',
     test: 'test/features/queues/leases.test.ts',
-    edits: [{ file: LEADER, from: "settlement.kind === 'ack' ? notCompleted(", to: 'false ? notCompleted(' }],
+    edits: [{ file: LEADER, from: 'isAck(settlement) ? notCompleted(', to: 'false ? notCompleted(' }],
   },
   {
     // Only one seed in thousands trims a running job while the next one of its key waits.

@@ -1,0 +1,73 @@
+/** The operation `jobResult`, on any node: a long poll on the leader of the job's partition. */
+import { REQUEST_MS } from '../../../broker/leader-requests.ts';
+import { expectTopicId } from '../../../broker/topics.ts';
+import type { CatalogTopic } from '../../../machines/index.ts';
+import { type FieldsOf, type JobStatus, LogError, WAIT_MS_MAX } from '../../../protocol/index.ts';
+import type { QueueContext } from '../context.ts';
+import { expectJob } from '../job-ids.ts';
+import { findJobNamed, jobNamed } from '../job-names.ts';
+import { cursorOf, endsWait } from '../leader/job-waiters.ts';
+import { expectQueue } from '../settings.ts';
+import { outputOf } from './entries.ts';
+import { findEarlierJob, withHistory } from './read.ts';
+import { raiseHistoryLevel } from './steps-topic.ts';
+
+/** The longest wait of one call. A leader does not learn that the caller has left, and keeps waiting this long. */
+const CALL_WAIT_MS = 5_000;
+
+export async function jobResult(
+  context: QueueContext,
+  fields: FieldsOf<'jobResult'>,
+  signal?: AbortSignal,
+): Promise<JobStatus> {
+  const { env, host, routes, ask } = context;
+  const { queue, name, after } = fields;
+  if ((fields.job === undefined) === (name === undefined)) throw new LogError('INVALID', 'Give either job or name.');
+  const untilMs = env.clock.monotonicMs() + Math.min(fields.waitMs ?? 0, WAIT_MS_MAX);
+  const { id: topicId } = routes.topic({ name: fields.topic });
+  const currentTopic = (): CatalogTopic => {
+    const topic = routes.topic({ name: fields.topic });
+    expectTopicId(topic, topicId);
+    expectQueue(topic, queue);
+    return topic;
+  };
+  const first = currentTopic();
+  let id = fields.job ?? (await jobNamed(context, first, name!));
+  await raiseHistoryLevel(context);
+  for (;;) {
+    const topic = currentTopic();
+    const { partition, offset } = expectJob(host.catalog, topic, id);
+    const { groupId } = topic.partitions[partition]!;
+    const nowMs = env.clock.monotonicMs();
+    const waitMs = signal?.aborted === true ? 0 : Math.max(0, Math.min(Math.ceil(untilMs - nowMs), CALL_WAIT_MS));
+    const asked = ask(
+      groupId,
+      'await-job',
+      { groupId, queue, awaited: offset, after, waitMs },
+      nowMs + waitMs + REQUEST_MS,
+    );
+    const { jobs } = (await unlessAborted(asked, signal))?.head ?? {};
+    if (jobs === undefined) continue;
+    const place = { topic: currentTopic(), queue, partition };
+    const job = await (jobs[0] === undefined
+      ? findEarlierJob(context, place, offset)
+      : withHistory(context, place, jobs[0]));
+    if (job === undefined) {
+      throw new LogError('NOT_FOUND', `Queue "${queue}" has no job ${id}.`, { details: { topic: topic.name } });
+    }
+    const mayBeReplaced = name !== undefined && job.state !== 'completed' && endsWait(job, undefined);
+    const successor = mayBeReplaced ? await findJobNamed(context, topic, name) : undefined;
+    if (successor !== undefined && successor !== id) id = successor;
+    else if (waitMs === 0 || endsWait(job, after))
+      return { job: id, state: job.state, ...outputOf(job), cursor: cursorOf(job) };
+  }
+}
+
+/** Resolves with undefined if the signal aborts during the call. */
+function unlessAborted<T>(call: Promise<T>, signal: AbortSignal | undefined): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const end = (): void => resolve(undefined);
+    signal?.addEventListener('abort', end);
+    void call.then(resolve, reject).finally(() => signal?.removeEventListener('abort', end));
+  });
+}

@@ -1,0 +1,48 @@
+/** The requests that wait for jobs of one queue to finish or to change. */
+import type { Timers } from '../../../base/env.ts';
+import { crc32c } from '../../../partition/index.ts';
+import { isFinishedState } from '../../../protocol/index.ts';
+import type { InspectedJob } from '../calls.ts';
+
+type Observed = Pick<InspectedJob, 'offset' | 'state' | 'progress'>;
+
+/** A cursor depends only on what the caller has seen, so it is valid on the next leader too. */
+export function cursorOf({ offset, state, progress }: Observed): string {
+  return `${state}-${crc32c(Buffer.from(`${offset} ${JSON.stringify(progress)}`)).toString(36)}`;
+}
+
+/** @param after The caller's cursor. Without one, only the end of the job ends the wait. */
+export function endsWait(job: Observed, after: string | undefined): boolean {
+  return job.state === 'dead' || isFinishedState(job.state) || (after !== undefined && after !== cursorOf(job));
+}
+
+export class JobWaiters {
+  readonly #timers: Timers;
+  readonly #waiters = new Map<number, Set<() => void>>();
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
+  }
+
+  /** Resolves when the job may have changed, or after `waitMs`. */
+  wait(offset: number, waitMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const waiters = this.#waiters.get(offset) ?? new Set();
+      const wake = (): void => {
+        timer.cancel();
+        waiters.delete(wake);
+        if (waiters.size === 0) this.#waiters.delete(offset);
+        resolve();
+      };
+      const timer = this.#timers.after(waitMs, wake);
+      this.#waiters.set(offset, waiters.add(wake));
+    });
+  }
+
+  wake(first: number, last: number): void {
+    if (this.#waiters.size === 0) return;
+    for (const offset of first === last ? [first] : this.#waiters.keys()) {
+      if (first <= offset && offset <= last) for (const wake of this.#waiters.get(offset) ?? []) wake();
+    }
+  }
+}

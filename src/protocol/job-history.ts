@@ -1,0 +1,76 @@
+/** The outcomes, results and progress of jobs. */
+
+import { LogError } from './errors.ts';
+import type { JobState } from './queues.ts';
+
+/** The feature level at which queues store how their jobs have ended. */
+export const HISTORY_LEVEL = 11;
+/** Size limits of a result and of a progress value, as JSON. */
+export const RESULT_BYTES_MAX: number = 16 * 1024;
+export const PROGRESS_BYTES_MAX = 1024;
+/** Size limit of all results in one `take` request. */
+export const RESULTS_BYTES_MAX: number = 1024 * 1024;
+
+/**
+ * The state of a job that has left its queue: `completed` by a worker, `dropped` without success, or `finished` if
+ * the queue no longer knows which.
+ */
+export type FinishedState = 'completed' | 'dropped' | 'finished';
+
+export function isFinishedState(state: string): state is FinishedState {
+  return state === 'completed' || state === 'dropped' || state === 'finished';
+}
+
+/** The reasons for which a result is not stored. */
+export const RESULT_OMISSIONS = ['too large', 'not JSON'] as const;
+
+/** What the worker of a job has reported. */
+export interface JobOutput {
+  /** The latest value of `job.progress()`. */
+  readonly progress?: unknown;
+  /** What the handler has returned. Only a queue with `history` stores it. */
+  readonly result?: unknown;
+  /** Why a completed job lacks its result. `not retained` means that the job has no history. */
+  readonly resultOmitted?: 'too large' | 'not JSON' | 'not retained' | undefined;
+}
+
+/** The result of the operation `jobResult`. */
+export interface JobStatus extends JobOutput {
+  readonly job: string;
+  readonly state: JobState | FinishedState;
+  /** As `after` of the next request, it ends the wait when the state or the progress changes. */
+  readonly cursor: string;
+}
+
+/** The stream in stepsTopicOf() that has the history of a finished job. */
+export function historyStreamOf(queue: string, job: string): string {
+  return `${queue}/~${job}`;
+}
+
+const ENCODER = new TextEncoder();
+
+/** Returns a value as JSON text, or else the one of RESULT_OMISSIONS that applies. */
+export function encodeOutput(value: unknown, bytesMax: number): string {
+  let json: string | undefined;
+  try {
+    json = JSON.stringify(value);
+  } catch {
+    // A cycle, a BigInt, or an error in toJSON().
+    return 'not JSON';
+  }
+  if (json === undefined) return 'not JSON';
+  // A UTF-16 code unit takes one to three bytes.
+  const fits = 3 * json.length <= bytesMax || (json.length <= bytesMax && ENCODER.encode(json).length <= bytesMax);
+  return fits ? json : 'too large';
+}
+
+export function isOmission(text: unknown): text is (typeof RESULT_OMISSIONS)[number] {
+  return RESULT_OMISSIONS.some((omission) => omission === text);
+}
+
+/** @throws LogError INVALID */
+export function encodeProgress(value: unknown): string {
+  const json = encodeOutput(value, PROGRESS_BYTES_MAX);
+  if (!isOmission(json)) return json;
+  throw new LogError('INVALID', `The progress of a job must be JSON of at most ${PROGRESS_BYTES_MAX} bytes.`);
+}
