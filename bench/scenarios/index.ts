@@ -23,6 +23,7 @@ import { limit } from './limit.ts';
 import { memory } from './memory.ts';
 import { mirror } from './mirror.ts';
 import { mixed } from './mixed.ts';
+import { names } from './names.ts';
 import { pack } from './pack.ts';
 import { peers } from './peers.ts';
 import { produce } from './produce.ts';
@@ -64,6 +65,7 @@ export const SCENARIOS: readonly Scenario[] = [
   streams,
   followers,
   work,
+  names,
   turns,
   job,
   jobResult,

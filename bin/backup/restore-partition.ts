@@ -5,6 +5,7 @@ import { LogError, readBatchHeader, splitBatches, thinBatch, visitKeys } from '.
 import { crc32c } from '../../storage/index.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
 import { erasedRecords, fillGaps, tombstones } from '../copy/fill-gaps.ts';
+import { MarkedJobsCheck } from '../copy/marked-jobs.ts';
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
 import { mayHaveGaps, type SavedPartition, type SavedTopic } from './format.ts';
@@ -59,9 +60,13 @@ export async function load(client: Client, topicId: number, restored: RestoredPa
   if (firstOffset === saved.tail) return;
   const asMirror = mirrorEpoch === undefined ? {} : { mirrorEpoch };
   const appender = await client.topic(topic.name).batchAppender(partition, { ...asMirror, topicId });
+  const markedJobs = new MarkedJobsCheck(client, topic.name);
   const writer = new CopyWriter(appender, firstOffset);
   try {
-    for await (const batch of batches()) await writer.write(batch);
+    for await (const batch of batches()) {
+      await markedJobs.admit([batch]);
+      await writer.write(batch);
+    }
     await writer.settled();
   } finally {
     writer.close();

@@ -25,6 +25,7 @@ import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
 import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import type { Semaphore } from '../../storage/index.ts';
 import { Lookups } from '../copy/lookups.ts';
+import { hasMarkedJob, MarkedJobsCheck } from '../copy/marked-jobs.ts';
 import { isTrimmed, READ_BYTES } from '../copy/read-batches.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
 import { deletesStream, mayHaveMarkers } from '../copy/steps.ts';
@@ -70,6 +71,7 @@ export interface Goal {
 type Step = 'copied' | 'behind' | 'unchecked';
 
 export class PartitionCopy {
+  readonly #markedJobs: MarkedJobsCheck;
   readonly #parts: PartitionCopyParts;
   /** The writer is opened lazily, at the tail of the copy. */
   #writer: Writer | undefined;
@@ -90,6 +92,7 @@ export class PartitionCopy {
 
   constructor(parts: PartitionCopyParts) {
     this.#parts = parts;
+    this.#markedJobs = new MarkedJobsCheck(parts.target, parts.topic);
   }
 
   /** The first offset that the copy had when it was first opened. */
@@ -204,6 +207,7 @@ export class PartitionCopy {
     const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < limit);
     const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, limit);
     if (end <= from) return 'behind';
+    await this.#markedJobs.admit(batches);
     const records = batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0);
     if (hasGaps(batches, from, end)) {
       this.#noteGap(read.tail);
@@ -232,12 +236,14 @@ export class PartitionCopy {
   }
 
   /**
-   * The offset at which the copy must wait until it has streams too, because it would take the markers in `read` for
-   * plain records. The poll cannot tell: a node whose catalog lacks the streams still reports the leader's tail.
+   * The offset at which the copy must wait until it has streams too, because it would take markers and named or
+   * delayed jobs for plain records. The poll cannot tell: a node whose catalog lacks the streams still reports the
+   * leader's tail.
    */
   async #markerLimit({ batches }: BatchReadResult): Promise<number> {
     const { source, topic, partition, hasStreams } = this.#parts;
-    if (hasStreams || !batches.some(({ bytes }) => mayHaveMarkers(bytes))) return Number.POSITIVE_INFINITY;
+    if (hasStreams || !batches.some(({ bytes }) => mayHaveMarkers(bytes) || hasMarkedJob(bytes)))
+      return Number.POSITIVE_INFINITY;
     const { id, streams, partitions } = await new Lookups(source).run('describeTopic', { topic });
     this.#parts.expectSource(id);
     const { streamsFrom = 0, isStreamsFromFinal } = partitions[partition]!;

@@ -15,6 +15,7 @@ import {
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
+import { MarkedJobsCheck } from '../copy/marked-jobs.ts';
 import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
@@ -216,6 +217,9 @@ async function importTopic(context: ImportContext, topic: TopicInfo, items: read
     warn(`${name}: delayed records were not restored, because the cluster is older than 0.3.0.`);
     return;
   }
+  const markedJobs = new MarkedJobsCheck(client, name);
+  for (const { key, value } of items)
+    if (isCommitted(key)) await markedJobs.admit([Buffer.from(value.batch, 'base64')]);
   const renamed: DelayedItem[] = [];
   for (const [partition, ofPartition] of groupedBy(items, ({ value }) => value.partition)) {
     // Overdue batches are delivered in the order of their import, so the requests do not overlap.

@@ -8,6 +8,7 @@ import { switchOver } from '../../../bin/mirror/switch.ts';
 import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { HANG_MS } from '../../support/real-time.ts';
 import { hasReleased, Released, type Version } from '../../support/released.ts';
+import { Scene } from '../backup/support/scene.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
 
 async function startReleased(version: Version): Promise<Region> {
@@ -54,6 +55,27 @@ async function runReleased(...words: readonly string[]): Promise<string> {
 }
 
 describe.runIf(hasReleased)('earlier releases', () => {
+  test('a cluster of 0.4.0 gets no named job from a client, a restore or a mirror', async () => {
+    await using eu = await Region.start();
+    await using us = await startReleased('0.4.0');
+    await using files = await Scene.start();
+    const [job, unsupported] = [{ name: 'order-7', value: 'a' }, { code: 'UNSUPPORTED' }];
+    await us.admin.createTopic({ name: 'own', streams: true });
+    await expect(us.client.topic('own', utf8).enqueue(job)).rejects.toMatchObject(unsupported);
+    const outbox = us.client.outbox('shop', { check: () => 'rollback' });
+    await expect(outbox.prepare({ topic: 'own', ...job })).rejects.toMatchObject(unsupported);
+    await expect(us.admin.ensureQueue({ topic: 'own', name: 'q', concurrency: 1 })).rejects.toMatchObject(unsupported);
+    for (const name of ['saved', 'mirrored']) {
+      await eu.admin.createTopic({ name, streams: true });
+      await eu.client.topic(name, utf8).enqueue(job);
+    }
+    await files.save('backup', { client: eu.client, topics: ['saved'] });
+    await expect(files.restore('backup', { client: us.client })).rejects.toThrow('need feature level 11');
+    await using mirror = new Mirror(eu, us, { topics: ['mirrored'] });
+    await mirror.logged('need feature level 11');
+    expect(await us.values('mirrored')).toEqual([]);
+  });
+
   test.each(['upgraded', 'promoted at once'])('a copy made by a mirror of 0.3.0 can be %s', async (how) => {
     await using eu = await Region.start();
     await using us = await Region.start();

@@ -2,9 +2,10 @@
 /** enqueue() with names, delays and `replace`, the calls that take a name, and named records in an outbox. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
+import { type Job, json, Reject, utf8 } from '../../../src/client/index.ts';
 import { JOB_HEADER, type QueueSettings } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
+import { examplesOf, runExample } from '../../client/support/document-examples.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
@@ -34,7 +35,8 @@ async function setUp(settings: Partial<QueueSettings> = {}, options: TestBrokerO
   const get = () => admin.getJob('mails', 'send', { name });
   const unfinished = async () => (await listOf(admin.listJobs('mails', 'send'))).map(({ job }) => job);
   const counts = async () => Object.values((await admin.describeQueue('mails', 'send')).partitions[0]!.jobs!);
-  const drained = () => eventually(async () => (await counts()).every((count) => count === 0), { what: 'an empty queue' });
+  const drained = () =>
+    eventually(async () => (await counts()).every((count) => count === 0), { what: 'an empty queue' });
   return { broker, client, admin, mails, queue, ran, work, get, unfinished, drained };
 }
 
@@ -276,4 +278,18 @@ test('HTTP enqueues, replaces once for a repeated request, finds and cancels', a
   expect(await post('/queues/send/drop', '{"name":"a/b"}', json)).toMatchObject({ records: 1 });
   expect(await post('/jobs?name=', 'a')).toMatchObject({ code: 'INVALID' });
   expect(await post('/jobs', '{"records":[{"value":"a"},{"value":"b"}]}', json)).toMatchObject({ code: 'INVALID' });
+});
+
+test('the examples of docs/named-jobs.md leave a receipt and a reminder', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  const [basics, transaction] = examplesOf('docs/named-jobs.md');
+  await runExample(basics!.code, { client, json });
+  const outbox = client.outbox('shop', { check: () => 'rollback' });
+  await runExample(transaction!.code, { outbox, mails: client.topic('mails', json()) });
+  await sleep(500);
+  expect(await listOf(client.admin.listJobs('mails', 'send'))).toMatchObject([
+    { key: 'reminder-7', state: 'postponed' },
+    { key: 'receipt-7', state: 'waiting' },
+  ]);
 });

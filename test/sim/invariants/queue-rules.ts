@@ -134,7 +134,7 @@ function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: 
       old === undefined
         ? before.isDispatched(offset)
           ? 'is settled, and was given out again'
-          : newRecordProblem(record, change, index)
+          : newRecordProblem(record, change, change.kind === 'defer' ? queue.id : index)
         : changedRecordProblem(offset, old, record, change, index);
     if (problem !== undefined) return `${offset} ${problem}: ${JSON.stringify(old)} became ${JSON.stringify(record)}`;
   }

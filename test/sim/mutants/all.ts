@@ -12,6 +12,7 @@ import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { LEVEL_MUTANTS } from './list/levels.ts';
 import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
 import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
+import { NAME_MUTANTS, TESTED_NAME_MUTANTS } from './list/names.ts';
 import { OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
@@ -32,6 +33,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_GROUP_MUTANTS,
   ...TESTED_LOG_END_MUTANTS,
   ...TESTED_LATER_MUTANTS,
+  ...TESTED_NAME_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
 ];
 
@@ -55,6 +57,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DELIVERY_MUTANTS,
   ...JOB_MUTANTS,
   ...OPEN_JOB_MUTANTS,
+  ...NAME_MUTANTS,
   ...ATTEMPT_MUTANTS,
   ...WAIT_MUTANTS,
   ...REGION_MUTANTS,

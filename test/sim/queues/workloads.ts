@@ -1,3 +1,4 @@
+import { NAMED_JOBS } from '../names/workload.ts';
 import { SCHEDULES } from '../schedules/workload.ts';
 import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
@@ -24,4 +25,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   ON_CALL,
   PRIORITIES,
   LEASES,
+  NAMED_JOBS,
 ];

@@ -29,6 +29,9 @@ const HABITS = ['same-setup', 'other-setup', 'drill', 'interrupt', 'old-mirror',
 /** Recovery points are times, and workers measure their leases, so no fault changes a clock. */
 const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter(({ name }) => !name.startsWith('clock'));
 
+/** Every seed has one of the first applications. Their number is fixed, so that a new one does not change that choice. */
+const FIRST_APPLICATIONS = 7;
+
 export const REGION_KINDS: readonly string[] = [
   ...MOVES,
   ...Object.keys(APPLICATIONS),
@@ -57,7 +60,7 @@ export class RegionsPlan {
     const applications = Object.keys(APPLICATIONS);
     const kinds = [
       ...moves,
-      random.pick(applications),
+      random.pick(applications.slice(0, FIRST_APPLICATIONS)),
       ...some(applications, 0.35),
       ...some([...HABITS, ...MIRROR_FAULTS], 0.35),
       ...some(

@@ -3,6 +3,7 @@ import type { Application, ApplicationContext } from './application.ts';
 import { Billing } from './billing.ts';
 import { Chats } from './chats.ts';
 import { Mails } from './mails.ts';
+import { namedJobs } from './named-jobs.ts';
 import { Reminders } from './reminders.ts';
 import { Reports } from './reports.ts';
 import { Shop } from './shop.ts';
@@ -16,4 +17,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   schedules: (context) => new Reports(context),
   streams: (context) => new Chats(context),
   compaction: (context) => new Accounts(context),
+  'named-jobs': namedJobs,
 };

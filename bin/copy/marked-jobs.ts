@@ -1,0 +1,39 @@
+/** Keeps named and delayed jobs out of a cluster whose leaders would run them early, and replace none. */
+import type { Client } from '../../src/client/index.ts';
+import { JOB_HEADER, jobMarkIn, LogError, NAMES_LEVEL, recordsOfJobs } from '../../src/protocol/index.ts';
+import { isRefusal } from './refusal.ts';
+
+export class MarkedJobsCheck {
+  readonly #target: Client;
+  readonly #topic: string;
+  #isSupported = false;
+
+  constructor(target: Client, topic: string) {
+    this.#target = target;
+    this.#topic = topic;
+  }
+
+  /** Raises the target's feature level if the batches need it. @throws LogError UNSUPPORTED */
+  async admit(batches: readonly Uint8Array[]): Promise<void> {
+    if (this.#isSupported || !batches.some(hasMarkedJob)) return;
+    const { admin } = this.#target;
+    const { featureLevel = 0 } = await admin.cluster();
+    try {
+      if (featureLevel < NAMES_LEVEL) await admin.upgradeCluster();
+    } catch (cause) {
+      if (!isRefusal(cause, 'UNSUPPORTED', 'FORBIDDEN')) throw cause;
+      const what = `Topic "${this.#topic}" has named or delayed jobs, which need feature level ${NAMES_LEVEL} in the target`;
+      const details = { topic: this.#topic };
+      throw new LogError('UNSUPPORTED', `${what}: run \`logdrive cluster upgrade\` there. ${cause.message}`, {
+        details,
+        cause,
+      });
+    }
+    this.#isSupported = true;
+  }
+}
+
+export function hasMarkedJob(batch: Uint8Array): boolean {
+  if (!Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(JOB_HEADER)) return false;
+  return recordsOfJobs(batch).records.some(({ headers }) => jobMarkIn(headers) !== undefined);
+}

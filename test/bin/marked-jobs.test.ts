@@ -1,0 +1,44 @@
+/** Named and delayed jobs in backups and mirrors. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { type Client, utf8 } from '../../src/client/index.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
+import { DAY_MS, Scene } from './backup/support/scene.ts';
+import { copy, listOf, Region } from './mirror/support.ts';
+
+/** Enqueues three jobs, of which one is replaced and one is dropped. Returns a check of the copy. */
+async function fill(source: Client): Promise<(target: Client) => Promise<void>> {
+  const enqueue = (client: Client, name: string, replace: boolean) =>
+    client.topic('mails', utf8).enqueue({ name, value: 'a' }, { afterMs: DAY_MS, replace });
+  await source.admin.createTopic({ name: 'mails', streams: true });
+  await source.admin.ensureQueue({ topic: 'mails', name: 'send', concurrency: 2 });
+  for (const name of ['moved', 'moved', 'dropped']) await enqueue(source, name, true);
+  await source.admin.dropJobs('mails', 'send', { name: 'dropped' });
+  const { job, dueMs } = await source.admin.getJob('mails', 'send', { name: 'moved' });
+  return async (target) => {
+    expect((await target.admin.cluster()).featureLevel).toBe(11);
+    expect(await enqueue(target, 'moved', false)).toEqual({ id: job, isNew: false });
+    expect(await listOf(target.admin.listJobs('mails', 'send'))).toMatchObject([{ job, state: 'postponed', dueMs }]);
+    expect(await target.admin.describeQueue('mails', 'send')).toMatchObject({ concurrency: 2 });
+  };
+}
+
+test('a restore keeps names, due times and drops', async () => {
+  foundClustersAt(10);
+  await using scene = await Scene.start();
+  const check = await fill(scene.source);
+  await scene.save();
+  await scene.restore();
+  await check(scene.target);
+});
+
+test('a mirror raises the level of its target, and a promotion keeps names, due times and drops', async () => {
+  foundClustersAt(10);
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  const check = await fill(eu.client);
+  await copy(eu, us, ['mails']);
+  expect((await us.admin.cluster()).featureLevel).toBe(11);
+  await us.promote();
+  await check(us.client);
+});

@@ -1,0 +1,48 @@
+/** Mistakes in named and delayed jobs, and in the concurrency of a queue. */
+import type { Mutant, TestedMutant } from '../mutant.ts';
+
+const MARKED = 'src/features/queues/leader/marked-jobs.ts';
+const DISPATCHER = 'src/features/queues/leader/dispatcher.ts';
+
+export const NAME_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'name-not-unique',
+    mistake: 'A named job is appended although its name is taken.',
+    edits: [{ file: 'src/features/queues/enqueue.ts', from: "undefined : 'new'", to: 'undefined : undefined' }],
+  },
+  {
+    id: 'job-not-deferred',
+    mistake: 'The leader ignores the due time of a job.',
+    edits: [{ file: MARKED, from: 'await this.#defer(jobs);', to: '' }],
+  },
+  {
+    id: 'job-not-replaced',
+    mistake: 'A job stays in its queue after another has taken its name.',
+    edits: [{ file: MARKED, from: 'if (!isNewest) replaced.add(other);', to: '' }],
+  },
+  {
+    id: 'newest-job-replaced',
+    mistake: 'The newest job of a name is dropped with its predecessors.',
+    edits: [{ file: MARKED, from: 'let isNewest = true;', to: 'let isNewest = false;' }],
+  },
+  {
+    id: 'concurrency-counts-leases-only',
+    mistake: 'Jobs that are being dispatched, or were dropped while running, do not count toward `concurrency`.',
+    edits: [{ file: DISPATCHER, from: ' - this.#reserved;', to: ';' }],
+  },
+  {
+    id: 'deferred-during-import',
+    mistake: 'A queue defers jobs before its import has said which ones were dropped.',
+    edits: [{ file: MARKED, from: 'return !mayImport && mirrorOf(this.#topic!) === undefined;', to: 'return true;' }],
+    regions: ['named-jobs'],
+  },
+];
+
+export const TESTED_NAME_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'name-unchecked-before-lease',
+    mistake: 'Only the read-ahead looks at names and due times.',
+    edits: [{ file: DISPATCHER, from: '!(await this.marked.admit(found.batches))', to: 'false' }],
+    test: 'test/features/queues/named-jobs.test.ts',
+  },
+];

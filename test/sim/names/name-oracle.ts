@@ -1,0 +1,139 @@
+/** Checks P27 by the committed records of a topic, and by what its producers and workers see. */
+import type { Enqueued } from '../../../src/client/enqueue.ts';
+import type { Job } from '../../../src/client/queue/job.ts';
+import type { Committed } from '../regions/committed-records.ts';
+
+export interface NameWorld {
+  nowMs(): number;
+  /** The committed records, in order within each partition. */
+  records(): readonly Committed[];
+  report(kind: string, text: string): void;
+  /** See Journal.note(). */
+  note(forget: () => void): void;
+}
+
+/** A delay that outlasts the run. */
+export const FAR_MS: number = 80 * 86_400_000;
+
+type Place = Pick<Committed, 'partition' | 'offset' | 'value'>;
+
+export class NameOracle {
+  readonly #world: NameWorld;
+  /** A lower bound of each job's due time, by its value. */
+  readonly #dueMs = new Map<string, number>();
+  readonly #far = new Set<string>();
+  /** When each job last started, and when its drop was acknowledged, by keyOf(). */
+  readonly #startedMs = new Map<string, number>();
+  readonly #droppedMs = new Map<string, number>();
+  readonly #done = new Set<string>();
+  /** The names that a request has tried to drop. It may arrive at any time. */
+  readonly #mayBeDropped = new Set<string | undefined>();
+  readonly #running = new Set<() => boolean>();
+
+  constructor(world: NameWorld) {
+    this.#world = world;
+  }
+
+  /** Returns the value for a job that is about to be sent. */
+  begin(afterMs: number): string {
+    const value = `notice ${this.#dueMs.size}`;
+    this.#dueMs.set(value, Math.floor(this.#world.nowMs()) + afterMs);
+    if (afterMs === FAR_MS) this.#far.add(value);
+    return value;
+  }
+
+  /** @param isUnique No call replaces the job of this name. */
+  enqueued(name: string, value: string, { id, isNew }: Enqueued, isUnique: boolean): void {
+    const jobs = this.#jobsOf(name);
+    const own = jobs.filter((job) => job.value === value);
+    const job = isNew ? own[0] : jobs[0];
+    if (own.length > 1 || (isUnique && jobs.length > 1))
+      this.#world.report('duplicate', `${name} has ${jobs.map(keyOf)}`);
+    else if (job === undefined || !hasId(job, id))
+      this.#world.report('wrong-id', `${value} of ${name} got the id ${id}`);
+  }
+
+  /** Checks that a lookup finds no job that was replaced before it began. */
+  async find(name: string, lookUp: () => Promise<string | undefined>): Promise<void> {
+    const { length: before } = this.#jobsOf(name);
+    const id = await lookUp();
+    const allowed = this.#jobsOf(name).slice(Math.max(0, before - 1));
+    if (id === undefined ? before === 0 : allowed.some((job) => hasId(job, id))) return;
+    this.#world.report('stale-name', `${name} was found as ${id}, and is one of ${allowed.map(keyOf)}`);
+  }
+
+  async drop(name: string, request: () => Promise<unknown>): Promise<void> {
+    const jobs = this.#jobsOf(name).map(keyOf);
+    this.#mayBeDropped.add(name);
+    await request();
+    for (const job of jobs.filter((one) => !this.#droppedMs.has(one))) {
+      this.#droppedMs.set(job, this.#world.nowMs());
+      this.#world.note(() => this.#droppedMs.delete(job));
+    }
+  }
+
+  /** @param workerSinceMs When the worker was created. */
+  started(job: Job<string, string>, workerSinceMs: number): void {
+    const { nowMs, report } = this.#world;
+    const key = keyOf(job);
+    const dueMs = this.#dueMs.get(job.value)!;
+    if (nowMs() < dueMs) report('early-job', `${key} starts ${dueMs - nowMs()} ms early`);
+    // This delivery cannot have been dispatched earlier.
+    const sinceMs = Math.max(dueMs, workerSinceMs, this.#startedMs.get(key) ?? 0);
+    this.#startedMs.set(key, nowMs());
+    const successor = this.#successorOf(job);
+    if (successor !== undefined && successor.atMs < sinceMs)
+      report('replaced-job', `${key} starts after ${keyOf(successor)}`);
+    if ((this.#droppedMs.get(key) ?? sinceMs) < sinceMs) report('dropped-job', `${key} starts after its drop`);
+  }
+
+  /** Counts a handler toward the limit until the returned function is called. */
+  running(isRunning: () => boolean, limit: number): () => void {
+    this.#running.add(isRunning);
+    const { length } = [...this.#running].filter((each) => each());
+    if (length > limit) this.#world.report('over-limit', `${length} jobs run with a concurrency of ${limit}`);
+    return () => this.#running.delete(isRunning);
+  }
+
+  completed({ value }: Place): void {
+    this.#done.add(value);
+  }
+
+  /** Describes a job that has yet to run. */
+  remaining(): string | undefined {
+    const job = this.#current().find(
+      ({ key, value }) => !this.#done.has(value) && !this.#far.has(value) && !this.#mayBeDropped.has(key),
+    );
+    return job && `${keyOf(job)} is the last job of ${job.key}, and has not run`;
+  }
+
+  /** Compares the unfinished jobs of a drained queue with those that are not due yet. */
+  problemIn(ids: readonly string[]): string | undefined {
+    const far = this.#current().filter((job) => this.#far.has(job.value) && !this.#droppedMs.has(keyOf(job)));
+    const extra = ids.find((id) => !far.some((job) => hasId(job, id)));
+    if (extra !== undefined) return `job ${extra} is still in its queue`;
+    const lost = far.find((job) => !this.#mayBeDropped.has(job.key) && !ids.some((id) => hasId(job, id)));
+    return lost && `${keyOf(lost)} no longer waits`;
+  }
+
+  #current(): readonly Committed[] {
+    return [...new Map(this.#world.records().map((job) => [job.key, job])).values()];
+  }
+
+  #jobsOf(name: string | undefined): readonly Committed[] {
+    return this.#world.records().filter(({ key }) => key === name);
+  }
+
+  #successorOf(job: Job<string, string>): Committed | undefined {
+    return this.#jobsOf(job.key).find(({ offset }) => offset > job.offset);
+  }
+}
+
+/** An offset can be used again after a promotion, and an outbox record can arrive again. */
+function keyOf({ partition, offset, value }: Place): string {
+  return `${value} at ${partition}/${offset}`;
+}
+
+function hasId({ partition, offset }: Place, id: string): boolean {
+  return id.endsWith(`-${partition}-${offset}`);
+}

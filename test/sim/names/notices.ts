@@ -1,0 +1,129 @@
+/** An application that enqueues, replaces, finds and cancels named jobs. It runs on one cluster and on two. */
+import type { Outbox } from '../../../src/client/outbox.ts';
+import type { Job } from '../../../src/client/queue/job.ts';
+import { utf8 } from '../../../src/client/records/codec.ts';
+import { LogError } from '../../../src/protocol/index.ts';
+import type { Prng } from '../../raft/support/prng.ts';
+import type { SimClient } from '../clients/client-world.ts';
+import { SESSION_MS, type Work } from '../groups/members.ts';
+import { isStopped, listOf, none } from '../queues/settling.ts';
+import { repeat } from '../regions/applications/application.ts';
+import { FAR_MS, NameOracle, type NameWorld } from './name-oracle.ts';
+
+export const TOPIC = 'notices';
+export const WORKERS: readonly string[] = ['notifier1', 'notifier2'];
+const QUEUE = 'send';
+/** New names come into use after this many jobs. */
+const JOBS_PER_NAME = 6;
+
+export class Notices {
+  readonly oracle: NameOracle;
+  readonly #world: NameWorld;
+  readonly #concurrency: number | undefined;
+  readonly #isOrdered: boolean;
+  #jobs = 0;
+
+  constructor(world: NameWorld, random: Prng) {
+    this.oracle = new NameOracle(world);
+    this.#world = world;
+    this.#concurrency = random.pick([undefined, 1, 2]);
+    this.#isOrdered = random.chance(0.5);
+  }
+
+  async setUp({ sdk: { admin } }: SimClient): Promise<void> {
+    const concurrency = this.#concurrency;
+    const settings = {
+      holdMs: SESSION_MS,
+      maxDeliveries: 1_000,
+      backoffMs: [100],
+      deadLetters: false as const,
+      concurrency,
+    };
+    await admin.ensureTopic({ name: TOPIC, streams: true, partitions: concurrency === undefined ? 2 : 1 });
+    await admin.ensureQueue({ topic: TOPIC, name: QUEUE, ...settings, ...(this.#isOrdered && { order: 'key' }) });
+  }
+
+  /** Runs until the faults end. */
+  async produce(it: SimClient): Promise<void> {
+    const outbox = it.sdk.outbox(TOPIC, { check: () => 'commit', checkAfterMs: 400 });
+    await Promise.all([
+      ...[true, true, false, false].map((isUnique) => repeat(it, 400, () => this.#enqueue(it, isUnique).catch(none))),
+      repeat(it, 1_000, () => this.#commit(it, outbox).catch(none)),
+      repeat(it, 500, () => this.#find(it).catch(none)),
+      repeat(it, 1_000, () => this.#drop(it, this.#nameOf(it, it.random.chance(0.3))).catch(none)),
+    ]);
+    await outbox.stop();
+  }
+
+  workOf(own: SimClient): Work {
+    const stopping = new AbortController();
+    const sinceMs = this.#world.nowMs();
+    const queue = own.sdk.topic(TOPIC, utf8).queue(QUEUE);
+    return {
+      run: () => queue.work((job) => this.#handle(own, job, sinceMs), { signal: stopping.signal }).closed.catch(none),
+      drain: () => stopping.abort(),
+    };
+  }
+
+  /** Describes a job that should have left the queue, or should still be in it. */
+  async problemInQueue({ sdk }: SimClient): Promise<string | undefined> {
+    const jobs = await listOf(sdk.admin.listJobs(TOPIC, QUEUE)).catch(none);
+    return jobs === undefined ? 'the named jobs cannot be listed' : this.oracle.problemIn(jobs.map(({ job }) => job));
+  }
+
+  #nameOf({ random }: SimClient, isUnique: boolean): string {
+    return `${isUnique ? 'receipt' : 'reminder'}-${Math.floor(this.#jobs / JOBS_PER_NAME) + random.below(2)}`;
+  }
+
+  #newJob(
+    it: SimClient,
+    isUnique: boolean,
+  ): { readonly name: string; readonly value: string; readonly afterMs: number } {
+    const afterMs = it.random.pick([0, 0, it.random.below(100), it.random.below(2_000), FAR_MS]);
+    this.#jobs += 1;
+    return { name: this.#nameOf(it, isUnique), value: this.oracle.begin(afterMs), afterMs };
+  }
+
+  async #enqueue(it: SimClient, isUnique: boolean): Promise<void> {
+    const { name, value, afterMs } = this.#newJob(it, isUnique);
+    const result = await it.sdk.topic(TOPIC, utf8).enqueue({ name, value }, { afterMs, replace: !isUnique });
+    this.oracle.enqueued(name, value, result, isUnique);
+    it.count(result.isNew ? 'named job enqueued' : 'name taken');
+  }
+
+  async #commit(it: SimClient, outbox: Outbox): Promise<void> {
+    const prepared = await outbox.prepare({ topic: TOPIC, ...this.#newJob(it, false) });
+    await prepared.commit();
+  }
+
+  #find(it: SimClient): Promise<void> {
+    const name = this.#nameOf(it, false);
+    return this.oracle.find(name, async () => {
+      try {
+        return (await it.sdk.admin.getJob(TOPIC, QUEUE, { name })).job;
+      } catch (error) {
+        if (LogError.is(error) && error.code === 'NOT_FOUND') return undefined;
+        throw error;
+      }
+    });
+  }
+
+  #drop(it: SimClient, name: string): Promise<void> {
+    return this.oracle.drop(name, () => it.sdk.admin.dropJobs(TOPIC, QUEUE, { name }));
+  }
+
+  async #handle(own: SimClient, job: Job<string, string>, workerSinceMs: number): Promise<void> {
+    const { random, world } = own;
+    const { signal } = job;
+    this.oracle.started(job, workerSinceMs);
+    const end = this.oracle.running(
+      () => !signal.aborted && !isStopped(own),
+      this.#concurrency ?? Number.POSITIVE_INFINITY,
+    );
+    if (!world.isHealed && random.chance(0.1)) void this.#drop(own, job.key!).catch(none);
+    await own.sleep(random.below(world.isHealed ? 10 : random.pick([20, 500])));
+    end();
+    if (!world.isHealed && random.chance(0.3)) throw new Error('The gateway is busy.');
+    this.oracle.completed(job);
+  }
+}

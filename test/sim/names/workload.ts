@@ -1,0 +1,57 @@
+/** Named and delayed jobs, and the concurrency of a queue (P27), while workers die and stall. */
+import { NAMES_LEVEL } from '../../../src/protocol/index.ts';
+import { retry } from '../clients/operators.ts';
+import { Members } from '../groups/members.ts';
+import { type Invariant, Violation } from '../invariants/view.ts';
+import { settle, untilOver } from '../queues/settling.ts';
+import type { Committed } from '../regions/committed-records.ts';
+import { trueTimeMs } from '../workloads/skip-time.ts';
+import type { Workload } from '../workloads/workload.ts';
+import { Notices, TOPIC, WORKERS } from './notices.ts';
+
+export const NAMED_JOBS: Workload = {
+  name: 'named-jobs',
+  chance: 0.08,
+  // Due times rely on the wall clocks of the nodes, and workers measure their leases.
+  excludes: ['clock-jump', 'clock-drift'],
+  levelMin: NAMES_LEVEL,
+  shape: () => ({ chaosMsMin: 6_000 }),
+  create({ random, logged, view, newClient, fail }) {
+    const records: Committed[] = [];
+    const appliedIndexes = new Map<number, number>();
+    let nowMs = (): number => 0;
+    const applied: Invariant['applied'] = ({ id }, { index, term }) => {
+      if (index <= (appliedIndexes.get(id) ?? 0)) return;
+      appliedIndexes.set(id, index);
+      const added = logged.of(id, index, term);
+      if (added.length === 0) return;
+      const { partition } =
+        view()
+          .catalog.topic(TOPIC)
+          ?.partitions.find(({ groupId }) => groupId === id) ?? {};
+      if (partition === undefined) return;
+      for (const record of added) records.push({ ...record, partition, atMs: nowMs(), producerEpoch: undefined });
+    };
+    const report = (kind: string, text: string): void => fail(new Violation(`${kind} in named-jobs: ${text}`));
+    const notices = new Notices(
+      { nowMs: () => nowMs(), records: () => records, report, note: () => undefined },
+      random,
+    );
+    return {
+      invariants: [{ applied }],
+      prepare: (it) => retry(it, [], () => notices.setUp(it)),
+      async run(it) {
+        nowMs = () => trueTimeMs(it.process.scheduler);
+        const members = new Members({ it, slots: WORKERS, newClient, workOf: (own) => notices.workOf(own) });
+        members.startAll();
+        await Promise.all([notices.produce(it), members.disturbUntilHealed()]);
+        await untilOver(it);
+        await settle(it, () => {
+          members.startAll();
+          return notices.oracle.remaining() ?? notices.problemInQueue(it);
+        });
+        await members.drain();
+      },
+    };
+  },
+};
