@@ -2,7 +2,7 @@
  * Appends existing record batches to one partition, byte for byte and in order, for tools that move records without
  * decoding them. It has a producer id, so that retries do not duplicate a batch.
  */
-import { type AckMessage, LogError } from '../../protocol/index.ts';
+import { type AckMessage, LogError, readBatchHeader } from '../../protocol/index.ts';
 import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import { PartitionSender, type SenderHost, type SenderIdentity } from './partition-sender.ts';
@@ -44,8 +44,13 @@ export class BatchAppender {
    */
   append(bytes: Uint8Array, recordCount: number): Promise<number> {
     return new Promise((resolve, reject) => {
-      const onAck = (ack: AckMessage): void => settle(ack, resolve, reject);
       const mirrorEpoch = this.#mirrorEpoch;
+      const onAck = ({ baseOffset }: AckMessage): void => {
+        // The leader remembers fewer offsets than batches can be resent. A copy is appended only at its own offset.
+        const offset = baseOffset ?? (mirrorEpoch === undefined ? undefined : readBatchHeader(bytes).baseOffset);
+        if (offset !== undefined) resolve(offset);
+        else reject(new LogError('INTERNAL', 'The batch was appended, but its offset is not known any more.'));
+      };
       this.#sender.submit({ bytes, recordCount, isAnywhere: true, mirrorEpoch, onAck, onFailure: reject });
     });
   }
@@ -54,9 +59,4 @@ export class BatchAppender {
   close(): void {
     this.#sender.close(closedError('producer'));
   }
-}
-
-function settle(ack: AckMessage, resolve: (offset: number) => void, reject: (error: LogError) => void): void {
-  if (ack.baseOffset !== undefined) resolve(ack.baseOffset);
-  else reject(new LogError('INTERNAL', 'The batch was appended, but its offset is not known any more.'));
 }
