@@ -1,10 +1,12 @@
 /** Named and delayed jobs in backups and mirrors. */
 // @module-tag slow
+
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { DAY_MS, Scene } from './backup/support/scene.ts';
-import { copy, listOf, Region } from './mirror/support.ts';
+import { copy, intercepted, listOf, Region } from './mirror/support.ts';
 
 /** Enqueues three jobs, of which one is replaced and one is dropped. Returns a check of the copy. */
 async function fill(source: Client): Promise<(target: Client) => Promise<void>> {
@@ -23,12 +25,16 @@ async function fill(source: Client): Promise<(target: Client) => Promise<void>> 
   };
 }
 
-test('a restore keeps names, due times and drops', async () => {
+test('a slow restore keeps names, due times and drops', async () => {
   foundClustersAt(10);
   await using scene = await Scene.start();
   const check = await fill(scene.source);
   await scene.save();
-  await scene.restore();
+  const client = intercepted(scene.target, async (_method, [operation], call) => {
+    if (operation === 'importJobs') await sleep(1_000);
+    return await call();
+  });
+  await scene.restore('backup', { client });
   await check(scene.target);
 });
 

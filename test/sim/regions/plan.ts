@@ -29,7 +29,7 @@ const HABITS = ['same-setup', 'other-setup', 'drill', 'interrupt', 'old-mirror',
 /** Recovery points are times, and workers measure their leases, so no fault changes a clock. */
 const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter(({ name }) => !name.startsWith('clock'));
 
-/** Every seed has one of the first applications. Their number is fixed, so that a new one does not change that choice. */
+/** Every seed has one of the first applications. Their number is fixed, so that new ones keep that choice. */
 const FIRST_APPLICATIONS = 7;
 
 export const REGION_KINDS: readonly string[] = [

@@ -31,9 +31,9 @@ export const NAME_MUTANTS: readonly Mutant[] = [
     edits: [{ file: DISPATCHER, from: ' - this.#reserved;', to: ';' }],
   },
   {
-    id: 'deferred-during-import',
-    mistake: 'A queue defers jobs before its import has said which ones were dropped.',
-    edits: [{ file: MARKED, from: 'return !mayImport && mirrorOf(this.#topic!) === undefined;', to: 'return true;' }],
+    id: 'concurrency-not-imported',
+    mistake: 'A restored or promoted queue loses its `concurrency`.',
+    edits: [{ file: 'bin/state/queue-import.ts', from: 'expiresAfterMs: _,', to: 'expiresAfterMs: _, concurrency,' }],
     regions: ['named-jobs'],
   },
 ];
@@ -44,5 +44,11 @@ export const TESTED_NAME_MUTANTS: readonly TestedMutant[] = [
     mistake: 'Only the read-ahead looks at names and due times.',
     edits: [{ file: DISPATCHER, from: '!(await this.marked.admit(found.batches))', to: 'false' }],
     test: 'test/features/queues/named-jobs.test.ts',
+  },
+  {
+    id: 'deferred-during-import',
+    mistake: 'A queue defers jobs before its import has said which ones were dropped.',
+    edits: [{ file: MARKED, from: 'return !mayImport && mirrorOf(this.#topic!) === undefined;', to: 'return true;' }],
+    test: 'test/bin/marked-jobs.test.ts',
   },
 ];
