@@ -1,6 +1,7 @@
 /** Access to the time buckets of a partition of `.later`, with a cache of the most recently used ones. */
 import type { Timers } from '../../base/env.ts';
-import { Bucket, type CacheUsage, type LaterReads, offsetsAfter, readAt, withoutIndex } from './bucket.ts';
+import { Bucket, type LaterReads, offsetsAfter, readAt, withoutIndex } from './bucket.ts';
+import type { CacheUsage } from './bucket-rows.ts';
 import { bucketOf, type DelayedBatch, movedNameOf, nameOf, readDelayed } from './records.ts';
 
 /** With fewer cached buckets, lagging targets would load the same ones again and again. */

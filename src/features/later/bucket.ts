@@ -6,22 +6,11 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import { recordsOf, unreadable } from '../../broker/stored-records.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';
+import { type BucketEntry, BucketRows, type CacheUsage } from './bucket-rows.ts';
 import { BUCKET_MS, type DeliveryState, type Due, isAfter, isDelivered } from './machine/index.ts';
-import { type DelayedBatch, isDeliveryMark, nameOf, readDelayed } from './records.ts';
+import { isDeliveryMark, nameOf, readDelayed } from './records.ts';
 
 export type LaterReads = StreamLog['reads'];
-
-/** A delayed batch, whose bytes are cached as long as there is room. */
-export interface BucketEntry extends Omit<DelayedBatch, 'batch'> {
-  readonly records: number;
-  readonly bytes: number;
-  batch: Uint8Array | undefined;
-}
-
-/** The size of all cached batches. */
-export interface CacheUsage {
-  bytes: number;
-}
 
 interface Limits {
   readonly after: Due | undefined;
@@ -29,7 +18,6 @@ interface Limits {
   readonly bytesMax: number;
 }
 
-const CACHED_BYTES_MAX = 32 * 1024 * 1024;
 /** Offsets per lookup in the stream index. */
 const OFFSETS_AT_ONCE = 10_000;
 /** If this many wanted records lie within this many offsets, they are read in one range of this many bytes. */
@@ -41,11 +29,11 @@ const BATCHES_MAX = 2_000;
 
 export class Bucket {
   readonly #number: number;
-  readonly #usage: CacheUsage;
+  readonly #rows: BucketRows;
   readonly #timers: Pick<Timers, 'soon'>;
   readonly #name: Uint8Array;
-  /** The batches of each target, in due order. */
-  readonly #entries = new Map<number, BucketEntry[]>();
+  /** The rows of each target, in due order. */
+  readonly #entries = new Map<number, number[]>();
   /** For each target, how many leading entries are known to be delivered or canceled. */
   readonly #skipped = new Map<number, number>();
   readonly #canceled = new Set<number>();
@@ -55,11 +43,10 @@ export class Bucket {
   /** Every batch that is due by this time has been loaded. */
   #untilMs = -1;
   readonly #loads = new SerialQueue();
-  #isReleased = false;
 
   constructor(bucket: number, usage: CacheUsage, timers: Pick<Timers, 'soon'>) {
     this.#number = bucket;
-    this.#usage = usage;
+    this.#rows = new BucketRows(usage);
     this.#timers = timers;
     this.#name = nameOf(bucket);
   }
@@ -69,8 +56,8 @@ export class Bucket {
   }
 
   /** All batches of a target, including those that were delivered or canceled. */
-  entriesOf(target: number): readonly BucketEntry[] {
-    return this.#entries.get(target) ?? [];
+  *entriesOf(target: number): Generator<BucketEntry> {
+    for (const row of this.#entries.get(target) ?? []) yield this.#rows.entry(row);
   }
 
   hasDeliveryMark(id: number): boolean {
@@ -99,20 +86,17 @@ export class Bucket {
   }
 
   async #load(reads: LaterReads): Promise<void> {
-    const found = new Map<number, BucketEntry[]>();
-    const release = (): void => {
-      for (const entries of found.values()) for (const entry of entries) this.#release(entry);
-    };
+    const { size } = this.#rows;
     try {
-      await this.#read(reads, found);
+      await this.#read(reads);
     } catch (error) {
-      release();
+      this.#rows.truncate(size);
       throw error;
     }
-    if (this.#isReleased) release();
   }
 
-  async #read(reads: LaterReads, found: Map<number, BucketEntry[]>): Promise<void> {
+  async #read(reads: LaterReads): Promise<void> {
+    const found = new Map<number, number[]>();
     const canceled: number[] = [];
     const delivered: number[] = [];
     let [lastOffset, left] = [this.#lastOffset, READ_AT_ONCE];
@@ -130,14 +114,15 @@ export class Bucket {
         if (typeof delayed === 'number') (isDeliveryMark(record) ? delivered : canceled).push(delayed);
         if (typeof delayed !== 'object') return;
         const entries = found.get(delayed.target);
-        if (entries === undefined) found.set(delayed.target, [this.#entryOf(delayed)]);
-        else entries.push(this.#entryOf(delayed));
+        if (entries === undefined) found.set(delayed.target, [this.#rows.add(delayed)]);
+        else entries.push(this.#rows.add(delayed));
       };
       await readAt(reads, offsets, visit, pause);
       lastOffset = offsets.at(-1) ?? lastOffset;
       isMore = offsets.length === OFFSETS_AT_ONCE;
     }
-    const sorted = new Map<number, BucketEntry[]>();
+    const sorted = new Map<number, number[]>();
+    const byDue = (a: number, b: number): number => this.#rows.compare(a, b);
     for (const [target, entries] of found) {
       const all = (this.#entries.get(target) ?? []).concat(entries);
       sorted.set(target, await runInChunks(sortedInChunks(all, byDue), this.#timers));
@@ -151,9 +136,9 @@ export class Bucket {
     for (const [target, entries] of sorted) {
       // The newest copy of each batch is kept, because older ones may be trimmed.
       let kept = 0;
-      for (const entry of entries) {
-        if (entries[kept - 1]?.id === entry.id) this.#release(entry);
-        else entries[kept++] = entry;
+      for (const row of entries) {
+        if (kept > 0 && this.#rows.idOf(entries[kept - 1]!) === this.#rows.idOf(row)) this.#rows.release(row);
+        else entries[kept++] = row;
       }
       entries.length = kept;
       this.#entries.set(target, entries);
@@ -161,23 +146,9 @@ export class Bucket {
     }
   }
 
-  #entryOf({ batch, ...delayed }: DelayedBatch): BucketEntry {
-    const isCached = !this.#isReleased && this.#usage.bytes + batch.length <= CACHED_BYTES_MAX;
-    if (isCached) this.#usage.bytes += batch.length;
-    const { recordCount: records } = readBatchHeader(batch);
-    return { ...delayed, records, bytes: batch.length, batch: isCached ? batch : undefined };
-  }
-
   /** Frees the cached batches. */
   release(): void {
-    this.#isReleased = true;
-    for (const entries of this.#entries.values()) for (const entry of entries) this.#release(entry);
-  }
-
-  #release(entry: BucketEntry): void {
-    if (entry.batch === undefined) return;
-    this.#usage.bytes -= entry.bytes;
-    entry.batch = undefined;
+    this.#rows.releaseAll();
   }
 
   /** Yields the batches that are neither delivered nor canceled, in due order, starting after `after`. */
@@ -186,11 +157,11 @@ export class Bucket {
     let at = this.#skipped.get(target) ?? 0;
     const isPending = (entry: BucketEntry): boolean =>
       !isDelivered(state, entry) && !this.#canceled.has(entry.id) && !this.#delivered.has(entry.id);
-    for (; at < entries.length && !isPending(entries[at]!); at += 1) this.#release(entries[at]!);
+    for (; at < entries.length && !isPending(this.#rows.entry(entries[at]!)); at += 1) this.#rows.release(entries[at]!);
     this.#skipped.set(target, at);
-    if (after !== undefined) at = Math.max(at, indexAfter(entries, after));
+    if (after !== undefined) at = Math.max(at, indexAfter(this.#rows, entries, after));
     for (; at < entries.length; at += 1) {
-      const entry = entries[at]!;
+      const entry = this.#rows.entry(entries[at]!);
       if (isPending(entry)) yield entry;
     }
   }
@@ -214,23 +185,19 @@ export class Bucket {
   nextDueAfter(dueMs: number): number | undefined {
     let next: number | undefined;
     for (const entries of this.#entries.values()) {
-      const entry = entries[indexAfter(entries, { dueMs, id: Number.MAX_SAFE_INTEGER })];
-      if (entry !== undefined && (next === undefined || entry.dueMs < next)) next = entry.dueMs;
+      const row = entries[indexAfter(this.#rows, entries, { dueMs, id: Number.MAX_SAFE_INTEGER })];
+      if (row !== undefined) next = Math.min(next ?? Number.POSITIVE_INFINITY, this.#rows.entry(row).dueMs);
     }
     return next;
   }
 }
 
-function byDue(a: BucketEntry, b: BucketEntry): number {
-  return a.dueMs - b.dueMs || a.id - b.id || b.offset - a.offset;
-}
-
 /** The index of the first entry after a position. */
-function indexAfter(entries: readonly BucketEntry[], due: Due): number {
+function indexAfter(rows: BucketRows, entries: readonly number[], due: Due): number {
   let [low, high] = [0, entries.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (isAfter(entries[middle]!, due)) high = middle;
+    if (isAfter(rows.entry(entries[middle]!), due)) high = middle;
     else low = middle + 1;
   }
   return low;

@@ -26,8 +26,8 @@ import type { CatalogTopic } from '../../machines/index.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { assert, decodeRecords, LogError, readBatchHeader } from '../../protocol/index.ts';
 import { BlockedKeys } from './blocked-keys.ts';
-import type { BucketEntry } from './bucket.ts';
 import type { BucketCache } from './bucket-cache.ts';
+import type { BucketEntry } from './bucket-rows.ts';
 import type { CommitWaiters } from './commit-waiters.ts';
 import { ROUTING_LEVEL, SKEW_MS_MAX } from './later-topic.ts';
 import {
@@ -386,11 +386,9 @@ export class DueBatches implements Source<Selection> {
   }
 
   async #withBytes(entries: readonly BucketEntry[]): Promise<readonly DelayedBatch[]> {
-    // The bucket may be evicted during the read, which releases the bytes of its entries.
-    const cached = entries.map(({ batch }) => batch);
-    const missing = entries.filter((_, at) => cached[at] === undefined).map(({ offset }) => offset);
-    const read = new Map((await this.#partition.cache.read(missing)).map(({ offset, batch }) => [offset, batch]));
-    return entries.map((entry, at) => ({ ...entry, batch: cached[at] ?? read.get(entry.offset)! }));
+    const missing = entries.filter(({ cached }) => cached === undefined).map(({ offset }) => offset);
+    const read = new Map((await this.#partition.cache.read(missing)).map((delayed) => [delayed.offset, delayed]));
+    return entries.map(({ cached, offset }) => cached ?? read.get(offset)!);
   }
 
   /** Moves the records whose keys now hash to other partitions. @returns false if there are none to move. */

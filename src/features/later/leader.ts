@@ -30,9 +30,9 @@ import {
   readBatchHeader,
 } from '../../protocol/index.ts';
 import { Backlog } from './backlog.ts';
-import type { BucketEntry, CacheUsage } from './bucket.ts';
 import { BucketCache } from './bucket-cache.ts';
 import { BucketIndex } from './bucket-index.ts';
+import type { BucketEntry, CacheUsage } from './bucket-rows.ts';
 import { CommitWaiters, type Delivery } from './commit-waiters.ts';
 import { DueBatches, isOutOfOrder, type LaterPartition } from './due-batches.ts';
 import { hasNumber, numberOf, offsetOf } from './ids.ts';
@@ -439,7 +439,8 @@ export class LaterLeader {
     if (!cache.isUsed(bucket)) return id;
     const entries = (await cache.load(bucket, Number.POSITIVE_INFINITY)).entriesOf(target);
     // After a failback the bucket has the canceled batch and, with a higher id, the one that was imported again.
-    const ids = entries.filter((entry) => hasNumber(entry, number, bucket)).map((entry) => entry.id);
+    const ids: number[] = [];
+    for (const entry of entries) if (hasNumber(entry, number, bucket)) ids.push(entry.id);
     return ids.length === 0 ? id : Math.max(...ids);
   }
 

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { Bucket, type LaterReads } from '../../../src/features/later/bucket.ts';
+import { BucketRows } from '../../../src/features/later/bucket-rows.ts';
 import { recordOf } from '../../../src/features/later/records.ts';
 import { crc32cPortable as crc32c, encodeRecordBatch } from '../../../src/protocol/index.ts';
 
@@ -34,4 +35,19 @@ async function turnsFor(targets: number): Promise<number> {
 
 test('sorting records for many partitions yields to the event loop as often as for one', async () => {
   expect(await turnsFor(100)).toBeGreaterThanOrEqual(await turnsFor(1));
+});
+
+test('rows keep their fields across pages, and those of a failed load leave nothing behind', () => {
+  const batch = encodeRecordBatch([{ value: Buffer.from('x') }], { nowMs: 1, crc32c });
+  const delayed = { target: 1, dueMs: 2 ** 45, offset: 2 ** 52, batch, isCommitted: false };
+  const usage = { bytes: 0 };
+  const rows = new BucketRows(usage);
+  for (let id = 0; id < 600; id += 1) rows.add({ ...delayed, id, timeline: 0, importedId: `old-${id}` });
+  rows.truncate(300);
+  expect(usage.bytes).toBe(300 * batch.length);
+  rows.releaseAll();
+  expect([rows.add({ ...delayed, id: 7 }), usage.bytes]).toEqual([300, 0]);
+  const common = { dueMs: 2 ** 45, offset: 2 ** 52, records: 1, bytes: batch.length };
+  expect(rows.entry(299)).toEqual({ ...common, id: 299, timeline: 0, importedId: 'old-299' });
+  expect(rows.entry(300)).toEqual({ ...common, id: 7 });
 });

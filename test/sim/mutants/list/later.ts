@@ -3,7 +3,7 @@ import type { TestedMutant } from '../mutant.ts';
 
 const LEADER = 'src/features/later/leader.ts';
 const DUE_BATCHES = 'src/features/later/due-batches.ts';
-const BUCKET = 'src/features/later/bucket.ts';
+const BUCKET = 'src/features/later/bucket-rows.ts';
 const MACHINE = 'src/features/later/machine/later.ts';
 const OUTBOX = 'src/features/later/outbox/leader.ts';
 const test = 'test/features/later/steps.test.ts';
@@ -46,8 +46,8 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     edits: [
       {
         file: BUCKET,
-        from: 'a.dueMs - b.dueMs || a.id - b.id || b.offset - a.offset',
-        to: 'a.id - b.id || b.offset - a.offset',
+        from: 'this.#difference(a, b, DUE_MS) || ',
+        to: '',
       },
     ],
   },

@@ -1,0 +1,108 @@
+/** The index of a bucket. Millions of batches may be due in one minute, so each takes six numbers outside the heap. */
+import { readBatchHeader } from '../../protocol/index.ts';
+import type { Identity } from './ids.ts';
+import type { DelayedBatch } from './records.ts';
+
+export interface BucketEntry extends Identity, Pick<DelayedBatch, 'offset'> {
+  readonly records: number;
+  readonly bytes: number;
+  /** The whole batch, if the cache had room for it. */
+  readonly cached: DelayedBatch | undefined;
+}
+
+/** The size of all cached batches. */
+export interface CacheUsage {
+  bytes: number;
+}
+
+const CACHED_BYTES_MAX = 32 * 1024 * 1024;
+const [DUE_MS, ID, OFFSET, RECORDS, BYTES, TIMELINE] = [0, 1, 2, 3, 4, 5];
+const COLUMNS = 6;
+const PAGE_ROWS = 256;
+const NO_TIMELINE = -1;
+
+export class BucketRows {
+  readonly #usage: CacheUsage;
+  readonly #pages: Float64Array[] = [];
+  readonly #importedIds = new Map<number, string>();
+  readonly #cached = new Map<number, DelayedBatch>();
+  #size = 0;
+  #isCaching = true;
+
+  constructor(usage: CacheUsage) {
+    this.#usage = usage;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** @returns the number of the new row. */
+  add(delayed: DelayedBatch): number {
+    const { dueMs, id, offset, batch, timeline = NO_TIMELINE, importedId } = delayed;
+    const row = this.#size;
+    const page = Math.floor(row / PAGE_ROWS);
+    const values = [dueMs, id, offset, readBatchHeader(batch).recordCount, batch.length, timeline];
+    this.#pages[page] ??= new Float64Array(PAGE_ROWS * COLUMNS);
+    this.#pages[page].set(values, (row % PAGE_ROWS) * COLUMNS);
+    this.#size += 1;
+    if (importedId !== undefined) this.#importedIds.set(row, importedId);
+    if (this.#isCaching && this.#usage.bytes + batch.length <= CACHED_BYTES_MAX) {
+      this.#usage.bytes += batch.length;
+      this.#cached.set(row, delayed);
+    }
+    return row;
+  }
+
+  entry(row: number): BucketEntry {
+    const timeline = this.#get(row, TIMELINE);
+    return {
+      dueMs: this.#get(row, DUE_MS),
+      id: this.idOf(row),
+      offset: this.#get(row, OFFSET),
+      records: this.#get(row, RECORDS),
+      bytes: this.#get(row, BYTES),
+      timeline: timeline === NO_TIMELINE ? undefined : timeline,
+      importedId: this.#importedIds.get(row),
+      cached: this.#cached.get(row),
+    };
+  }
+
+  idOf(row: number): number {
+    return this.#get(row, ID);
+  }
+
+  /** Orders rows by due time and id, and the copies of one batch from the newest to the oldest. */
+  compare(a: number, b: number): number {
+    return this.#difference(a, b, DUE_MS) || this.#difference(a, b, ID) || this.#difference(b, a, OFFSET);
+  }
+
+  /** Removes the rows that were added since the index had this size. */
+  truncate(size: number): void {
+    for (let row = size; row < this.#size; row += 1) {
+      this.release(row);
+      this.#importedIds.delete(row);
+    }
+    this.#size = size;
+  }
+
+  /** Frees the cached batch of a row. */
+  release(row: number): void {
+    if (this.#cached.delete(row)) this.#usage.bytes -= this.#get(row, BYTES);
+  }
+
+  /** Frees all cached batches, and caches no more. */
+  releaseAll(): void {
+    this.#isCaching = false;
+    for (const { batch } of this.#cached.values()) this.#usage.bytes -= batch.length;
+    this.#cached.clear();
+  }
+
+  #difference(a: number, b: number, column: number): number {
+    return this.#get(a, column) - this.#get(b, column);
+  }
+
+  #get(row: number, column: number): number {
+    return this.#pages[Math.floor(row / PAGE_ROWS)]![(row % PAGE_ROWS) * COLUMNS + column]!;
+  }
+}
