@@ -198,6 +198,10 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     return { id, state: isDrained ? 'drained' : 'member' };
   }
 
+  clusterTime(): { readonly nowMs: number } {
+    return { nowMs: Math.floor(this.#parts.env.clock.nowMs()) };
+  }
+
   async upgradeCluster(): Promise<object> {
     const { host, routes, change } = this.#parts;
     routes.expectMember();

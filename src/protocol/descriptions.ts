@@ -21,6 +21,7 @@ export const DESCRIPTIONS: Readonly<Record<OperationName, string>> = {
   transferLeader: 'Transfer the leadership of a partition to a node.',
   takeSnapshot: 'Take a snapshot of the state of a partition.',
   cluster: 'List the nodes and the number of partitions each one leads.',
+  clusterTime: "Read the cluster's time as `nowMs`, in milliseconds since the epoch.",
   overview: 'Summarize the cluster: problems, the busiest topics, and up to 360 chart points.',
   addNode: 'Add a running node with an empty data directory to the cluster.',
   removeNode: 'Move the replicas of a node to other nodes, then remove it.',

@@ -77,6 +77,7 @@ interface ResultTypes {
   readonly topic: TopicInfo;
   readonly topics: { readonly topics: readonly TopicInfo[] };
   readonly cluster: ClusterInfo;
+  readonly time: { readonly nowMs: number };
   readonly overview: Overview;
   readonly balance: BalanceStatus;
   readonly balancePlan: BalancePlan;
@@ -321,6 +322,16 @@ export const NODE_OPERATIONS = {
     permission: 'admin',
     fields: { node: 'text', drained: 'flag?' },
     result: 'done',
+  },
+  clusterTime: {
+    http: 'GET /v1/cluster/time',
+    status: 200,
+    effect: 'none',
+    permission: 'anyone',
+    fields: {},
+    result: 'time',
+    level: 11,
+    isRoutine: true,
   },
   upgradeCluster: {
     http: 'POST /v1/cluster/upgrade',

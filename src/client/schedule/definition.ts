@@ -15,6 +15,7 @@ import {
   type Times,
 } from '../../protocol/schedule/index.ts';
 import { randomProducerId } from '../producer/producer-options.ts';
+import { clockOf } from './cluster-clock.ts';
 import type { RunnerHost } from './runner.ts';
 import type { ScheduleStore } from './store.ts';
 
@@ -41,7 +42,7 @@ export async function define(host: RunnerHost, store: ScheduleStore, definition:
     const before = last?.state;
     // A schedule that version 0.3.0 accepted keeps running.
     if (flawed !== undefined && before?.cron !== cron) throw flawed;
-    const nowMs = platform.clock.nowMs();
+    const nowMs = await clockOf(host).sync();
     const id = randomProducerId(platform);
     let state = before === undefined ? { ...times, id, runs: 0, afterMs: nowMs } : redefined(before, times, nowMs);
     // The id changes only between runs, while no record can be in flight under the old one.

@@ -29,6 +29,7 @@ import { acquireLock, type Lock, type LockHost } from '../lock.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { withoutTrace } from '../trace.ts';
+import { type ClusterClock, clockOf } from './cluster-clock.ts';
 import { type AnyScheduledRecord, appendOnce, encodeScheduled, isMisplaced, targetOf } from './scheduled-record.ts';
 import type { ScheduleStore, Stored } from './store.ts';
 
@@ -72,6 +73,7 @@ export function lockNameOf(schedule: string): string {
 export class Runner {
   readonly #host: RunnerHost;
   readonly #store: ScheduleStore;
+  readonly #clock: ClusterClock;
   readonly #task: Task;
   readonly #joinedMs: number;
   /** Aborted while this runner begins no runs. */
@@ -89,6 +91,7 @@ export class Runner {
   constructor(host: RunnerHost, store: ScheduleStore, task: Task) {
     this.#host = host;
     this.#store = store;
+    this.#clock = clockOf(host);
     this.#task = task;
     this.#joinedMs = this.#nowMs;
     this.#paused.abort();
@@ -121,7 +124,7 @@ export class Runner {
   }
 
   get #nowMs(): number {
-    return this.#host.platform.clock.nowMs();
+    return this.#clock.nowMs;
   }
 
   #after(delayMs: number, fn: () => Promise<void>): TimerHandle {
@@ -134,7 +137,7 @@ export class Runner {
     if (this.#paused.signal.aborted) return;
     this.#timer?.cancel();
     this.#timer = this.#after(Math.max(1, Math.min(delayMs, SLEEP_MS_MAX)), async () => {
-      if (this.#nowMs < dueMs) this.#wakeIn(dueMs - this.#nowMs, dueMs);
+      if (this.#nowMs < dueMs && !this.#clock.hasJumped) this.#wakeIn(dueMs - this.#nowMs, dueMs);
       else await this.#enqueue(() => this.#wake(false));
     });
   }
@@ -163,6 +166,7 @@ export class Runner {
     const { run } = this.#task;
     for (let mayRun = !isBackingOff; ; mayRun = true) {
       const known = await this.#store.read();
+      await this.#clock.sync();
       this.#series = known?.state;
       if (known === undefined) this.#retryMs = RETRY_MS_MIN;
       if (known === undefined || this.#paused.signal.aborted) return 'continue';

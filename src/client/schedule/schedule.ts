@@ -18,6 +18,7 @@ import {
 import { checkOptions, integer } from '../connection/options.ts';
 import { typedTopicOf } from '../topic-record.ts';
 import { admit } from './admission.ts';
+import { clockOf } from './cluster-clock.ts';
 import { define } from './definition.ts';
 import { Runner, type RunnerHost, type ScheduleHandler } from './runner.ts';
 import type { AnyScheduledRecord } from './scheduled-record.ts';
@@ -54,7 +55,7 @@ export interface ScheduleInfo extends Times, Pick<ScheduleState, 'runs' | 'lastM
   readonly name: string;
   /** When the next run is due. A past time means that it is running or failing, or that no process is alive. */
   readonly nextMs: number;
-  /** The status by the clock of this process. */
+  /** The status by the cluster's clock. */
   readonly status: ScheduleStatus;
   /** The whole error behind `failure`. A process of version 0.3.0 stores none. */
   readonly error?: ErrorInfo;
@@ -108,6 +109,7 @@ export async function openSchedule(
   }
   integer('abandonAfterMs', abandonAfterMs, 0, DURATION_MS_MAX);
   const store = new ScheduleStore(host, name);
+  await clockOf(host).sync();
   const runner = new Runner(host, store, { name, run, timeoutMs, abandonAfterMs });
   // The first lookup in a cluster creates the topic.
   await host.directory.lookup(SCHEDULES_TOPIC);
@@ -126,7 +128,7 @@ export async function requestRun(host: RunnerHost, name: string): Promise<void> 
     if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND') throw error;
     return undefined;
   });
-  const nowMs = host.platform.clock.nowMs();
+  const nowMs = await clockOf(host).sync();
   // A write that is repeated after a lost response must not request a second run.
   const request = (state: ScheduleState): ScheduleState =>
     state.runs === known?.state.runs ? requested(state, nowMs) : state;
@@ -147,7 +149,7 @@ export async function* listSchedules(
   try {
     for await (const { stream: name } of streams) {
       const last = await new ScheduleStore(host, name).inspect();
-      if (last?.state !== undefined) yield infoOf(name, last.state, host.platform.clock.nowMs());
+      if (last?.state !== undefined) yield infoOf(name, last.state, await clockOf(host).sync());
       else if (last) host.failures.report({ kind: 'schedule-failed', schedule: name, error: unreadableError(name) });
     }
   } catch (error) {

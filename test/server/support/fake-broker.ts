@@ -36,7 +36,9 @@ import {
   type TopicRef,
 } from '../../../src/protocol/index.ts';
 
-type Operations = Handlers<typeof TOPIC_OPERATIONS & Omit<typeof NODE_OPERATIONS, 'overview' | 'upgradeCluster'>>;
+type Operations = Handlers<
+  typeof TOPIC_OPERATIONS & Omit<typeof NODE_OPERATIONS, 'overview' | 'clusterTime' | 'upgradeCluster'>
+>;
 
 interface FakeTopic {
   readonly name: string;
