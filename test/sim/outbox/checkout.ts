@@ -7,6 +7,7 @@ import { utf8 } from '../../../src/client/records/codec.ts';
 import { CHECK_MS_MAX, type LogError, type Verdict } from '../../../src/protocol/index.ts';
 import { failure, isRefusal, orUndefined, type SimClient } from '../clients/client-world.ts';
 import type { Targets } from '../delayed/targets.ts';
+import { fromRange } from '../workloads/ranges.ts';
 import type { Attempt, OutboxOracle } from './outbox-oracle.ts';
 
 export const OUTBOX = 'checkout';
@@ -20,7 +21,7 @@ export class Checkout {
   readonly #targets: Targets;
   /** The refs of all processes. */
   readonly #refs: string[];
-  readonly #outbox: Outbox;
+  #outbox: Outbox;
   readonly #prepared: (readonly [Attempt, Prepared])[] = [];
   #made = 0;
 
@@ -29,8 +30,13 @@ export class Checkout {
     this.#oracle = oracle;
     this.#targets = targets;
     this.#refs = refs;
-    const checkAfterMs = it.random.pick([1, CHECK_AFTER_MS, CHECK_AFTER_MS, CHECK_MS_MAX]);
-    this.#outbox = it.sdk.outbox(OUTBOX, { check: (ref) => this.#check(ref), checkAfterMs });
+    this.#outbox = this.#open();
+  }
+
+  #open(): Outbox {
+    const { random, sdk } = this.#it;
+    const checkAfterMs = random.chance(0.4) ? CHECK_AFTER_MS : fromRange(random, 1, CHECK_MS_MAX);
+    return sdk.outbox(OUTBOX, { check: (ref) => this.#check(ref), checkAfterMs });
   }
 
   async run(): Promise<void> {
@@ -38,6 +44,7 @@ export class Checkout {
     const { world, random } = it;
     while (!world.isOver) {
       it.countOperation();
+      if (random.chance(0.03)) this.#outbox = this.#open();
       await this.#transact();
       if (this.#prepared.length > 0 && random.chance(0.25)) await this.#decideAgain(...random.pick(this.#prepared));
       await it.sleep(random.below(200));

@@ -5,15 +5,20 @@ import type {
   ScheduledRun,
   ScheduleHandler,
 } from '../../../src/client/schedule/schedule.ts';
+import { EVERY_MS_MAX } from '../../../src/protocol/schedule/times.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import type { Work } from '../groups/members.ts';
 import { none } from '../queues/settling.ts';
+import { fromRange } from '../workloads/ranges.ts';
 import { MINUTE_MS } from '../workloads/skip-time.ts';
 import type { RunOracle } from './run-oracle.ts';
 
 export const RECORD = { topic: 'invoices', value: 'write the invoices' } as const;
 
+/** The longest `timeoutMs` of a handler that may hang. */
 const TIMEOUT_MS = 2 * MINUTE_MS;
+/** A run fails permanently only if it is abandoned within this many periods. */
+const ABANDON_PERIODS_MAX = 3;
 
 export interface ApplicationParts {
   readonly records: RunOracle;
@@ -52,14 +57,15 @@ export class Application implements Work {
 
   async #open(oracle: RunOracle, run: ScheduledRecord | ScheduleHandler): Promise<Schedule | undefined> {
     const it = this.#it;
-    const { name, versions } = oracle.timetable;
-    const isLimited = typeof run === 'function' && this.#parts.hangChance > 0;
+    const { name, versions, abandonMsMax } = oracle.timetable;
+    const mayHang = this.#parts.hangChance > 0;
+    const isLimited = typeof run === 'function' && (mayHang || it.random.chance(0.5));
     const version = it.random.pick(versions);
     const mayAbandon = typeof run === 'function' && version.missed === 'all';
     const options = {
       ...version,
-      ...(isLimited && { timeoutMs: TIMEOUT_MS }),
-      ...(mayAbandon && { abandonAfterMs: it.random.pick([0, 0, 5 * MINUTE_MS]) }),
+      ...(isLimited && { timeoutMs: fromRange(it.random, 1, mayHang ? TIMEOUT_MS : EVERY_MS_MAX) }),
+      ...(mayAbandon && { abandonAfterMs: fromRange(it.random, 0, abandonMsMax) }),
     };
     for (; !this.#stopping.signal.aborted; await it.sleep(100)) {
       it.countOperation();
@@ -76,10 +82,13 @@ export class Application implements Work {
     const { random, world } = it;
     const { handlers, hangChance, released } = this.#parts;
     const mayFail = !world.isHealed;
-    if (mayFail && !handlers.hasBegun(run.dueMs) && random.chance(0.25)) handlers.hopeless.add(run.dueMs);
+    const { abandonMsMax, periodMs } = handlers.timetable;
+    const mayBeHopeless = mayFail && abandonMsMax <= ABANDON_PERIODS_MAX * periodMs;
+    if (mayBeHopeless && !handlers.hasBegun(run.dueMs) && random.chance(0.25)) handlers.hopeless.add(run.dueMs);
     handlers.began(it, run);
     if (mayFail && random.chance(hangChance)) await released;
-    else await it.sleep(random.below(mayFail ? random.pick([10, 10, 1_500]) : 10));
+    // After the faults, the handler must meet even the shortest timeout.
+    else if (mayFail) await it.sleep(random.below(random.pick([10, 10, 1_500])));
     const hasFailed = handlers.hopeless.has(run.dueMs) || run.signal.aborted || (mayFail && random.chance(0.2));
     handlers.ended(run, !hasFailed);
     it.count(hasFailed ? 'scheduled run failed' : 'scheduled run done');

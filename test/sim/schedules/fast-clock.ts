@@ -1,5 +1,5 @@
 /**
- * The wall clock of the processes that have schedules. Minutes pass on it in each simulated second, so that runs are
+ * The wall clock of the processes that have schedules. A period passes on it within seconds, so that runs are
  * due, late and missed within one simulation. Schedules never compare it with the clocks of the nodes.
  */
 import type { PlatformChange } from '../clients/client-world.ts';
@@ -7,13 +7,17 @@ import { EPOCH_MS } from '../world/process.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 
 const SPEED = 120;
+/** The simulated time that a given period takes, unless it is shorter. */
+const PERIOD_TAKES_MS = 2_000;
 
 export class FastClock {
   readonly #scheduler: Scheduler;
-  #speed = SPEED;
+  #speed: number;
   #offsetMs = EPOCH_MS;
 
-  constructor(scheduler: Scheduler) {
+  /** @param periodMs The period of the schedules, if it is not a few minutes. */
+  constructor(scheduler: Scheduler, periodMs?: number) {
+    this.#speed = periodMs === undefined ? SPEED : Math.max(1, periodMs / PERIOD_TAKES_MS);
     this.#scheduler = scheduler;
   }
 

@@ -13,7 +13,7 @@ import { Application, RECORD } from './application.ts';
 import { FastClock } from './fast-clock.ts';
 import { RunOracle } from './run-oracle.ts';
 import { followRuns } from './scheduled-records.ts';
-import { timetableOf } from './timetable.ts';
+import { anyPeriod, timetableOf, timetableWith } from './timetable.ts';
 
 const PARTITIONS_MAX = 4;
 /**
@@ -36,8 +36,13 @@ function create(context: WorkloadContext): WorkloadRun {
   return {
     invariants: [followRuns(context.logged, RECORD.value, (dueMs, group) => records?.appended(dueMs, group))],
     run(it) {
-      const clock = new FastClock(it.process.scheduler);
-      const oracleOf = (name: string): RunOracle => new RunOracle(timetableOf(name, it.random), clock, context.fail);
+      const periodMs = it.random.chance(0.5) ? anyPeriod(it.random) : undefined;
+      const clock = new FastClock(it.process.scheduler, periodMs);
+      const oracleOf = (name: string): RunOracle => {
+        const timetable =
+          periodMs === undefined ? timetableOf(name, it.random) : timetableWith(periodMs, name, it.random);
+        return new RunOracle(timetable, clock, context.fail);
+      };
       records = oracleOf('invoices');
       return useSchedules(it, context, clock, records, oracleOf('report'));
     },

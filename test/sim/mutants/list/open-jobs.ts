@@ -57,6 +57,11 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     edits: [{ file: KEYED, from: 'if (!isIdle) return;', to: 'if (!isIdle || !mayDispatch) return;' }],
   },
   {
+    id: 'deleted-queue-forgets-letter-topic',
+    mistake: 'A new leader does not know the dead-letter topic of a deleted queue.',
+    edits: [{ file: `${QUEUES}/dead-letters/leader.ts`, from: ' ?? machine.get(queue)?.letterTopic', to: '' }],
+  },
+  {
     id: 'nested-race-loser-blocks',
     mistake: 'A wait that has lost a nested race still blocks its job.',
     edits: [{ file: 'src/client/queue/attempt.ts', from: 'group.hasLostNestedRace(races)', to: 'false' }],
