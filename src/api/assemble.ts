@@ -321,6 +321,7 @@ export class Broker {
       peers,
       host,
       lag,
+      catalogPeers,
       replicaCreation: this.#replicaCreation,
       // Below this level, the leader may be of an older release, which raises no level while a node is down.
       awaitsInitialLevel: () => pendingInitialLevel(context) === FEATURE_LEVEL,

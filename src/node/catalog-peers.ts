@@ -77,10 +77,12 @@ export class CatalogPeers implements CallSender {
   /** The leader that this node knows only from a peer. */
   #relayedLeader: string | undefined;
   #leaderSeenMs: number;
+  #ownLeaderSeenMs: number;
 
   constructor(parts: CatalogPeersParts) {
     this.#parts = parts;
     this.#leaderSeenMs = this.#nowMs();
+    this.#ownLeaderSeenMs = this.#leaderSeenMs;
     this.calls = serveCalls(CATALOG_PEER_CALLS, {
       entries: ({ after }, _, from) => this.#supply(from, after),
       announce: async ({ index, also }) => {
@@ -102,6 +104,11 @@ export class CatalogPeers implements CallSender {
   /** Neither this node nor a peer has had contact with a leader of the catalog for a second. */
   get isLeaderUnreachable(): boolean {
     return this.#nowMs() - this.#leaderSeenMs >= UNREACHABLE_MS;
+  }
+
+  /** The leader that this node reaches only through a peer. For the first second, its own link may still be opening. */
+  get indirectLeader(): string | undefined {
+    return this.#nowMs() - this.#ownLeaderSeenMs >= UNREACHABLE_MS ? this.#relayedLeader : undefined;
   }
 
   peerUp(peer: string): void {
@@ -129,6 +136,7 @@ export class CatalogPeers implements CallSender {
     const own = this.#ownLeader();
     const relayed = own === undefined ? this.#relay()?.report : undefined;
     if (own !== undefined || relayed !== undefined) this.#leaderSeenMs = this.#nowMs();
+    if (own !== undefined) this.#ownLeaderSeenMs = this.#leaderSeenMs;
     const before = this.#relayedLeader;
     if (before !== undefined && before !== (own ?? relayed?.leader)) leaders.lost(CATALOG_GROUP, before);
     this.#relayedLeader = relayed?.leader;

@@ -10,6 +10,7 @@ import { CATALOG_GROUP } from '../machines/index.ts';
 import { type DataDirectory, describeLostEntry } from '../partition/index.ts';
 import type { ErrorCode } from '../protocol/index.ts';
 import type { CatalogLag } from './catalog-lag.ts';
+import type { CatalogPeers } from './catalog-peers.ts';
 import { ARRIVING, type Host } from './host.ts';
 import type { ReplicaCreation } from './replica-creation.ts';
 
@@ -28,6 +29,7 @@ export interface ReadinessParts {
   readonly peers: Pick<Peers, 'list'>;
   readonly host: Host;
   readonly lag: Pick<CatalogLag, 'isBehind' | 'appliedIndex' | 'knownIndex'>;
+  readonly catalogPeers: Pick<CatalogPeers, 'indirectLeader'>;
   readonly replicaCreation: Pick<ReplicaCreation, 'isCurrent' | 'detail'>;
   /** Whether a new cluster is about to commit its initial feature level. */
   awaitsInitialLevel(): boolean;
@@ -86,16 +88,18 @@ export class Readiness {
   }
 
   #catalog(linkError: string): HealthCheck {
-    const { host, lag } = this.#parts;
+    const { host, lag, catalogPeers } = this.#parts;
     if (lag.isBehind) {
       const state = `is behind, at entry ${lag.appliedIndex} of ${lag.knownIndex}, so clients must use other nodes`;
       return { name: 'catalog', isOk: false, detail: `${state}; check this node's disk and links${linkError}` };
     }
-    const leader = host.get(CATALOG_GROUP)?.leader;
+    const replica = host.get(CATALOG_GROUP);
+    const leader = replica && (replica.leader ?? catalogPeers.indirectLeader);
     if (leader !== undefined && this.#parts.awaitsInitialLevel()) {
       return { name: 'catalog', isOk: false, detail: 'has not reached its initial feature level yet' };
     }
-    const detail = leader === undefined ? `has no leader${linkError}` : `is led by ${leader}`;
+    const route = leader === replica?.leader ? '' : `, which this node reaches only through a peer${linkError}`;
+    const detail = leader === undefined ? `has no leader${linkError}` : `is led by ${leader}${route}`;
     return { name: 'catalog', isOk: leader !== undefined, detail };
   }
 

@@ -69,9 +69,9 @@ async function scene(options = {}) {
       await run('deleteTopic', { topic: 'orders' });
       await run('createTopic', { name: 'orders' });
     },
-    async loginAsShop(): Promise<BrokerApi> {
+    async loginAsShop(rights = {}): Promise<BrokerApi> {
       await run('setUser', { user: 'root', admin: true });
-      await run('setUser', { user: 'shop', append: ['orders'], read: ['orders'] });
+      await run('setUser', { user: 'shop', append: ['orders'], read: ['orders'], ...rights });
       const { token } = await cluster.wait(cluster.broker(third).run('createToken', { user: 'shop' }));
       const credential = { address: '10.0.0.1', protocol: 'http', isForwarded: false, token } as const;
       return await cluster.wait(Promise.resolve(cluster.broker(stale).login(credential)));
@@ -107,6 +107,19 @@ describe("a node without a link to the catalog's leader", () => {
     await run('deleteTopic', { topic: 'orders' }, stale);
     expect(await run('listTopics', { linearizable: true }, stale)).toEqual({ topics: [] });
     expect(cluster.broker(stale).cluster().catalogLeader).toBe(head);
+  });
+
+  test('is ready for as long as a peer reaches the leader', async () => {
+    const { cluster, head, stale, third, cut } = await scene();
+    const api = cluster.broker(stale);
+    const check = () => api.readiness().find(({ name }) => name === 'catalog');
+    cut(head);
+    await cluster.time.advance(2_000);
+    const detail = expect.stringContaining(`is led by ${head}, which this node reaches only through a peer`);
+    expect(check()).toMatchObject({ isOk: true, detail });
+    cut(third);
+    await cluster.time.advance(100);
+    expect(check()).toMatchObject({ isOk: false, detail: expect.stringContaining('has no leader') });
   });
 
   test('gets a snapshot from a peer that has trimmed the missing entries', async () => {
@@ -149,6 +162,27 @@ describe('a node that cannot store the catalog', () => {
     const appended = cluster.broker(stale).append({ ...ORDERS, partition, batch: batchOf(['a']) });
     expect(await cluster.wait(failure(appended))).toMatchObject(REFUSED);
     expect(cluster.time.nowMs - beganMs).toBeLessThanOrEqual(1_010);
+  });
+
+  test.each([
+    ['stays behind', 'NO_LEADER'],
+    ['catches up', 'UNAUTHENTICATED'],
+  ])('gives no new job to the waiting take of a deleted user if it %s', async (how, code) => {
+    const { cluster, third, run, loginAsShop, fillCatalogLog, freeCatalogLog } = await scene();
+    await run('createTopic', { name: 'orders' });
+    await run('transferLeader', { topic: 'orders', partition: 0, to: third });
+    await run('createQueue', { topic: 'orders', queue: 'mails' });
+    const shop = await loginAsShop({ admin: true });
+    await fillCatalogLog();
+    const where = { topic: ORDERS.topic, partition: 0, queue: 'mails', worker: 'a'.repeat(32) };
+    const wanted = { held: [], settle: [], recordsMax: 1, bytesMax: 1_000, waitMs: 5_000, isLeaving: false };
+    const answer = shop.take({ ...where, ...wanted }).catch((error: unknown) => error);
+    await cluster.time.advance(50);
+    await run('deleteUser', { user: 'shop' });
+    await cluster.wait(append(cluster, 'orders', ['secret'], { on: third }));
+    await cluster.time.advance(50);
+    if (how === 'catches up') freeCatalogLog();
+    expect(await cluster.wait(answer)).toMatchObject({ code, outcome: 'unknown' });
   });
 
   test('does not forward an append that it accepted while it was cut off', async () => {

@@ -2,10 +2,12 @@
  * The permission checks for one caller. A decision rests on names alone, never on what exists. So a topic on which the
  * caller has no permission gets the same answer as one that does not exist, after the same time.
  */
+
 import type { ReadResult } from '../../broker/api.ts';
+import { failAsUnknown } from '../../broker/leader-requests.ts';
 import { withoutStreams } from '../../broker/produce.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
-import type { Routes } from '../../node/index.ts';
+import type { CatalogLag, Routes } from '../../node/index.ts';
 import {
   hasPlainRecords,
   isCovered,
@@ -46,6 +48,7 @@ export interface Resources {
 
 interface PermissionsContext {
   readonly routes: Routes;
+  readonly lag: CatalogLag;
   readonly audit: Audit;
   readonly quotas: Quotas;
 }
@@ -137,7 +140,8 @@ export class Permissions {
   }
 
   /**
-   * Runs a request, and ends its wait when the caller loses the permission.
+   * Runs a request, and ends its wait when the caller loses the permission. The result of a wait is checked again,
+   * because it can arrive before the catalog entry that revoked the permission, or before the tick that reports it.
    * @param run Must stop waiting when its signal aborts.
    */
   async whileAllowed<T>(
@@ -163,7 +167,11 @@ export class Permissions {
       });
     });
     try {
-      return await Promise.race([run(wait.signal), lost]);
+      const result = await Promise.race([run(wait.signal), lost]);
+      const { lag } = this.#context;
+      if (!lag.isCurrent) await lag.wait().catch(failAsUnknown);
+      const refusal = refusalOf(expectAllowed);
+      return refusal === undefined ? result : failAsUnknown(refusal);
     } finally {
       stop();
       signal?.removeEventListener('abort', end);
