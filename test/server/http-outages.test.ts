@@ -22,7 +22,8 @@ async function isolate(cluster: SimCluster, node: string): Promise<void> {
   await cluster.time.advance(3_000);
 }
 
-test('a partial take gets the jobs of other partitions, and says which settlements to repeat', async () => {
+/** A queue whose partitions have one replica each, and an HTTP worker at n1. */
+async function unreplicatedQueue(count: number) {
   const cluster = await started(THREE);
   const dependencies = dependenciesOf(cluster);
   const names = { topic: 'mails', queue: 'send' };
@@ -30,14 +31,20 @@ test('a partial take gets the jobs of other partitions, and says which settlemen
     const body = Buffer.from(JSON.stringify({ worker: 'w', waitMs: 2_000, ...fields }));
     return JSON.parse(await cluster.wait(takeJobs(dependencies, names, body, signal), 60_000));
   };
-  await cluster.createTopic('mails', { partitions: 3, replicas: 1 });
+  await cluster.createTopic('mails', { partitions: count, replicas: 1 });
   await cluster.wait(dependencies.broker.run('createQueue', { ...names, holdMs: 600_000 }));
   const { partitions } = await cluster.wait(dependencies.broker.run('describeTopic', { topic: 'mails' }));
-  const appendTo = (node: string, value: string) => {
+  const startAppend = (node: string, value: string) => {
     const where = { topic: { name: 'mails' }, partition: partitions.findIndex(({ leader }) => leader === node) };
     const request = { ...where, batch: batchOf([value]), producer: undefined, redirect: false };
-    return cluster.wait(dependencies.broker.append(request));
+    return dependencies.broker.append(request);
   };
+  const appendTo = (node: string, value: string) => cluster.wait(startAppend(node, value));
+  return { cluster, take, appendTo, startAppend };
+}
+
+test('a partial take gets the jobs of other partitions, and says which settlements to repeat', async () => {
+  const { cluster, take, appendTo } = await unreplicatedQueue(3);
   await appendTo('n3', 'first');
   const [{ partition, offset, grant }] = (await take({})).jobs;
   const settle = [{ partition, offset, grant }];
@@ -54,6 +61,21 @@ test('a partial take gets the jobs of other partitions, and says which settlemen
   await cluster.time.advance(5_000);
   expect(await take({ settle, partial: true, max: 0 })).toMatchObject({ unavailable: [] });
   expect(await take({ partition })).toMatchObject({ jobs: [] });
+});
+
+test('many leaderless partitions delay a take by two seconds in all', { tags: 'slow' }, async () => {
+  const { cluster, take, appendTo, startAppend } = await unreplicatedQueue(18);
+  await isolate(cluster, 'n3');
+  await appendTo('n2', 'first');
+  const { clock, timers } = dependenciesOf(cluster).env;
+  const startMs = clock.monotonicMs();
+  expect(await take({ max: 10 })).toMatchObject({ jobs: [{ value: 'first' }] });
+  expect(clock.monotonicMs() - startMs).toBeLessThan(2_500);
+
+  const dueMs = clock.monotonicMs() + 5_000;
+  timers.after(5_000, () => void startAppend('n2', 'second'));
+  expect(await take({ worker: 'idle', max: 10, waitMs: 30_000 })).toMatchObject({ jobs: [{ value: 'second' }] });
+  expect(clock.monotonicMs() - dueMs).toBeLessThan(500);
 });
 
 test('a cut-off node serves the records that it has, but fails a long poll at its tail', async () => {

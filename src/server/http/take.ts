@@ -17,6 +17,7 @@ import {
   type Fields,
   integerOf,
   isForQueue,
+  isOmission,
   type JobRange,
   type JobReport,
   type JobSettlement,
@@ -28,6 +29,7 @@ import {
   READ_BYTES_MAX,
   REASON_CHARS_MAX,
   RESULT_BYTES_MAX,
+  RESULT_OMISSIONS,
   recordsOfJobs,
   WAIT_MS_MAX,
   WORKER_JOBS_MAX,
@@ -151,6 +153,8 @@ class Taking {
    * list the settled jobs, and the leader would send those again.
    */
   readonly #unavailable = new Set<number>();
+  /** Partitions that have let a call run out of time, and have not responded since. */
+  readonly #silent = new Set<number>();
   readonly #taken = new Map<string, TakenJob>();
   /** The deliveries that were returned as surplus. The call that ended their long poll may still bring them again. */
   readonly #returned = new Set<string>();
@@ -207,10 +211,15 @@ class Taking {
   }
 
   async take(): Promise<void> {
-    for (const partition of this.#partitions) {
+    for (const [at, partition] of this.#partitions.entries()) {
       const room = this.#max - this.#taken.size;
       if (room <= 0 || this.#bytesLeft <= 0) return;
+      if (!this.#isAwaited(partition)) continue;
       await this.#tryToAsk(partition, room);
+      if (!this.#silent.has(partition)) continue;
+      // A failed node may have led many partitions. Probing them together takes one time limit instead of one each.
+      const rest = this.#partitions.slice(at + 1).filter((other) => this.#isAwaited(other));
+      await Promise.all(rest.map((other) => this.#tryToAsk(other, 0)));
     }
   }
 
@@ -224,13 +233,15 @@ class Taking {
     };
     signal.addEventListener('abort', end);
     const longestMs = Math.min(waitMs, (this.#holdMs ?? 0) * LEASE_FRACTION);
-    await Promise.all(
-      this.#partitions.map(async (partition) => {
-        await this.#tryToAsk(partition, 1, longestMs);
-        waiting.delete(partition);
-        if (!this.isEmpty) end();
-      }),
-    );
+    const polls = this.#partitions.map(async (partition) => {
+      await this.#tryToAsk(partition, 1, longestMs);
+      waiting.delete(partition);
+      if (!this.isEmpty) end();
+    });
+    // A silent partition is polled in case it recovers, but does not delay the jobs of the others.
+    const awaited = polls.filter((_, at) => this.#isAwaited(this.#partitions[at]!));
+    await Promise.race([Promise.all(awaited), Promise.all(polls)]);
+    end();
     signal.removeEventListener('abort', end);
     const surplus = [...this.#taken].slice(this.#max);
     for (const [key, job] of surplus) {
@@ -284,6 +295,11 @@ class Taking {
     return answer;
   }
 
+  /** Whether the request waits for a partition. It cannot succeed before one has responded. */
+  #isAwaited(partition: number): boolean {
+    return !this.#silent.has(partition) || (this.#holdMs === undefined && partition === this.#partitions[0]);
+  }
+
   /** A partition that fails does not keep the others from giving work. */
   async #tryToAsk(partition: number, max: number, waitMs = 0): Promise<void> {
     if (this.#unavailable.has(partition)) return;
@@ -291,15 +307,15 @@ class Taking {
       if (!LogError.is(error)) throw error;
       this.#failure = error;
     });
-    await this.#waitAtMost(waitMs + PARTITION_MS, asked);
+    if ((await this.#waitAtMost(waitMs + PARTITION_MS, asked)) === 'late') this.#silent.add(partition);
   }
 
-  async #waitAtMost(limitMs: number, call: Promise<unknown>): Promise<void> {
+  async #waitAtMost<T>(limitMs: number, call: Promise<T>): Promise<T | 'late'> {
     let timer: TimerHandle | undefined;
-    const late = new Promise<void>((resolve) => {
-      timer = this.#env.timers.after(limitMs, resolve);
+    const late = new Promise<'late'>((resolve) => {
+      timer = this.#env.timers.after(limitMs, () => resolve('late'));
     });
-    await Promise.race([call, late]).finally(() => timer?.cancel());
+    return await Promise.race([call, late]).finally(() => timer?.cancel());
   }
 
   async #ask(partition: number, max: number, waitMs = 0): Promise<void> {
@@ -325,6 +341,7 @@ class Taking {
       recordsMax: max,
       bytesMax: Math.max(1, this.#bytesLeft),
     });
+    this.#silent.delete(partition);
     if (hasHistory === true) this.#hasHistory = true;
     this.#holdMs = Math.min(holdMs, this.#holdMs ?? holdMs);
     for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(deliveryOf(job), job);
@@ -354,7 +371,7 @@ function jobsIn(partition: number, ranges: readonly JobRange[]): JobRef[] {
 
 const JOB_FIELDS = ['partition', 'offset', 'grant'] as const;
 const HELD = [...JOB_FIELDS, 'progress'] as const;
-const SETTLEMENT = [...HELD, 'how', 'afterMs', 'reason', 'error', 'result'] as const;
+const SETTLEMENT = [...HELD, 'how', 'afterMs', 'reason', 'error', 'result', 'resultOmitted'] as const;
 const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return'];
 
 /** @throws LogError INVALID */
@@ -409,17 +426,25 @@ async function settlementsOf(settle: unknown, timers: Timers): Promise<readonly 
 }
 
 function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
-  const { how = 'ack', afterMs, result } = fields;
+  const { how = 'ack', afterMs } = fields;
+  const result = resultIn(fields);
   const known = HOWS.find((name) => name === how);
   if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
   if (result !== undefined && known !== 'ack') throw new LogError('INVALID', 'settle.result needs how: ack');
   return {
     ...jobRefOf(fields, 'settle'),
-    result: result === undefined ? undefined : encodeOutput(result, RESULT_BYTES_MAX),
+    result,
     how: known,
     delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
     ...failureIn(fields, known, errorBytesMax),
   };
+}
+
+/** The result of a settlement as JSON, or the reason for its omission. */
+function resultIn({ result, resultOmitted }: Fields): string | undefined {
+  if (resultOmitted === undefined) return result === undefined ? undefined : encodeOutput(result, RESULT_BYTES_MAX);
+  if (result === undefined && isOmission(resultOmitted)) return resultOmitted;
+  throw new LogError('INVALID', `settle.resultOmitted replaces result, and is "${RESULT_OMISSIONS.join('" or "')}"`);
 }
 
 /** The reason and the whole error of a settlement. Each stands in for the other, and neither is too long to accept. */
