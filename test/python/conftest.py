@@ -18,17 +18,26 @@ def node(tmp_path_factory):
         yield cluster
 
 
-@pytest.fixture(scope="session")
-def released_node(tmp_path_factory):
-    """A node of version 0.3.0."""
-    executable = run_typescript("""
+def run_release(version, directory):
+    source = """
         import { hasReleased, Released } from './test/support/released.ts';
-        if (hasReleased) console.log((await Released.build('0.3.0')).executable);
-    """)
+        if (hasReleased) console.log((await Released.build(process.argv[2])).executable);
+    """
+    executable = run_typescript(source, version)
     if not executable:
         pytest.skip("this clone has no history to build the release from")
-    with Cluster(tmp_path_factory.mktemp("released"), executable=executable) as cluster:
+    with Cluster(directory, executable=executable) as cluster:
         yield cluster
+
+
+@pytest.fixture(scope="session")
+def released_node(tmp_path_factory):
+    yield from run_release("0.3.0", tmp_path_factory.mktemp("released"))
+
+
+@pytest.fixture
+def previous_node(tmp_path):
+    yield from run_release("0.4.0", tmp_path)
 
 
 @pytest.fixture

@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import inspect
+import resource
 import threading
 
 import pytest
@@ -115,6 +116,7 @@ async def test_canceled_calls_end_without_a_response_and_free_their_connections(
     async with connect(relay.address, request_timeout_ms=3_600_000) as client:
         reads = [client.read("t"), client.stream("t", "s").read(), client.subscribe("t", group="g")]
         calls = [*map(collect, reads), client.append("t", 1), client.work("t", "q", asyncio.sleep)]
+        calls += [client.enqueue("t", 1), client.result("t", "q", name="n")]
         tasks = [asyncio.create_task(call) for call in calls]
         await until(lambda: len(relay.links) == len(tasks))
         await asyncio.gather(*map(cancel, tasks))
@@ -122,16 +124,46 @@ async def test_canceled_calls_end_without_a_response_and_free_their_connections(
 
 
 @on_loop
-async def test_idle_readers_need_no_threads_and_block_no_append(node, client):
+async def test_a_thousand_idle_readers_need_no_threads_and_block_no_append(node, client):
+    files, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max(files, 2_048), files_max))
     topic = create_topic(client, streams=True)
     threads = set(threading.enumerate())
+    received = asyncio.Queue()
+
+    async def follow():
+        async for record in stream.read():
+            received.put_nowait(record.value)
+
     async with connect(node.servers) as own:
         stream = own.stream(topic, "chat")
-        readers = asyncio.gather(*[collect(stream.read()) for _ in range(150)])
-        await asyncio.sleep(0.1)
-        await stream.append("end", close=True)
-        assert await readers == [["end"]] * 150
-        assert set(threading.enumerate()) <= threads
+        readers = asyncio.gather(*[follow() for _ in range(1_000)])
+        for value in ("first", "last"):
+            await stream.append(value, close=value == "last")
+            assert [await received.get() for _ in range(1_000)] == [value] * 1_000
+            assert set(threading.enumerate()) <= threads
+        await readers
+
+
+@on_loop
+async def test_a_progress_callback_is_awaited_and_a_result_that_awaits_to_itself_ends_its_job(node, client):
+    topic = create_queue(client, history=True, holdMs=600_000, maxDeliveries=1)
+    updates, stop = asyncio.Queue(), asyncio.Event()
+
+    class Model(dict):
+        def __await__(self):
+            return asyncio.sleep(0, self).__await__()
+
+    async def handle(job):
+        job.progress(0.5)
+        return Model(seen=await updates.get())
+
+    async with connect(node.servers) as own:
+        worker = asyncio.create_task(own.work(topic, "jobs", handle, stop=stop))
+        job = await own.enqueue(topic, 1)
+        assert await own.result(topic, "jobs", job.id, on_progress=updates.put) == {"seen": 0.5}
+        stop.set()
+        await worker
 
 
 @on_loop

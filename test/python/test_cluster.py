@@ -9,7 +9,7 @@ import pytest
 import logdrive
 from support.calls import create_queue, create_topic, fails_with, is_settled, values, working
 from support.cluster import Cluster
-from support.processes import PROGRAMS, eventually, output_of, running
+from support.processes import DEADLINE, PROGRAMS, eventually, output_of, running
 
 PYTHON = (sys.executable, PROGRAMS / "shared_queue.py")
 TYPESCRIPT = ("node", PROGRAMS / "shared-queue.mjs")
@@ -139,3 +139,18 @@ def test_the_documented_permissions_suffice(cluster, client):
         with fails_with("FORBIDDEN"):
             worker.append(topic, "job")
     assert values(client.stream(results, "out").read()) == ["job"]
+
+
+def test_a_worker_takes_its_result_to_a_node_that_reaches_the_leader(tmp_path):
+    with Cluster(tmp_path, nodes=3, can_isolate=True) as cluster, cluster.client(servers=cluster.servers[1:]) as client:
+
+        def create():
+            topic = create_topic(client, partitions=3, replicas=1)
+            leaders = [row["leader"] for row in client.request("GET", f"/v1/topics/{topic}")["partitions"]]
+            return set(leaders) == set(cluster.ports) and (topic, leaders.index("n2"))
+
+        topic, partition = eventually(create)
+        client.ensure_queue(topic, "jobs", hold_ms=600_000, dead_letters=False)
+        job = client.enqueue(topic, 1, partition=partition)
+        with cluster.client() as worker, working(worker, topic, lambda _: cluster.isolate_first()):
+            assert client.result(topic, "jobs", job.id, timeout_ms=DEADLINE * 1_000) is None

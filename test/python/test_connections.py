@@ -25,13 +25,19 @@ from support.processes import eventually, output_of
     ],
 )
 def test_an_address_without_a_scheme_means_tls_except_for_this_machine(server, expected):
-    assert Address.parse(server, prefer_tls=True) == expected
+    assert Address.parse(server, prefer_tls=True) == (*expected, "")
 
 
 @pytest.mark.parametrize("servers", ["", [], "localhost:port", "ftp://localhost", "localhost/log", "me:pw@localhost"])
 def test_a_malformed_address_is_refused(servers):
     with fails_with("INVALID"):
         logdrive.Client(servers)
+
+
+def test_requests_keep_the_path_prefix_of_a_websocket_url(node, proxy):
+    with node.client(servers=f"ws://{proxy.address}/prefix/v1/ws") as client:
+        create_topic(client)
+    assert [path for path, _ in proxy.posts] == ["/prefix/v1/topics"]
 
 
 def test_a_token_does_not_leave_this_machine_without_tls(monkeypatch):

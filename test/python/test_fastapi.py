@@ -11,7 +11,7 @@ from http.client import HTTPConnection
 from support.processes import DEADLINE, MANUAL, eventually, running, save_examples
 
 
-def test_the_service_streams_progress_outlasts_its_visitors_and_stops(relay, tmp_path):
+def test_the_service_streams_progress_outlasts_its_visitors_and_stops(client, relay, tmp_path):
     save_examples(tmp_path)
     command = re.search(r"^uvicorn .*", MANUAL.read_text(), re.MULTILINE)[0].split()
     with contextlib.ExitStack() as stack:
@@ -29,6 +29,12 @@ def test_the_service_streams_progress_outlasts_its_visitors_and_stops(relay, tmp
                     assert response.status == 200
                     yield response
 
+        for _ in range(2):
+            with visit("PUT", "/reports/may?pages=2") as response:
+                events = json.load(response)["events"]
+        assert len(list(client.read("reports"))) == 1
+
+        client.enqueue("reports", {"pages": 1}, name="idle", after_ms=3_600_000)
         for _ in range(20):
             with contextlib.ExitStack() as visitors:
                 for _ in range(50):
@@ -36,11 +42,13 @@ def test_the_service_streams_progress_outlasts_its_visitors_and_stops(relay, tmp
         # What remains are the worker's connection and idle ones, which expire.
         eventually(lambda: len(relay.links) <= 50)
 
-        with visit("POST", "/reports?pages=2") as response:
-            events = json.load(response)["events"]
         with visit("GET", events) as response:
-            data = re.findall(r"^data: (.*)", response.read().decode(), re.MULTILINE)
-        assert list(dict.fromkeys(data)) == ['{"page":1}', '{"page":2}', "done"]
+            assert response.read().endswith(b'data: {"page": 2}\n\nevent: done\ndata: {"url": "/files/may.pdf"}\n\n')
+
+        with visit("PUT", "/reports/long?pages=100000"), visit("GET", "/reports/long/events") as response:
+            assert response.readline() == b"event: progress\n"
+            with visit("DELETE", "/reports/long"):
+                assert response.read().endswith(b'event: failed\ndata: "JOB_FAILED"\n\n')
 
         with visit("GET", "/reports/idle/events"):
             signaled = time.monotonic()

@@ -2,6 +2,7 @@
 
 import asyncio
 import builtins
+import json
 import logging
 import pickle
 import sys
@@ -30,11 +31,31 @@ def later(finish, argument):
 
 
 def test_a_job_ends_with_the_futures_that_its_handler_returns():
-    assert settle(lambda _: later(Future.set_result, [1, "text"])) == {}
+    assert settle(lambda _: later(Future.set_result, [1, "text"])) == {"result": [1, "text"]}
     assert settle(lambda _: later(Future.set_exception, KeyError()))["reason"].startswith("KeyError")
     assert settle(lambda _: [1, later(Future.set_result, later(Future.set_exception, Reject()))])["how"] == "reject"
     with ThreadPool(1) as pool:
         assert settle(lambda _: pool.apply_async(throw, [Reject()]))["how"] == "reject"
+
+
+def test_futures_count_inside_a_dictionary():
+    assert settle(lambda _: {"sent": [later(Future.set_result, 2)]}) == {"result": {"sent": [2]}}
+    assert settle(lambda _: {"sent": later(Future.set_exception, Reject())})["how"] == "reject"
+    assert settle(lambda _: {later(Future.set_exception, Reject()): "url"})["how"] == "reject"
+
+
+def test_a_value_that_a_node_would_change_or_refuse_is_neither_a_result_nor_progress():
+    cycle = []
+    cycle.append(cycle)
+    for value in ({"id": 2**53 + 1}, float("nan"), "\ud800", object(), cycle, json.loads("[" * 101 + "]" * 101)):
+        assert settle(lambda _, value=value: value) == {"resultOmitted": "not JSON"}
+        assert "INVALID" in settle(lambda job, value=value: job.progress(value))["reason"]
+    assert "TOO_LARGE" in settle(lambda job: job.progress("é" * 512))["reason"]
+
+
+def test_progress_is_copied_when_it_is_reported():
+    pages = [1]
+    assert settle(lambda job: job.progress(pages) or pages.append(object())) == {"progress": [1]}
 
 
 def test_the_future_of_a_lost_job_is_canceled():

@@ -14,11 +14,12 @@ from ._jobs import Job, Reject, Retry
 from ._records import NewRecord, Record
 from ._streams import StreamAck
 from ._subscription import Subscription
-from ._topics import Ack
+from ._topics import Ack, Enqueued
 
 __all__ = [
     "Ack",
     "Client",
+    "Enqueued",
     "Job",
     "Later",
     "LogError",

@@ -13,7 +13,8 @@ from urllib.parse import urlsplit
 from ._errors import LogError
 
 _DEFAULT_PORTS = {"": 4437, "ws": 4437, "http": 80, "wss": 443, "https": 443}
-_BASE_PATHS = ("", "/", "/v1", "/v1/", "/v1/ws")
+#: Behind a proxy's path prefix, the command line takes the whole URL of the WebSocket.
+_PATH = re.compile(r"/?|/v1/?|([!-~]*)/v1/ws")
 _CERTIFICATE = re.compile(rb"-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----([^-]*)(-----END)?")
 
 
@@ -21,22 +22,25 @@ class Address(NamedTuple):
     host: str
     port: int
     uses_tls: bool
+    path_prefix: str
 
     @classmethod
     def parse(cls, server: str, *, prefer_tls: bool) -> "Address":
         """Parse `host:port` or a URL. Without a scheme, `prefer_tls` decides, except for this machine."""
         # The message does not quote the address, which might contain a password.
-        invalid = LogError("INVALID", "A server is host:port, or an http:// or https:// URL without a path or user.")
+        invalid = LogError(
+            "INVALID", "A server is host:port, or a URL without a user, whose path is empty or ends in /v1/ws."
+        )
         try:
             url = urlsplit(server if "://" in server else f"//{server}")
             port = url.port
         except ValueError:
             raise invalid from None
-        has_extras = url.path not in _BASE_PATHS or url.query or "@" in url.netloc
-        if not url.hostname or has_extras or url.scheme not in _DEFAULT_PORTS:
+        path = _PATH.fullmatch(url.path)
+        if not (url.hostname and path) or url.query or "@" in url.netloc or url.scheme not in _DEFAULT_PORTS:
             raise invalid
         uses_tls = url.scheme in ("https", "wss") if url.scheme else prefer_tls and not is_loopback(url.hostname)
-        return cls(url.hostname, port or _DEFAULT_PORTS[url.scheme], uses_tls)
+        return cls(url.hostname, port or _DEFAULT_PORTS[url.scheme], uses_tls, path[1] or "")
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"

@@ -63,5 +63,5 @@ class BlockingRuntime:
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
 
-    async def resolve(self, result: object, timeout: float) -> object:
+    async def resolve(self, result: object, timeout: float | None) -> object:
         return result

@@ -13,17 +13,18 @@ from . import _admin
 from ._blocking import BlockingRuntime, run
 from ._errors import LogError
 from ._jobs import Handler
-from ._member import Member
+from ._member import DEFAULT_SESSION_MS, Member
 from ._producers import Producers
-from ._readers import BoundedCursor, FollowingCursor, Limits, Reader, Start, StreamCursor
-from ._records import Headers, Json, Key, Record, encode_batch, encode_record
+from ._queues import JobRef, OnProgress
+from ._readers import Limits, Reader, Start, partition_reader
+from ._records import Headers, Json, Key, Record
 from ._runners import ExecutorRunner, ThreadRunner
 from ._signals import on_stop_signal
 from ._streams import BaseStream, StreamAck, Version
 from ._subscription import Subscription
-from ._topics import Ack, BaseLater, Topics, delivery_time
-from ._transport import Transport, custom_request
-from ._worker import Worker
+from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time, job_options
+from ._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
+from ._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 
 
 class Later(BaseLater):
@@ -76,8 +77,7 @@ class Stream(BaseStream):
         With `follow=False`, stop at the last record instead of waiting. `stop` and `timeout_ms` work as in
         `Client.read`.
         """
-        cursor = StreamCursor(self._transport, self.topic, self.name, after, follow)
-        return _iterate(Reader(cursor, Limits(stop, timeout_ms)))
+        return _iterate(self._reader(after, follow, Limits(stop, timeout_ms)))
 
     def version(self) -> Version:
         """Return the current version, for `if_version`: the offset of the last record, or "new"."""
@@ -107,7 +107,7 @@ class Client:
         token: str | Callable[[], str] | None = None,
         ca: str | os.PathLike[str] | None = None,
         plaintext: bool = False,
-        request_timeout_ms: float = 10_000,
+        request_timeout_ms: float = DEFAULT_REQUEST_TIMEOUT_MS,
     ) -> None:
         self._transport = Transport(BlockingRuntime(), servers, token, ca, plaintext, request_timeout_ms)
         self._producers = Producers(self._transport)
@@ -153,8 +153,7 @@ class Client:
         Bytes are stored as they are, any other value as JSON. The record goes to `partition`, else to the partition of
         its key, else to any.
         """
-        [ack] = run(self._topics.append(topic, [(key, encode_record(value, key, headers))], partition))
-        return ack
+        return run(self._topics.append(topic, value, key, headers, partition))
 
     def append_batch(
         self,
@@ -170,7 +169,7 @@ class Client:
         A `NewRecord` among the values overrides `key` and `headers`. Each partition gets all of its records or none. If
         one fails after others succeeded, the error's outcome is "unknown", and `details["acks"]` lists the successes.
         """
-        return run(self._topics.append(topic, encode_batch(values, key, headers), partition))
+        return run(self._topics.append_batch(topic, values, key, headers, partition))
 
     def append_later(
         self,
@@ -185,8 +184,7 @@ class Client:
     ) -> Later:
         """Have the cluster append a record after a delay or at a time, at most 90 days from now."""
         when = delivery_time(after_ms, at)
-        record = encode_record(value, key, headers)
-        return run(self._topics.append_later(Later, topic, key, record, partition, when))
+        return run(self._topics.append_later(Later, topic, value, key, headers, partition, when))
 
     def read(
         self,
@@ -203,8 +201,7 @@ class Client:
         With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
         It raises TIMEOUT when it has waited `timeout_ms` for the next record.
         """
-        cursor = (FollowingCursor if follow else BoundedCursor)(self._transport, topic, partition, offset)
-        return _iterate(Reader(cursor, Limits(stop, timeout_ms)))
+        return _iterate(partition_reader(self._transport, topic, partition, offset, follow, Limits(stop, timeout_ms)))
 
     def subscribe(
         self,
@@ -212,7 +209,7 @@ class Client:
         *,
         group: str,
         start: Literal["earliest", "latest"] = "earliest",
-        session_ms: float = 30_000,
+        session_ms: float = DEFAULT_SESSION_MS,
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
     ) -> Subscription:
@@ -232,14 +229,83 @@ class Client:
         """Return a stream of a topic that has streams. This sends no request."""
         return Stream(self._transport, self._producers, topic, name)
 
+    def enqueue(
+        self,
+        topic: str,
+        value: Any,
+        *,
+        name: str | None = None,
+        after_ms: float = 0,
+        replace: bool = False,
+        key: Key | None = None,
+        headers: Headers | None = None,
+        partition: int | None = None,
+    ) -> Enqueued:
+        """Append a job for the work queues of a topic, and return its id. Retries never store a copy.
+
+        Args:
+            topic: The topic, which needs streams for a name or a delay.
+            value: The value of the job.
+            name: Makes the job unique in its topic. If the name is taken, the existing job is returned.
+            after_ms: Delays the job, by at most 90 days.
+            replace: Always create a job, which takes over the name. The earlier one is not delivered again.
+            key: The key of a job that has neither a name nor a delay.
+            headers: The headers of the record.
+            partition: As for `append`.
+        """
+        options = job_options(name, after_ms, replace)
+        return run(self._topics.enqueue(topic, value, key, headers, partition, options))
+
+    def result(
+        self,
+        topic: str,
+        queue: str,
+        job: str | None = None,
+        *,
+        name: str | None = None,
+        on_progress: OnProgress | None = None,
+        stop: threading.Event | None = None,
+        timeout_ms: float | None = None,
+    ) -> Any:
+        """Wait until the job with this id or name has completed, and return what its handler returned.
+
+        Without `history`, that is None. Fails with JOB_FAILED if the job dies or is dropped, and waits out outages.
+
+        Args:
+            topic: The topic of the queue.
+            queue: The name of the queue.
+            job: The id of the job.
+            name: The name of the job, instead of its id.
+            on_progress: Called with each new value of `job.progress()`. It may skip some. Its exception ends the wait.
+            stop: Setting this event ends the wait with ABORTED.
+            timeout_ms: Ends the wait with TIMEOUT after this time.
+        """
+        if on_progress is not None:
+            _check_plain("on_progress", on_progress)
+        return run(JobRef(self._transport, topic, queue, job, name).result(on_progress, Limits(stop, timeout_ms)))
+
+    def get_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> Json:
+        """Describe the job with this id or name, as the HTTP API does. Fails with NOT_FOUND if there is none."""
+        return run(JobRef(self._transport, topic, queue, job, name).describe())
+
+    def answer(
+        self, topic: str, queue: str, job: str | None = None, *, name: str | None = None, question: str, value: Any
+    ) -> bool:
+        """Answer a question that a job awaits or will await, and tell whether it was waiting. The first answer wins."""
+        return run(JobRef(self._transport, topic, queue, job, name).answer(question, value))
+
+    def drop_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> bool:
+        """Cancel the job with this id or name. Return False if it is finished, or if no job has the name."""
+        return run(JobRef(self._transport, topic, queue, job, name).drop())
+
     def work(
         self,
         topic: str,
         queue: str,
         handler: Handler,
         *,
-        concurrency: int = 10,
-        timeout_ms: float = 600_000,
+        concurrency: int = DEFAULT_CONCURRENCY,
+        timeout_ms: float = DEFAULT_JOB_TIMEOUT_MS,
         executor: Executor | None = None,
         partition: int | None = None,
         stop: threading.Event | None = None,
@@ -253,6 +319,7 @@ class Client:
             topic: The topic of the queue.
             queue: The name of the queue, which must exist.
             handler: A function that takes a `Job`. If it returns a `concurrent.futures.Future`, the job ends with that.
+                A queue with `history` stores what it returns.
             concurrency: How many jobs run at a time.
             timeout_ms: A job that takes longer is retried, and its `lost` event is set.
             executor: Runs the handlers instead of a thread pool. Pass a `ProcessPoolExecutor` if they hold the GIL for
@@ -260,19 +327,9 @@ class Client:
             partition: Take only the jobs of this partition. Required if the topic has more than 64.
             stop: Setting this event has the effect of the first signal.
         """
-        if not callable(handler) or inspect.iscoroutinefunction(handler):
-            raise LogError("INVALID", "The handler must be a plain function. For `async def`, use logdrive.aio.")
+        _check_plain("The handler", handler)
         runner = ThreadRunner(handler) if executor is None else ExecutorRunner(handler, executor)
-        worker = Worker(
-            self._transport,
-            topic,
-            queue,
-            runner,
-            concurrency=concurrency,
-            timeout_ms=timeout_ms,
-            partition=partition,
-            stop=stop,
-        )
+        worker = Worker(self._transport, topic, queue, runner, concurrency, timeout_ms, partition, stop)
         if isinstance(runner, ThreadRunner):
             with contextlib.closing(runner), on_stop_signal(worker.drain):
                 run(worker.run())
@@ -288,6 +345,11 @@ class Client:
         retried only if it certainly had no effect.
         """
         return run(self._transport.send(custom_request(method, path, body)))
+
+
+def _check_plain(what: str, function: object) -> None:
+    if not callable(function) or inspect.iscoroutinefunction(function):
+        raise LogError("INVALID", f"{what} must be a plain function. For `async def`, use logdrive.aio.")
 
 
 def _iterate(reader: Reader) -> Iterator[Record]:

@@ -54,3 +54,9 @@ def check_range(name: str, value: int, lowest: int, highest: int) -> None:
     """Refuse an option that is not an integer within the bounds."""
     if isinstance(value, bool) or not isinstance(value, int) or not lowest <= value <= highest:
         raise LogError("INVALID", f"{name} must be an integer from {lowest} to {highest}, not {value!r}.")
+
+
+def check_text(name: str, value: object) -> str:
+    if not isinstance(value, str) or not value:
+        raise LogError("INVALID", f"{name} must be a string that is not empty, not {value!r}.")
+    return value

@@ -7,14 +7,18 @@ import threading
 import traceback
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
+from dataclasses import dataclass
 from multiprocessing.pool import AsyncResult
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, NoReturn
 
-from ._errors import milliseconds
+from ._errors import LogError, milliseconds
 from ._reasons import capture_error, cause_of, describe_decision, describe_error, shorten
-from ._records import Json, Record
+from ._records import Json, Record, portable_copy
 from ._transport import logger
+
+_PROGRESS_BYTES_MAX = 1024
+_RESULT_BYTES_MAX = 16 * 1024
 
 
 class Reject(Exception):
@@ -37,6 +41,14 @@ def _restore(kind: type[Retry], arguments: tuple[object, ...]) -> Retry:
     return kind.__new__(kind, *arguments)
 
 
+@dataclass(slots=True)
+class Reporting:
+    """The flags that a worker shares with its handlers, in any thread."""
+
+    has_history: bool
+    has_new_progress: bool = False
+
+
 class Job(Record):
     """A record that a work queue has leased to this worker.
 
@@ -50,20 +62,31 @@ class Job(Record):
             It is never set in another process.
     """
 
-    __slots__ = ("deliveries", "event_id", "grant", "id", "lost")
+    __slots__ = ("_progress", "_reporting", "deliveries", "event_id", "grant", "id", "lost")
     partition: int
 
-    def __init__(self, topic: str, fields: Json) -> None:
+    def __init__(self, topic: str, fields: Json, reporting: Reporting | None = None) -> None:
         super().__init__(topic, fields["partition"], fields)
         self.id: str = fields["id"]
         self.event_id: str | None = fields.get("eventId")
         self.deliveries: int = fields["deliveries"]
         self.grant: int = fields["grant"]
         self.lost = threading.Event()
+        # In another process, the queue's setting is unknown. The worker discards a result that is not needed.
+        self._reporting = reporting or Reporting(has_history=True)
+        self._progress: Json = {}
 
     def __reduce__(self) -> tuple[Any, ...]:
         # A process pool pickles the job, which an Event does not allow.
         return Job, (self.topic, self._fields)
+
+    def progress(self, value: Any) -> None:
+        """Report any JSON value of up to 1 KiB to those who wait for the result. This never blocks.
+
+        From another process, only the last value is sent, when the handler ends.
+        """
+        self._progress = {"progress": portable_copy(value, _PROGRESS_BYTES_MAX)}
+        self._reporting.has_new_progress = True
 
     def reject(self, reason: str) -> NoReturn:
         """End the handler and make the job a dead letter, by raising `Reject`."""
@@ -74,27 +97,61 @@ class Job(Record):
 
 
 Handler = Callable[[Job], object]
+_WaitFor = Callable[[Job, object], Awaitable[object]]
 
 #: Besides awaitables, these results stand for work that is not done yet.
 _DEFERRED = (Future, AsyncResult, GeneratorType, AsyncGeneratorType)
+_PLAIN = frozenset((type(None), bool, int, float, str, bytes))
+#: Deferred work is found inside this many levels of collections. A result may be large, or contain itself.
+_NESTING_MAX = 2
 #: Python 3.10 has no exception groups.
 _GROUP: Any = getattr(builtins, "BaseExceptionGroup", ())
 
 
-async def call_handler(
-    handler: Handler, job: Job, wait_for: Callable[[Job, object], Awaitable[object]]
-) -> BaseException | None:
-    """Call a handler, wait for the deferred work that it returns, and return the exception of either."""
+async def call_handler(handler: Handler, job: Job, wait_for: _WaitFor) -> tuple[object, BaseException | None]:
+    """Call a handler, and wait for the deferred work that it returns. Return the result, or the exception of either."""
     try:
-        results = [handler(job)]
-        while results:
-            result = results.pop()
-            for item in list(result) if isinstance(result, (list, tuple, set)) else [result]:
-                if item is not None and (isinstance(item, _DEFERRED) or inspect.isawaitable(item)):
-                    results.append(await wait_for(job, item))
+        return await _resolve(job, handler(job), wait_for, _NESTING_MAX), None
     except BaseException as error:
-        return error
-    return None
+        return None, error
+
+
+def _is_deferred(value: object) -> bool:
+    return type(value) not in _PLAIN and (isinstance(value, _DEFERRED) or inspect.isawaitable(value))
+
+
+async def _resolve(job: Job, value: object, wait_for: _WaitFor, depth: int) -> object:
+    """Replace deferred work with its result, also inside collections."""
+    if _is_deferred(value):
+        result = await wait_for(job, value)
+        # Awaiting the model of some ORMs returns that model.
+        return result if result is value else await _resolve(job, result, wait_for, _NESTING_MAX)
+    if depth == 0 or not isinstance(value, (list, tuple, set, dict)):
+        return value
+    if isinstance(value, dict):
+        # The keys are futures in the usual argument of `as_completed()`.
+        for key in filter(_is_deferred, list(value)):
+            await _resolve(job, key, wait_for, 0)
+        return {key: await _resolve(job, item, wait_for, depth - 1) for key, item in list(value.items())}
+    return [item if type(item) in _PLAIN else await _resolve(job, item, wait_for, depth - 1) for item in list(value)]
+
+
+def progress_of(job: Job) -> Json:
+    """Return the field that reports a job's latest progress, if it has any."""
+    return job._progress
+
+
+def settle(job: Job, result: object, error: BaseException | None) -> Json:
+    """Return the settlement of a handler that has ended. A result that cannot be stored does not fail the job."""
+    if error is not None:
+        return job._progress | settle_failure(job, error)
+    if result is None or not job._reporting.has_history:
+        return job._progress
+    try:
+        return job._progress | {"result": portable_copy(result, _RESULT_BYTES_MAX)}
+    except Exception as refusal:
+        is_large = isinstance(refusal, LogError) and refusal.code == "TOO_LARGE"
+        return job._progress | {"resultOmitted": "too large" if is_large else "not JSON"}
 
 
 def unfinished(result: object) -> TypeError:

@@ -19,6 +19,7 @@ from ._records import Json, Record
 from ._runtime import Mailbox, Task
 from ._transport import Request, Transport, logger, route
 
+DEFAULT_SESSION_MS = 30_000
 _SAVE_INTERVAL_MS = 1_000
 #: Interval of checks while a partition waits to be handed over, or the session to be renewed.
 _SHORT_WAIT_MS = 50

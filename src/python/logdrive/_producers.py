@@ -22,7 +22,7 @@ class _Producer:
 
 
 class Producers:
-    """A pool of idempotent producers for each scope: a partition, its delayed records, or a stream.
+    """A pool of idempotent producers for each scope: a partition, its jobs, its delayed records, or a stream.
 
     An append has a producer to itself, so a sequence never has two requests in flight. The producer returns to the pool
     only if its next sequence number is certain. Otherwise later records could pass for duplicates and be lost.
@@ -51,18 +51,21 @@ class Producers:
 
     async def _send_as(self, producer: _Producer, scope: Hashable, request: Request, count: int) -> Json:
         numbering = {"Producer-Id": producer.id, "Producer-Epoch": "0", "Producer-Seq": str(producer.sequence)}
+        request = replace(request, headers={**request.headers, **numbering}, idempotent=True)
         try:
-            result: Json = await self._transport.send(
-                replace(request, headers={**request.headers, **numbering}, idempotent=True)
-            )
+            result: Json = await self._transport.send(request)
         except LogError as error:
             # Only this refusal comes after the node's check for duplicates. Any other might be the response to a
             # proxy's repetition of a request that was stored.
             if error.code == "VERSION_CONFLICT" and error.outcome == "none":
                 self._release(scope, producer)
             raise
-        producer.sequence += count
-        self._release(scope, producer)
+        if result.get("isNew", True):
+            producer.sequence += count
+            self._release(scope, producer)
+        elif producer.sequence and request.attempts == 1:
+            # The job's name was taken, so the number is unused, and no earlier attempt can still use it.
+            self._release(scope, producer)
         return result
 
     def _acquire(self, scope: Hashable) -> _Producer | None:

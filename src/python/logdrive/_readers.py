@@ -22,7 +22,7 @@ _GRACE = 1.0
 
 
 class Limits:
-    """What ends a read early: an event, or too long a wait for the next record."""
+    """What ends a read early: an event, or too long a wait for the next record or a result."""
 
     def __init__(self, stop: Stop | None, timeout_ms: float | None) -> None:
         self._stop = stop
@@ -35,9 +35,9 @@ class Limits:
     def is_stopped(self) -> bool:
         return self._stop is not None and self._stop.is_set()
 
-    def check_timeout(self) -> None:
+    def check_timeout(self, awaited: str = "record") -> None:
         if time.monotonic() >= self._deadline and not self.is_stopped():
-            raise LogError("TIMEOUT", f"No record arrived within {self._timeout_ms} ms.", retriable=True)
+            raise LogError("TIMEOUT", f"No {awaited} arrived within {self._timeout_ms} ms.", retriable=True)
 
     def wait_ms(self) -> int:
         """Return how long the next wait may take."""
@@ -78,22 +78,33 @@ class Reader:
         return None
 
 
-class BoundedCursor:
-    """Reads a partition up to the leader's tail at the time of the first request."""
+def partition_reader(
+    transport: Transport, topic: str, partition: int, start: Start, follow: bool, limits: Limits
+) -> Reader:
+    return Reader((FollowingCursor if follow else _BoundedCursor)(transport, topic, partition, start), limits)
 
+
+class _PartitionCursor:
     def __init__(self, transport: Transport, topic: str, partition: int, start: Start) -> None:
         self.is_at_end = False
         self._transport = transport
         self._topic = topic
         self._partition = partition
         self._next = start
-        self._end: int | None = None
-        self._topic_id: int | None = None
+
+    def _path(self, **query: object) -> str:
+        return route("topics", self._topic, "records", partition=self._partition, offset=self._next, **query)
+
+
+class _BoundedCursor(_PartitionCursor):
+    """Reads a partition up to the leader's tail at the time of the first request."""
+
+    _end: int | None = None
+    _topic_id: int | None = None
 
     async def fetch(self, limits: Limits) -> list[Record]:
         topic, partition = self._topic, self._partition
-        path = route("topics", topic, "records", partition=partition, offset=self._next, level="linearizable")
-        page = await self._transport.send(limits.request(path))
+        page = await self._transport.send(limits.request(self._path(level="linearizable")))
         end = self._end = page["tail"] if self._end is None else self._end
         # A linearizable read takes no token, so the node cannot tell that the topic was recreated.
         topic_id = topic_id_of(page)
@@ -105,18 +116,12 @@ class BoundedCursor:
         return [Record(topic, partition, fields) for fields in page["records"] if fields["offset"] < end]
 
 
-class FollowingCursor:
+class FollowingCursor(_PartitionCursor):
     """Reads a partition indefinitely, across outages."""
 
-    def __init__(self, transport: Transport, topic: str, partition: int, start: Start) -> None:
-        self.is_at_end = False
-        self._transport = transport
-        self._topic = topic
-        self._partition = partition
-        self._next = start
-        #: The token of the last record makes the read fail if the topic is recreated, instead of skipping records.
-        self._token: str | None = None
-        self._has_begun = False
+    #: The token of the last record makes the read fail if the topic is recreated, instead of skipping records.
+    _token: str | None = None
+    _has_begun = False
 
     async def fetch(self, limits: Limits) -> list[Record]:
         page = await self.send(limits.request(*self.next_path(limits.wait_ms())))
@@ -125,8 +130,7 @@ class FollowingCursor:
     def next_path(self, wait_ms: int, limit: int | None = None) -> tuple[str, int]:
         """Return the path and wait of the next request. The first does not wait, so that "latest" is fixed at once."""
         wait_ms = wait_ms if self._has_begun else 0
-        query = {"partition": self._partition, "offset": self._next, "token": self._token}
-        return route("topics", self._topic, "records", **query, waitMs=wait_ms, limit=limit), wait_ms
+        return self._path(token=self._token, waitMs=wait_ms, limit=limit), wait_ms
 
     async def send(self, request: Request) -> Json | None:
         """Return the page and move past it, or return None during an outage."""

@@ -24,8 +24,7 @@ _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 
 def capture_error(error: BaseException) -> dict[str, str | bool]:
     """Return the `error` of a settlement. Its traceback includes the causes, and the members of an exception group."""
-    # The first frame is this package's call of the handler.
-    frames = error.__traceback__ and error.__traceback__.tb_next
+    frames = _handler_frames(error)
     try:
         message = str(error)
     except Exception:
@@ -40,8 +39,7 @@ def capture_error(error: BaseException) -> dict[str, str | bool]:
 def describe_error(error: BaseException) -> str:
     """Return a headline that stands on its own, then as much of the traceback as fits."""
     summary = " ".join(_message_of(error).split())
-    # The first frame is this package's call of the handler.
-    frames = error.__traceback__ and error.__traceback__.tb_next
+    frames = _handler_frames(error)
     if frames is None:
         return shorten(summary)
     suffix = f" (at {_locate(traceback.extract_tb(frames))}; full traceback in the worker's log)"
@@ -68,6 +66,14 @@ def shorten(text: str, units: int = _REASON_MAX) -> str:
     if _units(text) <= units:
         return text
     return text.encode("utf-16-le")[: 2 * (units - len(_CUT))].decode("utf-16-le", errors="ignore") + _CUT
+
+
+def _handler_frames(error: BaseException) -> TracebackType | None:
+    """Return the traceback without its first frames, in which this package calls and awaits the handler."""
+    frames = error.__traceback__ and error.__traceback__.tb_next
+    while frames and frames.tb_frame.f_globals.get("__name__", "").startswith(f"{__package__}."):
+        frames = frames.tb_next
+    return frames
 
 
 def _cut(text: str) -> str:

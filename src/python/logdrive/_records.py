@@ -1,6 +1,7 @@
 """Records, and their JSON form in the HTTP API."""
 
 import json
+import math
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -33,6 +34,8 @@ _encode = _create_encoder()
 _scan = make_scanner(json.JSONDecoder())  # type: ignore[arg-type]
 #: No JSON value, and unlike object() it survives pickling.
 _UNDECODED: Any = Ellipsis
+#: A deeper value could exhaust the stack later, when it is pickled or encoded as part of a request.
+_DEPTH_MAX = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +115,32 @@ def to_json(value: Any) -> str:
         return "".join(_encode(value, 0))
     except (TypeError, ValueError, RecursionError) as error:
         raise LogError("INVALID", f"The value cannot be written as JSON: {error}.") from error
+
+
+def to_json_bytes(value: Any) -> bytes:
+    try:
+        return to_json(value).encode()
+    except UnicodeEncodeError as error:
+        raise LogError("INVALID", "A string contains a lone surrogate, which UTF-8 cannot represent.") from error
+
+
+def portable_copy(value: Any, bytes_max: float = math.inf) -> Any:
+    """Copy a value that a node will parse, unlike that of a record. Refuse one that it would change."""
+    encoded = to_json_bytes(value)
+    if len(encoded) > bytes_max:
+        raise LogError("TOO_LARGE", f"The value has {len(encoded)} bytes as JSON, and the limit is {bytes_max}.")
+    _check_portable(value, _DEPTH_MAX)
+    return json.loads(encoded)
+
+
+def _check_portable(value: Any, depth: int) -> None:
+    if isinstance(value, int) and abs(value) > 2**53:
+        raise LogError("INVALID", "An integer beyond 2**53 would be rounded. Send it as a string.")
+    if isinstance(value, (dict, list, tuple)):
+        if depth == 0:
+            raise LogError("INVALID", f"The value is nested more than {_DEPTH_MAX} levels deep.")
+        for member in value.values() if isinstance(value, dict) else value:
+            _check_portable(member, depth - 1)
 
 
 def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:

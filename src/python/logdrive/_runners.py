@@ -17,7 +17,7 @@ from typing import Any
 
 from ._blocking import run
 from ._errors import LogError
-from ._jobs import Handler, Job, call_handler, settle_failure, unfinished
+from ._jobs import Handler, Job, call_handler, settle, settle_failure, unfinished
 from ._records import Json
 from ._worker import Report
 
@@ -28,10 +28,10 @@ _CHECK_INTERVAL = 0.25
 def run_handler(handler: Handler, job: Job) -> Json:
     """Run a handler and return its settlement. In a process pool this runs in the child, which has the traceback."""
     pid = os.getpid()
-    error = run(call_handler(handler, job, _wait_for))
+    result, error = run(call_handler(handler, job, _wait_for))
     if os.getpid() != pid:
         _end_forked_child(error)
-    return {} if error is None else settle_failure(job, error)
+    return settle(job, result, error)
 
 
 async def _wait_for(job: Job, result: object) -> object:

@@ -67,5 +67,5 @@ class Runtime(Protocol):
 
     async def sleep(self, seconds: float) -> None: ...
 
-    async def resolve(self, result: object, timeout: float) -> object:
+    async def resolve(self, result: object, timeout: float | None) -> object:
         """Return the result of an application's function, awaited if the runtime allows that."""

@@ -6,6 +6,7 @@ from typing import Any, Literal
 
 from ._errors import LogError
 from ._producers import Producers
+from ._readers import Limits, Reader, StreamCursor
 from ._records import Headers, check_batch, encode_record
 from ._transport import Request, Transport, route
 
@@ -51,6 +52,9 @@ class BaseStream:
         )
         result = await self._producers.send(("stream", self.topic, self.name), request)
         return StreamAck(result["version"], result["count"], result["timestamp"])
+
+    def _reader(self, after: int | None, follow: bool, limits: Limits) -> Reader:
+        return Reader(StreamCursor(self._transport, self.topic, self.name, after, follow), limits)
 
     async def _version(self) -> Version:
         try:

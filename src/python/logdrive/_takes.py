@@ -1,19 +1,21 @@
 """The `take` requests of a worker, fitted to the version and the limits of the nodes."""
 
-import json
 import os
 import secrets
 import socket
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
 from ._errors import LogError
-from ._records import Json
-from ._transport import Request, Transport, route
+from ._jobs import Reporting
+from ._records import Json, to_json_bytes
+from ._transport import Request, Transport, random, route
 
 JOBS_MAX = 1_000
-#: The results in one request have at most this many bytes, until a node or proxy refuses that.
-_SETTLE_BYTES = 512 * 1024
+#: The settlements and progress in one request have at most this many bytes, until a node or proxy refuses that.
+_REPORT_BYTES = 512 * 1024
+#: The fields that a request can do without.
+_DETAILS = frozenset(("error", "progress", "result"))
 
 
 class Lease(NamedTuple):
@@ -23,7 +25,9 @@ class Lease(NamedTuple):
 
 
 class Takes:
-    def __init__(self, transport: Transport, topic: str, queue: str, partition: int | None) -> None:
+    def __init__(
+        self, transport: Transport, topic: str, queue: str, partition: int | None, reporting: Reporting
+    ) -> None:
         #: Results that the cluster has not confirmed.
         self.settlements: dict[Lease, Json] = {}
         #: Partitions that did not confirm their part of the last request.
@@ -31,30 +35,39 @@ class Takes:
         #: When the last successful request was sent. The leases that it confirmed began no earlier.
         self.confirmed_at = 0.0
         self._transport = transport
+        self._reporting = reporting
         self._path = route("topics", topic, "queues", queue, "take")
         name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
         self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
         #: Sent back to the node, because a recreated topic reuses the offsets and grants of this worker's jobs.
         #: None while the node may be of 0.3.0, which refuses `topicId` and `error`.
         self._topic_id: int | None = None
-        #: Nodes of 0.4.0 refuse `partial`, `resend` and `sequence`.
+        #: Nodes of 0.4.0 refuse `partial`, `resend`, `sequence` and `progress`.
         self._is_node_current = True
         self._sequence = 0
-        self._settle_bytes = _SETTLE_BYTES
+        self._report_bytes = _REPORT_BYTES
+        #: The number of successive responses with an unavailable partition.
+        self._partial_responses = 0
 
     def can_settle(self, leases: Collection[Lease]) -> bool:
         return any(lease.partition not in self.unavailable for lease in leases)
 
     async def send(
-        self, running: Collection[Lease], room: int, wait_ms: int, is_canceled: Callable[[], bool], is_last: bool
+        self, running: Mapping[Lease, Json], room: int, wait_ms: int, is_canceled: Callable[[], bool], is_last: bool
     ) -> Json | None:
-        """Settle, renew and take jobs. Return None during an outage, unless these are the worker's last results."""
+        """Settle, renew and take jobs. Return None during an outage, unless these are the worker's last results.
+
+        `running` has the progress of each job.
+        """
         while True:
-            settle = self._next_settlements()
+            settle, bytes_left = self._next_settlements()
+            progress = self._next_progress(running, bytes_left)
             unsent = [lease for lease in self.settlements if lease not in settle]
             if self.can_settle(unsent):
                 room = wait_ms = 0
-            held = [lease._asdict() for lease in [*running, *unsent][:JOBS_MAX]]
+            # A job may have timed out during an earlier round of this loop.
+            leases = [*(lease for lease in running if lease not in self.settlements), *unsent][:JOBS_MAX]
+            held = [lease._asdict() | progress.get(lease, {}) for lease in leases]
             body: Json = {**self._identity, "max": room, "waitMs": wait_ms, "held": held, "settle": [*settle.values()]}
             if self._topic_id is not None:
                 body["topicId"] = self._topic_id
@@ -68,7 +81,7 @@ class Takes:
             except LogError as error:
                 # After a lost response, a refusal is the error's cause.
                 refusal = error.__cause__ if isinstance(error.__cause__, LogError) else error
-                if not refusal.retriable and self._adapt(refusal.code, body["settle"]):
+                if not refusal.retriable and self._adapt(refusal.code, [*body["settle"], *progress.values()]):
                     continue
                 if is_last or not error.retriable:
                     raise
@@ -78,15 +91,20 @@ class Takes:
         self.unavailable = response.get("unavailable", ())
         self._is_node_current = "unavailable" in response
         self._topic_id = response.get("topicId")
+        self._reporting.has_history = response.get("history", False)
+        # Another node may reach the leader that this one cannot. Each is tried once, because some may hang.
+        self._partial_responses = self._partial_responses + 1 if self.unavailable else 0
+        if 0 < self._partial_responses < self._transport.node_count:
+            self._transport.use_next_node()
         for lease in settle:
             if lease.partition not in self.unavailable:
                 del self.settlements[lease]
         return response
 
-    def _adapt(self, code: str, settle: list[Json]) -> bool:
+    def _adapt(self, code: str, reports: list[Json]) -> bool:
         """Make the next request avoid a refusal, and tell whether that is possible."""
-        if code == "TOO_LARGE" and (len(settle) > 1 or any("error" in settlement for settlement in settle)):
-            self._settle_bytes = len(json.dumps(settle)) // 2
+        if code == "TOO_LARGE" and (len(reports) > 1 or any(report.keys() & _DETAILS for report in reports)):
+            self._report_bytes = sum(map(_size, reports)) // 2
         elif code == "INVALID" and self._is_node_current:
             self._is_node_current = False
         elif code == "INVALID" and self._topic_id is not None:
@@ -95,17 +113,49 @@ class Takes:
             return False
         return True
 
-    def _next_settlements(self) -> dict[Lease, Json]:
-        """Choose the results that fit into a request, at least one. Those of available partitions go first."""
+    def _next_settlements(self) -> tuple[dict[Lease, Json], int]:
+        """Choose the settlements that fit into a request, at least one, and return them with the remaining bytes."""
         chosen: dict[Lease, Json] = {}
-        total = 0
+        bytes_left = self._report_bytes
+        unwanted = self._unwanted_fields()
         for lease in sorted(self.settlements, key=lambda lease: lease.partition in self.unavailable)[:JOBS_MAX]:
-            settlement = lease._asdict() | self.settlements[lease]
-            size = len(json.dumps(settlement))
-            if self._topic_id is None or size > self._settle_bytes:
-                settlement.pop("error", None)
-            total += size
-            if chosen and total > self._settle_bytes:
+            settlement = lease._asdict() | _without(self.settlements[lease], unwanted)
+            size = _size(settlement)
+            if chosen and size > bytes_left:
                 break
+            if size > bytes_left:
+                omission = {"resultOmitted": "too large"} if "result" in settlement else {}
+                settlement = _without(settlement, _DETAILS) | omission
             chosen[lease] = settlement
+            bytes_left -= size
+        return chosen, bytes_left
+
+    def _next_progress(self, running: Mapping[Lease, Json], bytes_left: int) -> dict[Lease, Json]:
+        """Choose the progress that fits into a request. A random start gives every job its turn."""
+        reports = [(lease, progress) for lease, progress in running.items() if progress]
+        if not reports or not self._is_node_current:
+            return {}
+        first = random.randrange(len(reports))
+        chosen = {}
+        for lease, progress in reports[first:] + reports[:first]:
+            bytes_left -= _size(progress)
+            if bytes_left < 0:
+                break
+            chosen[lease] = progress
         return chosen
+
+    def _unwanted_fields(self) -> list[str]:
+        """Return the fields of a settlement that the node would refuse or discard."""
+        return [
+            *(["error"] if self._topic_id is None else []),
+            *([] if self._is_node_current else ["progress"]),
+            *([] if self._reporting.has_history else ["result", "resultOmitted"]),
+        ]
+
+
+def _without(fields: Json, names: Collection[str]) -> Json:
+    return {name: value for name, value in fields.items() if name not in names}
+
+
+def _size(fields: Json) -> int:
+    return len(to_json_bytes(fields))

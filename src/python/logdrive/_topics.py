@@ -4,15 +4,15 @@ import math
 import time
 import warnings
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
-from ._errors import LogError
+from ._errors import LogError, check_text, milliseconds
 from ._partitioning import partition_of_key
 from ._producers import Producers
-from ._records import Json, Key
+from ._records import Headers, Json, Key, encode_batch, encode_record
 from ._transport import Request, Transport, random, route
 
 _LAYOUT_MAX_AGE = 5.0
@@ -28,6 +28,16 @@ class Ack:
     offset: int | None
     count: int
     timestamp: int
+
+
+@dataclass(frozen=True, slots=True)
+class Enqueued:
+    """A job that the cluster has accepted."""
+
+    #: The `job.id` that handlers get.
+    id: str
+    #: False if the name was taken: nothing was appended, and `id` is that of the existing job.
+    is_new: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,24 +89,44 @@ class Topics:
         self._producers = producers
         self._layouts: dict[str, _Layout] = {}
 
-    async def append(self, topic: str, records: Sequence[tuple[Key | None, Json]], partition: int | None) -> list[Ack]:
+    async def append(
+        self, topic: str, value: Any, key: Key | None, headers: Headers | None, partition: int | None
+    ) -> Ack:
+        [ack] = await self._append(topic, [(key, encode_record(value, key, headers))], partition)
+        return ack
+
+    async def append_batch(
+        self, topic: str, values: Iterable[Any], key: Key | None, headers: Headers | None, partition: int | None
+    ) -> list[Ack]:
+        return await self._append(topic, encode_batch(values, key, headers), partition)
+
+    async def _append(self, topic: str, records: Sequence[tuple[Key | None, Json]], partition: int | None) -> list[Ack]:
         """Append one batch to each partition that the records belong to."""
         if not records:
             return []
         if partition is not None:
             return await self._append_batches(topic, None, {partition: [record for _, record in records]}, [])
-        layout = self._layouts.get(topic)
-        if layout is not None and time.monotonic() < layout.expires:
+        if layout := self._cached_layout(topic):
             batches = layout.split(records)
             target = next(iter(batches))
-            if ack := await self._try_cached_layout(topic, layout.topic_id, target, batches.pop(target)):
+            request = _append_request(topic, target, batches.pop(target))
+            if result := await self._try_cached_layout(("records", topic, layout.topic_id, target), request):
+                ack = self._acknowledge(topic, layout.topic_id, result)
                 return await self._append_batches(topic, layout.topic_id, batches, [ack])
         layout = await self._load_layout(topic)
         return await self._append_batches(topic, layout.topic_id, layout.split(records), [])
 
     async def append_later(
-        self, kind: type[_Later], topic: str, key: Key | None, record: Json, partition: int | None, when: Json
+        self,
+        kind: type[_Later],
+        topic: str,
+        value: Any,
+        key: Key | None,
+        headers: Headers | None,
+        partition: int | None,
+        when: Json,
     ) -> _Later:
+        record = encode_record(value, key, headers)
         # The id must be current: cancel() would miss the record in a topic that was just recreated.
         layout = await self._load_layout(topic)
         [target] = layout.split([(key, record)]) if partition is None else [partition]
@@ -104,19 +134,35 @@ class Topics:
         result = await self._producers.send(("later", topic, target), request)
         return kind(result["id"], topic, target, result["dueMs"], layout.topic_id, self._transport)
 
-    async def _try_cached_layout(self, topic: str, topic_id: int, partition: int, batch: list[Json]) -> Ack | None:
-        """Append a batch only if the topic was not recreated. Otherwise store nothing and return None.
+    async def enqueue(
+        self, topic: str, value: Any, key: Key | None, headers: Headers | None, partition: int | None, options: Json
+    ) -> Enqueued:
+        record = encode_record(value, key, headers)
+
+        def routed(layout: _Layout) -> tuple[Hashable, Request]:
+            [target] = layout.split([(options["name"] or key, record)]) if partition is None else [partition]
+            path = route("topics", topic, "jobs", partition=target, **options)
+            return ("jobs", topic, layout.topic_id, target), Request("POST", path, {"records": [record]})
+
+        layout = self._cached_layout(topic)
+        result = await self._try_cached_layout(*routed(layout)) if layout else None
+        result = result or await self._producers.send(*routed(await self._load_layout(topic)))
+        if result["id"] is None:
+            raise LogError("INTERNAL", "The job was enqueued, but its id is no longer known.", outcome="unknown")
+        return Enqueued(result["id"], result["isNew"])
+
+    async def _try_cached_layout(self, scope: Hashable, request: Request) -> Json | None:
+        """Send an append only if the topic was not recreated. Otherwise store nothing and return None.
 
         A request cannot name a topic id. But a recreated topic refuses the producers of its predecessor.
         """
-        request = _append_request(topic, partition, batch)
         try:
-            result = await self._producers.resume(("records", topic, topic_id, partition), request, len(batch))
+            return await self._producers.resume(scope, request, len(request.body["records"]))
         except LogError as error:
-            if error.code != "PARTITION_NOT_FOUND" or error.outcome != "none":
+            # A topic with streams refuses a key in the wrong partition before it checks the producer.
+            if error.code not in ("PARTITION_NOT_FOUND", "INVALID") or error.outcome != "none":
                 raise
             return None
-        return None if result is None else self._acknowledge(topic, topic_id, result)
 
     async def _append_batches(
         self, topic: str, topic_id: int | None, batches: dict[int, list[Json]], acks: list[Ack]
@@ -140,6 +186,10 @@ class Topics:
             self._layouts.pop(topic, None)
         return Ack(topic, result["partition"], result["offset"], result["count"], result["timestamp"])
 
+    def _cached_layout(self, topic: str) -> _Layout | None:
+        layout = self._layouts.get(topic)
+        return layout if layout is not None and time.monotonic() < layout.expires else None
+
     async def _load_layout(self, topic: str) -> _Layout:
         info = await self._transport.send(Request("GET", route("topics", topic)))
         with_leader = [row["partition"] for row in info["partitions"] if row["leader"] is not None]
@@ -160,6 +210,15 @@ def delivery_time(after_ms: float | None, at: datetime | None) -> Json:
     at_ms = round(at.timestamp() * 1000)
     # Nodes refuse a small positive number as a mistaken delay. Zero means now, as any past time does.
     return {"deliverAtMs": 0 if 0 < at_ms < 100_000_000 else at_ms}
+
+
+def job_options(name: str | None, after_ms: float, replace: bool) -> Json:
+    """Return the parameters of a request that enqueues a job."""
+    return {
+        "name": None if name is None else check_text("name", name),
+        "afterMs": milliseconds("after_ms", after_ms, 0) or None,
+        "replace": replace or None,
+    }
 
 
 def _append_request(topic: str, partition: int, batch: list[Json]) -> Request:

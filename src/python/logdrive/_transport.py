@@ -14,13 +14,14 @@ from urllib.parse import quote, urlencode
 
 from ._addresses import Trust, is_loopback, parse_servers, unquoted
 from ._errors import LogError, milliseconds
-from ._records import to_json
+from ._records import to_json_bytes
 from ._runtime import Attempt, Response, Runtime
 
 logger = logging.getLogger("logdrive")
 #: The global generator belongs to the application, which may have seeded it.
 random = SystemRandom()
 
+DEFAULT_REQUEST_TIMEOUT_MS = 10_000
 _FIRST_PAUSE = 0.05
 _LONGEST_PAUSE = 1.0
 _PROBLEM_FIELDS = {"type", "title", "status", "code", "detail", "outcome", "retriable"}
@@ -28,11 +29,12 @@ _PROBLEM_FIELDS = {"type", "title", "status", "code", "detail", "outcome", "retr
 
 def route(*segments: str, **query: object) -> str:
     """Build a path under /v1 from percent-encoded segments. Parameters that are None are left out."""
+    given = {name: "true" if value is True else value for name, value in query.items() if value is not None}
     try:
+        parameters = urlencode(given)
         path = "/v1/" + "/".join(quote(segment, safe="") for segment in segments)
     except (TypeError, UnicodeEncodeError) as error:
-        raise LogError("INVALID", f"Names must be well-formed strings: {segments!r}.") from error
-    parameters = urlencode({name: value for name, value in query.items() if value is not None})
+        raise LogError("INVALID", f"Names must be well-formed strings: {(*segments, *given.values())!r}.") from error
     return f"{path}?{parameters}" if parameters else path
 
 
@@ -56,6 +58,8 @@ class Request:
     accepts_any: bool = False
     #: The monotonic time of the latest attempt, set by the transport.
     sent_at: float = 0.0
+    #: The number of attempts so far, set by the transport.
+    attempts: int = 0
 
     @property
     def is_repeatable(self) -> bool:
@@ -91,13 +95,15 @@ class Transport:
         trust = Trust(ca) if any(address.uses_tls for address in addresses) else None
         self.runtime = runtime
         self._pools = [runtime.pool(address, trust if address.uses_tls else None) for address in addresses]
+        self._addresses = addresses
+        self.node_count = len(addresses)
         self._current = 0
         self._token = token
         self._is_closed = False
 
     async def send(self, request: Request) -> Any:
         """Return the parsed response. Temporary failures are retried until the time limit."""
-        body = _encode_body(request.body)
+        body = None if request.body is None else to_json_bytes(request.body)
         deadline = min(time.monotonic() + self._timeout, request.cutoff)
         # Leave a hung node in time to ask another one, but give a cluster that is merely slow longer each time.
         patience = self._timeout / 3
@@ -124,7 +130,7 @@ class Transport:
                     # An earlier attempt may have been stored, so only a newer node may get the request.
                     error.retriable = True
                 if error.retriable:
-                    self._current = (node + 1) % len(self._pools)
+                    self._current = (node + 1) % self.node_count
                 delay = max(random.uniform(pause / 2, pause), error.details.get("retryAfterMs", 0) / 1000)
                 is_safe = error.outcome == "none" or request.is_repeatable
                 if not (error.retriable and is_safe) or time.monotonic() + delay > deadline or request.is_canceled():
@@ -153,6 +159,9 @@ class Transport:
             logger.warning("Waiting for the cluster: %s", error)
             await self.runtime.sleep(max(0, min(_LONGEST_PAUSE, request.cutoff - time.monotonic())))
 
+    def use_next_node(self) -> None:
+        self._current = (self._current + 1) % self.node_count
+
     async def close(self) -> None:
         self._is_closed = True
         for pool in self._pools:
@@ -169,12 +178,14 @@ class Transport:
             headers["Authorization"] = f"Bearer {await self._get_token(deadline)}"
         if self._is_closed:
             raise LogError("CLOSED", "The client was closed.")
+        request.attempts += 1
         now = request.sent_at = time.monotonic()
         remaining = max(deadline - now, _FIRST_PAUSE)
         patience = min(patience, remaining)
         timeout = (patience if request.is_repeatable else remaining) + request.wait_ms / 1000
         timeout = min(timeout, max(request.cutoff - now, _FIRST_PAUSE))
-        return await self._pools[node].exchange(Attempt(request.method, request.path, body, headers, patience, timeout))
+        path = self._addresses[node].path_prefix + request.path
+        return await self._pools[node].exchange(Attempt(request.method, path, body, headers, patience, timeout))
 
     async def _get_token(self, deadline: float) -> str:
         token: object = self._token
@@ -190,13 +201,6 @@ class Transport:
             message = "The token is not a string, is empty, or contains spaces or non-ASCII characters."
             raise LogError("INVALID", message, retriable=callable(self._token))
         return text
-
-
-def _encode_body(body: Any) -> bytes | None:
-    try:
-        return None if body is None else to_json(body).encode()
-    except UnicodeEncodeError as error:
-        raise LogError("INVALID", "A string contains a lone surrogate, which UTF-8 cannot represent.") from error
 
 
 def _parse(response: Response, request: Request) -> Any:

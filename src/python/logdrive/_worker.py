@@ -6,11 +6,14 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from ._errors import check_range, milliseconds
-from ._jobs import Job, settle_failure
+from ._jobs import Job, Reporting, progress_of, settle_failure
 from ._records import Json
 from ._runtime import Mailbox, Stop
 from ._takes import JOBS_MAX, Lease, Takes
 from ._transport import Transport, logger
+
+DEFAULT_CONCURRENCY = 10
+DEFAULT_JOB_TIMEOUT_MS = 600_000
 
 #: An idle worker waits this long on the node, so it also notices a signal within this time.
 _IDLE_WAIT_MS = 1_000
@@ -19,6 +22,8 @@ _SHORTEST_POLL = 0.01
 _LONGEST_POLL = 0.25
 #: A result waits this long for others, so that short jobs share a request.
 _LINGER = 0.001
+#: New progress is sent within this many seconds.
+_PROGRESS_INTERVAL = 0.1
 #: The fraction of a lease that the worker relies on, so that a handler ends before another worker gets its job.
 _LEASE_FRACTION = 0.9
 
@@ -49,7 +54,6 @@ class Worker:
         topic: str,
         queue: str,
         runner: Runner,
-        *,
         concurrency: int,
         timeout_ms: float,
         partition: int | None,
@@ -57,7 +61,8 @@ class Worker:
     ) -> None:
         check_range("concurrency", concurrency, 1, JOBS_MAX)
         self._timeout_ms = milliseconds("timeout_ms", timeout_ms, 1)
-        self._takes = Takes(transport, topic, queue, partition)
+        self._reporting = Reporting(has_history=False)
+        self._takes = Takes(transport, topic, queue, partition, self._reporting)
         self._topic = topic
         self._runner = runner
         self._stop = stop
@@ -76,7 +81,7 @@ class Worker:
         try:
             while self._running or self._takes.settlements or not self._is_stopping():
                 poll = _SHORTEST_POLL if await self._take() else min(2 * poll, _LONGEST_POLL)
-                await self._collect(self._time_to_wait(poll))
+                await self._wait(self._time_to_wait(poll))
                 self._expire(lambda _: True)
         finally:
             self.interrupt()
@@ -109,8 +114,9 @@ class Worker:
         """Exchange results for new jobs, and tell whether there were any."""
         was_stopping = self._is_stopping()
         room = 0 if was_stopping else self._free_slots
+        self._reporting.has_new_progress = False
         response = await self._takes.send(
-            self._running,
+            {lease: progress_of(running.job) for lease, running in self._running.items()},
             room,
             wait_ms=_IDLE_WAIT_MS if room and not self._running else 0,
             is_canceled=lambda: self._is_stopping() and not was_stopping,
@@ -128,7 +134,7 @@ class Worker:
             if lease.partition not in self._takes.unavailable:
                 running.lease_end = lease_end
         for fields in response["jobs"]:
-            self._start(Job(self._topic, fields), lease_end)
+            self._start(Job(self._topic, fields, self._reporting), lease_end)
         return bool(response["jobs"])
 
     def _start(self, job: Job, lease_end: float) -> None:
@@ -162,8 +168,16 @@ class Worker:
         wait = max(0, min(timeout, renewal) - time.monotonic())
         return min(wait, poll) if self._free_slots and not self._is_stopping() else wait
 
-    async def _collect(self, timeout: float) -> None:
-        """Wait for one handler to return, and gather the results of all that have."""
+    async def _wait(self, timeout: float) -> None:
+        """Wait until a handler has returned or reported progress."""
+        end = time.monotonic() + timeout
+        while not await self._collect(min(timeout, _PROGRESS_INTERVAL)):
+            timeout = end - time.monotonic()
+            if timeout <= 0 or self._reporting.has_new_progress:
+                return
+
+    async def _collect(self, timeout: float) -> bool:
+        """Wait for one handler to return, gather the results of all that have, and tell whether there were any."""
         linger_end = None
         while finished := await self._finished.get(timeout):
             job, settlement = finished
@@ -172,6 +186,7 @@ class Worker:
                 self._takes.settlements[lease] = settlement
             linger_end = linger_end or time.monotonic() + _LINGER
             timeout = max(0, linger_end - time.monotonic()) if self._running else 0
+        return linger_end is not None
 
     def _expire(self, is_active: Callable[[Job], bool]) -> None:
         now = time.monotonic()

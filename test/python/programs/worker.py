@@ -28,6 +28,8 @@ def handle(job):
         case "crash":
             os._exit(1)
     report("ended", job)
+    job.progress(1)
+    return job.value
 
 
 if __name__ == "__main__":

@@ -40,7 +40,7 @@ class _Forwarder(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         port = proxy.next_ports.pop(0) if self.command == "POST" and proxy.next_ports else proxy.node_port
         with contextlib.closing(HTTPConnection("127.0.0.1", port)) as node:
-            node.request(self.command, self.path, body or None, dict(self.headers))
+            node.request(self.command, self.path.removeprefix("/prefix"), body or None, dict(self.headers))
             response = node.getresponse()
             content = response.read()
         if self.command in ("POST", "DELETE"):

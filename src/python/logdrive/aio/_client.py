@@ -10,14 +10,15 @@ from typing import Any, Literal
 from .. import _admin
 from .._errors import LogError
 from .._jobs import Job
-from .._member import Member
+from .._member import DEFAULT_SESSION_MS, Member
 from .._producers import Producers
-from .._readers import BoundedCursor, FollowingCursor, Limits, Reader, Start, StreamCursor
-from .._records import Headers, Json, Key, Record, encode_batch, encode_record
+from .._queues import JobRef, OnProgress
+from .._readers import Limits, Reader, Start, partition_reader
+from .._records import Headers, Json, Key, Record
 from .._streams import BaseStream, StreamAck, Version
-from .._topics import Ack, BaseLater, Topics, delivery_time
-from .._transport import Transport, custom_request
-from .._worker import Worker
+from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time, job_options
+from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
+from .._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 from ._runtime import AsyncioRuntime
 from ._subscription import Subscription
 from ._tasks import TaskRunner, supervise
@@ -72,8 +73,7 @@ class Stream(BaseStream):
         timeout_ms: float | None = None,
     ) -> AsyncIterator[Record]:
         """Yield the records after an offset, then new ones until the stream is closed."""
-        cursor = StreamCursor(self._transport, self.topic, self.name, after, follow)
-        return _iterate(Reader(cursor, Limits(stop, timeout_ms)))
+        return _iterate(self._reader(after, follow, Limits(stop, timeout_ms)))
 
     async def version(self) -> Version:
         """Return the current version, for `if_version`: the offset of the last record, or "new"."""
@@ -98,7 +98,7 @@ class Client:
         token: str | Callable[[], str | Awaitable[str]] | None = None,
         ca: str | os.PathLike[str] | None = None,
         plaintext: bool = False,
-        request_timeout_ms: float = 10_000,
+        request_timeout_ms: float = DEFAULT_REQUEST_TIMEOUT_MS,
     ) -> None:
         self._transport = Transport(AsyncioRuntime(), servers, token, ca, plaintext, request_timeout_ms)
         self._producers = Producers(self._transport)
@@ -138,8 +138,7 @@ class Client:
     ) -> Ack:
         """Append a record, and return once a majority has flushed it. Retries never store a copy."""
         async with self._append_slots:
-            [ack] = await self._topics.append(topic, [(key, encode_record(value, key, headers))], partition)
-        return ack
+            return await self._topics.append(topic, value, key, headers, partition)
 
     async def append_batch(
         self,
@@ -152,7 +151,7 @@ class Client:
     ) -> list[Ack]:
         """Append many values, and return an `Ack` for each partition that they went to."""
         async with self._append_slots:
-            return await self._topics.append(topic, encode_batch(values, key, headers), partition)
+            return await self._topics.append_batch(topic, values, key, headers, partition)
 
     async def append_later(
         self,
@@ -167,9 +166,8 @@ class Client:
     ) -> Later:
         """Have the cluster append a record after a delay or at a time, at most 90 days from now."""
         when = delivery_time(after_ms, at)
-        record = encode_record(value, key, headers)
         async with self._append_slots:
-            return await self._topics.append_later(Later, topic, key, record, partition, when)
+            return await self._topics.append_later(Later, topic, value, key, headers, partition, when)
 
     def read(
         self,
@@ -182,8 +180,7 @@ class Client:
         timeout_ms: float | None = None,
     ) -> AsyncIterator[Record]:
         """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
-        cursor = (FollowingCursor if follow else BoundedCursor)(self._transport, topic, partition, offset)
-        return _iterate(Reader(cursor, Limits(stop, timeout_ms)))
+        return _iterate(partition_reader(self._transport, topic, partition, offset, follow, Limits(stop, timeout_ms)))
 
     def subscribe(
         self,
@@ -191,7 +188,7 @@ class Client:
         *,
         group: str,
         start: Literal["earliest", "latest"] = "earliest",
-        session_ms: float = 30_000,
+        session_ms: float = DEFAULT_SESSION_MS,
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
     ) -> Subscription:
@@ -204,14 +201,62 @@ class Client:
         """Return a stream of a topic that has streams. This sends no request."""
         return Stream(self._transport, self._producers, topic, name, self._append_slots)
 
+    async def enqueue(
+        self,
+        topic: str,
+        value: Any,
+        *,
+        name: str | None = None,
+        after_ms: float = 0,
+        replace: bool = False,
+        key: Key | None = None,
+        headers: Headers | None = None,
+        partition: int | None = None,
+    ) -> Enqueued:
+        """Append a job for the work queues of a topic, and return its id. Retries never store a copy."""
+        options = job_options(name, after_ms, replace)
+        async with self._append_slots:
+            return await self._topics.enqueue(topic, value, key, headers, partition, options)
+
+    async def result(
+        self,
+        topic: str,
+        queue: str,
+        job: str | None = None,
+        *,
+        name: str | None = None,
+        on_progress: OnProgress | None = None,
+        stop: asyncio.Event | None = None,
+        timeout_ms: float | None = None,
+    ) -> Any:
+        """Wait until the job with this id or name has completed, and return what its handler returned.
+
+        `on_progress` may be an `async def` function. Canceling this call does not cancel the job.
+        """
+        return await JobRef(self._transport, topic, queue, job, name).result(on_progress, Limits(stop, timeout_ms))
+
+    async def get_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> Json:
+        """Describe the job with this id or name, as the HTTP API does. Fails with NOT_FOUND if there is none."""
+        return await JobRef(self._transport, topic, queue, job, name).describe()
+
+    async def answer(
+        self, topic: str, queue: str, job: str | None = None, *, name: str | None = None, question: str, value: Any
+    ) -> bool:
+        """Answer a question that a job awaits or will await, and tell whether it was waiting. The first answer wins."""
+        return await JobRef(self._transport, topic, queue, job, name).answer(question, value)
+
+    async def drop_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> bool:
+        """Cancel the job with this id or name. Return False if it is finished, or if no job has the name."""
+        return await JobRef(self._transport, topic, queue, job, name).drop()
+
     async def work(
         self,
         topic: str,
         queue: str,
         handler: Callable[[Job], Awaitable[object]],
         *,
-        concurrency: int = 10,
-        timeout_ms: float = 600_000,
+        concurrency: int = DEFAULT_CONCURRENCY,
+        timeout_ms: float = DEFAULT_JOB_TIMEOUT_MS,
         partition: int | None = None,
         stop: asyncio.Event | None = None,
     ) -> None:
@@ -223,16 +268,7 @@ class Client:
         if not callable(handler):
             raise LogError("INVALID", "The handler must be an `async def` function.")
         runner = TaskRunner(handler)
-        worker = Worker(
-            self._transport,
-            topic,
-            queue,
-            runner,
-            concurrency=concurrency,
-            timeout_ms=timeout_ms,
-            partition=partition,
-            stop=stop,
-        )
+        worker = Worker(self._transport, topic, queue, runner, concurrency, timeout_ms, partition, stop)
         await supervise(worker, runner)
 
     async def request(self, method: str, path: str, body: Any = None) -> Any:

@@ -73,7 +73,7 @@ class AsyncioRuntime:
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
-    async def resolve(self, result: object, timeout: float) -> object:
+    async def resolve(self, result: object, timeout: float | None) -> object:
         if not inspect.isawaitable(result):
             return result
         future = asyncio.ensure_future(result)

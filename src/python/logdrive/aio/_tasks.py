@@ -4,7 +4,7 @@ import asyncio
 import inspect
 from concurrent.futures import Future
 
-from .._jobs import Handler, Job, call_handler, settle_failure, unfinished
+from .._jobs import Handler, Job, call_handler, settle, unfinished
 from .._records import Json
 from .._transport import logger
 from .._worker import Report, Worker
@@ -37,12 +37,12 @@ class TaskRunner:
         job.lost.set()
 
     async def _run(self, job: Job) -> Json:
-        error = await call_handler(self._handler, job, _wait_for)
+        result, error = await call_handler(self._handler, job, _wait_for)
         if isinstance(error, KeyboardInterrupt):
             raise error
         if job.lost.is_set() and (error is None or isinstance(error, asyncio.CancelledError)):
             return {"how": "return", "reason": "The worker was canceled."}
-        return {} if error is None else settle_failure(job, error)
+        return settle(job, result, error)
 
 
 async def _wait_for(_job: Job, result: object) -> object:

@@ -1,0 +1,239 @@
+"""Named jobs, results and progress, in both clients."""
+
+import asyncio
+import inspect
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import logdrive
+from logdrive import Enqueued, aio
+from support.calls import create_topic, fails_with, is_settled, jobs_in, values, working
+from support.cluster import Cluster
+from support.processes import DEADLINE, PROGRAMS, eventually, output_of, running, save_examples
+
+HOUR = 3_600_000
+
+
+class Awaiting:
+    """Gives an asyncio client the interface of the synchronous one."""
+
+    def __init__(self, client, loop):
+        self._client, self._loop = client, loop
+
+    def __getattr__(self, name):
+        call = getattr(self._client, name)
+        assert inspect.iscoroutinefunction(call)
+        return lambda *args, **options: asyncio.run_coroutine_threadsafe(call(*args, **options), self._loop).result()
+
+    def work(self, topic, queue, handler, **options):
+        self.__getattr__("work")(topic, queue, lambda job: asyncio.to_thread(handler, job), **options)
+
+
+@pytest.fixture(params=["sync", "asyncio"])
+def either(request, proxy):
+    """Each of the two clients, behind the proxy."""
+    options = {"servers": proxy.address, "request_timeout_ms": DEADLINE * 1_000}
+    if request.param == "sync":
+        with logdrive.Client(**options) as client:
+            yield client
+        return
+    loop = asyncio.new_event_loop()
+    thread = threading.Thread(target=loop.run_forever, daemon=True)
+    thread.start()
+    client = Awaiting(aio.Client(**options), loop)
+    yield client
+    client.close()
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.close()
+
+
+def create_queue(client, partitions=1, **settings):
+    topic = create_topic(client, streams=True, partitions=partitions)
+    client.ensure_queue(topic, "jobs", **{"history": True, "hold_ms": 600_000, **settings})
+    return topic
+
+
+def test_the_example_of_the_manual_prints_its_progress_and_result(node, tmp_path):
+    save_examples(tmp_path)
+    assert output_of(sys.executable, tmp_path / "export.py", env=node.env) == "0.5\n{'url': '/files/may.csv'}\n"
+
+
+def test_a_name_gives_one_job_in_any_partition(either):
+    topic = create_queue(either, partitions=3)
+    names = ["a", "b", "c", "d", "a/b+c %2F&ü?"]
+    ids = [either.enqueue(topic, name, name=name).id for name in names]
+    assert [either.enqueue(topic, 0, name=name) for name in names] == [Enqueued(job, False) for job in ids]
+    assert [either.get_job(topic, "jobs", name=name)["job"] for name in names] == ids
+    with working(either, topic, lambda job: [job.id, job.key, job.value]):
+        for job, name in zip(ids, names, strict=True):
+            assert either.result(topic, "jobs", name=name) == either.result(topic, "jobs", job) == [job, name, name]
+    assert either.get_job(topic, "jobs", ids[0])["outcome"] == "completed"
+
+
+def test_lost_responses_and_taken_names_neither_duplicate_nor_lose_a_job(client, either, proxy):
+    topic = create_queue(client)
+    calls = [{}, {"name": "a"}, {"name": "a"}, {"name": "a", "replace": True}, {"after_ms": HOUR}, {"key": "k"}]
+    for number, options in enumerate(calls):
+        proxy.responses_to_lose = 1
+        assert either.enqueue(topic, number, **options).is_new == (number != 2)
+        if number:
+            assert not either.enqueue(topic, "taken", name="a").is_new
+    assert values(client.read(topic)) == [0, 1, 3, 4, 5]
+
+
+def test_a_delayed_job_is_replaced_answered_and_canceled_by_name(either):
+    topic = create_queue(either)
+    first = either.enqueue(topic, 1, name="reminder", after_ms=HOUR + 0.5)
+    second = either.enqueue(topic, 2, name="reminder", after_ms=HOUR, replace=True)
+    with working(either, topic, lambda _: None):
+        with fails_with("JOB_FAILED"):
+            either.result(topic, "jobs", first.id)
+        eventually(lambda: either.get_job(topic, "jobs", name="reminder")["state"] == "postponed")
+        assert either.answer(topic, "jobs", name="reminder", question="approval", value=None) is False
+        with fails_with("VERSION_CONFLICT"):
+            either.answer(topic, "jobs", second.id, question="approval", value=True)
+        dropped = [either.drop_job(topic, "jobs", name=name) for name in ("reminder", "reminder", "unknown")]
+        assert dropped == [True, False, False]
+        with fails_with("JOB_FAILED") as raised:
+            either.result(topic, "jobs", name="reminder")
+    assert raised.value.details == {"job": second.id, "state": "dropped"}
+
+
+def test_progress_arrives_long_before_the_next_renewal(either):
+    topic = create_queue(either)
+    job = either.enqueue(topic, [0, None, {"page": 2}])
+    seen = []
+
+    def handle(job):
+        for count, value in enumerate(job.value, 1):
+            job.progress(value)
+            eventually(lambda count=count: len(seen) == count)
+        job.progress("last")
+        return False
+
+    with working(either, topic, handle, concurrency=1):
+        assert either.result(topic, "jobs", job.id, on_progress=seen.append) is False
+    assert seen == [0, None, {"page": 2}, "last"]
+    with pytest.raises(KeyError):
+        either.result(topic, "jobs", job.id, on_progress={}.pop)
+
+
+def test_a_result_that_cannot_be_stored_completes_its_job_and_says_so(either):
+    topic = create_queue(either)
+    results = {"too large": "x" * 2**22, "not JSON": b"", "nothing": None}
+    for name in [*results, "rejected"]:
+        either.enqueue(topic, 0, name=name)
+    with working(either, topic, lambda job: results[job.key] if job.key in results else job.reject("no")):
+        for name in ("too large", "not JSON"):
+            with fails_with("RESULT_UNAVAILABLE") as raised:
+                either.result(topic, "jobs", name=name)
+            assert raised.value.message.endswith(f"{name}.")
+        assert either.result(topic, "jobs", name="nothing") is None
+        with fails_with("JOB_FAILED"):
+            either.result(topic, "jobs", name="rejected")
+
+
+def test_a_queue_limits_its_running_jobs_and_has_no_results_without_history(either):
+    topic = create_queue(either, concurrency=2, history=False)
+    jobs = [either.enqueue(topic, number) for number in range(6)]
+    counts = []
+    with working(either, topic, lambda _: counts.append(len(jobs_in(either, topic, "running"))) or "ignored"):
+        assert [either.result(topic, "jobs", job.id) for job in jobs] == [None] * 6
+    assert max(counts) == 2
+
+
+def test_a_wait_ends_at_its_timeout_or_stop_and_leaves_the_job(client):
+    topic = create_queue(client)
+    job, stop = client.enqueue(topic, 1), threading.Event()
+    with fails_with("TIMEOUT"):
+        client.result(topic, "jobs", job.id, timeout_ms=50)
+    threading.Timer(0.05, stop.set).start()
+    with fails_with("ABORTED"):
+        client.result(topic, "jobs", job.id, stop=stop)
+    assert client.drop_job(topic, "jobs", job.id)
+
+
+def test_a_wait_outlasts_an_outage(node, client, relay, caplog):
+    topic = create_queue(client)
+    job = client.enqueue(topic, 1)
+    relay.respond_with(502)
+    with ThreadPoolExecutor(1) as thread, node.client(servers=relay.address, request_timeout_ms=200) as waiter:
+        result = thread.submit(waiter.result, topic, "jobs", job.id)
+        eventually(lambda: "Waiting for the cluster" in caplog.text)
+        relay.respond_with(None)
+        with working(client, topic, lambda _: "done"):
+            assert result.result(DEADLINE) == "done"
+
+
+def test_bad_arguments_are_refused(client):
+    topic = create_queue(client)
+    for name in ("", 7, "\ud800"):
+        with fails_with("INVALID"):
+            client.enqueue(topic, 1, name=name)
+    for options in ({"replace": True}, {"after_ms": -1}, {"name": "a", "key": "k"}):
+        with fails_with("INVALID"):
+            client.enqueue(topic, 1, **options)
+    for options in ({}, {"job": "1-0-0", "name": "a"}, {"name": "a", "on_progress": asyncio.sleep}):
+        with fails_with("INVALID"):
+            client.result(topic, "jobs", **options)
+    with fails_with("NOT_FOUND"):
+        client.result(topic, "jobs", name="a")
+    for fields in ({"resultOmitted": "lost"}, {"result": 1}, {"how": "retry"}):
+        settle = [{"partition": 0, "offset": 0, "grant": 1, "resultOmitted": "not JSON", **fields}]
+        with fails_with("INVALID"):
+            client.request("POST", f"/v1/topics/{topic}/queues/jobs/take", {"worker": "w", "settle": settle})
+
+
+def test_names_and_keys_follow_a_recreated_topic(client):
+    for partitions in (1, 4):
+        create_topic(client, name="regrown", streams=True, partitions=partitions)
+        assert all(client.enqueue("regrown", 1, name=name).is_new for name in "abcd")
+        client.request("DELETE", "/v1/topics/regrown")
+    for partitions in (1, 4):
+        create_topic(client, name="regrown", streams=True, partitions=partitions)
+        acks = client.append_batch("regrown", [logdrive.NewRecord(1, key) for key in "abcd"])
+        assert sum(ack.count for ack in acks) == 4
+        client.request("DELETE", "/v1/topics/regrown")
+
+
+def test_all_results_and_progress_arrive_at_a_node_with_lowered_limits(tmp_path):
+    limits = ["--limits-record-bytes-max", "65536", "--limits-batch-bytes-max", "65536"]
+    result, progress, finish = "é" * 8_000, "x" * 1_000, threading.Event()
+
+    def handle(job):
+        job.progress(progress)
+        finish.wait(DEADLINE)
+        return result
+
+    with Cluster(tmp_path, flags=limits) as cluster, cluster.client() as client:
+        topic = create_queue(client)
+        jobs = [client.enqueue(topic, number).id for number in range(220)]
+        with working(client, topic, handle, concurrency=250):
+            eventually(lambda: all(client.get_job(topic, "jobs", job).get("progress") for job in jobs[::20]))
+            finish.set()
+            assert {client.result(topic, "jobs", job) for job in jobs} == {result}
+
+
+@pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
+def test_a_process_pool_reports_its_result_and_last_progress(node, client, method):
+    topic = create_queue(client)
+    job, seen = client.enqueue(topic, "echo"), []
+    with running(sys.executable, PROGRAMS / "worker.py", topic, method, env=node.env):
+        assert client.result(topic, "jobs", job.id, on_progress=seen.append, timeout_ms=DEADLINE * 1_000) == "echo"
+    assert seen == [1]
+
+
+def test_a_handler_with_progress_and_a_result_works_at_a_node_of_0_4_0(previous_node):
+    with previous_node.client() as client:
+        topic = create_queue(client, history=None)
+        client.append_batch(topic, [1, 2])
+        seen = []
+        with working(client, topic, lambda job: job.progress(1) or seen.append(job.value) or "done", concurrency=1):
+            eventually(lambda: is_settled(client, topic))
+        assert seen == [1, 2]
+        with fails_with("NOT_FOUND"):
+            client.enqueue(topic, 3)
