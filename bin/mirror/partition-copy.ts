@@ -147,7 +147,8 @@ export class PartitionCopy {
         if (step === 'unchecked') step = await checks.run(() => this.#copySome(goal, true));
         if (step === 'behind') break;
       }
-      if (this.covered === this.#next && !this.#parts.hasQueues()) await this.#trim(this.#gapEnd);
+      const isReplaced = this.#next! >= Math.max(this.#gapEnd, this.#uncovered.tail);
+      if (isReplaced && !this.#parts.hasQueues()) await this.#trim(this.#gapEnd);
     } catch (error) {
       this.#closeWriter();
       throw error;

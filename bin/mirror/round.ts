@@ -311,7 +311,7 @@ export class Round {
       if (isWhole) rounds.completed = { stateAtMs: startedAtMs, answered: request };
     }
     for (const { copy, earliest, dependencies, checkpoint } of visits) {
-      if (checkpoint === undefined || !this.#hasAllQueues(copy.name)) continue;
+      if (checkpoint === undefined || (copy.rounds.hasQueues && !this.#hasAllQueues(copy.name))) continue;
       // A group must not be left at a position that the trim has passed.
       if (this.#gaps.length > 0 && state.itemsOf(copy.name).some((id) => isFollowed(id) && !isComplete(this.#gaps, id)))
         continue;
