@@ -9,18 +9,22 @@ export interface Committed extends LoggedRecord {
   /** When the first replica applied it. No client was told of it earlier. */
   readonly atMs: number;
   readonly producerEpoch: number | undefined;
+  /** It was removed in an earlier cluster before it could be copied. */
+  readonly isAbsent?: boolean;
 }
 
 export interface CommittedPartition {
   readonly records: readonly Committed[];
+  readonly trims: readonly { readonly before: number; readonly atMs: number }[];
   readonly earliest: number;
   readonly tail: number;
 }
 
-export const EMPTY: CommittedPartition = { records: [], earliest: 0, tail: 0 };
+export const EMPTY: CommittedPartition = { records: [], trims: [], earliest: 0, tail: 0 };
 
 interface Group {
   readonly records: Omit<Committed, 'partition'>[];
+  readonly trims: CommittedPartition['trims'][number][];
   readonly earliest: number;
   readonly tail: number;
   readonly appliedIndex: number;
@@ -33,17 +37,24 @@ export class CommittedRecords {
   constructor(scheduler: Scheduler) {
     const logged = new LoggedRecords();
     const applied: Invariant['applied'] = ({ id }, { index, term, producer }, state) => {
-      const { records = [], appliedIndex = 0 } = this.#groups.get(id) ?? {};
+      const { records = [], trims = [], earliest = 0, appliedIndex = 0 } = this.#groups.get(id) ?? {};
       if (index <= appliedIndex) return;
       const stamp = { atMs: trueTimeMs(scheduler), producerEpoch: producer?.epoch };
       records.push(...logged.of(id, index, term).map((record) => ({ ...record, ...stamp })));
-      this.#groups.set(id, { records, earliest: state.logStart, tail: state.highWatermark, appliedIndex: index });
+      if (state.logStart > earliest) trims.push({ before: state.logStart, atMs: stamp.atMs });
+      this.#groups.set(id, {
+        records,
+        trims,
+        earliest: state.logStart,
+        tail: state.highWatermark,
+        appliedIndex: index,
+      });
     };
     this.invariants = [logged.invariant, { applied }];
   }
 
   of(group: number, partition: number): CommittedPartition {
-    const { records, earliest, tail } = this.#groups.get(group) ?? EMPTY;
-    return { records: records.map((record) => ({ ...record, partition })), earliest, tail };
+    const { records, trims, earliest, tail } = this.#groups.get(group) ?? EMPTY;
+    return { records: records.map((record) => ({ ...record, partition })), trims, earliest, tail };
   }
 }

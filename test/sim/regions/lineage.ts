@@ -15,27 +15,34 @@ const REMOVING: readonly number[] = [MARKS.delete, MARKS.trim, MARKS.clear];
 export interface TopicRules {
   readonly name: string;
   readonly isCompacted?: boolean;
+  readonly hasSteps?: boolean;
+  /** Each cluster removes settled records on its own. The application checks that their jobs are done. */
+  readonly removesSettled?: boolean;
   /** Nodes append to it on their own, so it can have new records right after a promotion. */
   readonly isFedByNodes?: boolean;
 }
 
-interface Inherited extends Committed {
-  /** It was removed before it could be copied. */
-  readonly isAbsent?: boolean;
+/** How a region has received its topics. */
+interface Arrival {
+  readonly recoveryMs: number;
+  readonly isRestore?: boolean | undefined;
 }
 
 interface Prefix {
-  readonly records: readonly Inherited[];
+  readonly records: readonly Committed[];
   /** The first offset at which the clusters may differ. */
   readonly fork: number;
 }
 
 interface ReadPartition {
   readonly records: ReadonlyMap<number, { readonly key: string | undefined; readonly value: string }>;
+  readonly earliest: number;
   readonly tail: number;
 }
 
 export class Lineage {
+  /** The steps that the source erased during the backup of the last move. A backup never delays erasing. */
+  erasedSteps: Committed[] = [];
   readonly #world: World;
   readonly #prefixes = new Map<string, readonly Prefix[]>();
   #region: Region;
@@ -64,8 +71,9 @@ export class Lineage {
   async moveTo(
     region: Region,
     topics: readonly TopicRules[],
-    recoveryMs: number,
+    arrival: Arrival,
   ): Promise<ReadonlyMap<string, readonly Committed[]>> {
+    this.erasedSteps = [];
     const lost = new Map<string, readonly Committed[]>();
     for (const topic of topics) {
       const { name } = topic;
@@ -73,7 +81,10 @@ export class Lineage {
       const sources = this.partitionsOf(name);
       if (copies.length > sources.length)
         this.#world.anomalies.add('other-settings', `${name} has ${copies.length} partitions, not ${sources.length}`);
-      const prefixes = sources.map((source, at) => this.#compare(topic, source, copies[at], recoveryMs));
+      const logs = region.partitionsOf(name);
+      const prefixes = sources.map((source, at) =>
+        this.#compare(topic, source, copies[at], logs[at] ?? EMPTY, arrival),
+      );
       this.#prefixes.set(name, prefixes);
       lost.set(
         name,
@@ -84,9 +95,15 @@ export class Lineage {
     return lost;
   }
 
-  #compare(topic: TopicRules, source: CommittedPartition, copy: ReadPartition | undefined, recoveryMs: number): Prefix {
-    const { anomalies } = this.#world;
-    const { records: copied, tail } = copy ?? { ...EMPTY, records: new Map() };
+  #compare(
+    topic: TopicRules,
+    source: CommittedPartition,
+    copy: ReadPartition | undefined,
+    log: CommittedPartition,
+    { recoveryMs, isRestore }: Arrival,
+  ): Prefix {
+    const { anomalies, plan } = this.#world;
+    const { records: copied, earliest, tail } = copy ?? { ...EMPTY, records: new Map() };
     const originals = new Map(source.records.map((record) => [record.offset, record]));
     const [foreign] =
       [...copied].find(([offset, { key, value }]) => {
@@ -98,28 +115,45 @@ export class Lineage {
       anomalies.add('foreign-record', `${topic.name} has ${shown} at offset ${foreign}, and its source never had`);
     }
     const fork = topic.isFedByNodes === true ? (foreign ?? tail) : tail;
-    const records: Inherited[] = [];
+    const records: Committed[] = [];
+    const logged = new Set(log.records.map(({ offset }) => offset));
+    const mayLoseSteps = isRestore === true && topic.hasSteps === true && plan.has('streams');
     for (const record of source.records) {
-      const place = `${topic.name}/${record.partition}@${record.offset}`;
-      if (record.offset >= fork) {
-        const earlyMs = recoveryMs - record.atMs;
+      const { partition, offset, atMs } = record;
+      const place = `${topic.name}/${partition}@${offset}`;
+      const earlyMs = record.isAbsent === true ? 0 : recoveryMs - atMs;
+      // Readers see no markers.
+      const isAbsent = !(record.mark === MARKS.none ? copied : logged).has(offset);
+      if (offset < fork) records.push({ ...record, isAbsent });
+      if (offset < fork && !isAbsent) continue;
+      const removers = removersOf(topic, source, record);
+      const isReplaced = removers.some((each) => each.offset < fork && (logged.has(each.offset) || each.value === ''));
+      if (mayLoseSteps && removers.length > 0 && !isReplaced) {
+        if (earlyMs > 0) this.erasedSteps.push(record);
+      } else if (offset >= fork) {
         if (earlyMs > 0) anomalies.add('lost-write', `${place} is lost, ${earlyMs} ms before the recovery point`);
-        continue;
+      } else if (!isReplaced && !mayBeAbsent(topic, source, record, earliest)) {
+        if (removers.length === 0) anomalies.add('hole', `${place} is missing below the tail`);
+        else if (earlyMs > 0) anomalies.add('lost-write', `${place} is missing, and so is what has replaced it`);
       }
-      const isAbsent = !copied.has(record.offset);
-      if (isAbsent && !mayBeAbsent(topic, source, record)) anomalies.add('hole', `${place} is missing below the tail`);
-      records.push({ ...record, isAbsent });
     }
+    const undone = source.trims.find(({ before, atMs }) => atMs < recoveryMs && before > earliest);
+    if (undone !== undefined)
+      anomalies.add('undone-trim', `${topic.name} begins at ${earliest}, not at ${undone.before}`);
     return { records, fork };
   }
 }
 
-/** Whether the source may have removed the record, or does not show it to readers. */
-function mayBeAbsent({ isCompacted }: TopicRules, source: CommittedPartition, record: Inherited): boolean {
-  if (record.isAbsent === true || record.offset < source.earliest || record.mark !== MARKS.none) return true;
+/** The later records because of which the source may have removed one. */
+function removersOf({ isCompacted }: TopicRules, source: CommittedPartition, record: Committed): readonly Committed[] {
   const later = source.records.filter(({ key, offset }) => key === record.key && offset > record.offset);
-  if (isCompacted === true) return later.length > 0 || record.value === '';
-  return later.some(({ mark }) => REMOVING.includes(mark));
+  return isCompacted === true ? later : later.filter(({ mark }) => REMOVING.includes(mark));
+}
+
+/** Whether a record may be gone although no later one replaces it. @param earliest The first offset of the copy. */
+function mayBeAbsent(topic: TopicRules, source: CommittedPartition, record: Committed, earliest: number): boolean {
+  if (record.isAbsent === true || record.offset < source.earliest || record.mark !== MARKS.none) return true;
+  return topic.isCompacted === true ? record.value === '' : topic.removesSettled === true && record.offset < earliest;
 }
 
 async function readTopic({ sdk }: SimClient, name: string): Promise<readonly ReadPartition[]> {
@@ -133,7 +167,7 @@ async function readTopic({ sdk }: SimClient, name: string): Promise<readonly Rea
       for (const { offset: at, key, value } of page.records) if (at < tail) records.set(at, { key, value });
       offset = page.nextOffset;
     }
-    partitions.push({ records, tail });
+    partitions.push({ records, earliest, tail });
   }
   return partitions;
 }

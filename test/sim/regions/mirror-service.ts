@@ -11,6 +11,7 @@ import { SESSION_MS } from '../groups/members.ts';
 import { none } from '../queues/settling.ts';
 import { MIRROR_FAULTS } from './plan.ts';
 import type { Region } from './region.ts';
+import { overSlowLink } from './slow-link.ts';
 import type { Stranded } from './stranded.ts';
 import type { World } from './world.ts';
 
@@ -64,9 +65,16 @@ export class MirrorService {
     await world.settle(() => {
       if (this.decide()) sinceMs = world.nowMs;
       if (this.#recoveryMs >= sinceMs) return undefined;
-      const rows = this.#lastRows.filter((row) => !(recoveryOf(row, world.nowMs) >= sinceMs));
+      const rows = this.#lastRows.filter((row) => !(recoveryOf(row) >= sinceMs));
       return `the mirror is behind: ${JSON.stringify(rows)}; its last line: ${this.#lastLine}`;
     });
+  }
+
+  /** Waits until the status says that a topic is not protected. */
+  async showsProblem(name: string): Promise<void> {
+    const isShown = (): boolean =>
+      this.#lastRows.some(({ topic, problem }) => topic === name && problem?.includes('promoted'));
+    await this.#parts.world.settle(() => (isShown() ? undefined : `the status hides that ${name} is promoted`));
   }
 
   /** The time until which the status has promised everything. */
@@ -98,7 +106,7 @@ export class MirrorService {
     const parts = {
       env: it.process.env,
       intervals: this.intervals,
-      source: it.connect(source.cluster),
+      source: overSlowLink(world, it, it.connect(source.cluster)),
       target: it.sdk,
       sourceName: source.name,
       topics: ['*'],
@@ -140,9 +148,12 @@ export class MirrorService {
     const rows = await readStatus(parts).catch(none);
     if (rows === undefined) return;
     this.#lastRows = rows;
-    for (const row of rows) this.#checkLag(row, askedMs);
+    for (const row of rows) {
+      this.#checkLag(row, askedMs);
+      this.#checkKeys(row);
+    }
     if (!topics.every((name) => rows.some(({ topic }) => topic === name))) return;
-    this.#recoveryMs = Math.max(this.#recoveryMs, Math.min(...rows.map((row) => recoveryOf(row, askedMs))));
+    this.#recoveryMs = Math.max(this.#recoveryMs, Math.min(...rows.map(recoveryOf)));
   }
 
   #checkLag({ topic, partition, copied, lagSeconds }: StatusRow, askedMs: number): void {
@@ -153,6 +164,21 @@ export class MirrorService {
     if (first === undefined || first.atMs >= askedMs - lagSeconds * 1_000) return;
     const what = `${topic}/${partition} is shown ${lagSeconds} s behind`;
     world.anomalies.add('stale-status', `${what}, and lacks offset ${first.offset} of ${askedMs - first.atMs} ms ago`);
+  }
+
+  /** A promotion at this moment must find every key of a compacted topic in its promised version, or in a later one. */
+  #checkKeys({ topic, partition, syncedAtMs, copied }: StatusRow): void {
+    const { world, source, target } = this.#parts;
+    if (partition === undefined || syncedAtMs === undefined || source.topic(topic)?.compaction === undefined) return;
+    const { records } = source.partitionsOf(topic)[partition]!;
+    const copy = target.partitionsOf(topic)[partition];
+    // The copy may have been deleted since the status was read.
+    if (copy === undefined || copied === undefined || copy.tail < copied) return;
+    const latest = new Map(copy.records.map(({ key, offset }) => [key, offset]));
+    for (const { key, offset, value } of records) if (value === '' && offset < copy.tail) latest.set(key, copy.tail);
+    const lost = records.find(({ key, offset, atMs }) => atMs < syncedAtMs && (latest.get(key) ?? -1) < offset);
+    if (lost !== undefined)
+      world.anomalies.add('lost-key', `the status promises ${lost.key} at ${topic}@${lost.offset}`);
   }
 
   async #disturb(): Promise<void> {
@@ -187,8 +213,6 @@ export class MirrorService {
   }
 }
 
-/** The time until which a row promises both the records and the state of its topic. */
-function recoveryOf({ lagSeconds, stateAtMs }: StatusRow, askedMs: number): number {
-  if (lagSeconds === undefined || stateAtMs === undefined) return Number.NEGATIVE_INFINITY;
-  return Math.min(askedMs - lagSeconds * 1_000, stateAtMs);
+function recoveryOf({ recoveryPointMs }: StatusRow): number {
+  return recoveryPointMs ?? Number.NEGATIVE_INFINITY;
 }

@@ -20,6 +20,7 @@ import { Lineage, type TopicRules } from './lineage.ts';
 import { MemoryFiles } from './memory-files.ts';
 import { MirrorService } from './mirror-service.ts';
 import type { Region } from './region.ts';
+import { overSlowLink } from './slow-link.ts';
 import { Stranded } from './stranded.ts';
 import type { World } from './world.ts';
 
@@ -28,9 +29,11 @@ const MISFIT_PARTITIONS = 5;
 const BACKUP = 'backup.logdrive';
 /** About how long a command runs, and so the time within which it is killed. */
 const COMMAND_MS = 400;
+/** About how long compaction needs to overtake a slow mirror. */
+const OVERTAKING_MS = 4_000;
 const SWITCH_TIMEOUT_MS = 5_000;
 
-type Recovery = Pick<Fork, 'attempts' | 'isDemoted' | 'warnings'> & { readonly recoveryMs: number };
+type Recovery = Pick<Fork, 'attempts' | 'isDemoted' | 'isRestore' | 'warnings'> & { readonly recoveryMs: number };
 
 export class Operator {
   readonly #world: World;
@@ -124,9 +127,9 @@ export class Operator {
   }
 
   /** Lets the applications work under faults for a random time. */
-  async #work(): Promise<void> {
+  async #work(leastMs = 0): Promise<void> {
     const world = this.#world;
-    const forMs = world.random.below(world.plan.chaosMs);
+    const forMs = leastMs + world.random.below(world.plan.chaosMs);
     world.allowFaults(forMs + COMMAND_MS);
     await world.sleep(forMs);
   }
@@ -159,7 +162,8 @@ export class Operator {
     const save = async (it: SimClient): Promise<void> => {
       const resume = await files.exists(`${BACKUP}.partial`);
       try {
-        await saveBackup({ ...partsOf(it), env: it.process.env, topics: [], resume, withoutMajority: false });
+        const client = overSlowLink(world, it, it.sdk);
+        await saveBackup({ ...partsOf(it), client, env: it.process.env, topics: [], resume, withoutMajority: false });
       } catch (error) {
         // The partial file has no usable plan, and the operator follows the advice of the message.
         if (!resume || !String(error).includes('start the backup again')) throw error;
@@ -167,6 +171,7 @@ export class Operator {
         await save(it);
       }
     };
+    if (world.plan.has('slow-link')) world.allowFaults(world.plan.chaosMs);
     await world.command(this.#active, 'save', save, COMMAND_MS);
     await this.#work();
     await this.#loseActive();
@@ -175,7 +180,7 @@ export class Operator {
       await restoreBackup({ ...partsOf(it), topics: [] });
     };
     await world.command(this.#standby, 'restore', restore, 2 * COMMAND_MS);
-    return { recoveryMs, attempts: 1, warnings };
+    return { recoveryMs, attempts: 1, isRestore: true, warnings };
   }
 
   async #promote(): Promise<Recovery> {
@@ -235,20 +240,23 @@ export class Operator {
     this.#mirror = mirror;
     world.allowFaults(world.plan.chaosMs / 2);
     await mirror.catchUp();
-    if (world.plan.has('drill')) await this.#drill();
+    if (world.plan.has('drill')) await this.#drill(mirror);
     if (world.plan.has('drill') || world.random.chance(0.5)) {
       await this.#work();
       await mirror.catchUp();
     }
-    await this.#work();
+    await this.#work(world.plan.has('slow-link') && world.plan.has('compaction') ? OVERTAKING_MS : 0);
     return mirror;
   }
 
-  async #drill(): Promise<void> {
+  async #drill(mirror: MirrorService): Promise<void> {
+    const related = this.#topics.map(({ name }) => name).filter((name) => /\.(steps|dead)$/.test(name));
+    const topic = this.#world.random.pick([DRILL_TOPIC, ...related]);
     await this.#world.command(this.#standby, 'drill', async (it) => {
-      await promote({ env: it.process.env, target: it.sdk, topics: [DRILL_TOPIC], warn: (line) => this.#say(line) });
+      await promote({ env: it.process.env, target: it.sdk, topics: [topic], warn: (line) => this.#say(line) });
     });
-    await this.#deleteInStandby(DRILL_TOPIC);
+    await mirror.showsProblem(topic);
+    await this.#deleteInStandby(topic);
     this.#world.count('drill');
   }
 
@@ -274,12 +282,14 @@ export class Operator {
     const world = this.#world;
     this.#say(`the recovery point is ${world.nowMs - recoveryMs} ms ago`);
     if (!world.plan.has('old-mirror')) this.#stopMirror();
-    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs);
+    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, { recoveryMs, ...recovery });
     [this.#active, this.#standby] = [this.#standby, this.#active];
     this.#stranded = new Stranded();
     for (const [topic, records] of lost) {
       const partitions = this.#standby.partitionsOf(topic);
-      for (const record of records)
+      // Retention removes settled records when their region returns, and they need no flag then.
+      const mayExpire = this.#topics.some(({ name, removesSettled }) => name === topic && removesSettled);
+      for (const record of mayExpire ? [] : records)
         if (record.offset >= partitions[record.partition]!.earliest) this.#stranded.addRecord(topic, record);
       if (records.length > 0) world.count('records lost');
     }
@@ -308,7 +318,7 @@ export class Operator {
     await this.#start(this.#active);
     for (const application of this.#applications.values()) await world.settle(() => application.remaining?.());
     await this.#deployment!.stop();
-    await this.#lineage.moveTo(this.#active, this.#topics, world.nowMs);
+    await this.#lineage.moveTo(this.#active, this.#topics, { recoveryMs: world.nowMs });
     for (const application of this.#applications.values()) application.checkAtEnd?.();
   }
 

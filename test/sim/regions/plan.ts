@@ -18,13 +18,23 @@ export const MIRROR_FAULTS = ['mirror-kill', 'mirror-outage', 'mirror-pause', 'm
 /**
  * - `same-setup`: the setup script also runs in the second cluster.
  * - `other-setup`: the second cluster has one of the topics with other settings.
- * - `drill`: a small topic is promoted and then deleted while the mirror runs.
+ * - `drill`: a small topic, or one with steps or dead letters, is promoted and then deleted while the mirror runs.
  * - `interrupt`: backups, restores, promotions and switches are killed and repeated.
+ * - `slow-link`: backups and mirrors read records slowly.
  * - `old-mirror`: the mirror goes on after a promotion, and its source returns.
  * - `forgotten`: a producer of reminders keeps writing to the source during a switch, and after it.
  * - `steady`: reminders keep coming due during switches and failbacks.
  */
-const HABITS = ['same-setup', 'other-setup', 'drill', 'interrupt', 'old-mirror', 'forgotten', 'steady'] as const;
+const HABITS = [
+  'same-setup',
+  'other-setup',
+  'drill',
+  'interrupt',
+  'old-mirror',
+  'slow-link',
+  'forgotten',
+  'steady',
+] as const;
 
 /** Recovery points are times, and workers measure their leases, so no fault changes a clock. */
 const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter(({ name }) => !name.startsWith('clock'));

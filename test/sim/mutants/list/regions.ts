@@ -78,6 +78,36 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     regions: ['compaction', 'mirror-outage'],
   },
   {
+    id: 'gap-passed-early',
+    mistake: 'The recovery point passes a compaction gap before the newer records of its keys are copied.',
+    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'this.#noteGap(read.tail);', to: '' }],
+    regions: ['promote', 'compaction', 'slow-link'],
+  },
+  {
+    id: 'steps-deleted-early',
+    mistake: 'A mirror copies the deletion of steps before the completion of their job.',
+    edits: [{ file: 'bin/mirror/topic-copy.ts', from: 'followed.releasedDeletions = 0', to: 'void 0' }],
+    regions: ['promote', 'steps'],
+  },
+  {
+    id: 'retention-not-held',
+    mistake: 'Retention removes completed jobs before a backup has saved them.',
+    edits: [{ file: 'bin/backup/plan.ts', from: 'await hold.acquire(before.map(settingsOf));', to: '' }],
+    regions: ['restore', 'settled', 'slow-link'],
+  },
+  {
+    id: 'drilled-topic-hidden',
+    mistake: 'The status omits a topic that a drill has left promoted.',
+    edits: [
+      {
+        file: 'bin/mirror/topic-copy.ts',
+        from: 'this.#isRefused = true',
+        to: "this.#isRefused = !error.message.includes('promoted')",
+      },
+    ],
+    regions: ['promote', 'drill'],
+  },
+  {
     id: 'job-ids-from-topic-id',
     mistake: 'Job ids come from the local topic id, so they change with the cluster.',
     edits: [

@@ -6,6 +6,7 @@ import { Mails } from './mails.ts';
 import { namedJobs } from './named-jobs.ts';
 import { Reminders } from './reminders.ts';
 import { Reports } from './reports.ts';
+import { Sales } from './sales.ts';
 import { Shop } from './shop.ts';
 
 /** All applications, by their kind for `--with` and `--without`. */
@@ -18,4 +19,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   streams: (context) => new Chats(context),
   compaction: (context) => new Accounts(context),
   'named-jobs': namedJobs,
+  settled: (context) => new Sales(context),
 };

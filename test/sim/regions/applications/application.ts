@@ -23,6 +23,7 @@ export interface Fork {
   readonly attempts: number;
   /** The source was demoted before the last round, so nothing may be repeated. */
   readonly isDemoted?: boolean;
+  readonly isRestore?: boolean;
   readonly warnings: readonly string[];
   readonly stranded: Stranded;
   /** The records that did not reach the new region. */

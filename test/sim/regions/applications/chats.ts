@@ -4,7 +4,7 @@ import { MARKS } from '../../../../src/partition/streams/index-range.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { listOf, none } from '../../queues/settling.ts';
 import type { TopicRules } from '../lineage.ts';
-import { type Application, type ApplicationContext, type Fork, repeat } from './application.ts';
+import { type Application, type ApplicationContext, repeat } from './application.ts';
 
 const TOPIC = 'chats';
 const PARTITIONS = 2;
@@ -13,8 +13,6 @@ const NAMES = ['a', 'b', 'c', 'd', 'e'];
 export class Chats implements Application {
   readonly topics: readonly TopicRules[] = [{ name: TOPIC }];
   readonly #context: ApplicationContext;
-  /** The streams whose last deletion was lost. The records that it had hidden may or may not be in the copy. */
-  readonly #uncertain = new Set<string | undefined>();
   #made = 0;
 
   constructor(context: ApplicationContext) {
@@ -39,18 +37,14 @@ export class Chats implements Application {
     });
   }
 
-  moved({ lost }: Fork): void {
-    for (const { key, mark } of lost(TOPIC)) if (mark === MARKS.delete) this.#uncertain.add(key);
-  }
-
   /** Each stream has the records since its last deletion. */
   async check({ sdk }: SimClient): Promise<void> {
     const { world, lineage } = this.#context;
-    const records = lineage
-      .partitionsOf(TOPIC)
-      .flatMap(({ records: all, earliest }) => all.filter(({ offset }) => offset >= earliest));
-    for (const name of NAMES.filter((each) => !this.#uncertain.has(each))) {
-      const own = records.filter(({ key }) => key === name);
+    const starts = lineage.partitionsOf(TOPIC).map(({ earliest }) => earliest);
+    const records = lineage.recordsOf(TOPIC).filter(({ partition, offset }) => offset >= starts[partition]!);
+    for (const name of NAMES) {
+      // The lineage has checked the records that are absent.
+      const own = records.filter(({ key, isAbsent }) => key === name && isAbsent !== true);
       const current = own.slice(own.findLastIndex(({ mark }) => mark === MARKS.delete) + 1);
       const expected = current.filter(({ mark }) => mark === MARKS.none).map(({ value }) => value);
       const read = await listOf(sdk.topic(TOPIC, utf8).stream(name).read({ follow: false }));

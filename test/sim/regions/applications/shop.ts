@@ -23,7 +23,7 @@ const STEPS_TOPIC = stepsTopicOf(TOPIC);
 const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 10_000, backoffMs: [10, 100], deadLetters: false } as const;
 
 export class Shop implements Application {
-  readonly topics: readonly TopicRules[] = [{ name: TOPIC }, { name: STEPS_TOPIC }];
+  readonly topics: readonly TopicRules[] = [{ name: TOPIC }, { name: STEPS_TOPIC, hasSteps: true }];
   readonly #context: ApplicationContext;
   readonly #oracle: MovingStepOracle;
   readonly #parts: readonly Part[];
@@ -54,11 +54,13 @@ export class Shop implements Application {
   }
 
   moved({ lost }: Fork): void {
-    this.#oracle.moved(new Set(lost(TOPIC).map(({ value }) => nameOf(value))));
+    const { erasedSteps } = this.#context.lineage;
+    const erased = new Set(erasedSteps.map(({ key }) => key!.split('/')[1]!));
+    this.#oracle.moved(new Set(lost(TOPIC).map(({ value }) => nameOf(value))), erased);
     this.#answered = new Set();
-    for (const { key, mark } of this.#context.lineage.recordsOf(STEPS_TOPIC)) {
+    for (const { key, mark, isAbsent } of this.#context.lineage.recordsOf(STEPS_TOPIC)) {
       if (mark === MARKS.delete) this.#answered.delete(key!);
-      else this.#answered.add(key!);
+      else if (isAbsent !== true) this.#answered.add(key!);
     }
   }
 
@@ -143,13 +145,13 @@ class MovingStepOracle extends StepOracle {
     super.answered(story, name, answer);
   }
 
-  moved(lost: ReadonlySet<string>): void {
+  /** @param erased The ids of the jobs whose steps were erased before a backup had saved them. */
+  moved(lost: ReadonlySet<string>, erased: ReadonlySet<string>): void {
     for (const story of this.#stories) {
       const { name } = story.order;
       story.attempts.length = 0;
       story.isFinished = lost.has(name) || this.#context.jobs.hasEnded(name);
-      if (story.isFinished || !this.done.has(name)) continue;
-      // The job was done after the recovery point. It may come again, and the deletion of its steps may be copied.
+      if (story.isFinished || !erased.has(story.id)) continue;
       for (const step of story.steps.values()) delete step.stored;
       for (const question of story.questions.values()) delete question.first;
     }
