@@ -24,8 +24,8 @@ export function transferTo(state: RaftState, peer: NodeId): boolean {
 }
 
 /**
- * Whether voters are being added to a group that commits nothing without this node. On a full disk its seal may take any
- * time, during which a successor could not commit its first entry, and so could confirm no read.
+ * Whether voters are being added to a group that commits nothing without this node. On a full disk its seal may take
+ * any time, during which a successor could not commit its first entry, and so could confirm no read.
  */
 function holdsUpGrowth({ memberships: { effective } }: RaftState): boolean {
   return isGrowing(effective) && effective.votersOutgoing.length <= 2;

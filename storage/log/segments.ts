@@ -301,7 +301,7 @@ export class Segments {
   }
 
   /**
-   * Replaces the deleted file of a sealed segment by one without entries, as recovery does, so that they count as damage.
+   * Replaces the deleted file of a sealed segment by one without entries, as recovery does. They count as damage.
    * @throws StorageError IO for the active segment, whose writes no longer reach any file.
    */
   async recreate(segment: StoredSegment): Promise<void> {

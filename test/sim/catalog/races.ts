@@ -1,7 +1,6 @@
 /** Races between a change of the catalog and one node that misses it. Their windows are too short for random faults. */
 import type { BrokerApi } from '../../../src/api/index.ts';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
-import { partitionOfKey } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import type { NodeCalls } from './node-calls.ts';
 import { appendTo, type Scenario, type Stage } from './scenarios.ts';
@@ -84,36 +83,13 @@ async function delayIsolated(race: Race): Promise<void> {
   const deleted = await calls.on(leader, (api) => api.run('deleteTopic', { topic }));
   await it.sleep(500 + random.below(500));
   const stored = calls.on(late, delay);
-  await it.sleep(random.below(1_200));
+  await it.sleep(1_000 + random.below(250));
   reconnect();
   if ((await stored) && deleted && !it.world.isHealed)
     anomalies.add('deleted-target', `${late} acknowledged a record for ${topic}`);
 }
 
-/** The only replica of a partition is on a node that has missed an added partition and the switch to streams. */
-async function appendToStale({ it, calls, leader, topic, anomalies }: Race): Promise<void> {
-  const { network } = it.world.cluster;
-  // Raises the feature level while all nodes are current.
-  await calls.on(leader, (api) => api.run('createTopic', { name: `${topic}-first`, streams: true }));
-  const created = await calls.on(leader, (api) => api.run('createTopic', { name: topic, partitions: 2, replicas: 1 }));
-  const placed = created?.partitions.find(({ replicas }) => replicas[0] !== leader);
-  if (placed === undefined || it.world.isHealed) return;
-  network.staleNode = placed.replicas[0];
-  const grown = await calls.on(leader, (api) => api.run('setPartitions', { topic, partitions: 3 }));
-  const switched = grown && (await calls.on(leader, (api) => api.run('enableStreams', { topic })));
-  // A restart ends the key check that the switch has begun on this replica.
-  if (!it.world.isHealed) it.world.cluster.restart(placed.replicas[0]!, 'kill', 10);
-  await it.sleep(500);
-  const append = async (key: string): Promise<void> => {
-    const appended = await calls.on(leader, (api) => api.append(appendTo(topic, placed.partition, key)));
-    if (switched && appended && partitionOfKey(Buffer.from(key), 3) !== placed.partition)
-      anomalies.add('misplaced-record', `${topic}/${placed.partition} has streams, and accepted ${key}`);
-  };
-  await Promise.all(Array.from({ length: 10 }, (_, at) => append(`k${at}`)));
-  network.staleNode = undefined;
-}
-
-const RACES = [changeRecreated, askRestarted, delayIsolated, appendToStale];
+const RACES = [changeRecreated, askRestarted, delayIsolated];
 
 export const runRaces: Scenario = async (_, stage) => ({
   async run(it, calls) {

@@ -38,7 +38,7 @@ export const TORN_FOLLOWER: Fault = {
     if (nodeIds.length < 3 || !cluster.restart(torn.id, 'power', downMs)) return false;
     tear(torn, activeSegments(torn, harm.groups()));
     cluster.restart(random.pick(nodeIds.filter((id) => id !== torn.id)), 'kill', downMs + 700);
-    later(random.below(100), () => {
+    later(random.below(10), () => {
       for (const { process, partitions } of cluster.running()) {
         process?.in(0, 'client', () => {
           for (const partition of partitions.values()) if (!partition.isClosed) partition.transferTo(torn.id);

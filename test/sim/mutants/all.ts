@@ -2,7 +2,7 @@
 import { ATTEMPT_MUTANTS } from './list/attempts.ts';
 import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts';
 import { BROKER_MUTANTS } from './list/broker.ts';
-import { CATALOG_MUTANTS } from './list/catalog.ts';
+import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
@@ -31,6 +31,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_BALANCING_MUTANTS,
 
   ...TESTED_GROUP_MUTANTS,
+  ...TESTED_CATALOG_MUTANTS,
   ...TESTED_LOG_END_MUTANTS,
   ...TESTED_LATER_MUTANTS,
   ...TESTED_NAME_MUTANTS,

@@ -1,5 +1,5 @@
 /** Mistakes that let a node decide with a stale catalog, or keep it from the current one. */
-import type { Edit, Mutant } from '../mutant.ts';
+import type { Edit, Mutant, TestedMutant } from '../mutant.ts';
 
 const LAG = 'src/node/catalog-lag.ts';
 const PEERS = 'src/node/catalog-peers.ts';
@@ -56,9 +56,13 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
     mistake: 'A node that was cut off acknowledges a delayed record for a deleted topic.',
     edits: [{ file: 'src/features/later/deleted-targets.ts', from: 'host.catalog.isDeleted(target)', to: 'false' }],
   },
+];
+
+export const TESTED_CATALOG_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'stale-leader-places-keys',
     mistake: 'A leader checks the keys of a forwarded append with its own, older number of partitions.',
     edits: [{ file: 'src/broker/produce.ts', from: 'catalogIndex > lag.appliedIndex ?', to: 'false ?' }],
+    test: 'test/broker/stale-catalog.test.ts',
   },
 ];
