@@ -7,6 +7,7 @@ import { COMPACTION_MUTANTS } from './list/compaction.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
+import { HISTORY_MUTANTS } from './list/history.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { LEVEL_MUTANTS } from './list/levels.ts';
@@ -61,5 +62,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...NAME_MUTANTS,
   ...ATTEMPT_MUTANTS,
   ...WAIT_MUTANTS,
+  ...HISTORY_MUTANTS,
   ...REGION_MUTANTS,
 ];

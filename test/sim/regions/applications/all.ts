@@ -4,6 +4,7 @@ import { Billing } from './billing.ts';
 import { Chats } from './chats.ts';
 import { Mails } from './mails.ts';
 import { namedJobs } from './named-jobs.ts';
+import { Refunds } from './refunds.ts';
 import { Reminders } from './reminders.ts';
 import { Reports } from './reports.ts';
 import { Sales } from './sales.ts';
@@ -20,4 +21,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   compaction: (context) => new Accounts(context),
   'named-jobs': namedJobs,
   settled: (context) => new Sales(context),
+  'job-history': (context) => new Refunds(context),
 };

@@ -1,0 +1,64 @@
+/** Mistakes in the outcomes, results and history of jobs. */
+import type { Mutant } from '../mutant.ts';
+
+export const HISTORY_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'dropped-job-completed',
+    mistake: 'A dropped job reads as completed.',
+    edits: [{ file: 'src/features/queues/machine/queue.ts', from: 'this.#noteDropped(jobs, nowMs);', to: '' }],
+  },
+  {
+    id: 'trimmed-job-completed',
+    mistake: 'A trimmed job reads as completed.',
+    edits: [
+      {
+        file: 'src/features/queues/machine/queue.ts',
+        from: 'if (this.outcomes.isTracked) this.#noteTrimmed(logStart);',
+        to: '',
+      },
+    ],
+  },
+  {
+    id: 'history-recorded-early',
+    mistake: 'A pending row is removed before its history is written.',
+    edits: [
+      {
+        file: 'src/features/queues/leader/history-writer.ts',
+        from: 'await appendToStreams(',
+        to: "await this.#log.propose({ kind: 'recorded', queue, before }); await appendToStreams(",
+      },
+    ],
+  },
+  {
+    id: 'history-removes-later-rows',
+    mistake: 'A write of history also removes the rows that were added meanwhile.',
+    edits: [
+      {
+        file: 'src/features/queues/machine/outcomes.ts',
+        from: 'splice(0, Math.max(0, before - this.#recorded))',
+        to: 'splice(0)',
+      },
+    ],
+  },
+  {
+    id: 'history-without-steps',
+    mistake: 'A worker deletes the steps of a job that has a history.',
+    edits: [{ file: 'src/client/queue/steps.ts', from: 'if (hasHistory()) return;', to: '' }],
+  },
+  {
+    id: 'drops-not-exported',
+    mistake: 'A backup or mirror does not carry which jobs were dropped.',
+    edits: [
+      { file: 'src/features/queues/leader/job-export.ts', from: '...(dropped.length > 0 && { dropped }),', to: '' },
+    ],
+    regions: ['job-history'],
+  },
+  {
+    id: 'pending-history-not-exported',
+    mistake: 'An export neither waits for pending history nor carries it.',
+    edits: [
+      { file: 'src/features/queues/leader/job-export.ts', from: '...(finished.length > 0 && { finished }),', to: '' },
+    ],
+    regions: ['job-history'],
+  },
+];
