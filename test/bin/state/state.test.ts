@@ -69,6 +69,15 @@ function refuse({ admin }: Client, operation: string, code: ErrorCode): void {
 }
 
 describe('a queue', () => {
+  test('ends the wait for a result while its topic is a mirror', async () => {
+    await using scene = await Scene.start();
+    await createJobs(scene.source, ['a']);
+    await copy(scene, 'orders');
+    await importAt('prepare', scene, await exported(scene.source));
+    const [waiting] = await listOf(scene.source.admin.listJobs('orders', 'mails'));
+    await expect(scene.target.topic('orders').queue('mails').result(waiting!.job)).rejects.toThrow('is a mirror');
+  });
+
   test('keeps its dropped jobs, and the results that its steps topic has not accepted', async () => {
     await using scene = await Scene.start();
     const { source, target } = scene;

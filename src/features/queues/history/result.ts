@@ -1,5 +1,6 @@
 /** The operation `jobResult`, on any node: a long poll on the leader of the job's partition. */
 import { REQUEST_MS } from '../../../broker/leader-requests.ts';
+import { expectWriter } from '../../../broker/mirrored-topic.ts';
 import { expectTopicId } from '../../../broker/topics.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import { type FieldsOf, type JobStatus, LogError, WAIT_MS_MAX } from '../../../protocol/index.ts';
@@ -55,6 +56,8 @@ export async function jobResult(
     if (job === undefined) {
       throw new LogError('NOT_FOUND', `Queue "${queue}" has no job ${id}.`, { details: { topic: topic.name } });
     }
+    // Jobs do not run in a mirror or a demoted topic, so the wait would never end.
+    if (waitMs > 0 && !endsWait(job, undefined)) expectWriter(place.topic);
     const mayBeReplaced = name !== undefined && job.state !== 'completed' && endsWait(job, undefined);
     const successor = mayBeReplaced ? await findJobNamed(context, topic, name) : undefined;
     if (successor !== undefined && successor !== id) id = successor;
