@@ -90,7 +90,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     id: 'trim-before-dead-letter',
     mistake: 'A mirror follows a trim before it has copied the dead letters of the trimmed jobs.',
     test: 'test/bin/mirror/trims.test.ts',
-    edits: [{ file: 'bin/mirror/topic-rounds.ts', from: 'return this.#holdsTrims;', to: 'return false;' }],
+    edits: [{ file: 'bin/mirror/topic-rounds.ts', from: 'return this.#hasQueues;', to: 'return false;' }],
   },
   {
     // A seed would need a source that cannot list its dead jobs, and lose it while only the dead letters lag.
