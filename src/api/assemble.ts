@@ -201,7 +201,9 @@ export class Broker {
     const host = this.#host;
     this.#topicUsages = new TopicUsages(host);
     const usages = this.#topicUsages;
-    this.#routes = new Routes(nodeId, host, this.#leaders, peers, env.timers);
+    const isCurrentThroughPeer = (): boolean =>
+      this.#catalogPeers.indirectLeader !== undefined && this.#replicaCreation.isCurrent && this.#lag.isCurrent;
+    this.#routes = new Routes(nodeId, host, this.#leaders, peers, env.timers, isCurrentThroughPeer);
     const routes = this.#routes;
     const lag = new CatalogLag({
       env,

@@ -49,6 +49,10 @@ export class GuardedReader implements Reader {
     return this.#reader.isStranded;
   }
 
+  get isRefused(): boolean {
+    return refusalOf(this.#expectAllowed) !== undefined;
+  }
+
   stamp(): ReadStamp {
     return this.#reader.stamp();
   }

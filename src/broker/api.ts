@@ -157,6 +157,8 @@ export interface Reader {
   readonly restsAt: number | undefined;
   /** This replica receives no new records at the moment; another one may. */
   readonly isStranded: boolean;
+  /** The caller may no longer read, and next() rejects with the reason. */
+  readonly isRefused?: boolean;
   /** The stamp of the last result, or of the subscription's start before the first next(). */
   stamp(): ReadStamp;
   /**

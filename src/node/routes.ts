@@ -31,13 +31,28 @@ export class Routes {
   readonly #leaders: Leaders;
   readonly #peers: Peers;
   readonly #timers: Timers;
+  readonly #isCurrentThroughPeer: () => boolean;
 
-  constructor(nodeId: string, host: Host, leaders: Leaders, peers: Peers, timers: Timers) {
+  constructor(
+    nodeId: string,
+    host: Host,
+    leaders: Leaders,
+    peers: Peers,
+    timers: Timers,
+    isCurrentThroughPeer: () => boolean,
+  ) {
     this.#nodeId = nodeId;
     this.#host = host;
     this.#leaders = leaders;
     this.#peers = peers;
     this.#timers = timers;
+    this.#isCurrentThroughPeer = isCurrentThroughPeer;
+  }
+
+  /** Whether the catalog has caught up with its leader, directly or through a peer. */
+  get hasCaughtUp(): boolean {
+    const replica = this.#host.get(CATALOG_GROUP);
+    return replica !== undefined && (replica.status.hasCaughtUp || this.#isCurrentThroughPeer());
   }
 
   /** @throws LogError NO_LEADER before the catalog is available, or when this node has left the cluster. */
@@ -80,8 +95,7 @@ export class Routes {
   /** The error for a topic that does not exist, or that the caller may not know of. */
   unknownTopic(ref: TopicRef): LogError {
     // A catalog that is catching up, or was lost and is being replaced, lacks committed changes.
-    if (this.#host.get(CATALOG_GROUP)?.status.hasCaughtUp !== true)
-      return this.noLeader('This node is still loading the list of topics. Try again.');
+    if (!this.hasCaughtUp) return this.noLeader('This node is still loading the list of topics. Try again.');
     const what = 'name' in ref ? `There is no topic "${ref.name}".` : `The topic with id ${ref.id} was deleted.`;
     return new LogError('TOPIC_NOT_FOUND', what, 'name' in ref ? { details: { topic: ref.name } } : {});
   }

@@ -7,6 +7,7 @@ import { Host, LeadershipTransfer } from '../../src/node/index.ts';
 import { KEY_CHECK_MS } from '../../src/partition/index.ts';
 import { CommittedEntries } from '../../src/partition/replication/committed-entries.ts';
 import { crc32cPortable, encodeRecordBatch, type LogError, partitionOfKey } from '../../src/protocol/index.ts';
+import { Subscription } from '../../src/server/websocket/subscription.ts';
 import { append, failure, leaderOf, THREE, valuesOn } from './support/clients.ts';
 import { endLater, killAll } from './support/endings.ts';
 import { FaultyDisk } from './support/faulty-disk.ts';
@@ -122,6 +123,28 @@ describe("a node without a link to the catalog's leader", () => {
     expect(check()).toMatchObject({ isOk: false, detail: expect.stringContaining('has no leader') });
   });
 
+  test('reports a deleted topic as missing, so that its clients stop retrying', async () => {
+    const { cluster, head, stale, run, cut } = await scene();
+    await run('createTopic', { name: 'orders' });
+    cut(head);
+    await cluster.time.advance(2_000);
+    await run('deleteTopic', { topic: 'orders' });
+    await expect(run('describeTopic', { topic: 'orders' }, stale)).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+  });
+
+  test.each([false, true])('decides on callers without a token after a restart (users: %s)', async (hasUsers) => {
+    const { cluster, head, stale, run, cut } = await scene({ anonymous: 'until-users' });
+    await cluster.crash(stale);
+    cut(head);
+    if (hasUsers) await run('setUser', { user: 'root', admin: true });
+    await cluster.start(stale);
+    await cluster.time.advance(2_000);
+    const credential = { address: '10.0.0.1', protocol: 'http', isForwarded: true, token: undefined } as const;
+    const login = Promise.resolve(cluster.broker(stale).login(credential));
+    if (hasUsers) await expect(login).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
+    else expect((await login).caller.name).toBe('anonymous');
+  });
+
   test('gets a snapshot from a peer that has trimmed the missing entries', async () => {
     const { cluster, head, stale, third, run, cut } = await scene({ segmentBytes: 65_536 });
     const topic = 'x'.repeat(100);
@@ -136,6 +159,34 @@ describe("a node without a link to the catalog's leader", () => {
     await cluster.time.advance(500);
     expect(await run('describeTopic', { topic }, stale)).toMatchObject({ retention: { maxRecords } });
   });
+});
+
+test('a revoked permission ends a subscription without credit, which learns no later tail', async () => {
+  const { cluster, run, loginAsShop } = await scene();
+  await run('createTopic', { name: 'orders' });
+  const sent: object[] = [];
+  const host = {
+    broker: await loginAsShop(),
+    send: (_: number, message: object) => void sent.push(message),
+    canSend: () => true,
+    onReadBegun: vi.fn(),
+    onReadEnded: vi.fn(),
+    onRead: vi.fn(),
+    onEnded: vi.fn(),
+    toLogError: (error: unknown) => error as LogError,
+  };
+  const subscription = new Subscription(host, 1, 0, false);
+  void subscription.run({ ...ORDERS, start: { kind: 'earliest' }, level: 'any' });
+  await cluster.time.advance(200);
+  await run('setUser', { user: 'shop', append: ['orders'] });
+  await cluster.wait(append(cluster, 'orders', ['a']));
+  await cluster.time.advance(200);
+  subscription.onHeartbeat();
+  await cluster.time.advance(10);
+  expect(sent).toMatchObject([
+    { kind: 'position', tail: 0 },
+    { kind: 'end', failure: expect.anything() },
+  ]);
 });
 
 test('a node catches up from a peer while the catalog has no leader', async () => {

@@ -48,6 +48,7 @@ function bench(): Bench {
         every: () => ({ cancel: () => undefined }),
         soon: () => undefined,
       },
+      () => false,
     ),
   };
   return made;

@@ -3,7 +3,7 @@
  * catalog.
  */
 
-import { type AccessState, CATALOG_GROUP, type Catalog } from '../../machines/index.ts';
+import type { AccessState, Catalog } from '../../machines/index.ts';
 import type { BrokerOptions, NodeContext } from '../../node/index.ts';
 import { ALL_RIGHTS, LogError, type Rights, TOKEN_BYTES_MAX } from '../../protocol/index.ts';
 import { hasHadUsers } from './audit.ts';
@@ -13,7 +13,7 @@ import { type AccessSource, type Credential, type Holder, Principal } from './pr
 import { isToken } from './tokens.ts';
 import { UserTokens } from './user-tokens.ts';
 
-export interface AuthenticatorParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'lag'> {
+export interface AuthenticatorParts extends Pick<NodeContext, 'nodeId' | 'env' | 'host' | 'routes' | 'lag'> {
   readonly issuerTokens: IssuerTokens;
   readonly anonymous: NonNullable<BrokerOptions['anonymous']>;
   readonly ownerTokenHash: BrokerOptions['ownerTokenHash'];
@@ -194,9 +194,9 @@ export class Authenticator implements AccessSource {
 
   /** Whether the catalog has caught up. After a start, it may lack the latest commits. */
   #isCurrent(): boolean {
-    const { host } = this.#parts;
+    const { host, routes } = this.#parts;
     const { catalog } = host;
-    if (this.#current !== catalog && host.get(CATALOG_GROUP)?.status.hasCaughtUp === true) this.#current = catalog;
+    if (this.#current !== catalog && routes.hasCaughtUp) this.#current = catalog;
     return this.#current === catalog;
   }
 }

@@ -5,13 +5,7 @@
 import { runInChunks } from '../../base/chunks.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { CallServer } from '../../cluster/index.ts';
-import {
-  BALANCING_LEVEL,
-  CATALOG_GROUP,
-  type CatalogMember,
-  isGivingUp,
-  replicasWanted,
-} from '../../machines/index.ts';
+import { BALANCING_LEVEL, type CatalogMember, isGivingUp, replicasWanted } from '../../machines/index.ts';
 import {
   BALANCE_OPERATIONS,
   type BalancePlan,
@@ -61,12 +55,12 @@ export class Balancing implements Feature {
 
   /** A zone raises the feature level. A machine does not, because every node has one by default. */
   #describeNode(): void {
-    const { nodeId: id, options, host, topics, env } = this.#context;
+    const { nodeId: id, options, host, routes, topics, env } = this.#context;
     const { zone, machine } = options;
     const member = host.catalog.node(id);
     if (this.#isDescribing || member === undefined || (member.zone === zone && member.machine === machine)) return;
     if (zone === undefined && host.catalog.level < BALANCING_LEVEL) return;
-    if (host.get(CATALOG_GROUP)?.status.hasCaughtUp !== true) return;
+    if (!routes.hasCaughtUp) return;
     this.#isDescribing = true;
     topics
       .tryRaiseLevel(BALANCING_LEVEL)

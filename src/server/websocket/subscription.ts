@@ -109,6 +109,11 @@ export class Subscription {
       return;
     }
     if (reader === undefined) return;
+    // A subscription that waits for credit is in no read that could fail.
+    if (this.#wake !== undefined && reader.isRefused === true) {
+      this.wake();
+      return;
+    }
     const { restsAt, earliest, tail } = reader;
     if (this.#wake !== undefined && tail !== this.#sentTail) this.#sendPosition(reader);
     // An idle reader is updated rarely, as there may be thousands: when its position is in the older half of the log.
@@ -118,7 +123,7 @@ export class Subscription {
   async #deliver(reader: Reader): Promise<void> {
     this.#sendPosition(reader);
     for (;;) {
-      while (this.#ending === undefined && (this.#credit <= 0 || !this.#host.canSend())) {
+      while (this.#ending === undefined && (this.#credit <= 0 || !this.#host.canSend()) && reader.isRefused !== true) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
