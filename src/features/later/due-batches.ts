@@ -190,7 +190,8 @@ export class DueBatches implements Source<Selection> {
     await this.#whenDrained(async () => {
       const { rewinds } = this.#partition.machine;
       const revisions = (await select()).map((entry) => {
-        return { original: { ...entry, batch: new Uint8Array(0) }, kept: undefined, moved: [], dropped: entry.records };
+        const original = { ...entry, target: this.#target, isCommitted: false, batch: new Uint8Array(0) };
+        return { original, kept: undefined, moved: [], dropped: entry.records };
       });
       if (revisions.length === 0) return;
       [this.#refused, this.#blockage] = [undefined, undefined];
