@@ -307,7 +307,7 @@ test('a dead job that is redriven and dropped at the same time does not block it
   queue.beginBatch(batch, job, 0, 2);
   queue.delivered(batch, 0, job);
   const dropped = candidates.settling(job);
-  queue.reopen(job, queue, 3);
+  queue.reopen(job, queue, 3, 0);
   const meanwhile = candidates.takeNew(1);
   candidates.tick(false, 0);
   queue.skip(job);

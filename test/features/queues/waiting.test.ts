@@ -216,7 +216,7 @@ describe('the sweep', () => {
     const env = { clock: { monotonicMs: () => nowMs }, logger: { debug: vi.fn() } } as never;
     const wake = async (offset: number): Promise<void> => {
       woken.push(offset);
-      queue.reopen([{ first: offset, last: offset }], queue, 2);
+      queue.reopen([{ first: offset, last: offset }], queue, 2, 0);
     };
     const waiting = new AnswerWatcher({ env, queue: () => queue, hasAnswer, wake });
     const tick = async (times: number, ms = 250): Promise<void> => {

@@ -264,6 +264,10 @@ export class FakeBroker implements BrokerApi, Operations {
     return this.#note(`replicas ${topic} ${replicas}`);
   }
 
+  async holdRetention(): Promise<never> {
+    throw new LogError('UNSUPPORTED');
+  }
+
   async setMirror({ topic, mirror }: FieldsOf<'setMirror'>): Promise<object> {
     return this.#note(`mirror ${topic} ${mirror?.source}`);
   }

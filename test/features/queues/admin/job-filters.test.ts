@@ -82,7 +82,7 @@ test.each([{ state: 'dead' }, { offset: 0 }] as const)(
       monotonicMs: () => 0,
       change: async (offsets: readonly number[]) => offsets.length,
       reasonIn: async () => {
-        expect(queue.reopen([{ first: 0, last: 0 }], queue, 2)).toBe(1);
+        expect(queue.reopen([{ first: 0, last: 0 }], queue, 2, 0)).toBe(1);
         return 'no address';
       },
       nextTick: async () => {},

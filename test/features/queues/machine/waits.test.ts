@@ -10,7 +10,7 @@ test('a job waits for its names until it is trimmed, woken, dropped or taken; a 
   queue.settle(all, 2, { kind: 'await', dueMs: 9, error: '', worker: '', names: ['approval'] });
   const snapshot = queue.copy();
   queue.trimmed(1);
-  queue.reopen(at(1), queue, 3);
+  queue.reopen(at(1), queue, 3, 0);
   queue.skip(at(2));
   queue.take('b', at(3), 0, 4);
   expect([...queue.waits.offsets()]).toEqual([4]);
