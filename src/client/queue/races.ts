@@ -4,8 +4,8 @@
  * race() and any() pass one resolve function to all their promises, and all() passes only one reject function to all.
  *
  * What becomes of a combined promise is invisible. But arguments are evaluated first, so an all() inside a race is
- * called just before that race. It counts as a member if the race has no second wait to race against, or if the handler
- * gets past the race before any wait has thrown.
+ * called just before that race, and its async stack trace ends with that of the race. Such a race is decided if its
+ * only wait or all its calls of all() are over, or if the handler gets past it before any wait has thrown.
  */
 
 /** The resolve functions of the combinators that one wait takes part in. It also identifies that wait. */
@@ -16,8 +16,8 @@ type Members = Set<Races>;
 
 interface Race {
   readonly waits: Members;
-  /** The calls of all() since the previous race. */
-  readonly alls: readonly Members[];
+  /** The calls of all() since the previous race. Once a wait is over, only those that are members of this one. */
+  alls: readonly Members[];
   /** Whether the handler has continued after a member was over, and before any wait threw. */
   isPassed: boolean;
 }
@@ -25,13 +25,17 @@ interface Race {
 /** The stack frame of a built-in combinator, in V8 or JavaScriptCore. */
 const COMBINATOR_FRAME = /\b(all|any|race)(?: \((?:<anonymous>|native)|@\[native code\])/;
 /** Enough stack frames to reach the caller of then(). */
-const FRAMES = 6;
+const FRAMES = 7;
+/** Enough stack frames for a whole chain of async functions. */
+const ASYNC_FRAMES = 200;
 
 /** Waits that began together, before the handler yielded. */
 export class WaitGroup {
   /** The calls of all() by their reject function, and the races by their resolve function. */
   readonly #alls = new Map<unknown, Members>();
   readonly #races = new Map<unknown, Race>();
+  /** The function that each combinator has passed to the then() of its first wait. */
+  readonly #resolvers = new Map<Members, unknown>();
   readonly #allsSinceRace: Members[] = [];
   readonly #over: Members = new Set();
   #hasYielded = false;
@@ -66,6 +70,7 @@ export class WaitGroup {
     const kind = callingCombinator();
     if (kind === undefined) return undefined;
     const waits: Members = new Set();
+    this.#resolvers.set(waits, resolve);
     if (kind === 'all') {
       this.#alls.set(reject, waits);
       this.#allsSinceRace.push(waits);
@@ -74,7 +79,23 @@ export class WaitGroup {
   }
 
   markOver(wait: Races): void {
+    if (this.#over.size === 0) for (const race of this.#races.values()) this.#removeUnrelated(race);
     this.#over.add(wait);
+  }
+
+  /** Ends within the microtasks that it queues, and so before the result of any wait reaches a combinator. */
+  #removeUnrelated(race: Race): void {
+    for (const all of race.alls) {
+      let raceTrace: readonly string[] = [];
+      traceAwaiters(this.#resolvers.get(race.waits), (trace) => {
+        raceTrace = trace;
+      });
+      traceAwaiters(this.#resolvers.get(all), (trace) => {
+        // Without evidence, a race is taken to have an all() only if it has no second wait to race against.
+        if (!(leadsInto(trace, raceTrace) ?? race.waits.size === 1))
+          race.alls = race.alls.filter((other) => other !== all);
+      });
+    }
   }
 
   markThrown(): void {
@@ -115,12 +136,41 @@ export class WaitGroup {
 
 /** With a single wait among its members, only the stack tells a race from an all(). */
 function callingCombinator(): string | undefined {
+  return COMBINATOR_FRAME.exec(stackTrace(FRAMES))?.[1];
+}
+
+/** Reports the stack of a callback that is chained to a combinator, but never settles it. V8 adds what awaits that. */
+function traceAwaiters(resolve: unknown, onTrace: (frames: readonly string[]) => void): void {
+  const probe = (): Promise<never> => {
+    // An any() appears in the traces of its members, but not in its own.
+    onTrace(
+      stackTrace(ASYNC_FRAMES)
+        .split('\n')
+        .filter((frame) => !frame.includes('Promise.any (index')),
+    );
+    return new Promise(() => undefined);
+  };
+  void Promise.resolve()
+    .then(probe)
+    .then(resolve as () => void);
+}
+
+/** Compares the traces of an all() and a race. @returns undefined if neither shows anything that awaits it. */
+function leadsInto(all: readonly string[], race: readonly string[]): boolean | undefined {
+  const own = all.findIndex((frame) => frame.includes('Promise.all (index'));
+  if (own < 0) return undefined;
+  const [afterAll, afterRace] = [all.slice(own + 1).join('\n'), race.slice(own).join('\n')];
+  if (afterRace !== '') return afterAll.endsWith(afterRace);
+  return afterAll === '' ? undefined : false;
+}
+
+function stackTrace(frames: number): string {
   // The application may have turned stack traces off, or have frozen Error.
   const limit: unknown = Reflect.get(Error, 'stackTraceLimit');
-  Reflect.set(Error, 'stackTraceLimit', FRAMES);
+  Reflect.set(Error, 'stackTraceLimit', frames);
   const error = new Error();
   Reflect.set(Error, 'stackTraceLimit', limit);
-  return COMBINATOR_FRAME.exec(String(error.stack))?.[1];
+  return String(error.stack);
 }
 
 /**

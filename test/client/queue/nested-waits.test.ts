@@ -205,3 +205,29 @@ test('a race of more names than fit into a reason does not wake hourly, and its 
   await reaches('completed');
   expect([results, flow.mock.calls.length]).toEqual([['last'], 2]);
 });
+
+const remind = (job: Job<string, string>, other: Promise<unknown>): Promise<unknown> =>
+  Promise.race([job.sleep('now', 0), other]).then(() => job.step('remind', () => undefined));
+
+test.each<[string, Flow]>([
+  ['beside a race', (job) => Promise.all([both(job), remind(job, deadline(job))])],
+  ['beside a race with one wait', (job) => Promise.all([both(job), remind(job, new Promise(() => undefined))])],
+  [
+    'that is awaited after a race',
+    async (job) => {
+      const approvals = both(job);
+      approvals.catch(() => undefined);
+      await remind(job, deadline(job));
+      await approvals;
+    },
+  ],
+])('an unrelated all() %s keeps its job waiting, and no step runs in its catch', async (_, flow) => {
+  const refund = vi.fn();
+  const saga: Flow = (job) => flow(job).catch(() => job.step('refund', refund));
+  const { queue, id, reaches } = await scene(saga, ['ann']);
+  await pause(1_000);
+  expect(refund).not.toHaveBeenCalled();
+  expect(await reaches('postponed')).toMatchObject({ error: 'waits for "bob"' });
+  await queue.answer(id, 'bob', 'bob');
+  await reaches('completed');
+});
