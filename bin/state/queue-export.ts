@@ -122,7 +122,7 @@ async function exportPartition(
     held = page.next === undefined ? [] : jobs.filter((job) => spanOf(job) === spanOf(jobs.at(-1)!));
     await write(spanItems(topic, { queue, partition, jobs: jobs.slice(0, jobs.length - held.length) }), letters());
   } while (page.next !== undefined);
-  const { originalPartitions, orderBarrier, unknownBelow } = page;
+  const { originalPartitions, orderBarrier, orderCuts, unknownBelow } = page;
   const [dropped, finished] = [
     pages.flatMap((each) => each.dropped ?? []),
     pages.flatMap((each) => each.finished ?? []),
@@ -133,6 +133,7 @@ async function exportPartition(
     originalPartitions,
     unscannedBelow,
     orderBarrier,
+    orderCuts,
     ...outcomes,
   };
   await write([partitionItem(topic, { queue, partition, firstOpen, exact })], letters());

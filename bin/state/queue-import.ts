@@ -130,15 +130,21 @@ async function importJobs(
         unscannedBelow,
       });
     }
-    const { orderBarrier } = exact ?? {};
-    if (orderBarrier === undefined) return;
-    // New jobs reuse the offsets that the copy lacks.
-    const tails = orderBarrier.map((offset, at) => Math.min(offset, context.tails.get(topic)![at]!));
-    await admin.run('importJobs', { ...fields, orderBarrier: tails }).catch((error: unknown) => {
-      if (!isUnknownField(error, 'orderBarrier') && !isRefusal(error, 'UNSUPPORTED')) throw error;
-      const what = `jobs of queue ${queue} in partition ${partition} may overtake older jobs of their keys`;
-      context.warn(`${topic}: ${what} while a node runs a version before 0.5.0.`);
-    });
+    const { orderBarrier, orderCuts = [] } = exact ?? {};
+    const orders = [['orderBarrier', orderBarrier] as const, ...orderCuts.map((cut) => ['orderCut', cut] as const)];
+    for (const [field, offsets] of orders) {
+      if (offsets === undefined) continue;
+      // New jobs reuse the offsets that the copy lacks.
+      const tails = context.tails
+        .get(topic)!
+        .slice(0, offsets.length)
+        .map((tail, at) => Math.min(tail, offsets[at]!));
+      await admin.run('importJobs', { ...fields, [field]: tails }).catch((error: unknown) => {
+        if (!isUnknownField(error, field) && !isRefusal(error, 'UNSUPPORTED')) throw error;
+        const what = `jobs of queue ${queue} in partition ${partition} may overtake older jobs of their keys`;
+        context.warn(`${topic}: ${what} while a node runs a version before 0.5.0.`);
+      });
+    }
   });
   await admin.run('setQueue', { topic, queue, paused, expiresAfterMs, ifCopy: condition });
   for (const [letters, count] of unlinked) {

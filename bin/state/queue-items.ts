@@ -48,7 +48,14 @@ export interface PartitionValue {
   /** The exact state. It is absent in a summary, which is all that a source before 0.4.0 provides. */
   readonly exact?: Pick<
     JobExport,
-    'dispatched' | 'originalPartitions' | 'unscannedBelow' | 'orderBarrier' | 'dropped' | 'unknownBelow' | 'finished'
+    | 'dispatched'
+    | 'originalPartitions'
+    | 'unscannedBelow'
+    | 'orderBarrier'
+    | 'orderCuts'
+    | 'dropped'
+    | 'unknownBelow'
+    | 'finished'
   >;
   /** In a summary, the offsets of the dead jobs. If they are unknown, every dead letter stands for one. */
   readonly dead?: readonly number[] | undefined;

@@ -15,6 +15,8 @@ import { LogError } from '../protocol/index.ts';
 export interface CatalogHooks {
   /** The current version of the state that a command of this feature relies on. Undefined for other commands. */
   versionFor?(command: CatalogCommand, topic: CatalogTopic): string | undefined;
+  /** Called on the node that was asked for more partitions. If it rejects, none is added. */
+  beforeGrowth?(topic: CatalogTopic, partitions: number): Promise<void>;
 }
 
 export interface TopicChangesParts {

@@ -209,6 +209,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const nodes = host.catalog.nodes.filter(({ state }) => state === 'member').length;
     const replicas = Math.min(topic.replicas ?? replicasAfterMove(first!).length, nodes);
     const deadlineMs = this.#deadline();
+    for (const feature of this.#parts.features()) await feature.beforeGrowth?.(topic, partitions);
     const outcome = await this.change({ kind: 'set-partitions', name, partitions, replicas }, deadlineMs);
     if (outcome === 'not-found') throw topicNotFound(name);
     if (outcome !== 'done')

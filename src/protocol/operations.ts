@@ -716,6 +716,7 @@ export const QUEUE_OPERATIONS = {
       jobs: 'objects?',
       unscannedBelow: 'number?',
       orderBarrier: 'numbers?',
+      orderCut: 'numbers?',
       dropped: 'objects?',
       unknownBelow: 'number?',
       finished: 'objects?',

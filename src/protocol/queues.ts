@@ -206,6 +206,8 @@ export interface JobExport {
   readonly unscannedBelow?: number | undefined;
   /** For each partition before an added one of an ordered queue, the offset below which its jobs go first. */
   readonly orderBarrier?: readonly number[] | undefined;
+  /** The tails of all partitions of an ordered queue, before each growth of their count to a non-multiple. */
+  readonly orderCuts?: readonly (readonly number[])[] | undefined;
   /** The records of this page that have left the queue without success. */
   readonly dropped?: readonly OffsetSpan[] | undefined;
   /** Below this offset, `dropped` may be incomplete. */

@@ -137,12 +137,20 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // The keys of the unfinished jobs below an offset, for the barrier of an added partition. Unknown to 0.4.0.
+  // The keys of the unfinished jobs below an offset, for the barrier or cut with `tails`. Unknown to 0.4.0.
   'unfinished-keys': {
     method: 'take',
     form: 'keysBefore',
-    fields: { groupId: 'count', queue: 'text', from: 'count', keysBefore: 'count' },
+    fields: { groupId: 'count', queue: 'text', from: 'count', keysBefore: 'count', tails: 'count[]' },
     answer: { keyHashes: 'count[]?', next: 'count?' },
+    isRepeatable: true,
+  },
+  // Stores the tails of all partitions before their count changes. Needs feature level 11.
+  'store-cut': {
+    method: 'take',
+    form: 'cut',
+    fields: { groupId: 'count', queue: 'text', cut: 'count[]' },
+    answer: {},
     isRepeatable: true,
   },
   // The offset of the last record that was enqueued with a name. Needs feature level 11.

@@ -52,7 +52,7 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
 
 export async function importJobs(context: QueueContext, fields: FieldsOf<'importJobs'>): Promise<object> {
   const { routes, env, ask } = context;
-  const { queue, unscannedBelow, orderBarrier } = fields;
+  const { queue, unscannedBelow, orderBarrier, orderCut } = fields;
   const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
   const { deadLetters, originalPartitions, paused } = expectQueue(topic, queue);
   if (originalPartitions === undefined || paused !== true) {
@@ -60,6 +60,7 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
     throw new LogError('INVALID', what, { details: { topic: topic.name } });
   }
   if (orderBarrier !== undefined) checkBarrier(context, orderBarrier, partition.partition);
+  if (orderCut !== undefined) checkCut(context, orderCut, partition.partition, topic.partitions.length);
   const outcomes = checkedOutcomes(context, fields);
   const letterAt = (given: unknown): DeadLetterRef => {
     const letter = objectOf(given, ['topic', 'partition', 'offset'], 'letter');
@@ -82,6 +83,7 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
     jobs,
     unscannedBelow,
     orderBarrier,
+    orderCuts: orderCut && [orderCut],
     ...outcomes,
   };
   const { groupId } = partition;
@@ -97,6 +99,13 @@ function checkBarrier({ host }: QueueContext, tails: readonly number[], partitio
     throw new LogError('INVALID', 'orderBarrier has at most one offset for each earlier partition.');
   if (host.catalog.level < BARRIER_LEVEL)
     throw new LogError('UNSUPPORTED', `orderBarrier needs feature level ${BARRIER_LEVEL}.`);
+}
+
+function checkCut({ host }: QueueContext, tails: readonly number[], partition: number, partitions: number): void {
+  if (tails.length <= partition || tails.length > partitions)
+    throw new LogError('INVALID', `orderCut has ${partition + 1} to ${partitions} offsets in this partition.`);
+  if (host.catalog.level < BARRIER_LEVEL)
+    throw new LogError('UNSUPPORTED', `orderCut needs feature level ${BARRIER_LEVEL}.`);
 }
 
 /** Like the barrier, outcomes do not raise the feature level. */

@@ -5,6 +5,7 @@
 import { onePerTick } from '../../base/chunks.ts';
 import type { AppendResult } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
+import { withoutEffect } from '../../broker/fetch.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { expectWriter } from '../../broker/mirrored-topic.ts';
@@ -42,6 +43,7 @@ import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { checkReports } from './leader/job-reports.ts';
 import { findName } from './leader/name-index.ts';
+import { storeCuts } from './leader/order-cuts.ts';
 import { PartitionLeader } from './leader/partition-leader.ts';
 import type { TakeAnswer } from './leader/queue-leader.ts';
 import { LetterRetention } from './letter-retention.ts';
@@ -95,7 +97,8 @@ export class Queues implements Feature {
       'change-jobs': (leader, { queue, steer }) => leader.changeJobs(queue, steer),
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
-      'unfinished-keys': (leader, { queue, from, keysBefore }) => leader.unfinishedKeys(queue, from, keysBefore),
+      'unfinished-keys': (leader, request) => leader.unfinishedKeys(request),
+      'store-cut': (leader, { queue, cut }) => leader.storeCut(queue, cut),
       'find-name': async (leader, { jobName }) => ({ offset: await findName(this.#context, leader, jobName) }),
       'release-letters': (leader, request) => this.#pruner.release(leader, request),
       'describe-queue': (leader, request) => leader.describe(request),
@@ -149,6 +152,10 @@ export class Queues implements Feature {
   versionFor(command: CatalogCommand, topic: CatalogTopic): string | undefined {
     if (command.kind === 'set-queue') return queueVersionOf(topic, command.queue.name);
     return command.kind === 'delete-queue' ? queueVersionOf(topic, command.name) : undefined;
+  }
+
+  beforeGrowth(topic: CatalogTopic, partitions: number): Promise<void> {
+    return withoutEffect(storeCuts(this.#context, topic, partitions));
   }
 
   async take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult> {

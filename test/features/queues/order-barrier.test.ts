@@ -101,3 +101,42 @@ test('below feature level 11, an imported job does not count as proof that the b
   await admin.setQueue('orders', 'ship', { paused: false });
   expect(await work()).toEqual(['bob 2']);
 });
+
+test('keys that swap partitions in a growth to a non-multiple keep their order, also after a restart', async () => {
+  const { admin, append, restart, work } = await scene(['ann sleeps']);
+  await append(1, ['bob sleeps']);
+  await admin.setPartitions('orders', 3);
+  await append(0, ['bob 2', 'cyd 1']);
+  await append(1, ['ann 2']);
+  expect(await work()).toEqual(['cyd 1']);
+  await admin.setPartitions('orders', 4);
+  await append(1, ['bob 3']);
+  await restart();
+  expect(await work()).toEqual([]);
+  await admin.dropJobs('orders', 'ship', { state: 'postponed' });
+  const done = await work();
+  expect([done.length, done.filter((value) => value !== 'ann 2')]).toEqual([3, ['bob 2', 'bob 3']]);
+});
+
+test('a barrier that is stored late does not wait for the jobs behind a later cut', async () => {
+  const { admin, append, work } = await scene(['ann 1']);
+  await admin.setQueue('orders', 'ship', { paused: true });
+  await append(1, ['ann 2']);
+  await admin.setPartitions('orders', 3);
+  await append(0, ['ann 3']);
+  await admin.setQueue('orders', 'ship', { paused: false });
+  expect(await work()).toEqual(['ann 1', 'ann 2', 'ann 3']);
+});
+
+test('a queue that is exported and imported keeps its cuts', async () => {
+  const { client, admin, append, work } = await scene(['ann 1']);
+  await append(1, ['bob sleeps']);
+  await admin.setPartitions('orders', 3);
+  await append(0, ['bob 2']);
+  const items: StateItem[] = [];
+  await exportState({ client, topics: ['orders'] }, async (some) => void items.push(...some));
+  await admin.deleteQueue('orders', 'ship');
+  const target = { client, tails: new Map([['orders', [2, 1, 0]]]), warn: expect.unreachable };
+  for (const stage of ['prepare', 'activate'] as const) await importState({ ...target, stage }, items);
+  expect(await work()).toEqual(['ann 1']);
+});

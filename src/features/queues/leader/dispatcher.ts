@@ -28,6 +28,7 @@ import { letterCopies } from './letter-copies.ts';
 import { limitsOf, type QueueLimits } from './limits.ts';
 import { MarkedJobs } from './marked-jobs.ts';
 import { OrderBarrier } from './order-barrier.ts';
+import { OrderCuts } from './order-cuts.ts';
 import { PoisonJobs } from './poison-jobs.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { type RangeRead, RangeReader } from './range-reader.ts';
@@ -54,6 +55,7 @@ const UNAVAILABLE_MS = 2_000;
 export class Dispatcher {
   readonly candidates: Candidates;
   readonly marked: MarkedJobs;
+  readonly cuts: OrderCuts | undefined;
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
@@ -86,14 +88,25 @@ export class Dispatcher {
     const { reads } = queue.log;
     const state = (): Queue | undefined => log.state;
     const parts = { nextTick, queue: state, found: (nonJobs: readonly OffsetRange[]) => this.#found(nonJobs) };
-    const barrier = OrderBarrier.of(context, queue, log, () => this.candidates.tick(true, env.clock.nowMs()));
+    const onLowered = (): void => this.candidates.tick(true, env.clock.nowMs());
+    const barrier = OrderBarrier.of(context, queue, log, onLowered);
+    const cuts = rules?.isOrdered === true ? new OrderCuts(context, queue, log, onLowered) : undefined;
+    this.cuts = cuts;
     this.#barrier = barrier;
     const marked = new MarkedJobs(context, queue, log, {
       drop: (ranges) => this.drop(ranges),
       onDeferred: (offset, dueMs) => this.candidates.add(offset, dueMs),
     });
     this.marked = marked;
-    const keyed = { ...parts, reads, barrier, marked, limits: this.#limits, indexedMax: context.options.keyIndexMax };
+    const keyed = {
+      ...parts,
+      reads,
+      barrier,
+      cuts,
+      marked,
+      limits: this.#limits,
+      indexedMax: context.options.keyIndexMax,
+    };
     this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...keyed, rules });
     const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
     this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });
@@ -114,6 +127,7 @@ export class Dispatcher {
     if (this.#barrier?.holdsAll === true) {
       return 'jobs of this new partition wait until those before them in other partitions are settled';
     }
+    if (this.cuts?.holdsAll === true) return 'newer jobs wait until the older ones in other partitions are known';
     if (this.candidates.holdsAll) return 'a dropped or trimmed job whose key is unknown may still be running';
     if (this.#context.time.nowMs - this.#unavailableMs < UNAVAILABLE_MS) {
       return 'redriven jobs wait until their dead letters can be read';
@@ -136,6 +150,7 @@ export class Dispatcher {
     for (const offset of this.#unavailable.splice(0)) this.candidates.add(offset);
     this.candidates.tick(isTrimmed, this.#context.env.clock.nowMs());
     this.#barrier?.tick();
+    this.cuts?.tick();
     if (!this.marked.isEager || this.#context.host.catalog.level < NAMES_LEVEL) return;
     // Delays and replacements also take effect while the queue has no worker.
     this.candidates.readAhead();

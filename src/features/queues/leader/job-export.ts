@@ -52,6 +52,7 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
     jobs,
     unscannedBelow,
     orderBarrier: queue.barrier?.tails,
+    ...(queue.cuts.length > 0 && { orderCuts: queue.cuts.map(({ tails }) => tails) }),
     ...(dropped.length > 0 && { dropped }),
     ...(unknownBelow > 0 && { unknownBelow }),
     ...(finished.length > 0 && { finished }),

@@ -51,6 +51,8 @@ export interface KeyedParts extends CandidatesParts {
   readonly reads: TopicLog['reads'];
   /** See OrderBarrier. */
   readonly barrier?: { holds(keyHash: number): boolean } | undefined;
+  /** See OrderCuts. */
+  readonly cuts?: { holds(keyHash: number, offset: number): boolean } | undefined;
   readonly limits?: QueueLimits;
   /** See MarkedJobs. */
   readonly marked?: { readonly isActive: boolean; screen(batches: readonly Uint8Array[]): Promise<boolean> };
@@ -562,6 +564,7 @@ export class KeyedCandidates extends Candidates {
   #mayDispatch(key: KeyState, queue: Queue): boolean {
     if (key.keyHash === 0) return true;
     if (this.#parts.barrier?.holds(key.keyHash) === true) return false;
+    if (this.#parts.cuts?.holds(key.keyHash, key.offsets[key.at] ?? -1) === true) return false;
     // Redriven jobs are unordered, and their key may be unknown when they are settled, so they must not block it.
     if (key.last >= 0 && isRedriven(queue.find(key.last))) key.last = -1;
     const isNext = !this.#parts.rules.isOrdered || key.last < 0 || queue.isDecided(key.last);

@@ -10,17 +10,12 @@
  * An imported job shows no such thing, because its source may have held back single keys. Those are looked up again.
  */
 import { Background } from '../../../base/background.ts';
-import { REQUEST_MS } from '../../../broker/leader-requests.ts';
 import type { CatalogPartition } from '../../../machines/index.ts';
 import type { QueueContext } from '../context.ts';
 import { BARRIER_LEVEL } from '../machine/index.ts';
 import { describeAll } from './across-partitions.ts';
+import { findOlderKeys, IDLE_TICKS } from './older-keys.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
-
-/** If more keys than this have older jobs, all keys wait. */
-const KEYS_MAX = 1_000_000;
-/** The ticks between two checks while no job waits here. */
-const IDLE_TICKS = 40;
 
 export class OrderBarrier {
   readonly #context: QueueContext;
@@ -117,30 +112,19 @@ export class OrderBarrier {
 
   /** @returns those of the waiting keys that still have older jobs, or undefined if that is unknown. */
   async #olderKeys(earlier: readonly CatalogPartition[]): Promise<ReadonlySet<number> | undefined> {
-    const { env, ask, nextTick } = this.#context;
     const { name: queue } = this.#queue;
     if (this.#log.state?.barrier === undefined) {
       this.#tails ??= (await describeAll(this.#context, earlier, queue)).map(({ tail = 0 }) => tail);
       if (this.#isStored) await this.#store(false);
     }
-    const keys = new Set<number>();
-    for (const [at, keysBefore] of (this.#log.state?.barrier?.tails ?? this.#tails ?? []).entries()) {
-      if (this.#cleared.has(at)) continue;
-      const { groupId } = earlier[at]!;
-      let isClear = true;
-      for (let from = 0; ; this.#ticks -= 1) {
-        const call = { groupId, queue, from, keysBefore };
-        const { head } = await ask(groupId, 'unfinished-keys', call, env.clock.monotonicMs() + REQUEST_MS);
-        if (head.keyHashes === undefined || keys.size > KEYS_MAX || this.#log.isEnded) return undefined;
-        for (const keyHash of head.keyHashes) if (this.holds(keyHash)) keys.add(keyHash);
-        isClear &&= head.keyHashes.length === 0;
-        if (head.next === undefined) break;
-        from = head.next;
-        await nextTick();
-      }
-      if (isClear) this.#cleared.add(at);
-    }
-    return keys;
+    return await findOlderKeys(this.#context, this.#queue, this.#log, {
+      tails: this.#log.state?.barrier?.tails ?? this.#tails ?? [],
+      keys: this.#keys,
+      cleared: this.#cleared,
+      onExtraPage: () => {
+        this.#ticks -= 1;
+      },
+    });
   }
 
   async #store(isPassed: boolean): Promise<void> {

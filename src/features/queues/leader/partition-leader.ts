@@ -119,10 +119,20 @@ export class PartitionLeader implements Leader {
     return { ...queue.info(), due, oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs, firstRemoved };
   }
 
-  async unfinishedKeys(name: string, from: number, before: number): Promise<AnswerOf<'unfinished-keys', QueueCalls>> {
+  async unfinishedKeys(
+    request: CallOf<'unfinished-keys', QueueCalls>,
+  ): Promise<AnswerOf<'unfinished-keys', QueueCalls>> {
+    const { queue, from, keysBefore, tails } = request;
     // A deposed leader may lack jobs.
     await expectLeading(this.log);
-    return this.expectQueue(name).dispatcher.candidates.unfinishedKeys(from, before);
+    const { candidates, cuts } = this.expectQueue(queue).dispatcher;
+    return candidates.unfinishedKeys(from, Math.min(keysBefore, cuts?.endFor(tails) ?? keysBefore));
+  }
+
+  async storeCut(queue: string, tails: readonly number[]): Promise<object> {
+    this.expectQueue(queue);
+    expectAppended(await this.log.propose(encodeQueueCommand({ kind: 'cut', queue, tails, isPassed: false })));
+    return {};
   }
 
   async listJobs(
@@ -253,6 +263,8 @@ export class PartitionLeader implements Leader {
       ...importOutcomes(name, imported, this.log.reads.tail),
     ];
     if (tails !== undefined) commands.push({ kind: 'barrier', queue: name, tails, isPassed: false });
+    for (const cut of imported.orderCuts ?? [])
+      commands.push({ kind: 'cut', queue: name, tails: cut, isPassed: false });
     if (unscannedBelow !== undefined) {
       commands.push({
         kind: 'open',

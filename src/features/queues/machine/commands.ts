@@ -52,6 +52,7 @@ export const LETTER_TOPIC: Layout<string | false> = {
 
 const barrier = { tails: list(varint, varint), isPassed: flag };
 export const BARRIER: Layout<Barrier> = struct<Barrier>(barrier);
+export const CUTS: Layout<readonly Barrier[]> = list(varint, BARRIER);
 
 const copy = struct<DeadLetterRef>({ group: varint, offset: varint });
 const dead = struct<Adopted>({ offset: varint, timeMs: varint, deliveries: varint, share: varint, copy, reason: text });
@@ -133,6 +134,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   forget: [15, { queue: text, group: varint, before: varint, ranges: RANGES }],
   import: [16, { queue: text, ranges: RANGES, jobs: list(varint, imported) }],
   barrier: [17, { queue: text, ...barrier }],
+  cut: [18, { queue: text, ...barrier }],
   lease: [20, { queue: text, leaseMs: varint }],
   expire: [21, { queue: text, worker: WORKER_ID, ranges: RANGES }],
   stopped: [22, { queue: text, jobs: granted }],

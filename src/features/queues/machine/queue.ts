@@ -37,6 +37,8 @@ export const ERROR_CHARS_MAX = 200;
 
 /** How many postponed jobs firstLate() scans. */
 const SCANNED_MAX = 10_000;
+/** Beyond this number of cuts, the oldest one is forgotten. */
+const CUTS_MAX = 64;
 
 const NO_RECORDS: ReadonlyMap<number, OpenRecord> = new Map();
 /** The state of a record that is sent to another partition without ever having had a worker. */
@@ -65,6 +67,8 @@ export class Queue {
   /** When a worker last used the queue, in ms since the epoch, or 0 if unknown. */
   usedAtMs = 0;
   barrier: Barrier | undefined;
+  /** The tails before each growth that moved keys between existing partitions, oldest first. */
+  cuts: readonly Barrier[] = [];
   /** The longest lease that a worker may be relying on, or 0 if unknown. */
   leaseMs = 0;
   /** The `deadLetters` setting for the rejected jobs, which outlive the settings of a deleted queue. */
@@ -404,6 +408,13 @@ export class Queue {
     this.#hasAdopted ||= isLast;
   }
 
+  /** A passed cut stays for exports, because older jobs may be open again in a copy. */
+  setCut({ tails, isPassed }: Barrier): void {
+    const at = this.cuts.findIndex((cut) => cut.tails.join() === tails.join());
+    if (at < 0 && !isPassed) this.cuts = [...this.cuts, { tails, isPassed }].slice(-CUTS_MAX);
+    else if (at >= 0 && isPassed) this.cuts = this.cuts.with(at, { tails, isPassed });
+  }
+
   /** Makes an archive adopt no more jobs from an offset on. Its settled offsets beyond `next` are adopted already. */
   narrow(before: number): void {
     this.#next = Math.min(this.#next, before);
@@ -663,6 +674,7 @@ export class Queue {
     copy.usedAtMs = this.usedAtMs;
     copy.replaced = this.replaced;
     copy.barrier = this.barrier;
+    copy.cuts = this.cuts;
     copy.leaseMs = this.leaseMs;
     copy.letterTopic = this.letterTopic;
     copy.removed = new RemovedJobs(this.removed.all);

@@ -15,7 +15,7 @@ export const JOBS_LEVEL = 7;
 export const WAITS_LEVEL = 10;
 /** The feature level of the command `import`. */
 export const IMPORT_LEVEL = 10;
-/** The feature level at which the order barrier of an added partition is stored. */
+/** The feature level at which order barriers and cuts are stored. */
 export const BARRIER_LEVEL = 11;
 /** The feature level of the commands `lease`, `expire`, `listed` and `stopped`. */
 export const LEASES_LEVEL = 11;
@@ -135,6 +135,9 @@ export class Queues implements StateMachine {
         queue.barrier = { tails, isPassed: isPassed || command.isPassed };
         return DONE;
       }
+      case 'cut':
+        queue.setCut(command);
+        return DONE;
       case 'narrow':
         queue.narrow(command.before);
         return DONE;

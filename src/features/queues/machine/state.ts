@@ -6,14 +6,14 @@
  * Version 1 is a version byte and then, for each queue: name, id, next, ahead, workers, leases, open records and
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
  * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier, the dead-letter topic
- * and the outcomes.
+ * and the outcomes. The cuts follow the barrier.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
-import { BARRIER, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
+import { BARRIER, CUTS, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import { Outcomes } from './outcomes.ts';
 import { Queue } from './queue.ts';
@@ -27,6 +27,8 @@ const VERSION_WITH_LEASES = 4;
 /** How many open records are encoded or decoded between two yields. */
 const RECORDS_PER_YIELD = 2_000;
 
+/** Flags for the state that keeps the order of keys across partitions. */
+const ORDER = { barrier: 1, cuts: 2 } as const;
 /** Flags for the optional fields of a run. */
 const FLAGS = { length: 1, deliveries: 2, losses: 4, keyHash: 8, due: 16, reason: 32 } as const;
 
@@ -55,8 +57,9 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     writer.varint(queue.leaseMs);
     queue.removed.encode(writer);
     RANGES.write(writer, rangesOf([...queue.replaced]));
-    writer.u8(queue.barrier === undefined ? 0 : 1);
+    writer.u8((queue.barrier === undefined ? 0 : ORDER.barrier) | (queue.cuts.length === 0 ? 0 : ORDER.cuts));
     if (queue.barrier !== undefined) BARRIER.write(writer, queue.barrier);
+    if (queue.cuts.length > 0) CUTS.write(writer, queue.cuts);
     writer.u8(queue.letterTopic === undefined ? 0 : 1);
     if (queue.letterTopic !== undefined) LETTER_TOPIC.write(writer, queue.letterTopic);
     yield* queue.outcomes.encode(writer);
@@ -66,7 +69,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
 
 function versionOf(queue: Queue): number {
   if (queue.leaseMs > 0 || queue.barrier !== undefined || queue.letterTopic !== undefined) return VERSION_WITH_LEASES;
-  if (queue.replaced.size > 0) return VERSION_WITH_LEASES;
+  if (queue.replaced.size > 0 || queue.cuts.length > 0) return VERSION_WITH_LEASES;
   if (queue.outcomes.isTracked) return VERSION_WITH_LEASES;
   if (queue.waits.size > 0) return VERSION_WITH_WAITS;
   return queue.needsJobsLevel ? VERSION_WITH_JOBS : FIRST_VERSION;
@@ -93,7 +96,9 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
       queue.leaseMs = reader.varint();
       queue.removed = RemovedJobs.decode(reader);
       queue.replaced = new Set(offsetsOf(RANGES.read(reader)));
-      if (reader.u8() === 1) queue.barrier = BARRIER.read(reader);
+      const order = reader.u8();
+      if ((order & ORDER.barrier) !== 0) queue.barrier = BARRIER.read(reader);
+      if ((order & ORDER.cuts) !== 0) queue.cuts = CUTS.read(reader);
       if (reader.u8() === 1) queue.letterTopic = LETTER_TOPIC.read(reader);
       queue.outcomes = yield* Outcomes.decode(reader);
     }

@@ -99,9 +99,9 @@ export interface DeliveryState {
   readonly sinceMs: number;
 }
 
-/** What the jobs in an added partition of an ordered queue wait for. */
+/** What the jobs of an ordered queue wait for, in an added partition or behind a cut. */
 export interface Barrier {
-  /** For each earlier partition, the offset below which its jobs go first. */
+  /** For each partition that it covers, the offset below which its jobs go first. */
   readonly tails: readonly number[];
   /** Whether all those jobs are finished. */
   readonly isPassed: boolean;
@@ -236,6 +236,8 @@ export type QueueCommand =
     }
   /** Stores the order barrier. Its first tails stay, and it stays passed. Needs feature level 11. */
   | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
+  /** Adds a cut, or marks the one with these tails as passed. Needs feature level 11. */
+  | ({ readonly kind: 'cut'; readonly queue: string } & Barrier)
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */
   | {
       readonly kind: 'import';

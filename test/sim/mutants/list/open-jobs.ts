@@ -52,6 +52,11 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     edits: [{ file: KEYED, from: 'this.#parts.barrier?.holds(key.keyHash) === true', to: 'false' }],
   },
   {
+    id: 'growth-without-cut',
+    mistake: 'A key that moves between existing partitions overtakes its older jobs.',
+    edits: [{ file: `${QUEUES}/leader/order-cuts.ts`, from: 'count % partitions.length === 0', to: 'true' }],
+  },
+  {
     id: 'postponed-keys-fill-index',
     mistake: 'The keys of postponed jobs stay in the read-ahead index until it is full.',
     edits: [{ file: KEYED, from: 'if (!isIdle) return;', to: 'if (!isIdle || !mayDispatch) return;' }],

@@ -1,0 +1,120 @@
+/**
+ * If the partition count grows to a non-multiple, keys also move between the existing partitions. Each of those first
+ * stores a cut: the tails of all of them. A job behind the cut waits for the jobs of its key before the cut.
+ *
+ * Crash argument: the count changes only after every partition has committed the cut, so no leader has a rerouted job
+ * without it. The cut of a failed attempt only makes jobs wait for older ones.
+ *
+ * No deadlock: cuts and barriers are ranked by their tails, and a partition does not report the jobs behind its cuts of
+ * the caller's rank or higher. So the rank decreases along each chain of waits.
+ */
+import { Background } from '../../../base/background.ts';
+import { askAll } from '../../../broker/leader-requests.ts';
+import { type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
+import type { QueueContext } from '../context.ts';
+import { BARRIER_LEVEL, type Barrier } from '../machine/index.ts';
+import { describeAll } from './across-partitions.ts';
+import { findOlderKeys, IDLE_TICKS } from './older-keys.ts';
+import type { QueueLog, QueuePartition } from './queue-log.ts';
+
+/** Prepares the ordered queues of a topic for a new partition count. @throws LogError if a partition has no leader. */
+export async function storeCuts(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
+  const { env, host, ask } = context;
+  const { partitions, queues = [] } = topic;
+  if (count % partitions.length === 0 || host.catalog.level < BARRIER_LEVEL || mirrorOf(topic) !== undefined) return;
+  for (const { name: queue } of queues.filter(({ order }) => order === 'key')) {
+    const cut = (await describeAll(context, partitions, queue)).map(({ tail = 0 }) => tail);
+    await askAll(partitions, env, false, ({ groupId }, byMs) =>
+      ask(groupId, 'store-cut', { groupId, queue, cut }, byMs),
+    );
+  }
+}
+
+interface Progress {
+  /** The hashes of the keys that have older jobs. Undefined while they are unknown. */
+  keys: ReadonlySet<number> | undefined;
+  readonly cleared: Set<number>;
+}
+
+export class OrderCuts {
+  readonly #context: QueueContext;
+  readonly #queue: QueuePartition;
+  readonly #log: QueueLog;
+  readonly #onLowered: () => void;
+  readonly #checks: Background;
+  readonly #progress = new Map<Barrier, Progress>();
+  /** The ticks since the last check, minus one for each extra page that it took. */
+  #ticks = 0;
+
+  /** @param onLowered Fewer keys wait. */
+  constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, onLowered: () => void) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#log = log;
+    this.#onLowered = onLowered;
+    this.#checks = new Background(context.env.logger, 'the older jobs in other partitions are unknown; retrying');
+  }
+
+  /** Whether all keys wait behind a cut. */
+  get holdsAll(): boolean {
+    const last = this.#queue.log.reads.tail - 1;
+    return this.#cuts.some((cut) => this.#isBehind(cut, last) && this.#progress.get(cut)?.keys === undefined);
+  }
+
+  holds(keyHash: number, offset: number): boolean {
+    return this.#cuts.some(
+      (cut) => this.#isBehind(cut, offset) && (this.#progress.get(cut)?.keys?.has(keyHash) ?? true),
+    );
+  }
+
+  /** The offset from which the jobs of this partition must not hold back a cut or barrier with these tails. */
+  endFor(tails: readonly number[]): number {
+    const later = this.#cuts.filter((cut) => (cut.tails.length - tails.length || sum(cut.tails) - sum(tails)) >= 0);
+    return Math.min(...later.map((cut) => cut.tails[this.#queue.partition]!));
+  }
+
+  tick(): void {
+    const open = this.#cuts.filter(({ isPassed }) => !isPassed);
+    for (const cut of this.#progress.keys()) {
+      if (open.includes(cut)) continue;
+      this.#progress.delete(cut);
+      this.#onLowered();
+    }
+    // A paused queue may be in the middle of an import.
+    if (open.length === 0 || this.#log.settings?.paused === true || this.#checks.isBusy) return;
+    this.#ticks += 1;
+    if (this.#ticks <= (this.#log.state!.next < this.#queue.log.reads.tail ? 0 : IDLE_TICKS)) return;
+    this.#ticks = 0;
+    this.#checks.run(async () => {
+      for (const cut of open) await this.#check(cut);
+    });
+  }
+
+  get #cuts(): readonly Barrier[] {
+    return this.#log.state?.cuts ?? [];
+  }
+
+  #isBehind({ tails, isPassed }: Barrier, offset: number): boolean {
+    return !isPassed && offset >= tails[this.#queue.partition]!;
+  }
+
+  async #check(cut: Barrier): Promise<void> {
+    const { tails } = cut;
+    const { name: queue, partition } = this.#queue;
+    const progress = this.#progress.get(cut) ?? { keys: undefined, cleared: new Set([partition]) };
+    this.#progress.set(cut, progress);
+    const onExtraPage = (): void => {
+      this.#ticks -= 1;
+    };
+    const keys = await findOlderKeys(this.#context, this.#queue, this.#log, { ...progress, tails, onExtraPage });
+    if (keys !== undefined && keys.size !== progress.keys?.size) {
+      progress.keys = keys;
+      this.#onLowered();
+    }
+    if (keys?.size === 0) await this.#log.propose({ kind: 'cut', queue, tails, isPassed: true });
+  }
+}
+
+function sum(tails: readonly number[]): number {
+  return tails.reduce((total, tail) => total + tail, 0);
+}
