@@ -118,6 +118,8 @@ export interface JobInfo {
   readonly state: JobState;
   /** The number of times that a worker started the job. */
   readonly deliveries: number;
+  /** The timestamp of the job's record, in ms since the epoch. Only listJobs() sets it, if it can read the record. */
+  readonly createdMs?: number | undefined;
   /** When a postponed job is delivered again, in ms since the epoch. */
   readonly dueMs?: number | undefined;
   /** When a dead job was dead-lettered, in ms since the epoch. */

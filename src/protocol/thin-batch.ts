@@ -26,6 +26,7 @@ export interface KeyedRecord {
   /** Where the key lies in the batch. -1 bytes: there is none. */
   readonly keyStart: number;
   readonly keyBytes: number;
+  readonly timestampMs: number;
   readonly isTombstone: boolean;
   /** The headers, decoded on each access. @throws LogError INVALID */
   readonly headers: readonly DecodedHeader[];

@@ -84,13 +84,19 @@ export interface JobOfPartition<Job = PartitionJob> {
   readonly job: Job;
 }
 
-/** Completes the jobs of a list, and adds their keys. @param jobs In the order of partitions and offsets. */
+type RecordFields = Pick<JobInfo, 'key' | 'isKeyUnknown' | 'createdMs'>;
+
+function recordFields({ key, timestampMs }: KeyedRecord | DecodedRecord): RecordFields {
+  return { ...keyField(key), createdMs: timestampMs };
+}
+
+/** Completes the jobs of a list with their keys and timestamps. @param jobs In the order of partitions and offsets. */
 export async function withKeys<Job extends InspectedJob>(
   context: QueueContext,
   topic: CatalogTopic,
   jobs: readonly JobOfPartition<Job>[],
-): Promise<readonly (Placed<Job> & Pick<JobInfo, 'key' | 'isKeyUnknown'>)[]> {
-  const keys = new Map<string, Pick<JobInfo, 'key'>>();
+): Promise<readonly (Placed<Job> & RecordFields)[]> {
+  const keys = new Map<string, RecordFields>();
   const { env, time } = context;
   const untilMs = time.nowMs + KEYS_MS;
   const wanted = new Set(jobs.map(({ partition, job }) => `${partition}-${job.offset}`));
@@ -103,7 +109,7 @@ export async function withKeys<Job extends InspectedJob>(
       for (const batch of batches) {
         visitRecords(batch, (record) => {
           const position = `${partition}-${record.offset}`;
-          if (wanted.has(position)) keys.set(position, keyField(record.key));
+          if (wanted.has(position)) keys.set(position, recordFields(record));
         });
       }
     } catch (error) {
@@ -112,7 +118,7 @@ export async function withKeys<Job extends InspectedJob>(
     if (keys.has(`${partition}-${job.offset}`)) return;
     // The record is trimmed or erased.
     const record = await recordInLetter(context, job);
-    if (record !== undefined) keys.set(`${partition}-${job.offset}`, keyField(record.key));
+    if (record !== undefined) keys.set(`${partition}-${job.offset}`, recordFields(record));
   };
   for (const row of jobs) {
     if (time.nowMs > untilMs) break;

@@ -263,6 +263,15 @@ test('the counts of a queue equal its lists, which show keys', async () => {
   expect(counts).toMatchObject({ lag: 1, waiting: 2, jobs: { waiting: 2, running: 0, postponed: 1, dead: 1 } });
 });
 
+test('a list has the timestamp of each job, also when only its dead letter is left', async () => {
+  const dead = await append('dead');
+  await kill(dead);
+  const jobs = [await get(dead), await get(await append('waiting'))];
+  await admin.trim('orders', 1);
+  const listed = await listOf(admin.listJobs('orders', 'ship'));
+  expect(listed.map(({ createdMs }) => createdMs)).toEqual(jobs.map(({ record }) => record!.timestampMs));
+});
+
 test('a job and its list are shown without the record when that is gone', async () => {
   const id = await append('order-7');
   await kill(id);
