@@ -47,7 +47,7 @@ export function JobActions({ client, caller, topic, queue, job, onChanged }: Job
       {waitsFor?.kind === 'answer' && mayWork && (
         <Action
           label="Answer"
-          question="The job continues with this value. An answer cannot be changed afterwards."
+          question="The handler receives exactly this value from waitFor(), so check what it expects. An answer cannot be changed."
           fields={[
             { name: 'name', label: 'Name', choices: waitsFor.names },
             { name: 'value', label: 'Value as JSON', type: 'long text', isRequired: true },
@@ -76,6 +76,6 @@ function parseAnswer(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (cause) {
-    throw new Error('The value must be JSON, such as true, "yes" or {"approved": true}.', { cause });
+    throw new Error('The value must be JSON. Text needs double quotes.', { cause });
   }
 }

@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { summarizeError } from '../base/error-info.ts';
 import type { JobDetails } from '../client/browser.ts';
 import { ErrorDetails } from './error-details.tsx';
-import { count, dateTime } from './format.ts';
+import { capitalized, count, dateTime } from './format.ts';
 import { Time } from './ui.tsx';
 
 type JobStep = NonNullable<JobDetails['steps']>[number];
@@ -65,13 +65,16 @@ export function Timeline({ job, topic }: { job: JobDetails; topic: string }): JS
       </ol>
       {job.areResultsHidden && <p class="quiet">Results require the “read” permission on {topic}.steps.</p>}
       {job.state === 'completed' && job.outcome == null && (
-        <p class="quiet">Steps are deleted when their job completes.</p>
+        <p class="quiet">Only a queue with “history” keeps the steps and result of a completed job.</p>
       )}
     </section>
   );
 }
 
-function eventsOf({ record, steps = [], attempts = [], deadSinceMs }: JobDetails): readonly TimelineEvent[] {
+const OUTCOME_TONES = { completed: 'good', dropped: 'fair', rejected: 'bad' } as const;
+
+function eventsOf(job: JobDetails): readonly TimelineEvent[] {
+  const { record, steps = [], attempts = [], deadSinceMs, outcome, finishedMs } = job;
   const events = steps.map(eventOf);
   // The steps keep their stored order, because their times may come from the clocks of different leaders.
   for (const { timeMs, delivery, error } of attempts) {
@@ -80,6 +83,8 @@ function eventsOf({ record, steps = [], attempts = [], deadSinceMs }: JobDetails
   }
   if (record !== undefined) events.unshift({ timeMs: record.timestampMs, text: 'Created' });
   if (deadSinceMs != null) events.push({ timeMs: deadSinceMs, text: 'Dead-lettered', tone: 'bad' });
+  if (outcome != null && finishedMs != null)
+    events.push({ timeMs: finishedMs, text: capitalized(outcome), tone: OUTCOME_TONES[outcome] });
   return events;
 }
 

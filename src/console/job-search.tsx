@@ -1,11 +1,12 @@
-/** Finds the jobs of a queue by id or by key. */
+/** Finds the jobs of a queue by id, name or key. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ListedJob } from '../client/browser.ts';
+import { type ListedJob, LogError } from '../client/browser.ts';
 import { counted } from './format.ts';
 import type { JobRef } from './job-actions.tsx';
 import { jobColumns } from './jobs.tsx';
-import { goTo } from './route.ts';
+import { usePolled } from './polled.ts';
+import { goTo, linkTo } from './route.ts';
 import { noteError, type Session, textOf } from './session.ts';
 import { Alert, State, Table } from './ui.tsx';
 
@@ -13,23 +14,24 @@ type QueueRef = Omit<JobRef, 'id'>;
 
 const JOB_ID = /^\d+-\d+-\d+$/;
 const FOUND_MAX = 1_000;
+const RETRY_MS = 5_000;
 
-/** A key can look like an id, as a date does, so such input gets both buttons. */
+/** A name or key can look like an id, as a date does, so such input gets both buttons. */
 export function JobFinder({ topic, queue }: QueueRef): JSX.Element {
   const [text, setText] = useState('');
   const isId = JOB_ID.test(text.trim());
-  const findKey = (): void => goTo(['queues', topic, queue], { key: text.trim() });
+  const find = (): void => goTo(['queues', topic, queue], { name: text.trim() });
   return (
     <form
       class="controls"
       onSubmit={(event) => {
         event.preventDefault();
         if (isId) goTo(['queues', topic, queue, text.trim()]);
-        else findKey();
+        else find();
       }}
     >
       <label>
-        Job ID or key
+        Job ID, name or key
         <input
           value={text}
           required
@@ -40,12 +42,36 @@ export function JobFinder({ topic, queue }: QueueRef): JSX.Element {
       </label>
       <button type="submit">{isId ? 'Open job' : 'Find'}</button>
       {isId && (
-        <button type="button" onClick={findKey}>
-          Find as key
+        <button type="button" onClick={find}>
+          Find as name or key
         </button>
       )}
     </form>
   );
+}
+
+/** The errors with which a node says that no job has a name, or that the topic or the cluster has no names. */
+const WITHOUT_NAME = ['NOT_FOUND', 'INVALID', 'UNSUPPORTED'];
+
+/** Redirects to the job with this name, which needs no scan, or else to the search for it as a key. */
+export function JobOfName({ client, topic, queue, name }: Session & QueueRef & { name: string }): JSX.Element {
+  const { value: link, problem } = usePolled(
+    async (signal) => {
+      try {
+        const { job } = await client.admin.getJob(topic, queue, { name }, { signal });
+        return linkTo(['queues', topic, queue, job]);
+      } catch (error) {
+        if (!LogError.is(error) || !WITHOUT_NAME.includes(error.code)) throw error;
+        return linkTo(['queues', topic, queue], { key: name });
+      }
+    },
+    RETRY_MS,
+    [client],
+  );
+  useEffect(() => {
+    if (link !== undefined) location.replace(link);
+  }, [link]);
+  return problem === undefined ? <p class="quiet loading">Loading…</p> : <Alert text={problem} />;
 }
 
 /** The search scans the topic, so it runs once instead of being polled. */

@@ -5,7 +5,8 @@ import type { JobDetails } from '../client/browser.ts';
 import { count, counted, dateTime, size } from './format.ts';
 import { JobActions, type JobRef } from './job-actions.tsx';
 import { Failures, Timeline } from './job-history.tsx';
-import { isFinished } from './job-state.ts';
+import { Progress, Result } from './job-output.tsx';
+import { hasAttemptCount, isFinished } from './job-state.ts';
 import { usePolled } from './polled.ts';
 import { bestView, shownAs } from './record-text.ts';
 import { may } from './rights.ts';
@@ -14,7 +15,15 @@ import type { Session } from './session.ts';
 import { Alert, Copy, Facts, Heading, State, Time } from './ui.tsx';
 
 /** Poll intervals by state. A job that is about to change is polled more often. */
-const POLL_MS = { waiting: 2_000, running: 2_000, postponed: 5_000, dead: 10_000, completed: 30_000 };
+const POLL_MS: Readonly<Record<JobDetails['state'], number>> = {
+  waiting: 2_000,
+  running: 2_000,
+  postponed: 5_000,
+  dead: 10_000,
+  completed: 30_000,
+  dropped: 30_000,
+  finished: 30_000,
+};
 const VALUE_CHARS_MAX = 20_000;
 
 export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element {
@@ -32,7 +41,7 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
   return (
     <>
       <Heading title={`Job ${id}`}>
-        {job && <State name={job.state} />}
+        {job && <State name={job.outcome ?? job.state} />}
         <p class="quiet">
           {job?.key != null && (
             <>
@@ -54,6 +63,9 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
           <div class="buttons">
             <JobActions {...now} topic={topic} queue={queue} job={job} onChanged={refresh} />
             <Copy label="Copy link" text={() => link} />
+            {job.record?.encoding === 'utf8' && job.record.key && (
+              <a href={linkTo(['queues', topic, queue], { key: job.record.key })}>All jobs with this key</a>
+            )}
           </div>
           {job.missing?.map(({ part, reason }) => (
             <Alert key={part} text={`Incomplete ${part}: ${reason}.`} />
@@ -64,6 +76,8 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
               <Timeline job={job} topic={topic} />
             </div>
             <div class="column">
+              <Result job={job} />
+              <Progress job={job} />
               <Details job={job} topic={topic} mayRead={may(now.caller, 'read', topic)} />
               {job.record && <Value record={job.record} />}
             </div>
@@ -75,12 +89,12 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
 }
 
 /** Says in one sentence where the job stands, and what it waits for. */
-function summaryOf({ state, waitsFor, worker, deadSinceMs, deliveries }: JobDetails): string {
+function summaryOf({ state, waitsFor, worker, deadSinceMs, deliveries, outcome, finishedMs }: JobDetails): string {
   if (waitsFor?.kind === 'answer') {
     const names = waitsFor.names.map((name) => `“${name}”`).join(' or ');
     return `Waits for an answer to ${names}${waitsFor.untilMs == null ? '' : `, until ${dateTime(waitsFor.untilMs)}`}.`;
   }
-  if (waitsFor?.kind === 'time') return `Runs again at ${dateTime(waitsFor.untilMs)}.`;
+  if (waitsFor?.kind === 'time') return `Due at ${dateTime(waitsFor.untilMs)}.`;
   if (waitsFor?.kind === 'worker') {
     const { isPaused, workers, ahead } = waitsFor;
     const position = ahead === 0 ? '' : `, behind ${counted(ahead, 'job')} in its partition`;
@@ -90,7 +104,12 @@ function summaryOf({ state, waitsFor, worker, deadSinceMs, deliveries }: JobDeta
   if (state === 'running') return `Attempt ${count(deliveries)} is running${worker == null ? '' : ` on ${worker}`}.`;
   if (state === 'dead')
     return `Dead${deadSinceMs == null ? '' : ` since ${dateTime(deadSinceMs)}`}. It runs again only if you retry it.`;
-  return state === 'completed' ? 'A worker has completed this job.' : `This job is ${state}.`;
+  const when = finishedMs == null ? '' : ` at ${dateTime(finishedMs)}`;
+  if (state === 'completed') return `A worker completed this job${when}.`;
+  if (outcome === 'rejected') return `This job failed${when}. It has no dead letter, so it cannot be retried.`;
+  if (state === 'dropped') return `This job was dropped${when}. It did not complete.`;
+  if (state === 'finished') return 'This job has left the queue, which no longer knows whether it succeeded.';
+  return `This job is ${state}.`;
 }
 
 function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayRead: boolean }): JSX.Element {
@@ -107,13 +126,8 @@ function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayR
         rows={[
           ['Key', isKeyUnknown ? 'unknown' : (key ?? '–')],
           ['Created', <Time key="created" ms={record?.timestampMs} />],
-          // The queue forgets the attempts and the worker of a completed job.
-          ...(isFinished(state)
-            ? []
-            : ([
-                ['Attempts used', count(deliveries)],
-                ['Last worker', worker ?? '–'],
-              ] as const)),
+          ...(hasAttemptCount(job) ? [['Attempts used', count(deliveries)] as const] : []),
+          ...(isFinished(state) ? [] : [['Last worker', worker ?? '–'] as const]),
           [
             'Record',
             mayRead ? (

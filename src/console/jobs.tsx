@@ -1,14 +1,14 @@
 /** The jobs of a work queue in one state. Dead jobs can be retried or dropped individually or by error. */
 import type { JSX } from 'preact';
 import type { JobInfo, JobState, ListedJob } from '../client/browser.ts';
-import { count, counted } from './format.ts';
+import { count, counted, duration } from './format.ts';
 import { JobActions } from './job-actions.tsx';
-import { isFinished } from './job-state.ts';
+import { hasAttemptCount } from './job-state.ts';
 import { useRows } from './polled.ts';
 import { may, mayRetry } from './rights.ts';
 import { linkTo, replaceQuery, route } from './route.ts';
 import type { Session } from './session.ts';
-import { Action, Alert, type Column, Table, Time } from './ui.tsx';
+import { Action, Alert, type Column, State, Table, Time } from './ui.tsx';
 
 /** The number of error buttons is limited, because an error that contains an id is unique to its job. */
 const REASONS_MAX = 8;
@@ -97,11 +97,41 @@ export function Jobs({ topic, name, state, total, onChanged, ...now }: JobsProps
   );
 }
 
+/** The history of a queue, newest first. */
+export function FinishedJobs({
+  client: { admin },
+  topic,
+  name,
+}: Pick<JobsProps, 'client' | 'topic' | 'name'>): JSX.Element {
+  const { value, problem, more } = useRows(
+    (signal) => admin.listJobs(topic, name, { state: 'finished', signal }),
+    [admin, topic, name],
+  );
+  const [id, ...rest] = jobColumns<ListedJob>(topic, name, 'finished');
+  return (
+    <>
+      <Alert text={problem} />
+      <Table
+        label="Jobs: finished"
+        rows={value}
+        more={more}
+        empty="The history has no finished jobs."
+        columns={[
+          id!,
+          { title: 'Outcome', cell: ({ outcome, state }) => <State name={outcome ?? state} /> },
+          ...rest,
+          { title: 'Finished', cell: ({ finishedMs }) => <Time ms={finishedMs} /> },
+        ]}
+      />
+    </>
+  );
+}
+
 /** The columns that all lists of jobs have. */
 export function jobColumns<Row extends ListedJob>(
   topic: string,
   queue: string,
-  state?: JobState,
+  state?: JobState | 'finished',
 ): readonly Column<Row>[] {
   return [
     {
@@ -116,15 +146,24 @@ export function jobColumns<Row extends ListedJob>(
       title: 'Key',
       cell: ({ key, isKeyUnknown }) => (isKeyUnknown ? <span class="quiet">unknown</span> : (key ?? '–')),
     },
-    { title: 'Attempts', cell: (job) => (isFinished(job.state) ? '–' : job.deliveries), isNumber: true },
+    { title: 'Attempts', cell: (job) => (hasAttemptCount(job) ? job.deliveries : '–'), isNumber: true },
     { title: state === 'postponed' ? 'Reason' : 'Last error', cell: ({ error }) => error ?? '–' },
-    { title: 'Worker', cell: ({ worker }) => worker ?? '–' },
+    ...(state === 'finished' ? [] : [{ title: 'Worker', cell: ({ worker }: Row) => worker ?? '–' }]),
   ];
 }
 
+const AGE: Column<JobInfo> = {
+  title: 'Age',
+  cell: ({ createdMs }) => (
+    <span class="nowrap">{createdMs == null ? '–' : duration(Math.max(0, Date.now() - createdMs))}</span>
+  ),
+  isNumber: true,
+};
+
 const TIME_COLUMNS: Partial<Record<JobState, readonly Column<JobInfo>[]>> = {
   dead: [{ title: 'Dead since', cell: ({ deadSinceMs }) => <Time ms={deadSinceMs} /> }],
-  postponed: [{ title: 'Due', cell: ({ dueMs }) => <Time ms={dueMs} /> }],
+  waiting: [AGE],
+  postponed: [AGE, { title: 'Due', cell: ({ dueMs }) => <Time ms={dueMs} /> }],
 };
 
 interface ReasonsProps {

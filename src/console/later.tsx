@@ -1,11 +1,40 @@
 /** The delayed records of one topic. */
 import type { JSX } from 'preact';
 import type { TopicInfo } from '../client/browser.ts';
-import { counted } from './format.ts';
-import { useRows } from './polled.ts';
+import { count, counted } from './format.ts';
+import { usePolled, useRows } from './polled.ts';
 import { may } from './rights.ts';
+import { linkTo } from './route.ts';
 import type { Session } from './session.ts';
 import { Action, Alert, Table, Time } from './ui.tsx';
+
+/** Counting means listing, so it stops here. */
+const COUNTED_MAX = 1_000;
+const COUNT_AGAIN_MS = 15_000;
+
+/** Says how many delayed records a topic has. Its queues do not count them as jobs yet. */
+export function DelayedCount({ client: { admin }, topic }: Session & { topic: string }): JSX.Element {
+  const { value, problem } = usePolled(
+    async (signal) => {
+      let total = 0;
+      for await (const { records } of admin.listLater(topic, { signal })) {
+        total += records;
+        if (total >= COUNTED_MAX) break;
+      }
+      return total;
+    },
+    COUNT_AGAIN_MS,
+    [admin, topic],
+  );
+  if (problem !== undefined) return <Alert text={`Delayed records cannot be counted: ${problem}`} />;
+  // The line is always there, so that a late response does not move the buttons below it.
+  return (
+    <p class="quiet">
+      <a href={linkTo(['topics', topic, 'later'])}>Delayed records</a>, not yet jobs:{' '}
+      {value === undefined ? '…' : `${count(value)}${value < COUNTED_MAX ? '' : '+'}`}
+    </p>
+  );
+}
 
 export function Later({ client: { admin }, caller, topic: { name } }: Session & { topic: TopicInfo }): JSX.Element {
   const { value, problem, refresh, more } = useRows((signal) => admin.listLater(name, { signal }), [admin, name]);

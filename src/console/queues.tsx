@@ -1,11 +1,12 @@
 /** The Queues screen: the list of work queues, and the page of one queue with its jobs. */
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import type { JobState, QueueInfo } from '../client/browser.ts';
 import { capitalized, count, counted, duration, short } from './format.ts';
 import { Job } from './job.tsx';
-import { JobFinder, JobsOfKey } from './job-search.tsx';
-import { Jobs } from './jobs.tsx';
+import { JobFinder, JobOfName, JobsOfKey } from './job-search.tsx';
+import { FinishedJobs, Jobs } from './jobs.tsx';
+import { DelayedCount } from './later.tsx';
 import { useOverview } from './overview.tsx';
 import { usePolled } from './polled.ts';
 import { may, maySeeAll } from './rights.ts';
@@ -17,6 +18,9 @@ const AGAIN_MS = 5_000;
 /** A node sends this in place of a dead-letter topic that the user may not know. */
 const HIDDEN_TOPIC = '(hidden)';
 const STATES: readonly JobState[] = ['waiting', 'running', 'postponed', 'dead'];
+const TABS = [...STATES, 'finished'] as const;
+/** A queue's page opens on the first of these states that has jobs. Running jobs are the soonest to be gone. */
+const OPENING_ORDER: readonly JobState[] = ['dead', 'waiting', 'postponed', 'running'];
 
 export function Queues(now: Session): JSX.Element {
   const [, topic, queue, id] = route.value.path;
@@ -47,7 +51,7 @@ function List(now: Session): JSX.Element {
             { title: 'Postponed', cell: ({ postponed }) => count(postponed), isNumber: true },
             { title: 'Dead', cell: ({ dead }) => count(dead), isNumber: true },
             { title: 'Completed/s', cell: ({ donePerSecond }) => short(donePerSecond), isNumber: true },
-            { title: 'Oldest job', cell: ({ oldestSeconds }) => age(oldestSeconds), isNumber: true },
+            { title: 'Oldest active job', cell: ({ oldestSeconds }) => age(oldestSeconds), isNumber: true },
           ]}
         />
       ) : (
@@ -72,10 +76,29 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
     AGAIN_MS,
     [client],
   );
-  const state = STATES.find((one) => one === route.value.query.get('state')) ?? 'dead';
-  const key = route.value.query.get('key');
+  // Only the first response chooses the tab, so that it does not change under the user's pointer.
+  const opening = useMemo(() => value && openingTab(value), [value === undefined]);
+  const { query } = route.value;
+  const state = TABS.find((one) => one === query.get('state')) ?? opening;
+  const [jobName, key] = [query.get('name'), query.get('key')];
   const mayManage = may(caller, 'manage', topic);
   const isPartial = (value?.missing?.length ?? 0) > 0;
+  const jobs = (): JSX.Element => {
+    if (jobName !== null) return <JobOfName key={jobName} {...now} topic={topic} queue={name} name={jobName} />;
+    if (key !== null) return <JobsOfKey key={key} {...now} topic={topic} queue={name} jobKey={key} />;
+    if (state !== undefined && state !== 'finished') {
+      const total = value ? jobsIn(value, state) : 0;
+      return <Jobs key={state} {...now} topic={topic} name={name} state={state} total={total} onChanged={refresh} />;
+    }
+    if (value === undefined) return <p class="quiet loading">Loading…</p>;
+    if (value.history === true) return <FinishedJobs client={client} topic={topic} name={name} />;
+    return (
+      <p class="quiet">
+        This queue keeps no finished jobs. To keep them, run{' '}
+        <code>{`logdrive queue set ${topic} ${name} --history`}</code>.
+      </p>
+    );
+  };
   return (
     <>
       <Heading title={name}>
@@ -93,27 +116,16 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
       <Alert text={problem} />
       {value && <Stalls queue={value} />}
       {may(caller, 'work', topic) && <JobFinder topic={topic} queue={name} />}
+      {value && may(caller, 'read', topic) && <DelayedCount {...now} topic={topic} />}
       <Tabs
-        tabs={STATES.map((one) => ({
+        tabs={TABS.map((one) => ({
           title: capitalized(one),
-          badge: value && `${count(jobsIn(value, one))}${isPartial ? '+' : ''}`,
+          badge: one === 'finished' ? undefined : value && `${count(jobsIn(value, one))}${isPartial ? '+' : ''}`,
           href: linkTo(['queues', topic, name], { state: one }),
-          isCurrent: key === null && one === state,
+          isCurrent: jobName === null && key === null && one === state,
         }))}
       />
-      {key !== null ? (
-        <JobsOfKey key={key} {...now} topic={topic} queue={name} jobKey={key} />
-      ) : (
-        <Jobs
-          key={state}
-          {...now}
-          topic={topic}
-          name={name}
-          state={state}
-          total={value ? jobsIn(value, state) : 0}
-          onChanged={refresh}
-        />
-      )}
+      {jobs()}
       {value && <Numbers queue={value} />}
       {value && mayManage && (
         <p>
@@ -135,7 +147,11 @@ function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
   );
 }
 
-/** Formats the age of the oldest job, which is 0 if there is no job. */
+function openingTab(queue: QueueInfo): (typeof TABS)[number] {
+  return OPENING_ORDER.find((state) => jobsIn(queue, state) > 0) ?? (queue.history === true ? 'finished' : 'waiting');
+}
+
+/** Formats the age of the oldest job that is not deliberately postponed, which is 0 if there is none. */
 function age(seconds: number): string {
   return seconds === 0 ? '–' : duration(1_000 * seconds);
 }
@@ -171,7 +187,7 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
           rows={[
             ['Workers', count(workers)],
             ['Completed per second', short(partitions.reduce((total, row) => total + (row.donePerSecond ?? 0), 0))],
-            ['Oldest job', age(Math.max(0, ...partitions.map((row) => row.oldestSeconds ?? 0)))],
+            ['Oldest active job', age(Math.max(0, ...partitions.map((row) => row.oldestSeconds ?? 0)))],
           ]}
         />
       </section>
@@ -182,6 +198,8 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
             ['Max. attempts', count(maxDeliveries)],
             ['Lease', duration(holdMs)],
             ['Rate limit', ratePerSecond == null ? 'none' : `${count(ratePerSecond)} per second`],
+            ['Concurrency', queue.concurrency == null ? 'unlimited' : count(queue.concurrency)],
+            ['History', queue.history === true ? 'on' : 'off'],
             ['Expires when idle', expiresAfterMs == null ? 'never' : `after ${duration(expiresAfterMs)}`],
             ['Dead letters', deadLetterTopic(deadLetters)],
           ]}

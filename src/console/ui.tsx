@@ -49,6 +49,7 @@ const TONES: Readonly<Record<string, string>> = {
   postponed: 'fair',
   overdue: 'fair',
   dead: 'bad',
+  rejected: 'bad',
   failing: 'bad',
 };
 

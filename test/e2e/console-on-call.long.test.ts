@@ -5,9 +5,11 @@ import { type Client, type JobState, Reject, utf8 } from '../../src/client/index
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findChromium, launchChromium } from './support/chromium.ts';
-import { expectUsable, openConsole, type PageOptions, STEP_MS } from './support/console.ts';
+import { expectUsable, MARKUP, openConsole, type PageOptions, STEP_MS } from './support/console.ts';
 
 const executablePath = findChromium();
+/** Whether the run writes pictures for docs/console.md. */
+const forDocs = process.env.UPDATE_DOCS === '1';
 const PHONE = { width: 360, height: 740 };
 
 describe.skipIf(executablePath === undefined)('the console for on-call', () => {
@@ -187,7 +189,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await createDeadJobs('mails', 3, new Reject('fetch failed', { cause: new RangeError('port out of range') }));
     const [, id] = await jobsOf('mails', 'dead');
     const page = await open('queues/mails/work', PHONE);
-    await page.getByLabel('Job ID or key').fill('key-1');
+    await page.getByLabel('Job ID, name or key').fill('key-1');
     await page.keyboard.press('Enter');
     await page.getByText('Found 1 job with the key “key-1”.').waitFor();
     await page.getByRole('link', { name: id! }).click();
@@ -200,7 +202,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     expect(await jobsOf('mails', 'waiting')).toEqual([id]);
     await page.getByRole('button', { name: 'Drop' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Drop' }).click();
-    await page.getByText('A worker has completed this job, or it was dropped.').waitFor();
+    await page.getByText('This job was dropped. It did not complete.').waitFor();
     expect(await jobsOf('mails', 'waiting')).toEqual([]);
   });
 
@@ -223,7 +225,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     const hasFailed = async () => (await jobsOf('refunds', 'postponed')).length === 1;
     await eventually(hasFailed, { what: 'the failure', timeoutMs: STEP_MS });
     const page = await open('queues/refunds/work');
-    await page.getByLabel('Job ID or key').fill((await jobsOf('refunds', 'postponed'))[0]!);
+    await page.getByLabel('Job ID, name or key').fill((await jobsOf('refunds', 'postponed'))[0]!);
     await page.keyboard.press('Enter');
     await page.getByRole('listitem').getByText('{"reservation":"R-77"}').waitFor();
     await page.getByRole('button', { name: 'Run now' }).click();
@@ -234,12 +236,122 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await dialog.getByLabel('Value as JSON').fill('yes');
     await dialog.getByRole('button', { name: 'Answer' }).click();
     await dialog.getByText('The value must be JSON').waitFor();
+    expect(await dialog.textContent()).not.toMatch(/true|approved/);
     await dialog.getByLabel('Value as JSON').fill('{"ok":true}');
     await dialog.getByRole('button', { name: 'Answer' }).click();
     await page.getByText('Sleeping in “cool-off” until').waitFor();
-    await page.getByText('Runs again at').waitFor();
+    await page.getByText('Due at').waitFor();
     expect(answer).toEqual({ ok: true });
     expect(await page.getByRole('button', { name: 'Run now' }).count()).toBe(0);
+  });
+
+  test('finds a job by name, follows its progress, and keeps its timeline and result', async () => {
+    await client.admin.createTopic({ name: 'exports', streams: true });
+    await client.admin.ensureQueue({ topic: 'exports', name: 'work', history: true });
+    const exports = client.topic('exports', utf8);
+    const name = forDocs ? 'orders-may' : `a/b?${MARKUP}`;
+    await exports.enqueue({ name, value: '{}' }, { afterMs: 3_600_000 });
+    const { id } = await exports.enqueue({ name, value: '{"month":"May"}' }, { replace: true });
+    const page = await open('queues/exports/work', { width: 1100, height: 640 });
+    const worker = exports.queue('work').work(async (job) => {
+      await job.step('query', () => ({ rows: 1_200 }));
+      job.progress(0.25);
+      await job.waitFor('release');
+      job.progress(1);
+      return { file: name };
+    });
+    onTestFinished(() => worker.drain());
+    await page.getByLabel('Job ID, name or key').fill(name);
+    await page.keyboard.press('Enter');
+    await page.getByRole('heading', { name: `Job ${id}` }).waitFor();
+    await page.locator('progress[value="0.25"]').waitFor();
+    await exports.queue('work').answer({ name }, 'release', true);
+    await page.getByText('A worker completed this job at').waitFor();
+    expect(JSON.parse((await page.getByRole('region', { name: 'Result' }).textContent())!)).toEqual({ file: name });
+    expect(await page.getByRole('region', { name: 'Progress' }).textContent()).toBe('1');
+    expect(await page.locator('.timeline').textContent()).toMatch(/Created.*“query” completed.*Answer to.*Completed/s);
+    await expectUsable(page);
+    if (forDocs) await page.screenshot({ path: 'docs/pictures/console-result.png' });
+    await page.setViewportSize(PHONE);
+    await expectUsable(page);
+
+    // The redirect from the name has left no entry in the browser's history.
+    await page.goBack();
+    await page.getByRole('region', { name: 'Jobs: finished' }).getByRole('link', { name: id }).click();
+    await page.getByRole('link', { name: 'All jobs with this key' }).click();
+    await page.getByText('Found 2 jobs').waitFor();
+    await page.getByLabel('Job ID, name or key').fill('nobody');
+    await page.keyboard.press('Enter');
+    await page.getByText('Found 0 jobs with the key “nobody”.').waitFor();
+  });
+
+  test('lists finished jobs, and says how each has ended', async () => {
+    await client.admin.createTopic({ name: 'invoices', streams: true });
+    await client.admin.ensureQueue({ topic: 'invoices', name: 'work', history: true, deadLetters: false });
+    const invoices = client.topic('invoices', utf8);
+    const jobs = [
+      { outcome: 'dropped', text: 'This job was dropped at' },
+      { outcome: 'rejected', text: 'It has no dead letter' },
+      { outcome: 'completed', text: 'The worker reported no result.' },
+      { outcome: 'completed', text: 'it was too large', result: 'x'.repeat(20_000) },
+      { outcome: 'completed', text: 'null', result: null },
+    ];
+    for (const at of jobs.keys()) await invoices.enqueue({ name: `invoice-${at}`, value: '{}' });
+    await client.admin.dropJobs('invoices', 'work', { name: 'invoice-0' });
+    const worker = invoices
+      .queue('work')
+      .work(
+        ({ offset }) =>
+          jobs[offset]!.outcome === 'rejected' ? Promise.reject(new Reject('no address')) : jobs[offset]!.result,
+        { onFailed: () => undefined },
+      );
+    onTestFinished(() => worker.drain());
+    const page = await open('queues/invoices/work?state=finished', { width: 1100, height: 540 });
+    await page
+      .locator('tbody tr')
+      .nth(jobs.length - 1)
+      .waitFor();
+    await expectUsable(page);
+    if (forDocs) await page.screenshot({ path: 'docs/pictures/console-finished.png' });
+    for (const [at, { outcome, text }] of jobs.entries()) {
+      await page
+        .getByRole('row', { name: `${outcome} invoice-${at}` })
+        .getByRole('link')
+        .click();
+      await page.getByText(text).waitFor();
+      expect(await page.getByRole('button', { name: 'Drop' }).count()).toBe(0);
+      await page.goBack();
+    }
+  });
+
+  test('opens a queue on a state that has jobs, with their age and the delayed records', async () => {
+    await client.admin.createTopic({ name: 'reminders' });
+    await client.admin.ensureQueue({ topic: 'reminders', name: 'work' });
+    const reminders = client.topic('reminders', utf8);
+    const later = { afterMs: 3_600_000 };
+    await reminders.append({ value: 'old', timestamp: Date.now() - 3 * 86_400_000 });
+    await reminders.appendLater([{ value: 'a' }, { value: 'b' }], later);
+    for await (const job of reminders.queue('work').jobs()) {
+      await job.postpone(later);
+      break;
+    }
+    const page = await open('queues/reminders/work');
+    await page.getByRole('region', { name: 'Jobs: postponed' }).getByRole('cell', { name: '3 days' }).waitFor();
+    await page.getByText('Delayed records, not yet jobs: 2', { exact: true }).waitFor();
+    await expectUsable(page);
+
+    await client.admin.runJob('reminders', 'work', (await jobsOf('reminders', 'postponed'))[0]!);
+    await page.getByRole('link', { name: 'Waiting 1' }).waitFor();
+    await page.getByText('There are no postponed jobs.').waitFor();
+    await reminders.appendLater(
+      Array.from({ length: 1_000 }, () => ({ value: 'c' })),
+      later,
+    );
+    await page.reload();
+    await page.getByRole('region', { name: 'Jobs: waiting' }).waitFor();
+    await page.getByText('not yet jobs: 1,002+').waitFor();
+    await page.getByRole('link', { name: 'Finished' }).click();
+    await page.getByText('logdrive queue set reminders work --history').waitFor();
   });
 
   test('says that a job does not exist', async () => {

@@ -84,7 +84,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
       ['groups', 'billing'],
       ['groups/billing', 'Delete group', 'group'],
       ['queues', 'send'],
-      ['queues/mail/send', 'Delete queue', 'queue'],
+      ['queues/mail/send', 'Retry all', 'queue'],
       [`queues/refunds/pay/${refund}`, 'Answer', 'job'],
       ['queues/mail/send?key=ann', 'dead'],
       ['topics/mail/later', 'Cancel delivery'],
@@ -158,7 +158,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     const worker = calls.queue('ring').work(({ value }) => {
       throw new Reject(value);
     });
-    await using queue = await open('queues/calls/ring');
+    await using queue = await open('queues/calls/ring?state=dead');
     const { page } = queue;
     const rows = page.getByRole('region', { name: 'Jobs: dead' }).locator('tbody tr');
     await rows.nth(2).waitFor();
