@@ -1,42 +1,37 @@
-/** Jobs that belong together: when all parts of an order are packed, one job ships it. */
+/** A parent job that fans out and collects results: a shipment has each item packed by a child job. */
 import { connect, json } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'parts', partitions: 2 });
-await client.admin.ensureTopic({ name: 'progress', partitions: 2, streams: true }); // a stream for each order
-await client.admin.ensureQueue({ topic: 'parts', name: 'packing' });
-await client.admin.ensureQueue({ topic: 'progress', name: 'shipping' });
-const [parts, progress] = ['parts', 'progress'].map((name) => client.topic(name, json()));
-
-/** Adds the job that ships the order, if no part is missing. Each part tries it; one succeeds. */
-async function shipIfPacked(order, count) {
-  const stream = progress.stream(order);
-  for (;;) {
-    const step = ({ packed, ships }, { part, ship }) => ({ packed: part ? packed.add(part) : packed, ships: ships || ship });
-    const { state, version } = await stream.fold(step, { packed: new Set(), ships: false });
-    if (state.ships || state.packed.size < count) return;
-    try {
-      await stream.append({ ship: true }, { ifVersion: version });
-    } catch (error) {
-      if (error.code !== 'VERSION_CONFLICT') throw error; // another part was faster: look again
-    }
-  }
+// Children have their own queue, so that waiting parents cannot occupy all of their workers.
+for (const topic of ['shipments', 'parcels']) {
+  await client.admin.ensureTopic({ name: topic, streams: true, retention: { maxAgeMs: 7 * 86_400_000 } });
+  await client.admin.ensureQueue({ topic, name: 'run', history: true });
 }
+const shipments = client.topic('shipments', json());
+const parcels = client.topic('parcels', json());
 
-parts.queue('packing').work(async ({ value: { order, part, count } }) => {
-  await progress.stream(order).append({ part }); // a second attempt adds it again, which changes nothing
-  await shipIfPacked(order, count);
+const WEIGHTS = { table: 20, chair: 5, lamp: 2 };
+
+parcels.queue('run').work(({ value: item }) => {
+  console.log(`packed the ${item}`);
+  return WEIGHTS[item];
 });
 
-let shipped = 0;
-progress.queue('shipping').work(({ key: order, value }) => {
-  if (!value.ship) return; // only a note of what is packed
-  console.log(`ships ${order}`);
-  shipped += 1;
-  if (shipped === 5) setImmediate(() => client.drain());
-});
-
-const items = ['table', 'chair', 'lamp'];
-for (let id = 1; id <= 5; id++) {
-  for (const part of items) await parts.append({ value: { order: `order ${id}`, part, count: items.length } });
+async function ship(job) {
+  const weights = await Promise.all(
+    job.value.map(async (item, index) => {
+      // A retry of the parent uses the same names, so it finds its children instead of repeating them.
+      const { id } = await parcels.enqueue({ name: `${job.id}~${index}`, value: item });
+      return await parcels.queue('run').result(id, { signal: job.signal }); // throws if the child is dead
+    }),
+  );
+  if (job.deliveries === 1) throw new Error('the carrier is busy'); // demonstrates such a retry
+  return { count: weights.length, kg: weights.reduce((sum, weight) => sum + weight, 0) };
 }
+
+shipments.queue('run').work(ship, { onFailed: (_job, error) => console.log(`will retry: ${error.message}`) });
+
+const { id } = await shipments.enqueue({ value: ['table', 'chair', 'lamp'] });
+const { count, kg } = await shipments.queue('run').result(id);
+console.log(`shipped ${count} parcels, ${kg} kg`);
+await client.drain();

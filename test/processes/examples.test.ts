@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, json } from '../../src/client/index.ts';
 import { findChromium, launchChromium, newPage } from '../e2e/support/chromium.ts';
@@ -20,14 +21,14 @@ const chromium = findChromium();
 if (chromium === undefined)
   process.stderr.write('test/processes/examples.test.ts: no Chromium, the pages are skipped\n');
 
-const NEED_CHROMIUM = ['page.html', 'tokens.mjs'];
+const NEED_CHROMIUM = ['page.html', 'tokens.mjs', 'export.mjs'];
 
 const run = promisify(execFile);
 const work = mkdtempSync(join(tmpdir(), 'logdrive-examples-'));
 const covered: string[] = [];
 let site: Server;
 let origin: string;
-/** The port of tokens.mjs. */
+/** The port of tokens.mjs and export.mjs. */
 let port: number;
 let cluster: TestCluster;
 let client: Client;
@@ -106,7 +107,7 @@ example('queue.mjs', async () => {
 });
 
 example('search-index.mjs', async () => {
-  const [, updates] = /^500 changes, (\d+) updates of the index\n$/.exec(
+  const [, updates] = /^500 changes, (\d+) updates of the index\nindexed prices: 495, 496, 497, 498, 499\n$/.exec(
     await runNode(join(EXAMPLES, 'search-index.mjs')),
   )!;
   expect(Number(updates)).toBeGreaterThanOrEqual(5);
@@ -115,7 +116,8 @@ example('search-index.mjs', async () => {
 
 example('flow.mjs', async () => {
   const lines = (await runNode(join(EXAMPLES, 'flow.mjs'))).trim().split('\n');
-  expect(lines.sort()).toEqual([1, 2, 3, 4, 5].map((id) => `ships order ${id}`));
+  expect(lines.slice(0, 3).sort()).toEqual(['packed the chair', 'packed the lamp', 'packed the table']);
+  expect(lines.slice(3)).toEqual(['will retry: the carrier is busy', 'shipped 3 parcels, 27 kg']);
 });
 
 example('refunds.mjs', async () => {
@@ -192,11 +194,11 @@ example('page.html', async () => {
   }
 });
 
-example('tokens.mjs', async () => {
-  const keyFile = join(work, 'web.json');
-  const rights = ['--read', 'prices.*,chats', '--append', 'chats'];
-  await logdriveOk(['issuer', 'add', 'web', ...rights, '--key-out', keyFile, '-s', cluster.servers]);
-  const application = spawn(process.execPath, [join(EXAMPLES, 'tokens.mjs')], {
+/** Starts a web application with the key of a new issuer, and opens its page. */
+async function visit(name: string, rights: readonly string[], check: (page: Page) => Promise<void>): Promise<void> {
+  const keyFile = join(work, `${name}.json`);
+  await logdriveOk(['issuer', 'add', name, ...rights, '--key-out', keyFile, '-s', cluster.servers]);
+  const application = spawn(process.execPath, [join(EXAMPLES, `${name}.mjs`)], {
     env: { ...env, WEB_KEY: readFileSync(keyFile, 'utf8'), PORT: String(port) },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -206,17 +208,42 @@ example('tokens.mjs', async () => {
     expect(String((await once(application.stdout, 'data'))[0])).toBe(`http://localhost:${port}\n`);
     const page = await newPage(browser);
     await page.goto(`http://localhost:${port}/?server=ws://${cluster.nodes[0]!.address}`);
-    await eventually(async () => (await page.locator('ul li').count()) >= 2, { what: 'prices on the page' });
-    await page.fill('input', 'why so high?');
-    await page.click('button');
-    await eventually(async () => (await page.locator('ol li').count()) === 1, { what: 'the own message' });
+    await check(page);
   } finally {
     await browser.close();
     application.kill('SIGINT');
   }
   expect(await ended).toEqual([0, null]);
-});
-covered.push('tokens.html');
+}
+
+example('tokens.mjs', () =>
+  visit('tokens', ['--read', 'prices.*,chats', '--append', 'chats'], async (page) => {
+    await eventually(async () => (await page.locator('ul li').count()) >= 2, { what: 'prices on the page' });
+    await page.fill('input', 'why so high?');
+    await page.click('button');
+    await eventually(async () => (await page.locator('ol li').count()) === 1, { what: 'the own message' });
+  }),
+);
+
+example('export.mjs', () =>
+  visit('export', ['--read', 'exports'], async (page) => {
+    await page.click('button');
+    await page.waitForFunction('document.querySelector("progress").value > 0');
+    await page.reload();
+    const href = await page.getByRole('link', { name: 'Download 2000 rows' }).getAttribute('href');
+    expect(await page.locator('progress').getAttribute('value')).toBe('1');
+    const file = await fetch(new URL(href!, page.url()));
+    expect((await file.text()).split('\n')).toHaveLength(2_000);
+    expect((await client.topic('exports').tail()).offset).toBe(1);
+
+    await client.admin.setQueue('exports', 'run', { paused: true });
+    await page.click('button');
+    const drop = (): Promise<number> => client.admin.dropJobs('exports', 'run', { state: 'waiting' });
+    await eventually(async () => (await drop()) === 1, { what: 'the second export' });
+    await page.getByText(/The export failed: .* was dropped/).waitFor();
+  }),
+);
+covered.push('tokens.html', 'export.html');
 
 example('http.sh', async () => {
   for (const times of [1, 2]) {

@@ -1,14 +1,13 @@
 /** docs/examples/outbox.mjs, killed after every line of an order: the database and both topics have the same orders. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { isBuiltin } from 'node:module';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
+import { sqliteExample } from '../support/sqlite-example.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'logdrive-outbox-'));
@@ -29,13 +28,7 @@ afterAll(async () => {
 
 /** The example as it can be killed behind each line of place(). @returns how many lines that are. */
 function prepareProgram(): number {
-  const urlOf = (path: string): string => pathToFileURL(resolve(path)).href;
-  const sqlite = "import { DatabaseSync } from 'node:sqlite';";
-  const other = `import DatabaseSync from '${urlOf('node_modules/libsql/index.js')}';`;
-  const text = readFileSync('docs/examples/outbox.mjs', 'utf8')
-    .replace(sqlite, isBuiltin('node:sqlite') ? sqlite : other)
-    .replace("'logdrive/client'", `'${urlOf('dist/src/client/index.js')}'`)
-    .replace('{ check }', '{ check, checkAfterMs: 2_000 }');
+  const text = sqliteExample('outbox.mjs').replace('{ check }', '{ check, checkAfterMs: 2_000 }');
   const [, start, body, end] = /^(.*async function place\(total\) \{\n)(.*?)(\n\}\n.*)$/s.exec(text)!;
   const lines = body!.split('\n');
   const isKilled = (at: number): string => `if (process.env.KILLED === '${at}') process.kill(process.pid, 'SIGKILL');`;

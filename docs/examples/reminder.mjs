@@ -1,0 +1,55 @@
+/**
+ * A payment reminder that commits with its order, and is canceled by name when the order is paid.
+ * The module node:sqlite needs Node.js 22.13.
+ */
+import { DatabaseSync } from 'node:sqlite';
+import { connect, json } from 'logdrive/client';
+
+const REMIND_AFTER_MS = 30_000;
+
+const database = new DatabaseSync('reminders.db');
+database.exec('PRAGMA busy_timeout = 5000');
+database.exec('CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, paid INTEGER)');
+const findOrder = (id) => database.prepare('SELECT paid FROM orders WHERE id = ?').get(id);
+
+const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
+await client.admin.ensureTopic({ name: 'order-reminders', streams: true, retention: { maxAgeMs: 7 * 86_400_000 } });
+await client.admin.ensureQueue({ topic: 'order-reminders', name: 'send' });
+const reminders = client.topic('order-reminders', json());
+// If a process dies between prepare() and commit(), another one looks for the order.
+const outbox = client.outbox('order-reminders', { check: (id) => (findOrder(id) ? 'commit' : 'rollback') });
+
+async function place(id) {
+  const reminder = { topic: reminders, name: `order-${id}`, value: { id }, afterMs: REMIND_AFTER_MS };
+  const prepared = await outbox.prepare(reminder, { ref: id });
+  try {
+    database.prepare('INSERT INTO orders VALUES (?, 0)').run(id);
+  } catch (error) {
+    await prepared.rollback();
+    throw error;
+  }
+  await prepared.commit();
+  console.log(`order ${id} is placed`);
+}
+
+async function pay(id) {
+  database.prepare('UPDATE orders SET paid = 1 WHERE id = ?').run(id);
+  const dropped = await client.admin.dropJobs('order-reminders', 'send', { name: `order-${id}` });
+  console.log(dropped === 0 ? 'there is no reminder to cancel' : 'the reminder is canceled');
+}
+
+async function work() {
+  const worker = reminders.queue('send').work(({ value: { id } }) => {
+    // The cancellation is not part of the payment's transaction, so a crash can leave a reminder behind.
+    if (!findOrder(id).paid) console.log(`please pay for order ${id}`);
+  });
+  process.once('SIGINT', () => worker.drain());
+  await worker.closed;
+}
+
+const [command, id] = process.argv.slice(2);
+if (command === 'place' && id) await place(id);
+else if (command === 'pay' && id) await pay(id);
+else if (command === 'work') await work();
+else console.error('usage: reminder.mjs place NUMBER | pay NUMBER | work');
+await client.drain();
