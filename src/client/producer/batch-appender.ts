@@ -2,12 +2,12 @@
  * Appends existing record batches to one partition, byte for byte and in order, for tools that move records without
  * decoding them. It has a producer id, so that retries do not duplicate a batch.
  */
-import { type AckMessage, LogError, readBatchHeader } from '../../protocol/index.ts';
+import { type AckMessage, LogError, PRODUCER_WINDOW_BATCHES, readBatchHeader } from '../../protocol/index.ts';
 import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import { PartitionSender, type SenderHost, type SenderIdentity } from './partition-sender.ts';
 
-/** Batches in flight: enough that the leader always has the next ones before it ends a flush. */
+/** Batches in flight to a copy: enough that the leader always has the next ones before it ends a flush. */
 const IN_FLIGHT_MAX = 32;
 
 export interface BatchAppenderOptions {
@@ -29,7 +29,9 @@ export class BatchAppender {
 
   constructor(host: SenderHost, ref: PartitionRef, identity: SenderIdentity, mirrorEpoch: number | undefined) {
     this.#mirrorEpoch = mirrorEpoch;
-    this.#sender = new PartitionSender(host, ref, identity, IN_FLIGHT_MAX, () => {});
+    // In any other topic, only the leader knows the offset of a resent batch, and only within its window.
+    const inFlightMax = mirrorEpoch === undefined ? PRODUCER_WINDOW_BATCHES : IN_FLIGHT_MAX;
+    this.#sender = new PartitionSender(host, ref, identity, inFlightMax, () => {});
   }
 
   /** The number of unacknowledged batches. The caller must limit it. */
