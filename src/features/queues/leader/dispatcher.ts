@@ -72,6 +72,8 @@ export class Dispatcher {
   #unavailableMs = Number.NEGATIVE_INFINITY;
   /** The jobs that count toward `concurrency` without a lease: chosen ones, and removed ones that may be running. */
   #reserved = 0;
+  /** The retries that a running dispatch has chosen: the grant of their last delivery, by offset. */
+  readonly #chosenRetries = new Map<number, number | undefined>();
   #watch: { cancel(): void } | undefined;
   #dueTimer: TimerHandle | undefined;
   readonly #barrier: OrderBarrier | undefined;
@@ -407,15 +409,20 @@ export class Dispatcher {
       if (isExhausted) this.#rejectExhausted(offset, record);
       return isExhausted;
     };
+    // A repeated settlement or an early wake-up makes a job a candidate twice, but a read must name it only once.
+    const isEligible = (offset: number, record: OpenRecord): boolean =>
+      this.#chosenRetries.get(offset) !== record.grant && !rejectIfExhausted(offset, record);
     const isWanted = (offset: number, record: OpenRecord): boolean =>
-      !rejectIfExhausted(offset, record) && this.#poisonJobs.admit(id, holdMs, offset, record);
+      isEligible(offset, record) && this.#poisonJobs.admit(id, holdMs, offset, record);
     const tryChoose = (offset: number, record: OpenRecord): boolean =>
-      !rejectIfExhausted(offset, record) && this.candidates.tryChoose(offset);
+      isEligible(offset, record) && this.candidates.tryChoose(offset);
     const jobs: WantedRange[] = [];
     while (jobs.length < max) {
       const offset = this.#poisonJobs.take(id, holdMs, tryChoose) ?? this.candidates.takeRetry(nowMs, isWanted);
       if (offset === undefined) break;
-      jobs.push({ first: offset, last: offset, keyHash: this.#log.state?.find(offset)?.keyHash ?? 0, after: -1 });
+      const { grant, keyHash = 0 } = this.#log.state?.find(offset) ?? {};
+      this.#chosenRetries.set(offset, grant);
+      jobs.push({ first: offset, last: offset, keyHash, after: -1 });
     }
     return jobs;
   }
@@ -465,6 +472,7 @@ export class Dispatcher {
   ): void {
     const isDispatched = (offset: number): boolean =>
       taken.some(({ first, last }) => first <= offset && offset <= last);
+    for (const { first } of chosen) this.#chosenRetries.delete(first);
     this.#poisonJobs.finishDispatch(id, chosen, isDispatched);
     this.candidates.finishDispatch(chosen, (offset) => isDispatched(offset) || unavailable.includes(offset));
     for (const offset of unavailable) {
