@@ -115,6 +115,20 @@ describe('a name', () => {
     expect(ran).toEqual(['b']);
   });
 
+  test('may expire while its job is dead, and a redrive still runs the job', async () => {
+    const { admin, mails, work, get, drained, ran } = await setUp();
+    work(() => {
+      if (ran.length === 1) throw new Reject('no address');
+    });
+    await mails.enqueue({ name, value: 'a' });
+    await eventually(async () => (await get()).deadLetter !== undefined, { what: 'the dead letter' });
+    // The idle limit appends the same marker.
+    await admin.run('deleteStream', { topic: 'mails', stream: name });
+    expect(await admin.redriveQueue('mails', 'send')).toBe(1);
+    await drained();
+    expect(ran).toEqual(['a', 'a']);
+  });
+
   test('needs append on its stream to enqueue, and work to cancel', async () => {
     const { broker, admin } = await setUp();
     await admin.setUser({ name: 'web', append: ['mails/u42~*'] });

@@ -142,7 +142,8 @@ export class MarkedJobs {
       if (row === undefined) continue;
       // A job that was deleted or trimmed from its stream has lost its name too.
       if (row.isDeleted || offset < Math.max(row.first, reads.earliestOf(key))) {
-        replaced.add(offset);
+        // A dead job does not keep its stream from expiring, and a redrive must still run it.
+        if (this.#log.state?.find(offset)?.copy === undefined) replaced.add(offset);
         continue;
       }
       const from = withPredecessors ? Math.max(row.first, this.#log.state?.firstUnsettled ?? 0) : offset;
