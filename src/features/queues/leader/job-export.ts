@@ -9,6 +9,8 @@ import { type ImportedJob, type Queue, type QueueCommand, textBytesOf } from '..
 /** The limits of one page: its jobs, and the characters of their errors and names. */
 const JOBS_MAX = 2_000;
 const CHARS_MAX = 256 * 1024;
+/** The limit of one page for dispatched ranges, and for dropped ones. Each replaced job can add one of both. */
+const RANGES_MAX = 20_000;
 const WORKER_CHARS_MAX = 100;
 
 /**
@@ -28,7 +30,12 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
   }
   const { pending, unknownBelow } = queue.outcomes;
   const jobs: PartitionExportedJob[] = [];
-  let next = endOfRows(within(pending, from));
+  const ends = [
+    endOfRows(within(pending, from)),
+    endOfRanges(queue.ahead.runs, from),
+    endOfRanges(queue.outcomes.dropped, from),
+  ].filter((end) => end !== undefined);
+  let next = ends.length === 0 ? undefined : Math.min(...ends);
   let chars = 0;
   for (const [at, offset] of [...candidates].sort((a, b) => a - b).entries()) {
     if (next !== undefined && offset >= next) break;
@@ -69,6 +76,11 @@ function endOfRows(rows: readonly FinishedJobs[]): number | undefined {
     bytes += textBytesOf(row);
   }
   return undefined;
+}
+
+/** The offset at which sorted ranges fill a page, or undefined if they all fit. */
+function endOfRanges(ranges: readonly OffsetSpan[], from: number): number | undefined {
+  return ranges.filter(({ last }) => last >= from)[RANGES_MAX]?.first;
 }
 
 function jobAt(queue: Queue, offset: number): PartitionExportedJob | undefined {
