@@ -22,6 +22,7 @@ import {
   dependenciesOf,
   exportState,
   type Gap,
+  hasDrops,
   type ItemId,
   importState,
   isComplete,
@@ -53,7 +54,7 @@ interface Visit {
   readonly dependencies: Set<string>;
   /** The queue items that are not stored yet, by name. */
   readonly held: Map<string, StateItem>;
-  /** The dead-letter topics that those items wait for. */
+  /** The topics whose records those items wait for: dead-letter topics, and this one if jobs may be replaced. */
   readonly awaited: Set<string>;
   /** The end of the export; undefined if the tails are not known. */
   checkpoint?: Checkpoint;
@@ -137,6 +138,7 @@ export class Round {
         if (isFollowed(item)) visit?.followed.push(item);
         for (const topic of dependenciesOf(item)) visit?.dependencies.add(topic);
         if (letters !== undefined) visit?.awaited.add(letters);
+        if (visit !== undefined && awaitsSuccessors(visit, item)) visit.awaited.add(item.topic);
         if (visit !== undefined && isQueueItem(item) && isHolding(visit)) visit.held.set(nameOf(item), item);
         else unheld.push(item);
       }
@@ -260,6 +262,8 @@ export class Round {
       return tails === undefined ? [] : [{ name, id, tails }];
     });
     const failing = awaited.find(({ name }) => {
+      // The state never stops waiting for the topic's own records.
+      if (name === copy.name) return false;
       const other = this.#visits.get(name);
       return other?.checkpoint === undefined || other.copy.partitions.some(({ error }) => error !== undefined);
     });
@@ -297,6 +301,7 @@ export class Round {
       if (missingLetters === undefined) await state.setMissingLetters(copy.name, undefined);
     }
     const reached = due.flatMap(({ copy, checkpoint }) => {
+      if (checkpoint !== undefined) copy.rounds.storedAtMs = checkpoint.startedAtMs;
       const taken = checkpoint && copy.rounds.takeReached(checkpoint, copy.partitions);
       return taken === undefined ? [] : [{ ...taken, rounds: copy.rounds }];
     });
@@ -310,14 +315,20 @@ export class Round {
       for (const id of gone) rounds.imported.delete(nameOf(id));
       if (isWhole) rounds.completed = { stateAtMs: startedAtMs, answered: request };
     }
-    for (const { copy, earliest, dependencies, checkpoint } of visits) {
+    for (const { copy, earliest, dependencies, awaited, checkpoint } of visits) {
       if (checkpoint === undefined || (copy.rounds.hasQueues && !this.#hasAllQueues(copy.name))) continue;
       // A group must not be left at a position that the trim has passed.
       if (this.#gaps.length > 0 && state.itemsOf(copy.name).some((id) => isFollowed(id) && !isComplete(this.#gaps, id)))
         continue;
       // A target below feature level 10 refuses the records of a closed stream until the trim has reopened it.
       const tails = copy.info.streams === true && copy.info.timelines === undefined ? [] : checkpoint.tails;
-      const trim = { earliest, dependencies, tails, exportedAtMs: this.#startedAtMs };
+      const trim = {
+        earliest,
+        dependencies,
+        tails,
+        exportedAtMs: this.#startedAtMs,
+        isStateHeld: awaited.has(copy.name),
+      };
       copy.rounds.releaseTrims(trim, copy.partitions, (topic) => this.#syncedAtMs(topic));
     }
   }
@@ -345,6 +356,16 @@ export class Round {
 /** The queue items of a topic are stored in the order of their export, so all that follow a held one are held too. */
 function isHolding({ awaited, copy }: Visit): boolean {
   return awaited.size > 0 || copy.rounds.held.items.length > 0;
+}
+
+/**
+ * A replaced job is dropped. If that were stored before its successor is copied, a promotion would lose both jobs.
+ * The first export does not wait, because there is no earlier state to promote.
+ */
+function awaitsSuccessors({ copy: { info, rounds } }: Visit, item: StateItem): boolean {
+  // A target without timelines is too old for named jobs.
+  const mayHaveNames = info.streams === true && info.timelines !== undefined;
+  return mayHaveNames && rounds.completed.stateAtMs !== undefined && hasDrops(item);
 }
 
 function hasSteps({ copy }: Visit): boolean {

@@ -16,6 +16,8 @@ export interface HeldTrim {
   readonly tails: readonly number[];
   /** The topics whose records the exported state relies on. */
   readonly dependencies: ReadonlySet<string>;
+  /** Whether the export waits for the topic's own records. Older state may call a trimmed dead job open. */
+  readonly isStateHeld?: boolean;
 }
 
 export class TopicRounds {
@@ -25,6 +27,8 @@ export class TopicRounds {
   /** Why the last round could not read all state. */
   problem: string | undefined;
   hasHadRound = false;
+  /** When the last export began whose held items are stored. */
+  storedAtMs: number = Number.NEGATIVE_INFINITY;
   /** The followed items as they were imported into the target, by name. */
   readonly imported: Map<string, string> = new Map();
   readonly held: HeldExports = new HeldExports();
@@ -77,8 +81,10 @@ export class TopicRounds {
     syncedAtMs: (topic: string) => number,
   ): void {
     const ends = partitions.map(({ next }) => next);
-    const isDue = ({ exportedAtMs, dependencies, tails }: HeldTrim): boolean =>
-      isReached({ tails }, ends) && [...dependencies].every((topic) => syncedAtMs(topic) >= exportedAtMs);
+    const isDue = ({ exportedAtMs, dependencies, tails, isStateHeld }: HeldTrim): boolean =>
+      (isStateHeld !== true || this.storedAtMs >= exportedAtMs) &&
+      isReached({ tails }, ends) &&
+      [...dependencies].every((topic) => syncedAtMs(topic) >= exportedAtMs);
     const due = [latest, this.#trim].find((trim) => trim !== undefined && isDue(trim));
     if (due !== undefined || this.#trim === undefined) this.#trim = due === latest ? undefined : latest;
     for (const [at, earliest] of due?.earliest.entries() ?? []) partitions[at]!.releasedTrim = earliest;

@@ -35,7 +35,7 @@ export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';
 export { readJobs, readLetterTopics } from './queue-export.ts';
-export { lettersItem, type Span, spanItems, spansIn } from './queue-items.ts';
+export { hasDrops, lettersItem, type Span, spanItems, spansIn } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
 export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summary.ts';
 

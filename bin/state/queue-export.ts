@@ -120,7 +120,11 @@ async function exportPartition(
     const jobs = [...held, ...page.jobs];
     // The last span may continue on the next page.
     held = page.next === undefined ? [] : jobs.filter((job) => spanOf(job) === spanOf(jobs.at(-1)!));
-    await write(spanItems(topic, { queue, partition, jobs: jobs.slice(0, jobs.length - held.length) }), letters());
+    const whole = jobs.slice(0, jobs.length - held.length);
+    const firstSpan = spanOf(whole[0] ?? { offset: Number.POSITIVE_INFINITY });
+    const overlapping = pages.filter(({ dropped }) => spanOf({ offset: dropped?.at(-1)?.last ?? -1 }) >= firstSpan);
+    const drops = { dropped: overlapping.flatMap(({ dropped = [] }) => dropped), unknownBelow: page.unknownBelow };
+    await write(spanItems(topic, { queue, partition, jobs: whole }, drops), letters());
   } while (page.next !== undefined);
   const { originalPartitions, orderBarrier, orderCuts, unknownBelow } = page;
   const [dropped, finished] = [

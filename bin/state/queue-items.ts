@@ -5,6 +5,7 @@
  *
  * A partition's item says which records were dispatched, and a dispatched record that is in no span counts as settled.
  * So the spans are written first: an old partition item with new spans repeats jobs, but never skips one.
+ * A span repeats its dropped offsets, because a job that has left it would otherwise read as completed.
  */
 import {
   type ExportedJob,
@@ -68,7 +69,9 @@ export interface Span {
   readonly jobs: readonly ExportedJob[];
 }
 
-interface SpanValue extends Span {
+type Drops = Pick<JobExport, 'dropped' | 'unknownBelow'>;
+
+interface SpanValue extends Span, Drops {
   readonly kind: 'span';
 }
 
@@ -102,16 +105,49 @@ export function partitionItem(topic: string, value: Omit<PartitionValue, 'kind'>
   return { feature: QUEUES, topic, key, value: { kind: 'partition', ...value } };
 }
 
-export function spanOf({ offset }: ExportedJob): number {
+export function spanOf({ offset }: Pick<ExportedJob, 'offset'>): number {
   return Math.floor(offset / SPAN_OFFSETS);
 }
 
 /** @param jobs All jobs of some spans. */
-export function spanItems(topic: string, { queue, partition, jobs }: Span): readonly StateItem<QueueValue>[] {
+export function spanItems(
+  topic: string,
+  { queue, partition, jobs }: Span,
+  drops: Drops = {},
+): readonly StateItem<QueueValue>[] {
   return Array.from(groupedBy(jobs, spanOf), ([span, ofSpan]) => {
     const key = `${encodeURIComponent(queue)}/${partition}/${span}`;
-    return { feature: QUEUES, topic, key, value: { kind: 'span', queue, partition, jobs: ofSpan } };
+    return {
+      feature: QUEUES,
+      topic,
+      key,
+      value: { kind: 'span', queue, partition, jobs: ofSpan, ...dropsIn(span, drops) },
+    };
   });
+}
+
+function dropsIn(span: number, { dropped = [], unknownBelow = 0 }: Drops): Drops {
+  const [start, end] = [span * SPAN_OFFSETS, (span + 1) * SPAN_OFFSETS];
+  const ranges = dropped
+    .filter(({ first, last }) => first < end && last >= start)
+    .map(({ first, last }) => ({ first: Math.max(first, start), last: Math.min(last, end - 1) }));
+  return {
+    ...(ranges.length > 0 && { dropped: ranges }),
+    ...(unknownBelow > start && { unknownBelow: Math.min(unknownBelow, end) }),
+  };
+}
+
+function mergedDrops(all: readonly Drops[]): Drops {
+  const dropped = all.flatMap((drops) => drops.dropped ?? []);
+  const unknownBelow = all.reduce((max, drops) => Math.max(max, drops.unknownBelow ?? 0), 0);
+  return { ...(dropped.length > 0 && { dropped }), ...(unknownBelow > 0 && { unknownBelow }) };
+}
+
+/** Whether the item may cover jobs that were dropped. */
+export function hasDrops({ feature, value }: StateItem): boolean {
+  const given = feature === QUEUES ? (value as QueueValue) : undefined;
+  const drops = given?.kind === 'partition' ? given.exact : given?.kind === 'span' ? given : undefined;
+  return (drops?.dropped ?? drops?.unknownBelow) !== undefined;
 }
 
 export function settledItem(topic: string): StateItem<QueueValue> {
@@ -150,8 +186,10 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
     .sort((a, b) => (a.settings.name < b.settings.name ? -1 : 1))
     .map(({ settings, letters: history }) => {
       const rows = (partitions.get(settings.name) ?? []).map((value) => {
-        const jobs = (spans.get(`${value.queue} ${value.partition}`) ?? []).flatMap((span) => span.jobs);
-        return [value.partition, { ...value, jobs }] as const;
+        const own = spans.get(`${value.queue} ${value.partition}`) ?? [];
+        const jobs = own.flatMap((span) => span.jobs);
+        const exact = value.exact && { ...value.exact, ...mergedDrops([value.exact, ...own]) };
+        return [value.partition, { ...value, ...(exact && { exact }), jobs }] as const;
       });
       const letters = new Map(
         others.filter(({ queue }) => queue === settings.name).map((other) => [other.deadLetters, other.letters]),

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { type Client, utf8 } from '../../src/client/index.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { DAY_MS, Scene } from './backup/support/scene.ts';
-import { copy, intercepted, listOf, Region } from './mirror/support.ts';
+import { copy, intercepted, listOf, Mirror, Region, until, withoutRecords } from './mirror/support.ts';
 
 /** Enqueues three jobs, of which one is replaced and one is dropped. Returns a check of the copy. */
 async function fill(source: Client): Promise<(target: Client) => Promise<void>> {
@@ -47,4 +47,30 @@ test('a mirror raises the level of its target, and a promotion keeps names, due 
   expect((await us.admin.cluster()).featureLevel).toBe(11);
   await us.promote();
   await check(us.client);
+});
+
+test.each([true, false])('a promotion keeps one job of a replaced name (records lag: %s)', async (isLagging) => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await fill(eu.client);
+  const enqueue = (name: string) =>
+    eu.client.topic('mails', utf8).enqueue({ name, value: 'b' }, { afterMs: DAY_MS, replace: true });
+  const get = ({ admin }: Region) => admin.getJob('mails', 'send', { name: 'moved' });
+  await copy(eu, us, ['mails']);
+  const before = await get(eu);
+  await enqueue('moved');
+  const after = await get(eu);
+  let exports = 0;
+  const source = (client: Client): Client =>
+    intercepted(withoutRecords('mails', () => isLagging || exports < 2)(client), (_, [operation], call) => {
+      if (operation === 'exportJobs') exports += 1;
+      return call();
+    });
+  {
+    await using mirror = new Mirror(eu, us, { source, stateMs: 100 });
+    await until('two rounds', () => exports > 2);
+    if (!isLagging) await mirror.round('mails');
+  }
+  await us.promote();
+  expect(await get(us)).toMatchObject({ job: (isLagging ? before : after).job, state: 'postponed' });
 });

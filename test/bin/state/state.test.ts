@@ -78,6 +78,20 @@ describe('a queue', () => {
     await expect(scene.target.topic('orders').queue('mails').result(waiting!.job)).rejects.toThrow('is a mirror');
   });
 
+  test('does not show a dropped job as completed if only its span was stored', async () => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(source, ['a', 'b']);
+    await work(source, 2, (job) => job.postpone({ afterMs: DAY_MS }));
+    const { job } = (await listOf(source.admin.listJobs('orders', 'mails')))[0]!;
+    const isSpan = ({ key }: StateItem): boolean => key === 'mails/0/0';
+    const older = (await exported(source)).filter((item) => !isSpan(item));
+    await source.admin.dropJobs('orders', 'mails', { job });
+    await copy(scene, 'orders');
+    await promote(scene, [...(await exported(source)).filter(isSpan), ...older]);
+    expect(await target.admin.getJob('orders', 'mails', job)).toMatchObject({ state: 'dropped' });
+  });
+
   test('keeps its dropped jobs, and the results that its steps topic has not accepted', async () => {
     await using scene = await Scene.start();
     const { source, target } = scene;
