@@ -5,6 +5,8 @@ import type { Committed } from '../regions/committed-records.ts';
 
 export interface NameWorld {
   nowMs(): number;
+  /** How far the time of a node may lag. After a skip, it follows the last times that its peers have sent. */
+  lagMs?(): number;
   /** The committed records, in order within each partition. */
   records(): readonly Committed[];
   report(kind: string, text: string): void;
@@ -37,7 +39,7 @@ export class NameOracle {
   /** Returns the value for a job that is about to be sent. */
   begin(afterMs: number): string {
     const value = `notice ${this.#dueMs.size}`;
-    this.#dueMs.set(value, Math.floor(this.#world.nowMs()) + afterMs);
+    this.#dueMs.set(value, Math.floor(this.#world.nowMs()) - (this.#world.lagMs?.() ?? 0) + afterMs);
     if (afterMs === FAR_MS) this.#far.add(value);
     return value;
   }

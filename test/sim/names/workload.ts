@@ -20,6 +20,7 @@ export const NAMED_JOBS: Workload = {
     const records: Committed[] = [];
     const appliedIndexes = new Map<number, number>();
     let nowMs = (): number => 0;
+    let lagMs = (): number => 0;
     const applied: Invariant['applied'] = ({ id }, { index, term }) => {
       if (index <= (appliedIndexes.get(id) ?? 0)) return;
       appliedIndexes.set(id, index);
@@ -34,7 +35,7 @@ export const NAMED_JOBS: Workload = {
     };
     const report = (kind: string, text: string): void => fail(new Violation(`${kind} in named-jobs: ${text}`));
     const notices = new Notices(
-      { nowMs: () => nowMs(), records: () => records, report, note: () => undefined },
+      { nowMs: () => nowMs(), lagMs: () => lagMs(), records: () => records, report, note: () => undefined },
       random,
     );
     return {
@@ -42,6 +43,7 @@ export const NAMED_JOBS: Workload = {
       prepare: (it) => retry(it, [], () => notices.setUp(it)),
       async run(it) {
         nowMs = () => trueTimeMs(it.process.scheduler);
+        lagMs = () => it.process.scheduler.skippedMs;
         const members = new Members({ it, slots: WORKERS, newClient, workOf: (own) => notices.workOf(own) });
         members.startAll();
         await Promise.all([notices.produce(it), members.disturbUntilHealed()]);
