@@ -173,6 +173,7 @@ export const APPEND_WAYS: readonly AppendWay[] = [
   sdkAppend('appendLater()', { route: 'appendLater' }, (client, append) =>
     client.topic(PLAIN, utf8).appendLater(keyed(append)[0]!, { afterMs: 1 }),
   ),
+  sdkAppend('enqueue()', {}, (client, append) => client.topic(PLAIN, utf8).enqueue(keyed(append)[0]!)),
   sdkAppend('stream', { topic: STREAMS, isBatch: true, conditions: 'compared' }, (client, { key, values, ifVersion }) =>
     client
       .topic(STREAMS, utf8)
@@ -183,6 +184,7 @@ export const APPEND_WAYS: readonly AppendWay[] = [
   ...httpAppends('topic, JSON', { route: RECORDS, type: JSON_TYPE, isBatch: true }, batch),
   ...httpAppends('topic, NDJSON', { route: RECORDS, type: NDJSON_TYPE }, (append) => JSON.stringify(keyed(append)[0])),
   ...httpAppends('topic, delayed', { route: RECORDS, type: JSON_TYPE, query: '?deliverAfterMs=1' }, batch),
+  ...httpAppends('job', { route: '/v1/topics/:topic/jobs', type: JSON_TYPE }, batch),
   ...httpAppends('stream, raw', { route: STREAM, type: 'text/plain', topic: STREAMS }, raw),
   ...httpAppends('stream, JSON', { route: STREAM, type: JSON_TYPE, topic: STREAMS, isBatch: true }, ({ values }) =>
     JSON.stringify({ records: values.map((value) => ({ value })) }),
