@@ -99,6 +99,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly topicMachine?: TopicMachine;
   /** See PartitionOptions. Tests use shorter ranges than the default. */
   readonly streamSpan?: number;
+  /** The limit of batches in the index of one minute of delayed records. Tests use less than the default. */
+  readonly delayedIndexedMax?: number;
   /**
    * How long a clock that jumped forward must stay there before it counts for the removal of records. Absent: an hour.
    */

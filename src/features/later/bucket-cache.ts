@@ -1,7 +1,5 @@
 /** Access to the time buckets of a partition of `.later`, with a cache of the most recently used ones. */
-import type { Timers } from '../../base/env.ts';
-import { Bucket, type LaterReads, offsetsAfter, readAt, withoutIndex } from './bucket.ts';
-import type { CacheUsage } from './bucket-rows.ts';
+import { Bucket, type BucketParts, type LaterReads, offsetsAfter, readAt, withoutIndex } from './bucket.ts';
 import { bucketOf, type DelayedBatch, movedNameOf, nameOf, readDelayed } from './records.ts';
 
 /** With fewer cached buckets, lagging targets would load the same ones again and again. */
@@ -9,15 +7,13 @@ const LOADED_MAX = 8;
 
 export class BucketCache {
   readonly #reads: LaterReads;
-  readonly #usage: CacheUsage;
-  readonly #timers: Pick<Timers, 'soon'>;
+  readonly #parts: BucketParts;
   /** The cached buckets, least recently used first. */
   readonly #loaded = new Map<number, Bucket>();
 
-  constructor(reads: LaterReads, timers: Pick<Timers, 'soon'>, usage: CacheUsage = { bytes: 0 }) {
-    this.#reads = reads;
-    this.#timers = timers;
-    this.#usage = usage;
+  constructor(parts: BucketParts) {
+    this.#reads = parts.reads;
+    this.#parts = parts;
   }
 
   /** Whether the bucket has records, committed or not. */
@@ -34,12 +30,12 @@ export class BucketCache {
 
   /** Returns the bucket with every batch that is due by `untilMs`. See Bucket.load(). */
   async load(bucket: number, untilMs: number): Promise<Bucket> {
-    const loaded = this.#loaded.get(bucket) ?? new Bucket(bucket, this.#usage, this.#timers);
+    const loaded = this.#loaded.get(bucket) ?? new Bucket(bucket, this.#parts);
     this.#loaded.delete(bucket);
     this.#loaded.set(bucket, loaded);
     const [oldest] = this.#loaded.keys();
     if (this.#loaded.size > LOADED_MAX) this.evict(oldest!);
-    await loaded.load(this.#reads, untilMs);
+    await loaded.load(untilMs);
     return loaded;
   }
 

@@ -15,6 +15,9 @@ export interface CacheUsage {
   bytes: number;
 }
 
+/** A cache usage that is always over the limit, so that no batch bytes are kept in memory. */
+export const NO_BATCHES: CacheUsage = { bytes: Number.POSITIVE_INFINITY };
+
 const CACHED_BYTES_MAX = 32 * 1024 * 1024;
 const [DUE_MS, ID, OFFSET, RECORDS, BYTES, TIMELINE] = [0, 1, 2, 3, 4, 5];
 const COLUMNS = 6;
@@ -39,18 +42,25 @@ export class BucketRows {
 
   /** @returns the number of the new row. */
   add(delayed: DelayedBatch): number {
-    const { dueMs, id, offset, batch, timeline = NO_TIMELINE, importedId } = delayed;
-    const row = this.#size;
-    const page = Math.floor(row / PAGE_ROWS);
-    const values = [dueMs, id, offset, readBatchHeader(batch).recordCount, batch.length, timeline];
-    this.#pages[page] ??= new Float64Array(PAGE_ROWS * COLUMNS);
-    this.#pages[page].set(values, (row % PAGE_ROWS) * COLUMNS);
-    this.#size += 1;
-    if (importedId !== undefined) this.#importedIds.set(row, importedId);
+    const { dueMs, id, offset, batch, timeline, importedId } = delayed;
+    const records = readBatchHeader(batch).recordCount;
+    const row = this.addEntry({ dueMs, id, offset, records, bytes: batch.length, timeline, importedId });
     if (this.#isCaching && this.#usage.bytes + batch.length <= CACHED_BYTES_MAX) {
       this.#usage.bytes += batch.length;
       this.#cached.set(row, delayed);
     }
+    return row;
+  }
+
+  /** Adds a row without its batch. @returns its number. */
+  addEntry(entry: Omit<BucketEntry, 'cached'>): number {
+    const { dueMs, id, offset, records, bytes, timeline = NO_TIMELINE, importedId } = entry;
+    const row = this.#size;
+    const page = Math.floor(row / PAGE_ROWS);
+    this.#pages[page] ??= new Float64Array(PAGE_ROWS * COLUMNS);
+    this.#pages[page].set([dueMs, id, offset, records, bytes, timeline], (row % PAGE_ROWS) * COLUMNS);
+    this.#size += 1;
+    if (importedId !== undefined) this.#importedIds.set(row, importedId);
     return row;
   }
 

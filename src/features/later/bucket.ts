@@ -1,16 +1,25 @@
 /** One time bucket of a partition of `.later`, loaded from the log: the batches that are due in one minute. */
 
-import { runInChunks, sortedInChunks } from '../../base/chunks.ts';
+import { runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
 import { recordsOf, unreadable } from '../../broker/stored-records.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';
-import { type BucketEntry, BucketRows, type CacheUsage } from './bucket-rows.ts';
+import { type BucketEntry, BucketRows, type CacheUsage, NO_BATCHES } from './bucket-rows.ts';
+import { continues, indexAfter, START, type Window, WindowBuilder } from './bucket-windows.ts';
 import { BUCKET_MS, type DeliveryState, type Due, isAfter, isDelivered } from './machine/index.ts';
 import { isDeliveryMark, nameOf, readDelayed } from './records.ts';
 
 export type LaterReads = StreamLog['reads'];
+
+export interface BucketParts {
+  readonly reads: LaterReads;
+  readonly timers: Pick<Timers, 'soon'>;
+  readonly usage: CacheUsage;
+  /** Replaces INDEXED_MAX. */
+  readonly indexedMax?: number | undefined;
+}
 
 interface Limits {
   readonly after: Due | undefined;
@@ -18,6 +27,10 @@ interface Limits {
   readonly bytesMax: number;
 }
 
+/** Batches in the index of one bucket. A larger bucket is read again for each window (bucket-windows.ts). */
+const INDEXED_MAX = 2_000_000;
+/** The time between two rounds while the next due time lies outside a window. */
+const UNINDEXED_POLL_MS = 20;
 /** Offsets per lookup in the stream index. */
 const OFFSETS_AT_ONCE = 10_000;
 /** If this many wanted records lie within this many offsets, they are read in one range of this many bytes. */
@@ -29,13 +42,14 @@ const BATCHES_MAX = 2_000;
 
 export class Bucket {
   readonly #number: number;
-  readonly #rows: BucketRows;
-  readonly #timers: Pick<Timers, 'soon'>;
+  readonly #parts: BucketParts;
   readonly #name: Uint8Array;
-  /** The rows of each target, in due order. */
-  readonly #entries = new Map<number, number[]>();
-  /** For each target, how many leading entries are known to be delivered or canceled. */
-  readonly #skipped = new Map<number, number>();
+  #rows: BucketRows;
+  #windows: ReadonlyMap<number, Window> = new Map();
+  /** For each target, the position up to which all batches are known to be delivered or canceled. */
+  readonly #settled = new Map<number, Due>();
+  /** For each target, the position that was last asked for. Its next window begins there. */
+  readonly #cursors = new Map<number, Due>();
   readonly #canceled = new Set<number>();
   /** The batches that were delivered out of order. */
   readonly #delivered = new Set<number>();
@@ -44,20 +58,23 @@ export class Bucket {
   #untilMs = -1;
   readonly #loads = new SerialQueue();
 
-  constructor(bucket: number, usage: CacheUsage, timers: Pick<Timers, 'soon'>) {
+  constructor(bucket: number, parts: BucketParts) {
     this.#number = bucket;
-    this.#rows = new BucketRows(usage);
-    this.#timers = timers;
+    this.#parts = parts;
+    this.#rows = new BucketRows(parts.usage);
     this.#name = nameOf(bucket);
   }
 
   get targets(): Iterable<number> {
-    return this.#entries.keys();
+    return this.#windows.keys();
   }
 
-  /** All batches of a target, including those that were delivered or canceled. */
-  *entriesOf(target: number): Generator<BucketEntry> {
-    for (const row of this.#entries.get(target) ?? []) yield this.#rows.entry(row);
+  /** Visits all batches of a target, including those that were delivered or canceled. */
+  async forEach(target: number, visit: (entry: BucketEntry) => void): Promise<void> {
+    for await (const [window, position] of this.#windowsAfter(target, START)) {
+      const { rows, order } = window;
+      for (let at = indexAfter(window, position); at < order.length; at += 1) visit(rows.entry(order[at]!));
+    }
   }
 
   hasDeliveryMark(id: number): boolean {
@@ -75,35 +92,37 @@ export class Bucket {
    * delivery round knows such a time. Other callers pass Infinity, which always reads and is not remembered.
    * @throws LogError when the log cannot be read now.
    */
-  load(reads: LaterReads, untilMs: number): Promise<void> {
+  load(untilMs: number): Promise<void> {
     const neededMs = Math.min(untilMs, (this.#number + 1) * BUCKET_MS - 1);
     return this.#loads.run(async () => {
-      if (untilMs === Number.POSITIVE_INFINITY) return await this.#load(reads);
+      if (untilMs === Number.POSITIVE_INFINITY) return await this.#load();
       if (neededMs <= this.#untilMs) return;
-      await this.#load(reads);
+      await this.#load();
       this.#untilMs = neededMs;
     });
   }
 
-  async #load(reads: LaterReads): Promise<void> {
+  async #load(): Promise<void> {
     const { size } = this.#rows;
     try {
-      await this.#read(reads);
+      await this.#read(new WindowBuilder(this.#rows, this.#windows), this.#lastOffset);
     } catch (error) {
       this.#rows.truncate(size);
       throw error;
     }
   }
 
-  async #read(reads: LaterReads): Promise<void> {
-    const found = new Map<number, number[]>();
+  /** Adds the records after an offset to the builder's windows, which then replace the current ones. */
+  async #read(builder: WindowBuilder, afterOffset: number): Promise<void> {
+    const { reads, timers, indexedMax = INDEXED_MAX } = this.#parts;
+    const earliestNew = new Map<number, Due>();
     const canceled: number[] = [];
     const delivered: number[] = [];
-    let [lastOffset, left] = [this.#lastOffset, READ_AT_ONCE];
+    let [lastOffset, left] = [afterOffset, READ_AT_ONCE];
     const pause = async (): Promise<void> => {
       if (left > 0) return;
       left = READ_AT_ONCE;
-      await new Promise<void>((resolve) => this.#timers.soon(resolve));
+      await new Promise<void>((resolve) => timers.soon(resolve));
     };
     for (let isMore = true; isMore; ) {
       const offsets = await offsetsAfter(reads, this.#name, lastOffset);
@@ -111,39 +130,58 @@ export class Bucket {
         left -= 1;
         if (record.key === undefined || Buffer.compare(record.key, this.#name) !== 0) return;
         const delayed = readDelayed(record);
+        if (typeof delayed === 'object') builder.add(delayed);
+        if (record.offset <= this.#lastOffset) return;
         if (typeof delayed === 'number') (isDeliveryMark(record) ? delivered : canceled).push(delayed);
         if (typeof delayed !== 'object') return;
-        const entries = found.get(delayed.target);
-        if (entries === undefined) found.set(delayed.target, [this.#rows.add(delayed)]);
-        else entries.push(this.#rows.add(delayed));
+        const { target, dueMs, id } = delayed;
+        const earliest = earliestNew.get(target);
+        if (earliest === undefined || isAfter(earliest, delayed)) earliestNew.set(target, { dueMs, id });
       };
       await readAt(reads, offsets, visit, pause);
+      if (builder.rows.size > indexedMax) await runInChunks(builder.shrink(Math.floor(indexedMax / 2)), timers);
       lastOffset = offsets.at(-1) ?? lastOffset;
       isMore = offsets.length === OFFSETS_AT_ONCE;
     }
-    const sorted = new Map<number, number[]>();
-    const byDue = (a: number, b: number): number => this.#rows.compare(a, b);
-    for (const [target, entries] of found) {
-      const all = (this.#entries.get(target) ?? []).concat(entries);
-      sorted.set(target, await runInChunks(sortedInChunks(all, byDue), this.#timers));
-      // Sorting a short list does not yield by itself, and there may be hundreds.
-      left -= all.length;
-      await pause();
-    }
-    this.#lastOffset = lastOffset;
+    await runInChunks(builder.sort(), timers);
+    if (builder.rows !== this.#rows) this.#rows.releaseAll();
+    [this.#rows, this.#windows, this.#lastOffset] = [builder.rows, builder.windows, lastOffset];
     for (const id of canceled) this.#canceled.add(id);
     for (const id of delivered) this.#delivered.add(id);
-    for (const [target, entries] of sorted) {
-      // The newest copy of each batch is kept, because older ones may be trimmed.
-      let kept = 0;
-      for (const row of entries) {
-        if (kept > 0 && this.#rows.idOf(entries[kept - 1]!) === this.#rows.idOf(row)) this.#rows.release(row);
-        else entries[kept++] = row;
-      }
-      entries.length = kept;
-      this.#entries.set(target, entries);
-      this.#skipped.delete(target);
+    for (const [target, { dueMs, id }] of earliestNew) {
+      const before = { dueMs, id: id - 1 };
+      if (isAfter(this.#settledOf(target), before)) this.#settled.set(target, before);
     }
+  }
+
+  /** Yields the windows of a target from a position on, each with the position after which it continues. */
+  async *#windowsAfter(target: number, start: Due): AsyncGenerator<readonly [Window, Due]> {
+    if (!this.#windows.has(target)) return;
+    for (let position: Due | undefined = start; position !== undefined; ) {
+      this.#cursors.set(target, position);
+      const current = this.#windows.get(target)!;
+      const window: Window = continues(current, position) ? current : await this.#reread(target, position);
+      yield [window, position];
+      position = window.last;
+    }
+  }
+
+  /** Reads the whole bucket for a target's window after a position. The other targets get new windows too. */
+  #reread(target: number, position: Due): Promise<Window> {
+    return this.#loads.run(async () => {
+      if (!continues(this.#windows.get(target)!, position)) {
+        this.#cursors.set(target, position);
+        const rows = new BucketRows(NO_BATCHES);
+        const empty = (one: number): Window => ({ after: this.#cursors.get(one) ?? START, rows, order: [] });
+        const windows = [...this.targets].map((one) => [one, empty(one)] as const);
+        await this.#read(new WindowBuilder(rows, windows), -1);
+      }
+      return this.#windows.get(target)!;
+    });
+  }
+
+  #settledOf(target: number): Due {
+    return this.#settled.get(target) ?? START;
   }
 
   /** Frees the cached batches. */
@@ -151,56 +189,74 @@ export class Bucket {
     this.#rows.releaseAll();
   }
 
-  /** Yields the batches that are neither delivered nor canceled, in due order, starting after `after`. */
-  *pending(target: number, state: DeliveryState, after?: Due): Generator<BucketEntry> {
-    const entries = this.#entries.get(target) ?? [];
-    let at = this.#skipped.get(target) ?? 0;
-    const isPending = (entry: BucketEntry): boolean =>
-      !isDelivered(state, entry) && !this.#canceled.has(entry.id) && !this.#delivered.has(entry.id);
-    for (; at < entries.length && !isPending(this.#rows.entry(entries[at]!)); at += 1) this.#rows.release(entries[at]!);
-    this.#skipped.set(target, at);
-    if (after !== undefined) at = Math.max(at, indexAfter(this.#rows, entries, after));
-    for (; at < entries.length; at += 1) {
-      const entry = this.#rows.entry(entries[at]!);
-      if (isPending(entry)) yield entry;
+  /** Visits the batches that are neither delivered nor canceled, in due order. */
+  async forEachPending(target: number, state: DeliveryState, visit: (entry: BucketEntry) => void): Promise<void> {
+    for await (const entries of this.#pending(target, state)) for (const entry of entries) visit(entry);
+  }
+
+  /** The first `max` pending batches after a position. */
+  async firstPending(target: number, state: DeliveryState, max: number, after?: Due): Promise<readonly BucketEntry[]> {
+    const first: BucketEntry[] = [];
+    for await (const entries of this.#pending(target, state, after)) {
+      for (const entry of entries) if (first.push(entry) >= max) return first;
+    }
+    return first;
+  }
+
+  /** Yields the pending batches after a position, one window at a time. */
+  async *#pending(target: number, state: DeliveryState, after = START): AsyncGenerator<Iterable<BucketEntry>> {
+    const settled = this.#settledOf(target);
+    for await (const [window, position] of this.#windowsAfter(target, isAfter(after, settled) ? after : settled)) {
+      yield this.#pendingIn(window, position, target, state);
     }
   }
 
-  /** The next batches for a target: at least one, if any is due. */
-  choose(target: number, state: DeliveryState, { after, untilMs, bytesMax }: Limits): readonly BucketEntry[] {
-    const entries: BucketEntry[] = [];
+  *#pendingIn(window: Window, position: Due, target: number, state: DeliveryState): Generator<BucketEntry> {
+    const { rows, order } = window;
+    // A load may have added an earlier batch since the caller began.
+    let isSettling = window === this.#windows.get(target) && !isAfter(position, this.#settledOf(target));
+    for (let at = indexAfter(window, position); at < order.length; at += 1) {
+      const entry = rows.entry(order[at]!);
+      if (!isDelivered(state, entry) && !this.#canceled.has(entry.id) && !this.#delivered.has(entry.id)) {
+        isSettling = false;
+        yield entry;
+      } else if (isSettling) {
+        rows.release(order[at]!);
+        this.#settled.set(target, { dueMs: entry.dueMs, id: entry.id });
+      }
+    }
+  }
+
+  /** The next batches for a target: at least one, if any is due. They all come from one window. */
+  async choose(target: number, state: DeliveryState, limits: Limits): Promise<readonly BucketEntry[]> {
+    const { after, untilMs, bytesMax } = limits;
+    const chosen: BucketEntry[] = [];
     let [bytes, records] = [0, 0];
-    for (const entry of this.pending(target, state, after)) {
-      if (entry.dueMs > untilMs) break;
-      bytes += entry.bytes;
-      records += entry.records;
-      const isFull = entries.length === BATCHES_MAX || records > BATCH_RECORDS_MAX || bytes > bytesMax;
-      if (isFull && entries.length > 0) break;
-      entries.push(entry);
+    for await (const entries of this.#pending(target, state, after)) {
+      for (const entry of entries) {
+        if (entry.dueMs > untilMs) return chosen;
+        bytes += entry.bytes;
+        records += entry.records;
+        const isFull = chosen.length === BATCHES_MAX || records > BATCH_RECORDS_MAX || bytes > bytesMax;
+        if (isFull && chosen.length > 0) break;
+        chosen.push(entry);
+      }
+      if (chosen.length > 0) break;
     }
-    return entries;
+    return chosen;
   }
 
-  /** The next due time after this one. Undefined: the bucket has none. */
+  /** The next due time after this one, or a time to ask again. Undefined: the bucket has none. */
   nextDueAfter(dueMs: number): number | undefined {
-    let next: number | undefined;
-    for (const entries of this.#entries.values()) {
-      const row = entries[indexAfter(this.#rows, entries, { dueMs, id: Number.MAX_SAFE_INTEGER })];
-      if (row !== undefined) next = Math.min(next ?? Number.POSITIVE_INFINITY, this.#rows.entry(row).dueMs);
+    const position = { dueMs, id: Number.MAX_SAFE_INTEGER };
+    let next = Number.POSITIVE_INFINITY;
+    for (const window of this.#windows.values()) {
+      const row = window.order[indexAfter(window, position)];
+      if (row !== undefined) next = Math.min(next, window.rows.entry(row).dueMs);
+      if (!continues(window, position)) next = Math.min(next, dueMs + UNINDEXED_POLL_MS);
     }
-    return next;
+    return Number.isFinite(next) ? next : undefined;
   }
-}
-
-/** The index of the first entry after a position. */
-function indexAfter(rows: BucketRows, entries: readonly number[], due: Due): number {
-  let [low, high] = [0, entries.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (isAfter(rows.entry(entries[middle]!), due)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }
 
 export function withoutIndex(): LogError {

@@ -102,6 +102,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       log,
       batchBytesMax: options.batchBytesMax,
       delayedBytesMax: options.delayedBytesMax === 0 ? undefined : options.delayedBytesMax,
+      indexedMax: options.delayedIndexedMax,
       onFull: () => metrics.add('logdrive_later_refused_total'),
       tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
       catalog: () => host.catalog,

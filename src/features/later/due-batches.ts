@@ -322,7 +322,9 @@ export class DueBatches implements Source<Selection> {
     for (const bucket of [...this.#buckets].filter((one) => one < bucketAt(untilMs))) {
       const loaded = await cache.load(bucket, untilMs);
       let dropped = 0;
-      for (const { records } of loaded.pending(target, machine.stateOf(target))) dropped += records;
+      await loaded.forEachPending(target, machine.stateOf(target), ({ records }) => {
+        dropped += records;
+      });
       onDropped(dropped);
       this.#buckets.delete(bucket);
     }
@@ -338,7 +340,7 @@ export class DueBatches implements Source<Selection> {
     if (current === this.#releasedAt) return;
     for (const bucket of [...this.#buckets].filter((one) => one < current).sort((a, b) => a - b)) {
       const loaded = await cache.load(bucket, Number.POSITIVE_INFINITY);
-      const [pending] = loaded.pending(this.#target, machine.stateOf(this.#target));
+      const [pending] = await loaded.firstPending(this.#target, machine.stateOf(this.#target), 1);
       if (pending !== undefined) break;
       this.#buckets.delete(bucket);
     }
@@ -377,7 +379,7 @@ export class DueBatches implements Source<Selection> {
       const loaded = await cache.load(bucket, untilMs);
       const bytesMax = this.#singly > 0 ? 0 : Math.min(DELIVERY_BYTES_MAX, batchBytesMax);
       const limits = { after: blocked?.scanned, untilMs, bytesMax };
-      const entries = loaded.choose(this.#target, machine.stateOf(this.#target), limits);
+      const entries = await loaded.choose(this.#target, machine.stateOf(this.#target), limits);
       if (entries.length > 0) return await this.#withBytes(entries);
       // More batches may fall due in the current bucket.
       if (bucket === bucketAt(untilMs)) return [];

@@ -63,10 +63,12 @@ export class Importer {
     for (const bucket of new Set([...batches.map(({ dueMs }) => bucketAt(dueMs)), ...recentBuckets()])) {
       if (!cache().isUsed(bucket)) continue;
       const loaded = await cache().load(bucket, Number.POSITIVE_INFINITY);
-      for (const entry of loaded.entriesOf(target)) {
+      await loaded.forEach(target, (entry) => {
         if (entry.importedId !== undefined && entry.timeline === timeline) missing.delete(entry.importedId);
-      }
-      for (const entry of loaded.pending(target, machine.stateOf(target))) missing.delete(publicIdOf(entry, partition));
+      });
+      await loaded.forEachPending(target, machine.stateOf(target), (entry) => {
+        missing.delete(publicIdOf(entry, partition));
+      });
     }
     return [...missing.values()];
   }

@@ -32,7 +32,7 @@ import {
 import { Backlog } from './backlog.ts';
 import { BucketCache } from './bucket-cache.ts';
 import { BucketIndex } from './bucket-index.ts';
-import type { BucketEntry, CacheUsage } from './bucket-rows.ts';
+import { type BucketEntry, type CacheUsage, NO_BATCHES } from './bucket-rows.ts';
 import { CommitWaiters, type Delivery } from './commit-waiters.ts';
 import { DueBatches, isOutOfOrder, type LaterPartition } from './due-batches.ts';
 import { hasNumber, numberOf, offsetOf } from './ids.ts';
@@ -60,6 +60,8 @@ export interface LaterLeaderParts
   keptFrom(): number;
   /** The limit of the delayed bytes of one target. Undefined: there is none. */
   readonly delayedBytesMax?: number | undefined;
+  /** See BucketParts. */
+  readonly indexedMax?: number | undefined;
   /** Called when a batch is refused because of `delayedBytesMax`. */
   onFull(): void;
 }
@@ -86,8 +88,6 @@ export interface LaterPage {
 const LIST_MS = 2_000;
 /** How long a loaded bucket stays cached between pages. */
 const LISTING_MS = 10_000;
-/** A cache usage that is always over the limit, so that the cache for lists keeps no batch bytes in memory. */
-const NO_BATCHES: CacheUsage = { bytes: Number.POSITIVE_INFINITY };
 /** Delivered buckets are kept for a while, so that a repeated cancellation gets the same answer. */
 const KEPT_BUCKETS = 5;
 const TRIM_BUCKETS = 60;
@@ -144,7 +144,7 @@ export class LaterLeader {
   constructor(parts: LaterLeaderParts) {
     this.#parts = parts;
     this.#beganMs = parts.env.clock.nowMs();
-    this.#cache = new BucketCache(parts.log.reads, parts.env.timers);
+    this.#cache = this.#newCache({ bytes: 0 });
     this.#waiters = new CommitWaiters(parts.env.timers);
     this.#index = new BucketIndex(parts.env.timers, (bucket) => this.#cache.isUsed(bucket));
     this.#backlog = parts.delayedBytesMax === undefined ? undefined : this.#newBacklog(parts.delayedBytesMax);
@@ -172,6 +172,11 @@ export class LaterLeader {
     void this.#poll();
   }
 
+  #newCache(usage: CacheUsage): BucketCache {
+    const { log, env, indexedMax } = this.#parts;
+    return new BucketCache({ reads: log.reads, timers: env.timers, usage, indexedMax });
+  }
+
   #newBacklog(bytesMax: number): Backlog {
     const { env, machine } = this.#parts;
     return new Backlog({
@@ -185,7 +190,9 @@ export class LaterLeader {
         const loaded = await this.#listingCache().load(bucket, Number.POSITIVE_INFINITY);
         for (const target of loaded.targets) {
           let sum = 0;
-          for (const entry of loaded.pending(target, machine.stateOf(target))) sum += entry.bytes;
+          await loaded.forEachPending(target, machine.stateOf(target), (entry) => {
+            sum += entry.bytes;
+          });
           bytes.set(target, sum);
         }
         return bytes;
@@ -437,10 +444,12 @@ export class LaterLeader {
     if (direct?.timeline === timeline && direct.importedId === undefined) return id;
     const cache = this.#listingCache();
     if (!cache.isUsed(bucket)) return id;
-    const entries = (await cache.load(bucket, Number.POSITIVE_INFINITY)).entriesOf(target);
+    const loaded = await cache.load(bucket, Number.POSITIVE_INFINITY);
     // After a failback the bucket has the canceled batch and, with a higher id, the one that was imported again.
     const ids: number[] = [];
-    for (const entry of entries) if (hasNumber(entry, number, bucket)) ids.push(entry.id);
+    await loaded.forEach(target, (entry) => {
+      if (hasNumber(entry, number, bucket)) ids.push(entry.id);
+    });
     return ids.length === 0 ? id : Math.max(...ids);
   }
 
@@ -465,17 +474,19 @@ export class LaterLeader {
     if (!cache.isUsed(bucket)) return false;
     const loaded = await cache.load(bucket, Number.POSITIVE_INFINITY);
     if (loaded.isCanceled(id)) return true;
-    for (const entry of loaded.pending(target, this.#parts.machine.stateOf(target))) {
-      if (entry.id === id) return (await cache.read([entry.offset]))[0] ?? false;
-    }
-    return false;
+    const offsets: number[] = [];
+    await loaded.forEachPending(target, this.#parts.machine.stateOf(target), (entry) => {
+      if (entry.id === id) offsets.push(entry.offset);
+    });
+    // The search may have loaded a cancellation.
+    return (await cache.read(offsets))[0] ?? loaded.isCanceled(id);
   }
 
   /** A separate cache, so that lists do not evict the buckets that are being delivered. */
   #listingCache(): BucketCache {
-    const { env, log } = this.#parts;
+    const { env } = this.#parts;
     this.#listing?.timer.cancel();
-    const { cache } = this.#listing ?? { cache: new BucketCache(log.reads, env.timers, NO_BATCHES) };
+    const { cache } = this.#listing ?? { cache: this.#newCache(NO_BATCHES) };
     const timer = env.timers.after(LISTING_MS, () => {
       this.#listing = undefined;
     });
@@ -513,9 +524,9 @@ export class LaterLeader {
       for (const bucket of buckets) {
         if (!this.#cache.isUsed(bucket)) continue;
         const loaded = await this.#listingCache().load(bucket, Number.POSITIVE_INFINITY);
-        for (const entry of loaded.pending(target, this.#parts.machine.stateOf(target))) {
+        await loaded.forEachPending(target, this.#parts.machine.stateOf(target), (entry) => {
           if (isSelected(entry)) selected.push(entry);
-        }
+        });
       }
       return selected;
     });
@@ -540,7 +551,8 @@ export class LaterLeader {
     for (const bucket of await this.#usedBuckets()) {
       if (bucket < first || !cache.isUsed(bucket)) continue;
       const loaded = await cache.load(bucket, Number.POSITIVE_INFINITY);
-      const entries = targets.flatMap((target) => firstOf(loaded.pending(target, machine.stateOf(target), after), max));
+      const firsts = targets.map((target) => loaded.firstPending(target, machine.stateOf(target), max, after));
+      const entries = (await Promise.all(firsts)).flat();
       for (const { id, dueMs, offset, bytes: length } of entries.sort((a, b) => (isAfter(a, b) ? 1 : -1))) {
         offsets.push(offset);
         bytes += length;
@@ -774,10 +786,4 @@ export class LaterLeader {
   async #propose(command: LaterCommand): Promise<void> {
     expectAppended(await this.#parts.log.propose(encodeLaterCommand(command)));
   }
-}
-
-function firstOf(entries: Iterable<BucketEntry>, max: number): readonly BucketEntry[] {
-  const first: BucketEntry[] = [];
-  for (const entry of entries) if (first.push(entry) >= max) break;
-  return first;
 }
