@@ -26,6 +26,7 @@ import { RESERVE_BYTES_MIN, SpaceReserve } from '../disk/space-reserve.ts';
 import type { GroupId, Offset } from '../types.ts';
 import type { FlushGuard } from './flush-guard.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
+import { HARD_STATE_NAME, readHardState } from './hard-state.ts';
 import { type Identity, loadIdentity, storeIdentity } from './identity.ts';
 import { Log } from './log.ts';
 import type { LogContext } from './log-context.ts';
@@ -112,6 +113,7 @@ export class DataDirectory {
   readonly #reserve: SpaceReserve;
   /** The logs, from the moment they begin to open until they are closed. */
   readonly #logs = new Map<GroupId, Promise<Log>>();
+  /** The open logs whose standing is durable. Only they are witnessed. */
   readonly #openLogs = new Set<Log>();
   readonly #witness: Witness;
   readonly #logsSync: DirectorySync;
@@ -264,8 +266,11 @@ export class DataDirectory {
     const standing = await this.#standing(groupId);
     await this.#logsSync.retryFailed();
     if ((await this.#disk.stat(context.directory)) !== undefined) {
+      // This precedes recovery, which may fail on an unreadable file that an operator then removes with the evidence.
+      if (standing === undefined && (await hadStanding(context, this.#witness))) throw this.#lostStanding(groupId);
       return this.#start(context, await recover(context, this.#witness.endOf(groupId)), options, standing);
     }
+    if (standing === undefined && this.#witness.endOf(groupId) !== undefined) throw this.#lostStanding(groupId);
     if (standing !== undefined && standing.marker === undefined) {
       throw new StorageError('CORRUPT', 'the directory of a log that took part is missing', {
         file: context.directory,
@@ -285,12 +290,10 @@ export class DataDirectory {
     const log: Log = new Log(context, recovered, options, {
       onFatal: (error) => this.#options.onFatal(error),
       onClosed: () => {
-        this.#witness.note(log.groupId, log.end);
-        this.#openLogs.delete(log);
+        if (this.#openLogs.delete(log)) this.#witness.note(log.groupId, log.end);
         this.#logs.delete(log.groupId);
       },
     });
-    this.#openLogs.add(log);
     try {
       if (standing === undefined) await this.#addFirstStanding(log);
     } catch (error) {
@@ -298,6 +301,7 @@ export class DataDirectory {
       await log.close();
       throw error;
     }
+    this.#openLogs.add(log);
     return log;
   }
 
@@ -393,12 +397,13 @@ export class DataDirectory {
 
   /** A log without a standing was not created completely. It took no part, since that begins with the standing. */
   async #addFirstStanding(log: Log): Promise<void> {
-    if (log.hardState.term > 0 || log.lastIndex > 0) {
-      throw new StorageError('CORRUPT', 'the standing of a log that took part is missing', {
-        file: joinPath(standingPath(this.#path), groupName(log.groupId)),
-      });
-    }
+    if (log.lastIndex > 0) throw this.#lostStanding(log.groupId);
     await this.#storeStanding(log.groupId, undefined);
+  }
+
+  #lostStanding(groupId: GroupId): StorageError {
+    const file = joinPath(standingPath(this.#path), groupName(groupId));
+    return new StorageError('CORRUPT', 'the standing of a log that took part is missing', { file });
   }
 
   /**
@@ -468,6 +473,16 @@ export class DataDirectory {
   #assertOpen(): void {
     if (this.#isClosed) throw new StorageError('CLOSED', 'the data directory is closed');
   }
+}
+
+/** False only for a log whose creation was interrupted. A rejoining replica may have no term, but a lost log. */
+export async function hadStanding(
+  { disk, directory, own }: Pick<LogContext, 'disk' | 'directory' | 'own'>,
+  witness: Witness,
+): Promise<boolean> {
+  if (witness.hasRecorded(own.groupId) || (await disk.stat(directory + LOST_SUFFIX)) !== undefined) return true;
+  if ((await disk.stat(joinPath(directory, HARD_STATE_NAME))) === undefined) return true;
+  return (await readHardState(disk, directory, own))?.term !== 0;
 }
 
 export async function loadWitness(disk: Disk, path: string): Promise<Witness> {

@@ -7,6 +7,9 @@
  * A log keeps its slot, and no slot crosses a sector, so an interrupted write leaves each slot old or new. An outdated
  * slot can at worst raise a needless doubt (doubt.ts), so nothing waits for this file. A damaged slot may have belonged
  * to any log that has no intact one, so all of those are in doubt.
+ *
+ * A log gets its slot after its standing is durable, so the slot also reveals the loss of both. A crash can leave the
+ * slot of a removed log, which is harmless: a replica that returns to a node is marked before its log is created.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envelope.ts';
@@ -101,6 +104,11 @@ export class Witness {
 
   endOf(groupId: GroupId): LogEnd | undefined {
     return this.#logs.get(groupId)?.end;
+  }
+
+  /** Whether a log of this group was open here. A slot that replaces a damaged one does not prove that. */
+  hasRecorded(groupId: GroupId): boolean {
+    return (this.endOf(groupId) ?? UNKNOWN_END).segmentId !== UNKNOWN_END.segmentId;
   }
 
   note(groupId: GroupId, { segmentId, index }: LogEnd): void {

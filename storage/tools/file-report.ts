@@ -1,5 +1,7 @@
 /** The report of `logdrive wal verify` on one file: its types, and the messages that all kinds of files share. */
-import { isStorageError, type StorageError } from '../disk/errors.ts';
+import type { Disk } from '../disk/disk.ts';
+import { isStorageError, isUnreadable, type StorageError } from '../disk/errors.ts';
+import { readWhole } from '../disk/small-file.ts';
 import type { ByteCount, GroupId, LogIndex } from '../types.ts';
 
 export type FileKind =
@@ -102,6 +104,7 @@ export const REFUSES_NODE =
   'the node refuses to start; give the node a new data directory and let it rejoin under a new id';
 export const REFUSES_LOG =
   'a node sets the log aside and copies it from the other replicas; without any, it stops this partition';
+const UNREADABLE = 'check the disk; if this file stops a partition that has other replicas, move it away';
 
 /** A file that no log uses. */
 export function uncountedFile(
@@ -120,8 +123,7 @@ export function missing(file: string, kind: FileKind, groupId: GroupId | undefin
   return reportOn({ file, kind, groupId, bytes: 0 }, [{ state: 'damaged', what: 'it is missing', remedy }]);
 }
 
-/** Converts an error about the content of a file into a finding. Other errors are failures of the disk and go to the
- *  caller. */
+/** Converts an error about damaged or unreadable content into a finding. Other errors go to the caller. */
 export function findingOf(error: unknown, remedy: string): Finding {
   if (!isStorageError(error)) throw error;
   const { position, index, message: what } = error;
@@ -132,24 +134,35 @@ export function findingOf(error: unknown, remedy: string): Finding {
   if (error.code === 'UNSUPPORTED') {
     return { state: 'unsupported', ...where, what, remedy: 'nothing is changed; run the version that wrote it' };
   }
+  if (isUnreadable(error)) return { state: 'damaged', ...where, what, remedy: UNREADABLE };
   if (error.code !== 'CORRUPT' && error.code !== 'FOREIGN') throw error;
   return { state: 'damaged', ...where, what, remedy };
 }
 
-/** Checks the two copies of a two-copy file. */
-export function checkTwoCopies(
+/** Reads and checks a two-copy file. Its content is empty if no page is readable. */
+export async function readTwoCopies(
+  disk: Disk,
+  file: string,
+  decode: (copies: Uint8Array, file: string) => { readonly isWhole: boolean } | undefined,
+  remedy: string,
+): Promise<{ readonly content: Uint8Array; readonly findings: Finding[] }> {
+  try {
+    const content = await readWhole(disk, file);
+    return { content, findings: checkTwoCopies(content, (copies) => decode(copies, file), remedy) };
+  } catch (error) {
+    return { content: new Uint8Array(0), findings: [findingOf(error, remedy)] };
+  }
+}
+
+function checkTwoCopies(
   bytes: Uint8Array,
   decode: (copies: Uint8Array) => { readonly isWhole: boolean } | undefined,
   remedy: string,
 ): Finding[] {
-  try {
-    const found = decode(bytes);
-    if (found === undefined) return [{ state: 'damaged', position: 0, what: 'both copies are damaged', remedy }];
-    if (found.isWhole) return [];
-    const half = Math.floor(bytes.length / 2);
-    const position = decode(bytes.subarray(0, half)) === undefined ? 0 : half;
-    return [{ state: 'mendable', position, what: 'one of its two copies is damaged', remedy: REWRITTEN }];
-  } catch (error) {
-    return [findingOf(error, remedy)];
-  }
+  const found = decode(bytes);
+  if (found === undefined) return [{ state: 'damaged', position: 0, what: 'both copies are damaged', remedy }];
+  if (found.isWhole) return [];
+  const half = Math.floor(bytes.length / 2);
+  const position = decode(bytes.subarray(0, half)) === undefined ? 0 : half;
+  return [{ state: 'mendable', position, what: 'one of its two copies is damaged', remedy: REWRITTEN }];
 }

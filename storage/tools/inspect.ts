@@ -6,6 +6,7 @@
 
 import { type Disk, joinPath, type ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../disk/errors.ts';
+import { readOrNothing } from '../disk/file-window.ts';
 import { readWhole } from '../disk/small-file.ts';
 import { groupIdOf, logsPath } from '../log/data-directory.ts';
 import { readFooter } from '../log/footer.ts';
@@ -207,9 +208,8 @@ async function inspectFile(
     if (position !== undefined) problems.push({ file: path, what: 'its header, block table or trailer is damaged' });
     return { fileBytes, packedBytes: file.diskBytes };
   }
-  const block = new Uint8Array(SEGMENT_HEADER_BYTES);
-  const count = await file.read(0, block);
-  const header = await recordProblems(problems, path, async () => decodeSegmentHeader(block.subarray(0, count), path));
+  const block = await readOrNothing(file, 0, SEGMENT_HEADER_BYTES);
+  const header = await recordProblems(problems, path, async () => decodeSegmentHeader(block, path));
   if (header === undefined) problems.push({ file: path, what: 'its header is damaged; a start restores it' });
   return { fileBytes, packedBytes: undefined };
 }
@@ -226,7 +226,7 @@ async function inspectSnapshots(
     const index = snapshotIndexOf(name);
     if (index === undefined) continue;
     const file = joinPath(path, name);
-    const bytes = await readWhole(disk, file);
+    const bytes = (await recordProblems(problems, file, () => readWhole(disk, file))) ?? new Uint8Array(0);
     const snapshot = await recordProblems(problems, file, async () => decodeSnapshot(bytes, manifest, file));
     if (snapshot === undefined) problems.push({ file, what: 'this snapshot is damaged' });
     const content = snapshot && {

@@ -7,11 +7,10 @@
  */
 
 import { type Disk, joinPath } from '../disk/disk.ts';
-import { isStorageError } from '../disk/errors.ts';
+import { isStorageError, isUnreadable } from '../disk/errors.ts';
 import { SpaceReserve } from '../disk/space-reserve.ts';
 import { groupName, logsPath, removeLeftovers, standingPath } from '../log/data-directory.ts';
 import { FlushScheduler } from '../log/flush-scheduler.ts';
-import { readFooter } from '../log/footer.ts';
 import { IDENTITY_NAME, type Identity, loadIdentity, storeIdentity } from '../log/identity.ts';
 import { IndexTable } from '../log/index-table.ts';
 import type { LogContext } from '../log/log-context.ts';
@@ -19,6 +18,7 @@ import { segmentHandles, withSegment } from '../log/open-segment.ts';
 import { PackedFile } from '../log/packed-file.ts';
 import { type Recovered, recover } from '../log/recovery.ts';
 import { needsRepacking } from '../log/segment-copy.ts';
+import { readIndex } from '../log/segment-reader.ts';
 import { type Fault, scanProven } from '../log/segment-scan.ts';
 import type { Segments } from '../log/segments.ts';
 import type { StoredSegment } from '../log/stored-segment.ts';
@@ -76,8 +76,8 @@ async function repairLog(context: LogContext): Promise<Unrepaired[]> {
   } catch (error) {
     if (!isStorageError(error)) throw error;
     const { file = context.directory, position, message: what } = error;
-    // A failure of the disk says nothing about the content.
-    if (error.code !== 'CORRUPT' && error.code !== 'FOREIGN' && error.code !== 'UNSUPPORTED') throw error;
+    // Other failures of the disk say nothing about the content.
+    if (!['CORRUPT', 'FOREIGN', 'UNSUPPORTED'].includes(error.code) && !isUnreadable(error)) throw error;
     return [{ file, groupId, position, indexes: undefined, what, needs: needsOf(error) }];
   }
 }
@@ -139,7 +139,11 @@ async function repairSealed(
     if (file instanceof PackedFile) {
       const copy = { disk, own, segment, source: file, form: 'packed' } as const;
       if (await needsRepacking(file, copy)) await replaceByCopy(copy);
-    } else if ((await readFooter(file, segment)) === undefined) await segments.rewriteFooter(segment, marks.marks);
+    } else {
+      const footer = await readIndex(segment, file);
+      // An unreadable page cannot be written in place. A node's scrub replaces the file.
+      if (footer.marks === undefined && !footer.isUnreadable) await segments.rewriteFooter(segment, marks.marks);
+    }
     return [];
   });
 }

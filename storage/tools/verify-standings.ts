@@ -5,18 +5,17 @@
 
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { isStorageError } from '../disk/errors.ts';
-import { isTemporary, readWhole } from '../disk/small-file.ts';
-import { groupIdOf, groupName, logsPath, standingPath } from '../log/data-directory.ts';
-import { HARD_STATE_NAME, readHardState } from '../log/hard-state.ts';
+import { isTemporary } from '../disk/small-file.ts';
+import { groupIdOf, groupName, hadStanding, loadWitness, logsPath, standingPath } from '../log/data-directory.ts';
 import type { Identity } from '../log/identity.ts';
 import { decodeStanding, loadStanding } from '../log/standing.ts';
 import type { GroupId } from '../types.ts';
 import {
-  checkTwoCopies,
   type FileReport,
   type Finding,
   missing,
   needsOf,
+  readTwoCopies,
   reportOn,
   type Unrepaired,
   uncountedFile,
@@ -45,8 +44,7 @@ export async function* verifyStandings(
       continue;
     }
     found.add(groupId);
-    const content = await readWhole(disk, file);
-    const findings = checkTwoCopies(content, (copies) => decodeStanding(copies, file), REJOINS);
+    const { content, findings } = await readTwoCopies(disk, file, decodeStanding, REJOINS);
     if (findings.every(({ state }) => state === 'mendable')) {
       findings.push(...checkContent(content, file, { groupId, identity, hasLog: logs.has(groupId) }));
     }
@@ -112,12 +110,12 @@ export async function findLoss(
   }
 }
 
-/** A log takes no part before its first term is durable. */
+/** Whether the creation of a log was interrupted: it has no term, and nothing shows that it ever had a standing. */
 async function isUnused(disk: Disk, path: string, identity: Identity, groupId: GroupId): Promise<boolean> {
   const directory = joinPath(logsPath(path), groupName(groupId));
-  if ((await disk.stat(joinPath(directory, HARD_STATE_NAME))) === undefined) return false;
+  const own = { clusterId: identity.clusterId ?? '', groupId, diskUuid: identity.diskUuid };
   try {
-    return (await readHardState(disk, directory, { groupId, diskUuid: identity.diskUuid }))?.term === 0;
+    return !(await hadStanding({ disk, directory, own }, await loadWitness(disk, path)));
   } catch (error) {
     if (isStorageError(error)) return false;
     throw error;

@@ -7,7 +7,8 @@
 
 import { type Disk, joinPath, PAGE_BYTES } from '../disk/disk.ts';
 import { DryRunDisk } from '../disk/dry-run-disk.ts';
-import { isStorageError } from '../disk/errors.ts';
+import { isStorageError, isUnreadable } from '../disk/errors.ts';
+import { readOrNothing } from '../disk/file-window.ts';
 import { isTemporary, readWhole } from '../disk/small-file.ts';
 import { RESERVE_NAME } from '../disk/space-reserve.ts';
 import {
@@ -20,7 +21,7 @@ import {
   STANDING_NAME,
 } from '../log/data-directory.ts';
 import { DOUBT_NAME } from '../log/doubt.ts';
-import { readFooter, type SegmentSummary } from '../log/footer.ts';
+import type { SegmentSummary } from '../log/footer.ts';
 import { decodeHardStateSlot, HARD_STATE_NAME } from '../log/hard-state.ts';
 import { decodeIdentity, IDENTITY_NAME, type Identity } from '../log/identity.ts';
 import { decodeIncomingKey, INCOMING_NAME } from '../log/incoming-snapshot.ts';
@@ -42,7 +43,6 @@ import { segmentIdOf, segmentPath } from '../log/stored-segment.ts';
 import { WITNESS_NAME } from '../log/witness.ts';
 import type { ByteCount, GroupId, LogIndex } from '../types.ts';
 import {
-  checkTwoCopies,
   FETCHED,
   type FileFacts,
   type FileReport,
@@ -51,6 +51,7 @@ import {
   missing,
   REFUSES_LOG,
   REFUSES_NODE,
+  readTwoCopies,
   reportOn,
   type Unrepaired,
   uncountedFile,
@@ -100,11 +101,10 @@ export async function verifyStart(disk: Disk, path: string, groupId: GroupId): P
 async function identityOf(disk: Disk, path: string): Promise<Identity | undefined> {
   const file = joinPath(path, IDENTITY_NAME);
   if ((await disk.stat(file)) === undefined) return undefined;
-  const bytes = await readWhole(disk, file);
   try {
-    return decodeIdentity(bytes, file)?.identity;
+    return decodeIdentity(await readWhole(disk, file), file)?.identity;
   } catch (error) {
-    if (!isStorageError(error, 'UNSUPPORTED')) throw error;
+    if (!isStorageError(error, 'UNSUPPORTED') && !isUnreadable(error)) throw error;
     return undefined;
   }
 }
@@ -116,11 +116,7 @@ async function* verifyTop(disk: Disk, path: string): AsyncGenerator<FileReport> 
     const bytes = (await disk.stat(file))?.bytes ?? 0;
     const facts = { file, groupId: undefined, bytes };
     if (name === IDENTITY_NAME) {
-      const findings = checkTwoCopies(
-        await readWhole(disk, file),
-        (copies) => decodeIdentity(copies, file),
-        REFUSES_NODE,
-      );
+      const { findings } = await readTwoCopies(disk, file, decodeIdentity, REFUSES_NODE);
       yield reportOn({ ...facts, kind: 'identity' }, findings);
     } else if (name === 'lock') yield reportOn({ ...facts, kind: 'lock' }, []);
     // The next start replaces the admin file.
@@ -180,8 +176,7 @@ async function checkManifest(
 ): Promise<{ verdict: FileReport; manifest: Manifest | undefined } | undefined> {
   const file = joinPath(path, MANIFEST_NAME);
   if ((await disk.stat(file)) === undefined) return undefined;
-  const bytes = await readWhole(disk, file);
-  const findings = checkTwoCopies(bytes, (copies) => decodeManifest(copies, file), REFUSES_LOG);
+  const { content: bytes, findings } = await readTwoCopies(disk, file, decodeManifest, REFUSES_LOG);
   const facts: FileFacts = { file, kind: 'manifest', groupId, bytes: bytes.length };
   if (findings.some(({ state }) => state !== 'mendable'))
     return { verdict: reportOn(facts, findings), manifest: undefined };
@@ -204,10 +199,10 @@ async function verifyHardState(
   const whole: FileFacts = { ...facts, kind: 'hard state' };
   // Only the manifest says to which disk and group its slots must belong.
   if (manifest === undefined) return reportOn(whole, []);
-  const bytes = await readWhole(disk, facts.file);
   const bad: ByteCount[] = [];
   const sequences = new Set<number>();
   try {
+    const bytes = await readWhole(disk, facts.file);
     for (const position of [0, PAGE_BYTES]) {
       const block = bytes.subarray(position, position + PAGE_BYTES);
       const slot = decodeHardStateSlot(block, manifest, facts.file);
@@ -249,9 +244,8 @@ async function verifySegment(
   let entries = 0;
   const file = await openSegment(disk, facts.file);
   try {
-    const header = new Uint8Array(SEGMENT_HEADER_BYTES);
-    const count = await file.read(0, header);
-    findings.push(...checkHeader(header.subarray(0, count), manifest, { segmentId, before }, facts.file));
+    const header = await readOrNothing(file, 0, SEGMENT_HEADER_BYTES);
+    findings.push(...checkHeader(header, manifest, { segmentId, before }, facts.file));
     // The rest of a newer format would only look like damage.
     if (findings[0]?.state === 'unsupported') return reportOn(whole, findings);
     const { diskUuid, groupId } = manifest;
@@ -273,7 +267,7 @@ async function verifySegment(
     if (end !== undefined) {
       const segment = { ...end, path: facts.file };
       if (file instanceof PackedFile) findings.push(...(await checkPacked(file, segment)));
-      const isOwn = file instanceof PackedFile || (await readFooter(file, segment)) !== undefined;
+      const isOwn = file instanceof PackedFile || (await storedMarks(file, segment)) !== undefined;
       const what = 'its footer or sparse index is missing or damaged';
       const remedy = 'both are created from the entries at the next read';
       if (!isOwn) findings.push({ state: 'derived', position: end.dataEnd, what, remedy });

@@ -66,6 +66,41 @@ describe('a log that has participated in its group', () => {
     expect((await directory.openLog(2, logOptions())).lastIndex).toBe(0);
   });
 
+  test.each([[[STANDING]], [[STANDING, LOG]]])('is known to the witness after the loss of %j', async (paths) => {
+    const disk = new ModelDisk();
+    const first = await open(disk);
+    await first.openLog(1, logOptions());
+    await first.saveWitness();
+    await first.close();
+    for (const path of paths) disk.lose(path);
+    const directory = await open(disk);
+    await expect(directory.openLog(1, logOptions())).rejects.toMatchObject({ code: 'CORRUPT', file: STANDING });
+    await directory.mark(1, MARKER);
+    expect((await directory.openLog(1, logOptions())).lastIndex).toBe(0);
+  });
+
+  test('is reported as lost when its standing is missing, even if it cannot be read', async () => {
+    const disk = new ModelDisk();
+    await used(disk);
+    disk.lose(STANDING);
+    disk.makeUnreadable(`${LOG}/0000000000000001.segment`, 4_096);
+    const directory = await open(disk);
+    await expect(directory.openLog(1, logOptions())).rejects.toMatchObject({ code: 'CORRUPT', file: STANDING });
+  });
+
+  test('is reported when it loses its marker while its new log is empty', async () => {
+    const disk = new ModelDisk();
+    await used(disk);
+    const first = await open(disk);
+    await first.mark(1, MARKER);
+    await first.setAside(1);
+    await first.openLog(1, logOptions());
+    await first.close();
+    disk.lose(STANDING);
+    const directory = await open(disk);
+    await expect(directory.openLog(1, logOptions())).rejects.toMatchObject({ code: 'CORRUPT', file: STANDING });
+  });
+
   test('is reported when its standing, or the whole directory of standings, is missing', async () => {
     const disk = new MemoryDisk();
     await used(disk);
