@@ -6,6 +6,7 @@ import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { isStorageError } from '../../storage/index.ts';
 import type { Harm } from './faults/harm.ts';
+import { isMarked, isWitnessed, loseLog, loseReplica } from './faults/log-files.ts';
 import { type View, Violation } from './invariants/view.ts';
 import type { SimCluster } from './world/cluster.ts';
 import type { LogLine } from './world/process.ts';
@@ -78,11 +79,7 @@ export class DamageReports {
     const { faults, configured } = cluster.node(node);
     if (isStorageError(err, 'IO') && faults.mayFail) {
       cluster.node(node).process?.in(OPERATOR_MS / 2, 'client', () => this.#expectForwarding(node, group));
-      this.#restart(node, () => {
-        // A restart does not help against an unreadable sector, so its file is moved out of the data directory.
-        const { disk } = cluster.node(node);
-        for (const path of disk.files()) if (path === err.file && !disk.isReadable(path)) disk.lose(path);
-      });
+      this.#restart(node, () => this.#removeUnreadable(node, group, err.file));
     } else if (
       isStorageError(err, 'CORRUPT') &&
       faults.mayLackData &&
@@ -96,6 +93,19 @@ export class DamageReports {
     } else if (isStorageError(err, 'CORRUPT') && (faults.isDamaged || faults.hasLostFlushedData)) {
       this.#stopped.add(`${node}/${group}`);
     } else fail(new Violation(`${node} stopped group ${group} without a fault: ${err}`));
+  }
+
+  /** A restart does not help against an unreadable sector. The operator removes its file, its log or its replica. */
+  #removeUnreadable(id: string, group: number, file: string | undefined): void {
+    const node = this.#parts.cluster.node(id);
+    const { disk, crashes } = node;
+    if (file === undefined || !disk.files().includes(file) || disk.isReadable(file)) return;
+    disk.lose(file);
+    const extent = (['file', 'log', 'replica'] as const)[crashes.length % 3];
+    if (extent === 'file' || !isWitnessed(node, group)) return;
+    (extent === 'log' ? loseLog : loseReplica)(node, group);
+    // A marked replica has no vote already, so it gets an empty log without another report.
+    if (isMarked(node, group)) this.#parts.view.lose(id, group);
   }
 
   /** A node with links to all its peers forwards the reads of its stopped replica. */

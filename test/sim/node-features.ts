@@ -68,6 +68,11 @@ export function packingOptions(random: Prng): Partial<BrokerOptions> | undefined
   };
 }
 
+/** Options with which a minute of delayed records exceeds its index. @param random A stream of its own. */
+export function bucketOptions(random: Prng): Partial<BrokerOptions> | undefined {
+  return random.chance(0.3) ? { delayedIndexedMax: random.pick([2, 8, 24]) } : undefined;
+}
+
 /** Whether tombstones can be removed within a run. */
 export function dropsTombstones({ tombstoneRetentionMs }: { readonly tombstoneRetentionMs: number }): boolean {
   return tombstoneRetentionMs < NEVER_MS;

@@ -15,6 +15,7 @@ import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
 import { LEVEL_KINDS, type LevelPlan, planLevels } from './levels/plan.ts';
 import {
   brokerOptions,
+  bucketOptions,
   compactionSettings,
   FEATURES,
   type Feature,
@@ -46,7 +47,7 @@ export const KINDS: readonly string[] = [
   ...[...OPERATIONS, 'create-topics', ...LATER_OPERATIONS, ...NEW_OPERATIONS],
   ...FEATURES,
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
-  ...['scrub', 'compaction', 'packing', 'interrupted-change', 'single-founder'],
+  ...['scrub', 'compaction', 'packing', 'interrupted-change', 'single-founder', 'small-buckets'],
   ...COORDINATED,
   ...LEVEL_KINDS,
   ...WORKLOADS.map(({ name }) => name),
@@ -180,6 +181,7 @@ export class Plan {
         ...(isScrubbed && SCRUB),
         ...(!without.includes('packing') && packingOptions(namedStream(seed, 'packing'))),
         ...(this.coordinated.includes('streams') && new Prng(seed * 64 + 54).chance(0.5) && ERASING),
+        ...(!without.includes('small-buckets') && bucketOptions(namedStream(seed, 'small-buckets'))),
         ...compaction?.options,
         ...Object.assign({}, ...this.workloads.map(({ workload, random }) => workload.options?.(random))),
       },
@@ -197,6 +199,8 @@ export class Plan {
     const interruption = this.interruption === undefined ? [] : ['interrupted-change'];
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
     const features = [...this.features, ...this.levels.kinds, ...(this.growth === undefined ? [] : ['single-founder'])];
-    return [...faults, ...this.operations, ...features, ...clients, ...compaction, ...packing, ...interruption];
+    const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];
+    const storage = [...compaction, ...packing, ...buckets];
+    return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];
   }
 }

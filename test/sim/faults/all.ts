@@ -1,5 +1,5 @@
 import { DISK_FAULTS } from './disk-faults.ts';
-import { END_FAULTS, TORN_FOLLOWER } from './end-faults.ts';
+import { END_FAULTS, KILL_AT_SEAL, TORN_FOLLOWER } from './end-faults.ts';
 import type { Fault } from './fault.ts';
 import { FILE_FAULTS } from './file-faults.ts';
 import { FORGED_ENTRIES } from './forged-entries.ts';
@@ -26,6 +26,7 @@ export const FAULT_GENERATIONS: readonly (readonly Fault[])[] = [
 export const NAMED_FAULTS: ReadonlyMap<Fault, number> = new Map([
   [MOVING_DAMAGE, 0.5],
   [TORN_FOLLOWER, 0.08],
+  [KILL_AT_SEAL, 0.08],
   ...FILE_FAULTS.map((fault) => [fault, 0.15] as const),
 ]);
 

@@ -49,7 +49,7 @@ function damageMetadata({ cluster, harm, nodeIds }: FaultWorld, random: Prng): v
   if (files.length === 0) return;
   node.faults.mayHaveLatentDamage = true;
   const what = random.below(5);
-  if (what === 0) damageWitness(node, random);
+  if (what === 0) damageWitness(harm, node, random);
   else if (what === 1) damageIdentity(node, random);
   else damageFile(harm, node, random.pick(files), (bytes) => spoil(bytes, random));
 }

@@ -38,13 +38,27 @@ export const TORN_FOLLOWER: Fault = {
     if (nodeIds.length < 3 || !cluster.restart(torn.id, 'power', downMs)) return false;
     tear(torn, activeSegments(torn, harm.groups()));
     cluster.restart(random.pick(nodeIds.filter((id) => id !== torn.id)), 'kill', downMs + 700);
-    later(random.below(10), () => {
+    const handOver = (): void => {
       for (const { process, partitions } of cluster.running()) {
         process?.in(0, 'client', () => {
           for (const partition of partitions.values()) if (!partition.isClosed) partition.transferTo(torn.id);
         });
       }
-    });
+    };
+    // A transfer expires, and must be pending at the moment when the node returns.
+    for (let ms = 0; ms < 500; ms += 5) later(ms, handOver);
+    return true;
+  },
+};
+
+/** A seal cuts its file right after writing the footer. A kill at that call leaves a footer in the active segment. */
+export const KILL_AT_SEAL: Fault = {
+  name: 'kill-at-seal',
+  everyMs: 300,
+  strike({ cluster, nodeIds }, random) {
+    const node = cluster.node(random.pick(nodeIds));
+    if (node.process === undefined || node.crashIn !== undefined) return false;
+    node.crashIn = { kind: 'setBytes', calls: 1, how: 'kill', downMs: awhile(random) };
     return true;
   },
 };
@@ -69,7 +83,7 @@ export const END_FAULTS: readonly Fault[] = [
           for (const path of activeSegments(node, harm.spareGroups(id))) {
             damageFile(harm, node, path, (bytes) => damageEnd(bytes, random));
           }
-          if (random.chance(0.4)) damageWitness(node, random);
+          if (random.chance(0.4)) damageWitness(harm, node, random);
           // A second crash must not erase the evidence.
           if (random.chance(0.3)) later(100 + random.below(150), () => void cluster.restart(id, 'power', 5));
         }

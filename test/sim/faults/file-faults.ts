@@ -12,8 +12,10 @@ import {
   groupFiles,
   IDENTITY_PATH,
   isIdentityWhole,
+  isWitnessed,
+  loseReplica,
   shortenFile,
-  witnessFile,
+  spareWitness,
 } from './log-files.ts';
 
 /** A fault that hits any file of a log. Some files are read only at a start, so a restart may follow. */
@@ -43,7 +45,7 @@ export const FILE_FAULTS: readonly Fault[] = [
   fileFault('unreadable-sector', (harm, node, path, random) => {
     damageFile(harm, node, path, () => undefined);
     breakSector(node, path, random);
-    const witness = witnessFile(node);
+    const witness = spareWitness(harm, node);
     if (random.chance(0.2) && witness !== undefined) breakSector(node, witness, random);
     if (random.chance(0.2) && isIdentityWhole(node)) breakSector(node, IDENTITY_PATH, random);
   }),
@@ -51,6 +53,24 @@ export const FILE_FAULTS: readonly Fault[] = [
     if (random.chance(0.5)) deleteFile(harm, node, path);
     else shortenFile(harm, node, path, random);
   }),
+  {
+    name: 'lost-replica',
+    everyMs: 1_200,
+    strike({ cluster, harm, nodeIds }, random) {
+      const node = cluster.node(harm.victim(nodeIds, random));
+      if (!cluster.restart(node.id, random.pick(['kill', 'power']), 10)) return false;
+      const groups = harm
+        .spareGroups(node.id)
+        .filter((id) => groupFiles(node, [id]).length > 0 && isWitnessed(node, id));
+      if (groups.length === 0) return false;
+      const groupId = random.pick(groups);
+      node.faults.isDamaged = true;
+      node.faults.mayHaveLatentDamage = true;
+      harm.noteDamage(node.id, groupId);
+      loseReplica(node, groupId);
+      return true;
+    },
+  },
 ];
 
 /** Destroys both copies of a stopped node's identity. The node must refuse to start, so that it is replaced. */

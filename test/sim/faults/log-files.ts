@@ -1,8 +1,10 @@
 /** Finds and damages the files of a machine's logs. */
 import { dirname } from 'node:path/posix';
+import { groupName, logsPath, standingPath } from '../../../storage/log/data-directory.ts';
 import { FRAME_HEADER_BYTES, frameSeed, parseFrameHeader } from '../../../storage/log/frame.ts';
 import { decodeManifest, MANIFEST_NAME, type Manifest } from '../../../storage/log/manifest.ts';
 import { SEGMENT_HEADER_BYTES } from '../../../storage/log/segment-header.ts';
+import { decodeStanding } from '../../../storage/log/standing.ts';
 import { segmentIdOf, segmentPath } from '../../../storage/log/stored-segment.ts';
 import { decodeWitness, type LogEnd, WITNESS_NAME } from '../../../storage/log/witness.ts';
 import type { Prng } from '../../raft/support/prng.ts';
@@ -30,8 +32,43 @@ export function groupFiles({ disk }: SimNode, groups: readonly number[]): string
 }
 
 /** The path of the witness, unless it is missing or empty. */
-export function witnessFile({ disk }: SimNode): string | undefined {
+function witnessFile({ disk }: SimNode): string | undefined {
   return disk.files().find((path) => path.endsWith(`/${WITNESS_NAME}`) && disk.peek(path).length > 0);
+}
+
+/** The path of the witness, unless it holds the last trace of a replica. */
+export function spareWitness(harm: Harm, node: SimNode): string | undefined {
+  const isLastTrace = (groupId: number): boolean =>
+    groupFiles(node, [groupId]).length === 0 && witnessedEnd(node, groupId) !== undefined;
+  return harm.damagedGroups(node.id).some(isLastTrace) ? undefined : witnessFile(node);
+}
+
+/** Whether the witness of a stopped node has a durable, readable slot for the group. */
+export function isWitnessed(node: SimNode, groupId: number): boolean {
+  const path = witnessFile(node);
+  if (path === undefined || !node.disk.isReadable(path)) return false;
+  return witnessedEnd({ ...node, disk: node.disk.flushedCopy() }, groupId) !== undefined;
+}
+
+function standingFile(groupId: number): string {
+  return `${standingPath(DATA_PATH)}/${groupName(groupId)}`;
+}
+
+/** Whether the standing of a replica has a rejoin marker. */
+export function isMarked({ disk }: SimNode, groupId: number): boolean {
+  const path = standingFile(groupId);
+  return disk.files().includes(path) && decodeStanding(disk.peek(path), path)?.standing.marker !== undefined;
+}
+
+/** Removes the directory of a log from a stopped node. */
+export function loseLog({ disk }: SimNode, groupId: number): void {
+  disk.lose(`${logsPath(DATA_PATH)}/${groupName(groupId)}`);
+}
+
+/** Like loseLog(), but removes the standing too. */
+export function loseReplica(node: SimNode, groupId: number): void {
+  loseLog(node, groupId);
+  node.disk.lose(standingFile(groupId));
 }
 
 function manifestBeside({ disk }: SimNode, file: string): Manifest | undefined {
@@ -104,8 +141,8 @@ export function damageIdentity(node: SimNode, random: Prng): void {
   });
 }
 
-export function damageWitness(node: SimNode, random: Prng): void {
-  const path = witnessFile(node);
+export function damageWitness(harm: Harm, node: SimNode, random: Prng): void {
+  const path = spareWitness(harm, node);
   if (path === undefined) return;
   node.faults.isDamaged = true;
   node.disk.damage(path, (bytes) => spoil(bytes, random));

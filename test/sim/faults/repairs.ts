@@ -1,6 +1,5 @@
 /** Finds the replicas whose damage is repaired, and moves the damage on to another machine. */
 
-import { isUnreadable } from '../../../storage/index.ts';
 import { verifyFiles, verifyStart } from '../../../storage/tools/verify.ts';
 import { DATA_PATH, type SimNode } from '../world/cluster.ts';
 import type { Fault, FaultWorld } from './fault.ts';
@@ -9,15 +8,10 @@ import { groupFiles } from './log-files.ts';
 /** Whether `logdrive wal verify` finds no damage in the flushed files of a log. The node may not have read them yet. */
 async function isSoundOnDisk(node: SimNode, groupId: number): Promise<boolean> {
   const disk = node.disk.flushedCopy();
-  try {
-    for await (const { state } of verifyFiles(disk, DATA_PATH, groupId)) {
-      if (state !== 'sound' && state !== 'derived' && state !== 'leftover') return false;
-    }
-    return (await verifyStart(disk, DATA_PATH, groupId))?.start === 'opens';
-  } catch (error) {
-    if (!isUnreadable(error)) throw error;
-    return false;
+  for await (const { state } of verifyFiles(disk, DATA_PATH, groupId)) {
+    if (state !== 'sound' && state !== 'derived' && state !== 'leftover') return false;
   }
+  return (await verifyStart(disk, DATA_PATH, groupId))?.start === 'opens';
 }
 
 async function findRepairs({ cluster, harm }: FaultWorld): Promise<void> {

@@ -37,7 +37,7 @@ export const REPLICA_FAULTS: readonly Fault[] = [
         else damageFile(harm, node, path, (bytes) => spoil(bytes, random));
       }
       if (random.chance(0.3)) damageIdentity(node, random);
-      if (random.chance(0.3)) damageWitness(node, random);
+      if (random.chance(0.3)) damageWitness(harm, node, random);
       return true;
     },
   },

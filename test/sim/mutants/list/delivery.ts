@@ -6,6 +6,11 @@ const OUTBOX = 'src/features/later/outbox/leader.ts';
 
 export const DELIVERY_MUTANTS: readonly Mutant[] = [
   {
+    id: 'later-window-has-gap',
+    mistake: 'A shortened index of delayed batches forgets where it was cut.',
+    edits: [{ file: 'src/features/later/bucket-windows.ts', from: 'order.length < window.order.length', to: 'false' }],
+  },
+  {
     id: 'verdict-without-permission',
     mistake: 'Any user with `names` on an outbox may decide its transactions.',
     edits: [{ file: OUTBOX, from: 'return forbidden === undefined;', to: 'return true;' }],

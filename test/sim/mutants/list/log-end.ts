@@ -13,6 +13,11 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     edits: [{ file: 'storage/log/recovery.ts', from: 'if (witnessed !== undefined &&', to: 'if (false &&' }],
   },
   {
+    id: 'lost-replica-looks-new',
+    mistake: 'A replica that has lost its log and its standing starts empty, although the witness knows it.',
+    edits: [{ file: 'storage/log/data-directory.ts', from: 'this.#witness.endOf(groupId) !== undefined', to: 'false' }],
+  },
+  {
     id: 'footer-raises-doubt',
     mistake: 'The intact footer of an unfinished seal raises a doubt.',
     edits: [
