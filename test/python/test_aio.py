@@ -124,6 +124,15 @@ async def test_canceled_calls_end_without_a_response_and_free_their_connections(
 
 
 @on_loop
+async def test_appends_that_hang_block_no_other_topic(relay):
+    relay.cut()
+    async with connect(relay.address, request_timeout_ms=3_600_000) as client:
+        tasks = [asyncio.create_task(client.append(topic, 1)) for topic in ["stuck"] * 110 + ["other"]]
+        await until(lambda: len(relay.links) == 101)
+        await asyncio.gather(*map(cancel, tasks))
+
+
+@on_loop
 async def test_a_thousand_idle_readers_need_no_threads_and_block_no_append(node, client):
     files, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(files, 2_048), files_max))
@@ -175,6 +184,20 @@ async def test_one_dead_connection_retires_the_idle_ones(client, relay):
             await collect(own.read("any", timeout_ms=1))
         await until(lambda: not any(link.is_forgotten for link in list(relay.links)))
         assert (await own.append(create_topic(client), 1)).offset == 0
+
+
+@on_loop
+async def test_the_lease_limits_how_long_a_worker_waits_on_a_dead_connection(client, relay):
+    topic = create_queue(client, holdMs=6_000, maxDeliveries=100)
+    client.append(topic, 1)
+
+    async def handle(_job):
+        relay.forget()
+
+    async with connect(relay.address, request_timeout_ms=3_600_000) as own:
+        worker = asyncio.create_task(own.work(topic, "jobs", handle))
+        await until(lambda: is_settled(client, topic))
+        await cancel(worker)
 
 
 @on_loop

@@ -218,6 +218,16 @@ def test_all_results_and_progress_arrive_at_a_node_with_lowered_limits(tmp_path)
             assert {client.result(topic, "jobs", job) for job in jobs} == {result}
 
 
+def test_a_result_that_a_proxy_refuses_costs_no_later_one_that_fits(client, proxy, proxied):
+    topic = create_queue(client)
+    large, small = (client.enqueue(topic, size).id for size in (12_000, 8_000))
+    proxy.body_bytes_max = 10_000
+    with working(proxied, topic, lambda job: "x" * job.value, concurrency=1):
+        with fails_with("RESULT_UNAVAILABLE"):
+            client.result(topic, "jobs", large)
+        assert client.result(topic, "jobs", small) == "x" * 8_000
+
+
 @pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
 def test_a_process_pool_reports_its_result_and_last_progress(node, client, method):
     topic = create_queue(client)

@@ -1,5 +1,6 @@
 """The `take` requests of a worker, fitted to the version and the limits of the nodes."""
 
+import math
 import os
 import secrets
 import socket
@@ -16,6 +17,8 @@ JOBS_MAX = 1_000
 _REPORT_BYTES = 512 * 1024
 #: The fields that a request can do without.
 _DETAILS = frozenset(("error", "progress", "result"))
+#: A node may take two seconds to respond while partitions have no leader.
+_SHORTEST_PATIENCE = 2.5
 
 
 class Lease(NamedTuple):
@@ -45,6 +48,8 @@ class Takes:
         #: Nodes of 0.4.0 refuse `partial`, `resend`, `sequence` and `progress`.
         self._is_node_current = True
         self._sequence = 0
+        #: A dead connection must be given up while another one can still renew the leases.
+        self._patience = math.inf
         self._report_bytes = _REPORT_BYTES
         #: The number of successive responses with an unavailable partition.
         self._partial_responses = 0
@@ -75,19 +80,21 @@ class Takes:
                 self._sequence += 1
                 body |= {"partial": not is_last, "resend": True, "sequence": self._sequence}
             request = Request("POST", self._path, body, idempotent=True, wait_ms=wait_ms, is_canceled=is_canceled)
+            request.patience = self._patience
             try:
                 response: Json = await self._transport.send(request)
                 break
             except LogError as error:
                 # After a lost response, a refusal is the error's cause.
                 refusal = error.__cause__ if isinstance(error.__cause__, LogError) else error
-                if not refusal.retriable and self._adapt(refusal.code, [*body["settle"], *progress.values()]):
+                if not refusal.retriable and self._adapt(refusal.code, settle, progress):
                     continue
                 if is_last or not error.retriable:
                     raise
                 await self._transport.pause_after(error, request)
                 return None
         self.confirmed_at = request.sent_at
+        self._patience = max(response["holdMs"] / 3_000, _SHORTEST_PATIENCE)
         self.unavailable = response.get("unavailable", ())
         self._is_node_current = "unavailable" in response
         self._topic_id = response.get("topicId")
@@ -101,10 +108,15 @@ class Takes:
                 del self.settlements[lease]
         return response
 
-    def _adapt(self, code: str, reports: list[Json]) -> bool:
+    def _adapt(self, code: str, settle: Mapping[Lease, Json], progress: Mapping[Lease, Json]) -> bool:
         """Make the next request avoid a refusal, and tell whether that is possible."""
-        if code == "TOO_LARGE" and (len(reports) > 1 or any(report.keys() & _DETAILS for report in reports)):
-            self._report_bytes = sum(map(_size, reports)) // 2
+        if code == "TOO_LARGE" and (len(settle) > 1 or progress):
+            self._report_bytes = sum(map(_size, [*settle.values(), *progress.values()])) // 2
+        elif code == "TOO_LARGE" and any(settlement.keys() & _DETAILS for settlement in settle.values()):
+            # Only a refusal of the settlement alone shows that its details do not fit.
+            [lease] = settle
+            omission = {"resultOmitted": "too large"} if "result" in settle[lease] else {}
+            self.settlements[lease] = _without(self.settlements[lease], _DETAILS) | omission
         elif code == "INVALID" and self._is_node_current:
             self._is_node_current = False
         elif code == "INVALID" and self._topic_id is not None:
@@ -123,9 +135,6 @@ class Takes:
             size = _size(settlement)
             if chosen and size > bytes_left:
                 break
-            if size > bytes_left:
-                omission = {"resultOmitted": "too large"} if "result" in settlement else {}
-                settlement = _without(settlement, _DETAILS) | omission
             chosen[lease] = settlement
             bytes_left -= size
         return chosen, bytes_left

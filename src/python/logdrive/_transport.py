@@ -50,6 +50,8 @@ class Request:
     fallback_path: str | None = None
     #: How long the node may hold the request on purpose.
     wait_ms: int = 0
+    #: The longest time in seconds, beyond `wait_ms`, before a silent node is first given up.
+    patience: float = math.inf
     #: Ends the retries early.
     is_canceled: Callable[[], bool] = lambda: False
     #: The monotonic time at which the request is given up, however much of its time limit is left.
@@ -106,7 +108,7 @@ class Transport:
         body = None if request.body is None else to_json_bytes(request.body)
         deadline = min(time.monotonic() + self._timeout, request.cutoff)
         # Leave a hung node in time to ask another one, but give a cluster that is merely slow longer each time.
-        patience = self._timeout / 3
+        patience = min(self._timeout / 3, request.patience)
         pause = _FIRST_PAUSE
         doubt: LogError | None = None
         may_renew_token = callable(self._token)

@@ -19,6 +19,8 @@ class Proxy(ThreadingHTTPServer):
         self.passes_refusals = False
         #: A status to send in place of a lost response. None closes the connection.
         self.gateway_status = None
+        #: A larger request is refused with status 413.
+        self.body_bytes_max = float("inf")
         #: The path and headers of each POST or DELETE request.
         self.posts = []
 
@@ -38,6 +40,9 @@ class _Forwarder(BaseHTTPRequestHandler):
     def forward(self):
         proxy = self.server
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        if len(body) > proxy.body_bytes_max:
+            self.send_error(413)
+            return
         port = proxy.next_ports.pop(0) if self.command == "POST" and proxy.next_ports else proxy.node_port
         with contextlib.closing(HTTPConnection("127.0.0.1", port)) as node:
             node.request(self.command, self.path.removeprefix("/prefix"), body or None, dict(self.headers))

@@ -23,7 +23,7 @@ from ._runtime import AsyncioRuntime
 from ._subscription import Subscription
 from ._tasks import TaskRunner, supervise
 
-#: Further appends wait, because each one in flight needs a connection and a producer.
+#: Further appends to a topic wait, because each one in flight needs a connection and a producer.
 _APPENDS_MAX = 100
 
 
@@ -103,7 +103,7 @@ class Client:
         self._transport = Transport(AsyncioRuntime(), servers, token, ca, plaintext, request_timeout_ms)
         self._producers = Producers(self._transport)
         self._topics = Topics(self._transport, self._producers)
-        self._append_slots = asyncio.Semaphore(_APPENDS_MAX)
+        self._append_slots: weakref.WeakValueDictionary[str, asyncio.Semaphore] = weakref.WeakValueDictionary()
         self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
 
     async def __aenter__(self) -> "Client":
@@ -137,7 +137,7 @@ class Client:
         partition: int | None = None,
     ) -> Ack:
         """Append a record, and return once a majority has flushed it. Retries never store a copy."""
-        async with self._append_slots:
+        async with self._slots_of(topic):
             return await self._topics.append(topic, value, key, headers, partition)
 
     async def append_batch(
@@ -150,7 +150,7 @@ class Client:
         partition: int | None = None,
     ) -> list[Ack]:
         """Append many values, and return an `Ack` for each partition that they went to."""
-        async with self._append_slots:
+        async with self._slots_of(topic):
             return await self._topics.append_batch(topic, values, key, headers, partition)
 
     async def append_later(
@@ -166,7 +166,7 @@ class Client:
     ) -> Later:
         """Have the cluster append a record after a delay or at a time, at most 90 days from now."""
         when = delivery_time(after_ms, at)
-        async with self._append_slots:
+        async with self._slots_of(topic):
             return await self._topics.append_later(Later, topic, value, key, headers, partition, when)
 
     def read(
@@ -199,7 +199,7 @@ class Client:
 
     def stream(self, topic: str, name: str) -> Stream:
         """Return a stream of a topic that has streams. This sends no request."""
-        return Stream(self._transport, self._producers, topic, name, self._append_slots)
+        return Stream(self._transport, self._producers, topic, name, self._slots_of(topic))
 
     async def enqueue(
         self,
@@ -215,7 +215,7 @@ class Client:
     ) -> Enqueued:
         """Append a job for the work queues of a topic, and return its id. Retries never store a copy."""
         options = job_options(name, after_ms, replace)
-        async with self._append_slots:
+        async with self._slots_of(topic):
             return await self._topics.enqueue(topic, value, key, headers, partition, options)
 
     async def result(
@@ -274,6 +274,10 @@ class Client:
     async def request(self, method: str, path: str, body: Any = None) -> Any:
         """Send any request of the HTTP API, and return its parsed response."""
         return await self._transport.send(custom_request(method, path, body))
+
+    def _slots_of(self, topic: str) -> asyncio.Semaphore:
+        """Each topic has its own slots, so that appends that wait for a leader block no other topic."""
+        return self._append_slots.setdefault(topic, asyncio.Semaphore(_APPENDS_MAX))
 
 
 async def _iterate(reader: Reader) -> AsyncIterator[Record]:
