@@ -9,6 +9,7 @@
  * the caller's rank or higher. So the rank decreases along each chain of waits.
  */
 import { Background } from '../../../base/background.ts';
+import { expectCurrentCatalog } from '../../../broker/catalog-sync.ts';
 import { askAll } from '../../../broker/leader-requests.ts';
 import { type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
 import type { QueueContext } from '../context.ts';
@@ -19,9 +20,12 @@ import type { QueueLog, QueuePartition } from './queue-log.ts';
 
 /** Prepares the ordered queues of a topic for a new partition count. @throws LogError if a partition has no leader. */
 export async function storeCuts(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
-  const { env, host, ask } = context;
-  const { partitions, queues = [] } = topic;
-  if (count % partitions.length === 0 || host.catalog.level < BARRIER_LEVEL || mirrorOf(topic) !== undefined) return;
+  const { env, host, routes, ask } = context;
+  if (topic.queues === undefined || host.catalog.level < BARRIER_LEVEL || mirrorOf(topic) !== undefined) return;
+  // This node may have missed an earlier growth, or that a queue has become ordered.
+  await expectCurrentCatalog(context);
+  const { partitions, queues = [] } = routes.topic({ id: topic.id });
+  if (count % partitions.length === 0) return;
   for (const { name: queue } of queues.filter(({ order }) => order === 'key')) {
     const cut = (await describeAll(context, partitions, queue)).map(({ tail = 0 }) => tail);
     await askAll(partitions, env, false, ({ groupId }, byMs) =>
