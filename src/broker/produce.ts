@@ -77,6 +77,8 @@ const TOPIC_CHECK_MS = 100;
 
 export class Produce {
   readonly #parts: ProduceParts;
+  /** For each replica, the catalog index that this node knew of at the first append of its latest term as leader. */
+  readonly #floors = new WeakMap<Partition, { readonly term: number; readonly index: number }>();
 
   constructor(parts: ProduceParts) {
     this.#parts = parts;
@@ -144,12 +146,32 @@ export class Produce {
     if (mirrorEpoch !== undefined && Math.max(catalogIndex, lag.appliedIndex) < lag.knownIndex) {
       throw new LogError('NOT_LEADER');
     }
+    // Nodes of 0.4.0 send no index, and their clusters have no demotions.
+    if (head.catalogIndex !== undefined) this.#expectFloor(partition, Math.max(catalogIndex, lag.appliedIndex));
     // The newer of the two catalogs decides, so a leader that is behind still serves current nodes.
     const layout = catalogIndex > lag.appliedIndex ? { partitions, hasStreams } : undefined;
     const topic = host.catalog.topicOfGroup(head.groupId);
     if (topic !== undefined && layout === undefined) expectAppender(topic, head);
     const outcome = await partition.append(bytes, header, head.producer, { ...conditionsOf(head), layout });
     return answerOf(outcome, head.producer, bytes);
+  }
+
+  /**
+   * An earlier leader may have reported its tail as final, for a demotion that this node has heard of but not applied.
+   * Changes during the term hold up no append, because this leader applies them before it reports a tail.
+   * @param catalogIndex The index of the catalog with which the batch is checked.
+   * @throws LogError NOT_LEADER, so that the sender catches up and checks the batch again.
+   */
+  #expectFloor(partition: Partition, catalogIndex: number): void {
+    const { knownIndex } = this.#parts.lag;
+    const { term } = partition;
+    let floor = this.#floors.get(partition);
+    if (floor?.term !== term) {
+      floor = { term, index: knownIndex };
+      this.#floors.set(partition, floor);
+    }
+    // The known index falls when no peer offers the missing entries any more.
+    if (catalogIndex < Math.min(floor.index, knownIndex)) throw new LogError('NOT_LEADER');
   }
 
   #expectThinnedAllowed({ ifVersion }: AppendRequest): void {
@@ -222,6 +244,7 @@ export class Produce {
   async #appendHere(attempt: Attempt): Promise<AnswerOf<'append'>> {
     const partition = this.#parts.host.get(attempt.route.partition.groupId);
     if (partition === undefined) throw new LogError('NOT_LEADER');
+    this.#expectFloor(partition, this.#parts.lag.appliedIndex);
     // The log may still serve a batch that it once held, and a link caches the checksum of one that it sent, so offsets
     // are written into a copy. slice() would not copy a Buffer.
     const batch = attempt.isFrozen ? new Uint8Array(attempt.batch) : attempt.batch;

@@ -43,7 +43,7 @@ function bench(replies: Reply[], here: AppendOutcome[] = []): Bench {
         timers: { after: (ms: number, fn: () => void) => time.add(ms, undefined, fn) },
       },
       host: {
-        get: () => ({ role: 'leader', append: () => Promise.resolve(here.shift()!) }),
+        get: () => ({ role: 'leader', term: 1, append: () => Promise.resolve(here.shift()!) }),
         catalog: { topicOfGroup: () => undefined },
       },
       shedding: { expect: () => undefined },

@@ -38,6 +38,7 @@ function produceOn(
 ): { produce: Produce; batches: Uint8Array[] } {
   const batches: Uint8Array[] = [];
   const partition = {
+    term: 1,
     append: (batch: Uint8Array) => {
       batches.push(batch);
       return Promise.resolve(outcomes.shift() as AppendOutcome);

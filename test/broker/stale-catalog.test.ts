@@ -2,6 +2,7 @@
 // @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { BrokerApi } from '../../src/api/index.ts';
+import { Produce } from '../../src/broker/produce.ts';
 import { CATALOG_GROUP } from '../../src/machines/index.ts';
 import { Host, LeadershipTransfer } from '../../src/node/index.ts';
 import { KEY_CHECK_MS } from '../../src/partition/index.ts';
@@ -329,6 +330,73 @@ describe('a node that cannot store the catalog', () => {
     await expect(valuesOn(cluster, stale, 'orders')).rejects.toMatchObject(REFUSED);
     await cluster.time.advance(200);
     expect(await valuesOn(cluster, stale, 'orders')).toEqual(['0:a']);
+  });
+});
+
+describe('a node that lacks a demotion and is elected after it', () => {
+  async function demotionScene() {
+    const received = vi.spyOn(Host.prototype, 'receive');
+    const { cluster, head, stale, third, run } = await scene();
+    const hosts = new Set(received.mock.contexts as Host[]);
+    received.mockRestore();
+    const { id: topicId } = await cluster.wait(cluster.broker(third).run('createTopic', { name: 'orders' }));
+    const transferAll = async (to: string): Promise<void> => {
+      for (const host of hosts) {
+        for (const { groupId } of ['orders', '.later'].flatMap((name) => host.catalog.topic(name)?.partitions ?? [])) {
+          const replica = host.get(groupId);
+          if (replica?.role === 'leader' && replica.leader !== to) replica.transferTo(to);
+        }
+      }
+      await cluster.time.advance(100);
+      expect(await leaderOf(cluster, 'orders', third)).toBe(to);
+    };
+    const demoteAndElect = async (): Promise<void> => {
+      await transferAll(third);
+      const peers = cluster.network.node(head)!;
+      const send = peers.send.bind(peers);
+      vi.spyOn(peers, 'send').mockImplementation((to, lane, group, chunks) => {
+        return (to === stale && group === CATALOG_GROUP && lane === 'bulk') || send(to, lane, group, chunks);
+      });
+      vi.spyOn(CommittedEntries.prototype, 'take').mockReturnValue();
+      await run('setDemotion', { topic: 'orders', topicId, epoch: 1, reason: 'switch', clusterId: 'us' });
+      await transferAll(stale);
+    };
+    await cluster.time.advance(100);
+    await transferAll(stale);
+    return { cluster, third, run, topicId, demoteAndElect };
+  }
+
+  test('refuses an append that was forwarded before the demotion', async () => {
+    const { cluster, third, demoteAndElect } = await demotionScene();
+    await cluster.wait(append(cluster, 'orders', ['a'], { on: third }));
+    let deliver = (): void => undefined;
+    vi.spyOn(Produce.prototype, 'onForwarded').mockImplementationOnce(function (this: Produce, ...call) {
+      return new Promise((resolve) => {
+        deliver = () => resolve(this.onForwarded(...call));
+      });
+    });
+    const api = cluster.broker(third);
+    const answer = api.append({ ...ORDERS, batch: batchOf(['b']) }).catch((error: unknown) => error);
+    await cluster.time.advance(20);
+    await demoteAndElect();
+    deliver();
+    expect(await cluster.wait(answer)).toMatchObject({ code: 'FORBIDDEN', outcome: 'none' });
+    expect(await valuesOn(cluster, third, 'orders')).toEqual(['0:a']);
+  });
+
+  test('delivers no delayed record until the topic is reinstated', async () => {
+    const { cluster, third, run, topicId, demoteAndElect } = await demotionScene();
+    const defer = (value: string, delayMs: number) =>
+      cluster.wait(cluster.broker(third).append({ ...ORDERS, batch: batchOf([value]), later: { delayMs } }));
+    await defer('a', 1);
+    await cluster.time.advance(1_000);
+    await defer('b', 500);
+    await demoteAndElect();
+    await cluster.time.advance(3_000);
+    expect(await valuesOn(cluster, third, 'orders')).toEqual(['0:a']);
+    await run('setDemotion', { topic: 'orders', topicId, epoch: 2 });
+    await cluster.time.advance(3_000);
+    expect(await valuesOn(cluster, third, 'orders')).toEqual(['0:a', '1:b']);
   });
 });
 
