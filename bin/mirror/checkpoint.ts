@@ -15,6 +15,11 @@ export interface Checkpoint {
   readonly stepTails: ReadonlyMap<FollowedPartition, number>;
   /** Whether all state could be read, and the copy had the settings of its source. */
   readonly isComplete: boolean;
+  /**
+   * The topic has steps, and may lack the history of jobs that had finished before the export. The state carries that
+   * history only until the next export replaces it, which is enough for a switch, but not for the recovery point.
+   */
+  readonly mayLackHistory?: boolean;
 }
 
 export function isReached({ tails }: Pick<Checkpoint, 'tails'>, ends: readonly (number | undefined)[]): boolean {

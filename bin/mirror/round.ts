@@ -13,13 +13,14 @@
  */
 import { sleep } from '../../src/base/sleep.ts';
 import type { Tail } from '../../src/client/index.ts';
-import { LogError, SCHEDULES_TOPIC, stepsTopicOf, type TopicInfo } from '../../src/protocol/index.ts';
+import { LogError, mayKnowTopic, SCHEDULES_TOPIC, stepsTopicOf, type TopicInfo } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
+import { ignoring } from '../copy/refusal.ts';
 import { jobsTopicOf } from '../copy/steps.ts';
 import {
   copyCondition,
   DELAYED,
-  dependenciesOf,
+  deadLetterTopicsOf,
   exportState,
   type Gap,
   hasDrops,
@@ -28,6 +29,7 @@ import {
   isComplete,
   isFollowed,
   isQueueItem,
+  pendingHistoryIn,
   removeState,
   type StateItem,
 } from '../state/index.ts';
@@ -73,6 +75,8 @@ export class Round {
   readonly #seen = new Set<string>();
   /** The dead-letter topics that held items and trims wait for, unless they could not be read. */
   readonly #letters = new Map<string, LetterProgress>();
+  /** The topics whose queues have history that is not in their steps topics yet. */
+  readonly #withPendingHistory = new Set<string>();
   #gaps: readonly Gap[] = [];
   /** The topics of the source after the tails were read. */
   #inSource: ReadonlyMap<string, TopicInfo> = new Map();
@@ -136,7 +140,8 @@ export class Round {
         const visit = this.#visits.get(item.topic);
         visit?.copy.rounds.noteItems([item]);
         if (isFollowed(item)) visit?.followed.push(item);
-        for (const topic of dependenciesOf(item)) visit?.dependencies.add(topic);
+        for (const topic of deadLetterTopicsOf(item)) visit?.dependencies.add(topic);
+        if (pendingHistoryIn(item).length > 0) this.#withPendingHistory.add(item.topic);
         if (letters !== undefined) visit?.awaited.add(letters);
         if (visit !== undefined && awaitsSuccessors(visit, item)) visit.awaited.add(item.topic);
         if (visit !== undefined && isQueueItem(item) && isHolding(visit)) visit.held.set(nameOf(item), item);
@@ -160,7 +165,13 @@ export class Round {
           throw error;
         });
     });
-    this.#inSource = await currentTopicsOf(source);
+    // Nodes of 0.1.0 have no users.
+    const [inSource, user] = await Promise.all([
+      currentTopicsOf(source),
+      source.admin.whoami().catch(ignoring('UNSUPPORTED')),
+    ]);
+    this.#inSource = inSource;
+    const mayExist = (name: string): boolean => inSource.has(name) || (user !== undefined && !mayKnowTopic(user, name));
     expectSameCluster();
     for (const visit of this.#visits.values()) {
       const { name, original, info, partitions, rounds } = visit.copy;
@@ -170,7 +181,7 @@ export class Round {
       for (const [at, tail] of found.entries()) partitions[at]!.confirm(LogError.is(tail) ? undefined : tail, atMs);
       const hasAllQueues = this.#hasAllQueues(name);
       const related = new Set([stepsTopicOf(name), ...visit.dependencies, ...(hasAllQueues ? [] : rounds.related)]);
-      rounds.related = [...related].filter((other) => rounds.hasQueues && this.#inSource.has(other));
+      rounds.related = [...related].filter((other) => rounds.hasQueues && mayExist(other));
       const gap = this.#gaps.find(({ topic = name }) => topic === name || topic === SCHEDULES_TOPIC);
       const failure = found.find((tail) => LogError.is(tail));
       visit.problem = gap === undefined ? failure?.message : `Not copied: ${gap.what}. ${gap.error.message}`;
@@ -181,8 +192,9 @@ export class Round {
       const start = { startedAtMs: this.#startedAtMs, request: this.#request, isComplete: isWhole };
       const offsets = (found as Tail[]).map(({ offset }) => offset);
       const stepTails = hasAllQueues ? visit.stepTails : new Map();
-      visit.checkpoint = { ...start, tails: offsets, stepTails, vanished: this.#vanished(name) };
       const jobs = jobsTopicOf(info);
+      const mayLackHistory = jobs !== undefined && (this.#withPendingHistory.has(jobs) || !this.#hasAllQueues(jobs));
+      visit.checkpoint = { ...start, tails: offsets, stepTails, mayLackHistory, vanished: this.#vanished(name) };
       if (jobs === undefined || this.#wanted(jobs) !== undefined) continue;
       // No job that is copied needs these steps.
       releaseDeletions(partitions.map((partition, at) => [partition, offsets[at]!]));
@@ -310,10 +322,19 @@ export class Round {
     const present = vanished.filter(({ feature }) => feature !== DELAYED);
     await removeState(target, present, this.#conditions);
     await state.remove(vanished);
-    for (const { rounds, vanished: gone, isComplete: isWhole, startedAtMs, request, stepTails } of reached) {
+    for (const {
+      rounds,
+      vanished: gone,
+      isComplete: isWhole,
+      startedAtMs,
+      request,
+      stepTails,
+      mayLackHistory,
+    } of reached) {
       releaseDeletions(stepTails);
       for (const id of gone) rounds.imported.delete(nameOf(id));
-      if (isWhole) rounds.completed = { stateAtMs: startedAtMs, answered: request };
+      const stateAtMs = mayLackHistory === true ? rounds.completed.stateAtMs : startedAtMs;
+      if (isWhole) rounds.completed = { stateAtMs, answered: request };
     }
     for (const { copy, earliest, dependencies, awaited, checkpoint } of visits) {
       if (checkpoint === undefined || (copy.rounds.hasQueues && !this.#hasAllQueues(copy.name))) continue;

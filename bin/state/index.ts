@@ -7,7 +7,7 @@
  */
 import { SerialQueue } from '../../src/base/serial-queue.ts';
 import type { Client } from '../../src/client/index.ts';
-import { type ExportedJob, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { type ExportedJob, HIDDEN_TOPIC, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import type { ExportContext, FeatureState, Gap, ImportContext, Imported } from './feature-state.ts';
@@ -35,7 +35,15 @@ export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';
 export { readJobs, readLetterTopics } from './queue-export.ts';
-export { hasDrops, lettersItem, type Span, spanItems, spansIn } from './queue-items.ts';
+export {
+  deadLetterTopicsOf,
+  hasDrops,
+  lettersItem,
+  pendingHistoryIn,
+  type Span,
+  spanItems,
+  spansIn,
+} from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
 export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summary.ts';
 
@@ -177,7 +185,7 @@ export function isQueueItem({ feature }: Pick<ItemId, 'feature'>): boolean {
 
 /** The other topics whose records an item relies on, such as the dead-letter topic of a queue. */
 export function dependenciesOf(item: StateItem): readonly string[] {
-  return deadLetterTopicsOf(item);
+  return deadLetterTopicsOf(item).filter((name) => name !== HIDDEN_TOPIC);
 }
 
 /** Cancels delayed records, and deletes queues and the groups that have no other topic. Schedules stay. */

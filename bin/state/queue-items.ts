@@ -7,13 +7,7 @@
  * So the spans are written first: an old partition item with new spans repeats jobs, but never skips one.
  * A span repeats its dropped offsets, because a job that has left it would otherwise read as completed.
  */
-import {
-  type ExportedJob,
-  HIDDEN_TOPIC,
-  type JobExport,
-  type QueueSettings,
-  type Timeline,
-} from '../../src/protocol/index.ts';
+import type { ExportedJob, JobExport, QueueSettings, Timeline } from '../../src/protocol/index.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import type { StateItem } from './items.ts';
 import type { SavedQueue, TopicState } from './summary.ts';
@@ -150,6 +144,13 @@ export function hasDrops({ feature, value }: StateItem): boolean {
   return (drops?.dropped ?? drops?.unknownBelow) !== undefined;
 }
 
+/** Identifies the jobs whose history the item carries, because the steps topic did not have it yet. */
+export function pendingHistoryIn({ feature, key, value }: StateItem): readonly string[] {
+  const given = feature === QUEUES ? (value as QueueValue) : undefined;
+  const rows = given?.kind === 'partition' ? (given.exact?.finished ?? []) : [];
+  return rows.flatMap(({ first, last }) => Array.from({ length: last - first + 1 }, (_, at) => `${key}/${first + at}`));
+}
+
 export function settledItem(topic: string): StateItem<QueueValue> {
   return { feature: QUEUES, topic, key: SETTLED_KEY, value: { kind: 'settled' } };
 }
@@ -212,11 +213,12 @@ export function spansIn(items: readonly StateItem[]): readonly Span[] {
   return items.filter(isSpan).map(({ value }) => value as SpanValue);
 }
 
+/** The result includes HIDDEN_TOPIC for a topic that the exporting user may not know. */
 export function deadLetterTopicsOf({ feature, value }: StateItem): readonly string[] {
   const given = feature === QUEUES ? (value as QueueValue) : undefined;
   const deadLetters =
     given?.kind === 'letters' ? given.deadLetters : given?.kind === 'settings' && given.settings.deadLetters;
-  return deadLetters === false || deadLetters === HIDDEN_TOPIC ? [] : [deadLetters];
+  return deadLetters === false ? [] : [deadLetters];
 }
 
 /** Whether a queue has more than a summary of each partition. */

@@ -1,6 +1,7 @@
 /** The recovery point covers what should be copied, and no deletion undoes what lies before it. */
 // @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { setDemotion } from '../../../bin/copy/demotion.ts';
 import type { StatusRow } from '../../../bin/mirror/status.ts';
 import { switchOver } from '../../../bin/mirror/switch.ts';
 import {
@@ -178,3 +179,55 @@ test('is not expected of topics that were switched', async () => {
   await mirror.round('other');
   expect(await us.status()).toMatchObject([{ topic: 'other', problem: undefined }]);
 });
+
+test('stays before a pending result until the steps topic has it in the target', async () => {
+  await eu.admin.run('setQueue', { topic: 'orders', queue: 'ship', history: true });
+  let isBlocked = true;
+  await using mirror = new Mirror(eu, us, { source: withoutRecords('orders.steps', () => isBlocked) });
+  await mirror.round(...TOPICS);
+  // A demoted steps topic keeps the result pending.
+  await setDemotion(eu.client, await eu.admin.describeTopic('orders.steps'), { reason: 'switch', clusterId: 'us' });
+  let ackedAtMs: number | undefined;
+  const worker = eu.client
+    .topic('orders')
+    .queue('ship')
+    .work(async (job: Job<unknown, unknown>) => {
+      await job.ack('receipt');
+      ackedAtMs = Date.now();
+    });
+  await eu.append('orders', 'book');
+  await until('the result', () => ackedAtMs);
+  await worker.drain();
+  await mirror.round(...TOPICS);
+  await setDemotion(eu.client, await eu.admin.describeTopic('orders.steps'), undefined);
+  await mirror.logged('too slow');
+  await mirror.round('orders');
+  expect((await rowOf('orders')).recoveryPointMs).toBeLessThanOrEqual(ackedAtMs!);
+  isBlocked = false;
+  await mirror.round(...TOPICS);
+  expect((await rowOf('orders')).recoveryPointMs).toBeGreaterThan(ackedAtMs!);
+});
+
+test.each(['orders.steps', 'orders.dead', '(hidden)'])(
+  "is unknown if the mirror's user may not see %s",
+  async (hidden) => {
+    const read = TOPICS.filter((name) => name !== hidden);
+    const source = (client: Client): Client =>
+      intercepted(client, async (method, [operation], call) => {
+        if (method === 'whoami') return { name: 'mirror', read };
+        if (operation === 'listTopics') {
+          return { topics: (await listOf(client.admin.listTopics())).filter(({ name }) => name !== hidden) };
+        }
+        if (operation !== 'listQueues' || hidden !== '(hidden)') return await call();
+        const { queues } = (await call()) as { queues: readonly object[] };
+        return { queues: queues.map((queue) => ({ ...queue, deadLetters: hidden })) };
+      });
+    await using mirror = new Mirror(eu, us, { source, topics: read });
+    await mirror.round(...read);
+    expect(await rowOf('orders')).toMatchObject({
+      recoveryPointMs: undefined,
+      problem: expect.stringContaining(hidden),
+    });
+    expect(mirror.lags!.recoveryAge().get('orders')).toBe(Number.POSITIVE_INFINITY);
+  },
+);
