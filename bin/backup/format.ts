@@ -97,6 +97,8 @@ export interface SavedPartition {
   readonly bytes: number;
   /** Number of saved records of a topic that may have gaps. If it is absent, every offset has one. */
   readonly records?: number;
+  /** Set if steps were erased during the backup: the number of planned offsets that may have held them. */
+  readonly erasedMax?: number;
 }
 
 export interface BackupEnd {

@@ -14,6 +14,7 @@ import { jobsTopicOf } from '../copy/steps.ts';
 import { settingsOf } from '../copy/topic-settings.ts';
 import { DELAYED, exportState, type Gap, type StateItem } from '../state/index.ts';
 import { type BackupPlan, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
+import { PendingHistory } from './pending-history.ts';
 import type { RetentionHold } from './retention-hold.ts';
 import type { PlannedRange } from './save-partition.ts';
 import { firstDeletion, type StepTails } from './steps.ts';
@@ -244,7 +245,10 @@ async function writeState(
   topics: readonly string[],
   exportedAt?: number,
 ): Promise<WrittenState> {
-  const { client, writer, withoutMajority } = saving;
+  const { client, lookups, writer, withoutMajority } = saving;
+  const history = new PendingHistory();
+  const withSteps = planned.flatMap((topic) => jobsTopicOf(topic) ?? []).filter((name) => topics.includes(name));
+  if (!withoutMajority) await history.flush(client, lookups, withSteps);
   const { stepTails, gaps: stepGaps } = await readStepTails(saving, planned, topics);
   const withDelayed = new Set<string | undefined>();
   const pending: StateItem[] = [];
@@ -256,6 +260,7 @@ async function writeState(
   const gaps = await exportState({ client, topics, withoutMajority }, async (items) => {
     for (const item of items) {
       pending.push(item);
+      history.noteSaved(item);
       if (item.feature === DELAYED) withDelayed.add(item.topic);
       chars += JSON.stringify(item).length;
       if (chars >= BLOCK_CHARS) await flush();
@@ -264,7 +269,7 @@ async function writeState(
   await flush();
   for (const { feature, topic } of gaps) if (feature === DELAYED) withDelayed.add(topic);
   return {
-    gaps: [...gaps.filter(({ error }) => error.code !== 'TOPIC_NOT_FOUND'), ...stepGaps],
+    gaps: [...gaps, ...stepGaps, ...history.gaps].filter(({ error }) => error.code !== 'TOPIC_NOT_FOUND'),
     withDelayed,
     stepTails,
   };

@@ -35,6 +35,7 @@ import {
 import { RetentionHold } from './retention-hold.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
+import { hasErasedSteps } from './steps.ts';
 import { type BackupSummary, describeLoss, readSummarizedItems, summaryOf } from './summary.ts';
 import { recordTrim, unexplainedGapEnd } from './unrecorded-trims.ts';
 import { BackupWriter, partialOf } from './writer.ts';
@@ -290,7 +291,11 @@ async function saveOne(saving: Saving, topic: number, partition: number, wanted:
         'that were deleted in the meantime',
     );
   }
-  return found;
+  const { earliest, records = 0 } = found.saved;
+  const erasedMax = range.tail - earliest - records;
+  if (planned.endsAtTails !== true || found.damage !== undefined || erasedMax <= 0) return found;
+  const isErased = await hasErasedSteps(client, name, partition, range.tail, await tailNow());
+  return isErased ? { ...found, saved: { ...found.saved, erasedMax } } : found;
 }
 
 function damageWarning(partition: string, { saved, damage }: SavedPart): string {

@@ -1,6 +1,13 @@
 /** Ends the saved steps of jobs before the first deletion that the saved state may not account for. */
-import type { Client } from '../../src/client/index.ts';
-import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
+import type { Client, Tail } from '../../src/client/index.ts';
+import {
+  type DecodedRecord,
+  decodeRecords,
+  hasPlainRecords,
+  LogError,
+  markerOf,
+  readBatchHeader,
+} from '../../src/protocol/index.ts';
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
 import { deletesStream } from '../copy/steps.ts';
 
@@ -15,15 +22,57 @@ export async function firstDeletion(
   from: number,
   to: number,
 ): Promise<number> {
+  for await (const batch of batchesIn(client, topic, partition, from, to)) {
+    if (deletesStream(batch)) return Math.min(to, readBatchHeader(batch).baseOffset);
+  }
+  return to;
+}
+
+/** Whether the source has erased a stream that was deleted from `savedTail` on. Only its deletion is left then. */
+export async function hasErasedSteps(
+  client: Client,
+  topic: string,
+  partition: number,
+  savedTail: number,
+  { earliest, offset: tail }: Tail,
+): Promise<boolean> {
+  const deletedAt = new Map<string, number>();
+  for await (const batch of batchesIn(client, topic, partition, savedTail, tail)) {
+    for (const record of deletesStream(batch) ? decodeRecords(batch, savedTail) : []) {
+      if (markerOf(record) === 'delete' && !deletedAt.has(streamOf(record)))
+        deletedAt.set(streamOf(record), record.offset);
+    }
+  }
+  if (deletedAt.size === 0) return false;
+  for await (const batch of batchesIn(client, topic, partition, earliest, tail)) {
+    for (const record of hasPlainRecords(batch) ? decodeRecords(batch) : []) {
+      const stream = streamOf(record);
+      if (markerOf(record) !== 'delete' && record.offset < (deletedAt.get(stream) ?? 0)) deletedAt.delete(stream);
+    }
+    if (deletedAt.size === 0) return false;
+  }
+  return true;
+}
+
+function streamOf({ key }: DecodedRecord): string {
+  return key === undefined ? '' : Buffer.from(key).toString('latin1');
+}
+
+/** Skips trimmed records. The last read may reach beyond `to`. */
+async function* batchesIn(
+  client: Client,
+  topic: string,
+  partition: number,
+  from: number,
+  to: number,
+): AsyncGenerator<Uint8Array> {
   for (let offset = from; offset < to; ) {
     const read = await readFrom(client.topic(topic), partition, offset);
     if (isTrimmed(read)) offset = read.details.earliest;
     else if (LogError.is(read)) throw read;
     else {
-      const deletion = read.batches.find(({ bytes }) => deletesStream(bytes));
-      if (deletion !== undefined) return Math.min(to, readBatchHeader(deletion.bytes).baseOffset);
+      for (const { bytes } of read.batches) yield bytes;
       offset = read.nextOffset;
     }
   }
-  return to;
 }

@@ -35,7 +35,7 @@ export interface BackupSummary {
     /** Consumer groups with positions in the topic. */
     readonly groups: readonly SavedGroup[];
     readonly queues: readonly SavedQueue[];
-    /** The number of offsets that were trimmed after the start of the backup, and before they were saved. */
+    /** An upper bound of the records that were trimmed, and the steps that were erased, before they were saved. */
     readonly lostRecords: number;
     readonly partitions: readonly (SavedPartition & { readonly partition: number; readonly records: number })[];
   }[];
@@ -86,7 +86,7 @@ export function summaryOf(
 function lostRecordsOf({ partitions, earliestAtStart }: SavedTopic, saved: readonly SavedPartition[]): number {
   return partitions.reduce((sum, { earliest, tail }, at) => {
     const first = earliestAtStart?.[at] ?? earliest;
-    return sum + Math.max(0, Math.min(saved[at]!.earliest, tail) - first);
+    return sum + Math.max(0, Math.min(saved[at]!.earliest, tail) - first) + (saved[at]!.erasedMax ?? 0);
   }, 0);
 }
 

@@ -2,14 +2,15 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { LEASE_MS } from '../../../bin/backup/retention-hold.ts';
+import { setDemotion } from '../../../bin/copy/demotion.ts';
 import { ignoring } from '../../../bin/copy/refusal.ts';
 import { sleep } from '../../../src/base/sleep.ts';
-import { type Client, type Job, LogError, nodePlatform } from '../../../src/client/index.ts';
+import { type Client, type Job, LogError, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { RETENTION_HOLD_MS_MAX, RETENTION_HOLDS_MAX } from '../../../src/machines/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 import { intercepted } from '../mirror/support.ts';
-import { createJobs, jobsIn, listOf, Scene, work } from './support/scene.ts';
+import { createJobs, DAY_MS, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
 /** Runs `act` once, after the first call of a method or operation. */
 function after(client: Client, name: string, act: () => Promise<unknown>): Client {
@@ -140,4 +141,59 @@ test('keeps the steps of a job that completes after the export of its queue', as
   expect(await jobsIn(target)).toHaveLength(1);
   await approve(target);
   expect(charges).toBe(1);
+});
+
+test.each([
+  ['deleted', 0],
+  ['erased', 2],
+])('with steps that are %s after the export, reports up to %i lost records', async (how, lostRecords) => {
+  await using scene = await Scene.start();
+  await createJobs(scene.source, ['a']);
+  await scene.source.admin.createTopic({ name: 'orders.steps', streams: true, partitions: 1 });
+  const steps = scene.source.topic('orders.steps', utf8);
+  for (const key of ['kept', 'old', 'new']) await steps.append({ key, value: key });
+  const erase = async (name: string): Promise<void> => {
+    await steps.stream(name).delete();
+    const isErased = async (): Promise<boolean> => {
+      await scene.eu.advance(DAY_MS / 8);
+      return (await steps.stream(name).info()).erased === true;
+    };
+    await eventually(isErased, { what: 'the erasure', timeoutMs: 40_000 });
+  };
+  await erase('old');
+  const client = after(scene.source, 'exportJobs', () =>
+    how === 'erased' ? erase('new') : steps.stream('new').delete(),
+  );
+  expect((await scene.save('backup', { client })).topics.at(-1)).toMatchObject({ name: 'orders.steps', lostRecords });
+  expect(scene.lines.some((line) => line.startsWith('orders.steps: lacks'))).toBe(lostRecords > 0);
+});
+
+test.each([1, 2, 3])('keeps a result that is written after a deletion of steps, before export %i', async (at) => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.createTopic({ name: 'orders.steps', streams: true, partitions: 1 });
+  await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', history: true });
+  const other = source.topic('orders.steps', utf8).stream('other');
+  await other.append('step');
+  // A demoted steps topic keeps the result pending.
+  await setDemotion(source, await source.admin.describeTopic('orders.steps'), { reason: 'switch', clusterId: 'us' });
+  let [id, exports] = ['', 0];
+  await work(source, 1, (job) => {
+    id = job.id;
+    return job.ack('receipt');
+  });
+  await sleep(nodePlatform.timers, 100);
+  const client = intercepted(source, async (_, [operation], call) => {
+    if (operation === 'exportJobs' && ++exports === at) {
+      await setDemotion(source, await source.admin.describeTopic('orders.steps'), undefined);
+      await other.delete();
+      await sleep(nodePlatform.timers, 2_000);
+    }
+    return await call();
+  });
+  if (at === 2) await expect(scene.save('backup', { client })).rejects.toThrow('orders: results');
+  await scene.save('backup', { client, resume: at === 2 });
+  await scene.restore();
+  expect(await target.topic('orders').queue('mails').result(id)).toBe('receipt');
 });
