@@ -26,8 +26,8 @@ function tear({ crashes, disk }: SimNode, paths: readonly string[]): void {
 }
 
 /**
- * One node stays down while another returns with torn logs. Their leaders have stepped down by then, or else hand over
- * to it before its doubt has ended.
+ * A node returns with torn logs. Either their leaders have stepped down, because another node is down too, or they keep
+ * their quorum and hand over to it before its doubt has ended.
  */
 export const TORN_FOLLOWER: Fault = {
   name: 'torn-follower',
@@ -37,7 +37,10 @@ export const TORN_FOLLOWER: Fault = {
     const downMs = random.pick([1, 900]);
     if (nodeIds.length < 3 || !cluster.restart(torn.id, 'power', downMs)) return false;
     tear(torn, activeSegments(torn, harm.groups()));
-    cluster.restart(random.pick(nodeIds.filter((id) => id !== torn.id)), 'kill', downMs + 700);
+    if (downMs > 1) {
+      cluster.restart(random.pick(nodeIds.filter((id) => id !== torn.id)), 'kill', downMs + 700);
+      return true;
+    }
     const handOver = (): void => {
       for (const { process, partitions } of cluster.running()) {
         process?.in(0, 'client', () => {
@@ -45,8 +48,8 @@ export const TORN_FOLLOWER: Fault = {
         });
       }
     };
-    // A transfer expires, and must be pending at the moment when the node returns.
-    for (let ms = 0; ms < 500; ms += 5) later(ms, handOver);
+    // A transfer expires, and must be pending when the node has opened its logs.
+    for (let ms = 0; ms < 1_000; ms += 10) later(ms, handOver);
     return true;
   },
 };
