@@ -4,7 +4,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { Produce } from '../../src/broker/produce.ts';
 import { LaterLeader } from '../../src/features/later/leader.ts';
 import { OutboxLeader } from '../../src/features/later/outbox/leader.ts';
-import { LogError } from '../../src/protocol/index.ts';
+import { type LaterList, LogError } from '../../src/protocol/index.ts';
 import { cancel, later, valuesIn } from '../features/later/support/later.ts';
 import { started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
@@ -83,6 +83,22 @@ test('due records wait, can be canceled, and arrive in order after the reinstate
   await cluster.wait(reinstate(2));
   await cluster.time.advance(2_000);
   expect(await valuesIn(cluster)).toEqual(['delivered', 'a', 'b']);
+});
+
+test.each([
+  [0, 'delayed'],
+  [1, 'x'],
+])('of a committed and a delayed batch, discarding row %i leaves only "%s"', async (row, left) => {
+  await start(['n1']);
+  const { id: transaction } = await cluster.wait(prepare());
+  await cluster.wait(later(cluster, ['delayed'], { delayMs: 4_000 }));
+  await cluster.wait(demote(1));
+  await cluster.wait(cluster.broker('n1').run('decide', { outbox: 'shop', id: transaction, verdict: 'commit' }));
+  const { id, partition, dueMs } = ((await cluster.wait(run('listLater'))) as LaterList).later[row]!;
+  await cluster.wait(run('discardLater', { later: [{ id, partition, dueMs }] }));
+  await cluster.wait(reinstate(2));
+  await cluster.time.advance(6_000);
+  expect(await valuesIn(cluster)).toEqual([left]);
 });
 
 test.each([true, false])('a batch in flight is settled without an operator if its arrival is %s', async (arrives) => {

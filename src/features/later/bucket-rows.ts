@@ -1,9 +1,9 @@
-/** The index of a bucket. Millions of batches may be due in one minute, so each takes six numbers outside the heap. */
+/** The index of a bucket. Millions of batches may be due in one minute, so each takes 56 bytes outside the heap. */
 import { readBatchHeader } from '../../protocol/index.ts';
 import type { Identity } from './ids.ts';
 import type { DelayedBatch } from './records.ts';
 
-export interface BucketEntry extends Identity, Pick<DelayedBatch, 'offset'> {
+export interface BucketEntry extends Identity, Pick<DelayedBatch, 'offset' | 'isCommitted'> {
   readonly records: number;
   readonly bytes: number;
   /** The whole batch, if the cache had room for it. */
@@ -19,8 +19,8 @@ export interface CacheUsage {
 export const NO_BATCHES: CacheUsage = { bytes: Number.POSITIVE_INFINITY };
 
 const CACHED_BYTES_MAX = 32 * 1024 * 1024;
-const [DUE_MS, ID, OFFSET, RECORDS, BYTES, TIMELINE] = [0, 1, 2, 3, 4, 5];
-const COLUMNS = 6;
+const [DUE_MS, ID, OFFSET, RECORDS, BYTES, TIMELINE, IS_COMMITTED] = [0, 1, 2, 3, 4, 5, 6];
+const COLUMNS = 7;
 const PAGE_ROWS = 256;
 const NO_TIMELINE = -1;
 
@@ -42,9 +42,9 @@ export class BucketRows {
 
   /** @returns the number of the new row. */
   add(delayed: DelayedBatch): number {
-    const { dueMs, id, offset, batch, timeline, importedId } = delayed;
+    const { dueMs, id, offset, batch, timeline, importedId, isCommitted } = delayed;
     const records = readBatchHeader(batch).recordCount;
-    const row = this.addEntry({ dueMs, id, offset, records, bytes: batch.length, timeline, importedId });
+    const row = this.addEntry({ dueMs, id, offset, records, bytes: batch.length, timeline, importedId, isCommitted });
     if (this.#isCaching && this.#usage.bytes + batch.length <= CACHED_BYTES_MAX) {
       this.#usage.bytes += batch.length;
       this.#cached.set(row, delayed);
@@ -54,11 +54,14 @@ export class BucketRows {
 
   /** Adds a row without its batch. @returns its number. */
   addEntry(entry: Omit<BucketEntry, 'cached'>): number {
-    const { dueMs, id, offset, records, bytes, timeline = NO_TIMELINE, importedId } = entry;
+    const { dueMs, id, offset, records, bytes, timeline = NO_TIMELINE, importedId, isCommitted } = entry;
     const row = this.#size;
     const page = Math.floor(row / PAGE_ROWS);
     this.#pages[page] ??= new Float64Array(PAGE_ROWS * COLUMNS);
-    this.#pages[page].set([dueMs, id, offset, records, bytes, timeline], (row % PAGE_ROWS) * COLUMNS);
+    this.#pages[page].set(
+      [dueMs, id, offset, records, bytes, timeline, Number(isCommitted)],
+      (row % PAGE_ROWS) * COLUMNS,
+    );
     this.#size += 1;
     if (importedId !== undefined) this.#importedIds.set(row, importedId);
     return row;
@@ -74,6 +77,7 @@ export class BucketRows {
       bytes: this.#get(row, BYTES),
       timeline: timeline === NO_TIMELINE ? undefined : timeline,
       importedId: this.#importedIds.get(row),
+      isCommitted: this.#get(row, IS_COMMITTED) === 1,
       cached: this.#cached.get(row),
     };
   }

@@ -190,7 +190,7 @@ export class DueBatches implements Source<Selection> {
     await this.#whenDrained(async () => {
       const { rewinds } = this.#partition.machine;
       const revisions = (await select()).map((entry) => {
-        const original = { ...entry, target: this.#target, isCommitted: false, batch: new Uint8Array(0) };
+        const original = { ...entry, target: this.#target, batch: new Uint8Array(0) };
         return { original, kept: undefined, moved: [], dropped: entry.records };
       });
       if (revisions.length === 0) return;

@@ -36,7 +36,7 @@ export function publicIdOf(delayed: Identity, partition: number): string {
  * @param source The partition of `.later` that has the batch.
  */
 export function listedIdOf(
-  delayed: Identity & { readonly isCommitted?: boolean | undefined },
+  delayed: Identity & { readonly isCommitted: boolean | undefined },
   partition: number,
   source: number,
 ): string {

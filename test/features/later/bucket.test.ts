@@ -116,7 +116,7 @@ test('rows keep their fields across pages, and those of a failed load leave noth
   expect(usage.bytes).toBe(300 * batch.length);
   rows.releaseAll();
   expect([rows.add({ ...delayed, id: 7 }), usage.bytes]).toEqual([300, 0]);
-  const common = { dueMs: 2 ** 45, offset: 2 ** 52, records: 1, bytes: batch.length };
+  const common = { dueMs: 2 ** 45, offset: 2 ** 52, records: 1, bytes: batch.length, isCommitted: false };
   expect(rows.entry(299)).toEqual({ ...common, id: 299, timeline: 0, importedId: 'old-299' });
   expect(rows.entry(300)).toEqual({ ...common, id: 7 });
 });
