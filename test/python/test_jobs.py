@@ -10,6 +10,7 @@ import pytest
 
 import logdrive
 from logdrive import Enqueued, aio
+from logdrive._transport import Transport
 from support.calls import create_topic, fails_with, is_settled, jobs_in, values, working
 from support.cluster import Cluster
 from support.processes import DEADLINE, PROGRAMS, eventually, output_of, running, save_examples
@@ -83,6 +84,23 @@ def test_lost_responses_and_taken_names_neither_duplicate_nor_lose_a_job(client,
         if number:
             assert not either.enqueue(topic, "taken", name="a").is_new
     assert values(client.read(topic)) == [0, 1, 3, 4, 5]
+
+
+def test_a_repeated_answer_by_name_does_not_reach_a_replacement(client, monkeypatch):
+    topic = create_queue(client)
+    client.enqueue(topic, 1, name="refund")
+    send = Transport.send
+
+    async def send_answers_twice(transport, request):
+        if request.path.endswith("/answers"):
+            await send(transport, request)
+            client.enqueue(topic, 2, name="refund", replace=True)
+        return await send(transport, request)
+
+    with monkeypatch.context() as patch, fails_with("NOT_FOUND"):
+        patch.setattr(Transport, "send", send_answers_twice)
+        client.answer(topic, "jobs", name="refund", question="approval", value=1)
+    assert client.answer(topic, "jobs", name="refund", question="approval", value=2) is False
 
 
 def test_a_delayed_job_is_replaced_answered_and_canceled_by_name(either):

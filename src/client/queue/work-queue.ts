@@ -1,6 +1,5 @@
 /** A work queue of a topic, for workers. */
 import { type Answered, checkedFields, LogError, nameProblem, shown } from '../../protocol/index.ts';
-import { requiringNewFields } from '../connection/new-fields.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
 import { jobFieldsOf } from '../enqueue.ts';
 import type { Decoder } from '../records/codec.ts';
@@ -129,8 +128,12 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
   ): Promise<AnswerResult> {
     checkOptions('answer()', options, { signal: true });
     const { topic, queue } = this.#ref;
-    const fields = checkedFields('answerJob', { topic, queue, ...jobFieldsOf('answer()', job), name, value });
-    const { wasWaiting } = await requiringNewFields(['byName'], this.#host.requests.run('answerJob', fields, options));
+    const { requests } = this.#host;
+    const { job: given, byName } = jobFieldsOf('answer()', job);
+    const fields = checkedFields('answerJob', { topic, queue, job: given, name, value });
+    // A name is resolved only once, or a retry could also answer the job that has taken it over.
+    const id = byName ? (await requests.run('jobResult', { topic, queue, name: given }, options)).job : given;
+    const { wasWaiting } = await requests.run('answerJob', { ...fields, job: id }, options);
     return { wasWaiting } as AnswerResult;
   }
 

@@ -29,7 +29,11 @@ class JobRef:
         return job
 
     async def answer(self, question: str, value: Any) -> bool:
-        body = {"job": self._text, **self._by_name, "name": question, "value": portable_copy(value)}
+        body = {"job": self._text, "name": question, "value": portable_copy(value)}
+        if self._by_name:
+            # A name is resolved only once, or a retry could also answer the job that has taken it over.
+            status = await self._transport.send(Request("GET", route(*self._queue, "result", name=self._text)))
+            body["job"] = status["job"]
         response = await self._transport.send(Request("POST", route(*self._queue, "answers"), body, idempotent=True))
         return bool(response["wasWaiting"])
 

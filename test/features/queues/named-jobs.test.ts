@@ -1,9 +1,10 @@
 // @module-tag slow
 /** enqueue() with names, delays and `replace`, the calls that take a name, and named records in an outbox. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, json, Reject, utf8 } from '../../../src/client/index.ts';
-import { JOB_HEADER, type QueueSettings } from '../../../src/protocol/index.ts';
+import { JobOperations } from '../../../src/features/queues/job-operations.ts';
+import { JOB_HEADER, LogError, type QueueSettings } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { examplesOf, runExample } from '../../client/support/document-examples.ts';
 import { listOf } from '../../support/copies.ts';
@@ -78,6 +79,25 @@ describe('a name', () => {
     await queue.answer({ name }, 'approval', 5);
     await drained();
     expect(answers).toEqual([5]);
+  });
+
+  test('does not pass a retried answer to the job that has replaced the answered one', async () => {
+    const { mails, queue, work, drained } = await setUp();
+    await mails.enqueue({ name, value: 'a' });
+    const { answer } = JobOperations.prototype;
+    const spy = vi.spyOn(JobOperations.prototype, 'answer');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementationOnce(async function (this: JobOperations, fields) {
+      await answer.call(this, fields);
+      await mails.enqueue({ name, value: 'b' }, { replace });
+      throw new LogError('TIMEOUT');
+    });
+    await expect(queue.answer({ name }, 'approval', 'for a')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await queue.answer({ name }, 'approval', 'for b');
+    const answers: unknown[] = [];
+    work(async (job) => void answers.push(await job.waitFor('approval')));
+    await drained();
+    expect(answers).toEqual(['for b']);
   });
 
   test('cancels its job without reviving the one that it replaced', async () => {
@@ -289,6 +309,8 @@ test('HTTP enqueues, replaces once for a repeated request, finds and cancels', a
   const job = await (await fetch(`${base}/queues/send/jobs/a%2Fb?byName=true`)).json();
   expect(job).toMatchObject({ job: id, state: 'postponed' });
   const json = { 'content-type': 'application/json' };
+  const answer = '{"job":"a/b","byName":true,"name":"approval","value":true}';
+  expect(await post('/queues/send/answers', answer, json)).toMatchObject({ job: id });
   expect(await post('/queues/send/drop', '{"name":"a/b"}', json)).toMatchObject({ records: 1 });
   expect(await post('/jobs?name=', 'a')).toMatchObject({ code: 'INVALID' });
   expect(await post('/jobs', '{"records":[{"value":"a"},{"value":"b"}]}', json)).toMatchObject({ code: 'INVALID' });
