@@ -53,7 +53,8 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   const record = needsRecord ? await readingAny : await readPart('record', readingAny);
   if (record === undefined && needsRecord) throw notFound('it is settled, and its record is gone');
   if (record !== undefined && !isJobOf(topic, queue, record)) throw notFound('its record is not a job of this queue');
-  if (record === undefined && !missing.some(({ part }) => part === 'record'))
+  // A history is meant to outlive its record.
+  if (record === undefined && job.outcome === undefined && !missing.some(({ part }) => part === 'record'))
     missing.push({ part: 'record', reason: 'is gone or malformed' });
 
   const placed = placedJob(context, topic, partition, job);

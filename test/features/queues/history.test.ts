@@ -234,6 +234,7 @@ describe('the history', () => {
       await sleep(130_000);
     };
     await pass(6);
+    expect((await get(id)).missing).toBeUndefined();
     const { steps, result } = await get(id);
     expect([result, steps!.flatMap((step) => step.result ?? [])]).toEqual(['valid', ['"valid"', 'true']]);
     expect(await finished()).toMatchObject([{ job: id, state: 'completed' }]);
