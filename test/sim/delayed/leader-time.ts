@@ -1,18 +1,17 @@
-/** The time by which P22 decides whether a record is early: that of the leaders of `.later`. */
-import { LATER_TOPIC } from '../../../src/features/later/later-topic.ts';
+/** The time by which P22 and P27 decide whether a record is early: that of the leaders of a topic. */
 import type { Invariant, View } from '../invariants/view.ts';
 
 export class LeaderTime {
-  /** The latest time that a node has read from its cluster clock while it led a partition of `.later`. */
+  /** The latest time that a node has read from its cluster clock while it led a partition of the topic. */
   latestMs = 0;
   readonly invariant: Invariant;
 
-  constructor(view: () => View) {
+  constructor(view: () => View, topic: string) {
     const groups: number[] = [];
     const seen = new Set<number>();
     this.invariant = {
       opened: ({ id }) => {
-        if (!seen.has(id) && view().catalog.topicOfGroup(id)?.name === LATER_TOPIC.name) groups.push(id);
+        if (!seen.has(id) && view().catalog.topicOfGroup(id)?.name === topic) groups.push(id);
         seen.add(id);
       },
       timeRead: (node, nowMs) => {

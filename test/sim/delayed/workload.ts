@@ -1,4 +1,5 @@
 /** Delayed records (P22), while their topics change and time is skipped. In the end everything becomes due. */
+import { LATER_TOPIC } from '../../../src/features/later/later-topic.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Anomalies } from '../workloads/anomalies.ts';
@@ -27,7 +28,7 @@ export const DELAYED: Workload = {
     const anomalies = new Anomalies(NAME);
     const arrivals = new Arrivals(context, `${NAME}-`, anomalies);
     const targets = new Targets(`${NAME}-`, arrivals, random);
-    const leaderTime = new LeaderTime(context.view);
+    const leaderTime = new LeaderTime(context.view, LATER_TOPIC.name);
     const run = async (it: SimClient): Promise<void> => {
       const { scheduler } = it.process;
       const oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, kinds, leaderTime);

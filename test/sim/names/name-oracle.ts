@@ -1,12 +1,21 @@
 /** Checks P27 by the committed records of a topic, and by what its producers and workers see. */
 import type { Enqueued } from '../../../src/client/enqueue.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
+import { jobMarkIn } from '../../../src/protocol/index.ts';
 import type { Committed } from '../regions/committed-records.ts';
+
+/** After a skip of time, the cluster clock of a node lags until its peers have reported their new time. */
+export interface ClusterClocks {
+  /** The latest time that a leader of the topic has read. */
+  leaderMs(): number;
+  /** Whether a node has read `timeMs` from its clock since the true time `sinceMs`. */
+  wasRead(timeMs: number, sinceMs: number): boolean;
+}
 
 export interface NameWorld {
   nowMs(): number;
-  /** How far the time of a node may lag. After a skip, it follows the last times that its peers have sent. */
-  lagMs?(): number;
+  /** Absent if every node has the true time. */
+  readonly clocks?: ClusterClocks;
   /** The committed records, in order within each partition. */
   records(): readonly Committed[];
   report(kind: string, text: string): void;
@@ -21,8 +30,8 @@ type Place = Pick<Committed, 'partition' | 'offset' | 'value'>;
 
 export class NameOracle {
   readonly #world: NameWorld;
-  /** A lower bound of each job's due time, by its value. */
-  readonly #dueMs = new Map<string, number>();
+  /** The call that sent each job, by the job's value. */
+  readonly #calls = new Map<string, { readonly beganMs: number; readonly afterMs: number }>();
   readonly #far = new Set<string>();
   /** When each job last started, and when its drop was acknowledged, by keyOf(). */
   readonly #startedMs = new Map<string, number>();
@@ -38,8 +47,8 @@ export class NameOracle {
 
   /** Returns the value for a job that is about to be sent. */
   begin(afterMs: number): string {
-    const value = `notice ${this.#dueMs.size}`;
-    this.#dueMs.set(value, Math.floor(this.#world.nowMs()) - (this.#world.lagMs?.() ?? 0) + afterMs);
+    const value = `notice ${this.#calls.size}`;
+    this.#calls.set(value, { beganMs: Math.floor(this.#world.nowMs()), afterMs });
     if (afterMs === FAR_MS) this.#far.add(value);
     return value;
   }
@@ -76,12 +85,14 @@ export class NameOracle {
 
   /** @param workerSinceMs When the worker was created. */
   started(job: Job<string, string>, workerSinceMs: number): void {
-    const { nowMs, report } = this.#world;
+    const { nowMs, clocks, report } = this.#world;
     const key = keyOf(job);
-    const dueMs = this.#dueMs.get(job.value)!;
-    if (nowMs() < dueMs) report('early-job', `${key} starts ${dueMs - nowMs()} ms early`);
+    const { beganMs, afterMs } = this.#calls.get(job.value)!;
+    const dueMs = afterMs === 0 ? 0 : this.#dueMsOf(job, beganMs, afterMs);
+    const earlyMs = dueMs - Math.min(nowMs(), clocks?.leaderMs() ?? nowMs());
+    if (earlyMs > 0) report('early-job', `${key} starts ${earlyMs} ms early`);
     // This delivery cannot have been dispatched earlier.
-    const sinceMs = Math.max(dueMs, workerSinceMs, this.#startedMs.get(key) ?? 0);
+    const sinceMs = Math.max(beganMs, dueMs, workerSinceMs, this.#startedMs.get(key) ?? 0);
     this.#startedMs.set(key, nowMs());
     const successor = this.#successorOf(job);
     if (successor !== undefined && successor.atMs < sinceMs)
@@ -116,6 +127,13 @@ export class NameOracle {
     if (extra !== undefined) return `job ${extra} is still in its queue`;
     const lost = far.find((job) => !this.#mayBeDropped.has(job.key) && !ids.some((id) => hasId(job, id)));
     return lost && `${keyOf(lost)} no longer waits`;
+  }
+
+  /** The stored due time counts only if it is `afterMs` after a time that a node has read since the call began. */
+  #dueMsOf(job: Place, beganMs: number, afterMs: number): number {
+    const record = this.#world.records().find((other) => keyOf(other) === keyOf(job));
+    const { dueMs = 0 } = jobMarkIn(record?.headers ?? []) ?? {};
+    return this.#world.clocks?.wasRead(dueMs - afterMs, beganMs) === true ? dueMs : beganMs + afterMs;
   }
 
   #current(): readonly Committed[] {

@@ -1,12 +1,14 @@
 /** Named and delayed jobs, and the concurrency of a queue (P27), while workers die and stall. */
 import { NAMES_LEVEL } from '../../../src/protocol/index.ts';
 import { retry } from '../clients/operators.ts';
+import { LeaderTime } from '../delayed/leader-time.ts';
 import { Members } from '../groups/members.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import { settle, untilOver } from '../queues/settling.ts';
 import type { Committed } from '../regions/committed-records.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
 import type { Workload } from '../workloads/workload.ts';
+import type { ClusterClocks } from './name-oracle.ts';
 import { Notices, TOPIC, WORKERS } from './notices.ts';
 
 export const NAMED_JOBS: Workload = {
@@ -20,7 +22,14 @@ export const NAMED_JOBS: Workload = {
     const records: Committed[] = [];
     const appliedIndexes = new Map<number, number>();
     let nowMs = (): number => 0;
-    let lagMs = (): number => 0;
+    const leaderTime = new LeaderTime(view, TOPIC);
+    /** When a node last read each time from its cluster clock. */
+    const readAtMs = new Map<number, number>();
+    const timeRead: Invariant['timeRead'] = (_, timeMs) => void readAtMs.set(timeMs, nowMs());
+    const clocks: ClusterClocks = {
+      leaderMs: () => leaderTime.latestMs,
+      wasRead: (timeMs, sinceMs) => (readAtMs.get(timeMs) ?? 0) >= sinceMs,
+    };
     const applied: Invariant['applied'] = ({ id }, { index, term }) => {
       if (index <= (appliedIndexes.get(id) ?? 0)) return;
       appliedIndexes.set(id, index);
@@ -35,15 +44,14 @@ export const NAMED_JOBS: Workload = {
     };
     const report = (kind: string, text: string): void => fail(new Violation(`${kind} in named-jobs: ${text}`));
     const notices = new Notices(
-      { nowMs: () => nowMs(), lagMs: () => lagMs(), records: () => records, report, note: () => undefined },
+      { nowMs: () => nowMs(), clocks, records: () => records, report, note: () => undefined },
       random,
     );
     return {
-      invariants: [{ applied }],
+      invariants: [leaderTime.invariant, { applied, timeRead }],
       prepare: (it) => retry(it, [], () => notices.setUp(it)),
       async run(it) {
         nowMs = () => trueTimeMs(it.process.scheduler);
-        lagMs = () => it.process.scheduler.skippedMs;
         const members = new Members({ it, slots: WORKERS, newClient, workOf: (own) => notices.workOf(own) });
         members.startAll();
         await Promise.all([notices.produce(it), members.disturbUntilHealed()]);
