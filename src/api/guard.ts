@@ -355,7 +355,8 @@ export class Guard implements BrokerApi {
       this.#permissions.expect(NEEDED.findTopic, { topics: [{ name }] });
       const topic = this.#context.routes.topic({ name });
       expectTopicId(topic, expectedId);
-      return { clusterId: this.#context.host.catalog.clusterId, id: topic.id, partitions: topic.partitions.length };
+      const { id, partitions, queues } = topic;
+      return { clusterId: this.#context.host.catalog.clusterId, id, partitions: partitions.length, queues };
     });
   }
 

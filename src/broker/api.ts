@@ -184,4 +184,5 @@ export interface FoundTopic {
   readonly id: number;
   /** The number of partitions. */
   readonly partitions: number;
+  readonly queues?: readonly { readonly name: string; readonly holdMs: number }[] | undefined;
 }

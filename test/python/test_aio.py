@@ -10,6 +10,7 @@ import pytest
 
 import logdrive
 from logdrive import aio
+from logdrive._partitioning import partition_of_key
 from support.calls import create_queue, create_topic, dead_reasons, fails_with, is_settled, values
 from support.cluster import free_ports
 from support.processes import DEADLINE, eventually
@@ -130,6 +131,44 @@ async def test_appends_that_hang_block_no_other_topic(relay):
         tasks = [asyncio.create_task(client.append(topic, 1)) for topic in ["stuck"] * 110 + ["other"]]
         await until(lambda: len(relay.links) == 101)
         await asyncio.gather(*map(cancel, tasks))
+
+
+@on_loop
+async def test_appends_that_hang_block_no_other_partition(node, client, monkeypatch):
+    topic = create_topic(client, partitions=2, streams=True)
+    keys = {partition_of_key(key, 2): key for key in "abcdefgh"}
+    exchange, hanging = aio._connections.SessionPool.exchange, []
+
+    async def hang_in_first_partition(pool, attempt):
+        if "partition=0" in attempt.path:
+            hanging.append(attempt)
+            await asyncio.Event().wait()
+        return await exchange(pool, attempt)
+
+    monkeypatch.setattr(aio._connections.SessionPool, "exchange", hang_in_first_partition)
+    async with connect(node.servers) as own:
+        tasks = [asyncio.create_task(own.append(topic, 0, key=keys[0])) for _ in range(110)]
+        await until(lambda: len(hanging) >= 50)
+        await own.enqueue(topic, 1, name=keys[1])
+        await own.append(topic, 2, key=keys[1])
+        await own.append_batch(topic, iter([logdrive.NewRecord(3, keys[1])]), key=keys[0])
+        await own.stream(topic, keys[1]).append(4)
+        assert len(hanging) == 50
+        await asyncio.gather(*map(cancel, tasks))
+    assert values(client.read(topic, 1)) == [1, 2, 3, 4]
+
+
+@on_loop
+async def test_the_session_limits_how_long_a_consumer_waits_on_a_dead_connection(client, relay):
+    topic = create_topic(client)
+    client.append(topic, 1)
+    relay.cut()
+    async with connect(relay.address, request_timeout_ms=3_600_000) as own:
+        first = asyncio.ensure_future(anext(aiter(own.subscribe(topic, group=topic, session_ms=4_000))))
+        await until(lambda: relay.links)
+        relay.forget()
+        relay.is_cut = False
+        assert (await first).value == 1
 
 
 @on_loop

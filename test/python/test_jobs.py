@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import logdrive
-from logdrive import Enqueued, aio
+from logdrive import Enqueued, _takes, aio
 from logdrive._transport import Transport
 from support.calls import create_topic, fails_with, is_settled, jobs_in, values, working
 from support.cluster import Cluster
@@ -234,6 +234,32 @@ def test_all_results_and_progress_arrive_at_a_node_with_lowered_limits(tmp_path)
             eventually(lambda: all(client.get_job(topic, "jobs", job).get("progress") for job in jobs[::20]))
             finish.set()
             assert {client.result(topic, "jobs", job) for job in jobs} == {result}
+
+
+@pytest.mark.parametrize(("number", "most"), [(1e-6, 113), (1e20, 46), (1e21, 170)])
+def test_progress_is_measured_as_the_node_writes_it(number, most):
+    job = logdrive.Job("t", {"partition": 0, "offset": 0, "id": "1", "deliveries": 1, "grant": 1})
+    job.progress([number] * most)
+    with fails_with("TOO_LARGE"):
+        job.progress([number] * (most + 1))
+
+
+def test_progress_resumes_once_a_proxy_accepts_it(client, proxy, proxied, monkeypatch):
+    monkeypatch.setattr(_takes, "_LOWERED_TIME", 0.1)
+    topic = create_queue(client)
+    job_id = client.enqueue(topic, 1).id
+    proxy.body_bytes_max = 800
+    seen = threading.Event()
+
+    def handle(job):
+        job.progress("x" * 1_000)
+        posts = len(proxy.posts)
+        eventually(lambda: len(proxy.posts) > posts + 1)
+        proxy.body_bytes_max = 10_000
+        return seen.wait(DEADLINE)
+
+    with working(proxied, topic, handle):
+        assert client.result(topic, "jobs", job_id, on_progress=lambda _: seen.set()) is True
 
 
 def test_a_result_that_a_proxy_refuses_costs_no_later_one_that_fits(client, proxy, proxied):

@@ -23,7 +23,7 @@ async function isolate(cluster: SimCluster, node: string): Promise<void> {
 }
 
 /** A queue whose partitions have one replica each, and an HTTP worker at n1. */
-async function unreplicatedQueue(count: number) {
+async function unreplicatedQueue(count: number, holdMs = 600_000) {
   const cluster = await started(THREE);
   const dependencies = dependenciesOf(cluster);
   const names = { topic: 'mails', queue: 'send' };
@@ -32,7 +32,7 @@ async function unreplicatedQueue(count: number) {
     return JSON.parse(await cluster.wait(takeJobs(dependencies, names, body, signal), 60_000));
   };
   await cluster.createTopic('mails', { partitions: count, replicas: 1 });
-  await cluster.wait(dependencies.broker.run('createQueue', { ...names, holdMs: 600_000 }));
+  await cluster.wait(dependencies.broker.run('createQueue', { ...names, holdMs }));
   const { partitions } = await cluster.wait(dependencies.broker.run('describeTopic', { topic: 'mails' }));
   const startAppend = (node: string, value: string) => {
     const where = { topic: { name: 'mails' }, partition: partitions.findIndex(({ leader }) => leader === node) };
@@ -76,6 +76,27 @@ test('many leaderless partitions delay a take by two seconds in all', { tags: 's
   timers.after(5_000, () => void startAppend('n2', 'second'));
   expect(await take({ worker: 'idle', max: 10, waitMs: 30_000 })).toMatchObject({ jobs: [{ value: 'second' }] });
   expect(clock.monotonicMs() - dueMs).toBeLessThan(500);
+});
+
+test('leaderless partitions cost no short lease of another partition', { tags: 'slow' }, async () => {
+  const { cluster, take, appendTo } = await unreplicatedQueue(9, 1_000);
+  const { clock } = dependenciesOf(cluster).env;
+  const refOf = ({ partition, offset, grant }: Record<string, number>) => ({ partition, offset, grant });
+  const timedTake = async (held: readonly object[]) => {
+    const startMs = clock.monotonicMs();
+    const response = await take({ held, max: 10, waitMs: 0, partial: true, resend: true });
+    expect(clock.monotonicMs() - startMs).toBeLessThan(300);
+    return response;
+  };
+  await appendTo('n3', 'stranded');
+  const stranded = refOf((await take({})).jobs[0]);
+  await isolate(cluster, 'n3');
+  await appendTo('n2', 'healthy');
+  const healthy = refOf((await timedTake([])).jobs[0]);
+  for (let round = 0; round < 8; round++) {
+    await cluster.time.advance(250);
+    expect(await timedTake([healthy, stranded])).toMatchObject({ notHeld: [], unavailable: [stranded.partition] });
+  }
 });
 
 test('a cut-off node serves the records that it has, but fails a long poll at its tail', async () => {

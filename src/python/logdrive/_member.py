@@ -83,6 +83,8 @@ class Member:
         self._group = group
         self._start = start
         self._session_ms = milliseconds("session_ms", session_ms, 1_000, 3_600_000)
+        #: A dead connection must be given up while another one can still renew the session.
+        self._patience = self._session_ms / 4_000
         self._name = f"python-{secrets.token_hex(8)}"
         self._path = route("groups", group, "consumers", self._name)
         self._claims: dict[tuple[int, int, int], _Claim] = {}
@@ -235,6 +237,7 @@ class Member:
         body = {"topics": [self._topic], "sessionMs": self._session_ms, "seen": seen, "released": released}
         request = Request("POST", self._path, {**body, "waitMs": wait_ms}, idempotent=True, wait_ms=wait_ms)
         request.is_canceled = lambda: self._is_closed
+        request.patience = self._patience
         sent = time.monotonic()
         try:
             assignment = await self._transport.try_send(request)
@@ -284,7 +287,8 @@ class Member:
             for claim, position in some:
                 claim.sent = position
             body = {"consumer": self._name, "positions": positions}
-            await self._transport.send(Request("PUT", route("groups", self._group, "positions"), body, idempotent=True))
+            path = route("groups", self._group, "positions")
+            await self._transport.send(Request("PUT", path, body, idempotent=True, patience=self._patience))
             for claim, position in some:
                 claim.saved = position
 

@@ -5,6 +5,7 @@ import math
 from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from decimal import Decimal
 from json.scanner import make_scanner
 from typing import Any
 
@@ -127,20 +128,26 @@ def to_json_bytes(value: Any) -> bytes:
 def portable_copy(value: Any, bytes_max: float = math.inf) -> Any:
     """Copy a value that a node will parse, unlike that of a record. Refuse one that it would change."""
     encoded = to_json_bytes(value)
-    if len(encoded) > bytes_max:
-        raise LogError("TOO_LARGE", f"The value has {len(encoded)} bytes as JSON, and the limit is {bytes_max}.")
-    _check_portable(value, _DEPTH_MAX)
+    size = len(encoded)
+    if size <= bytes_max:
+        size += _check_portable(value, _DEPTH_MAX)
+    if size > bytes_max:
+        raise LogError("TOO_LARGE", f"The value has {size} bytes as JSON, and the limit is {bytes_max}.")
     return json.loads(encoded)
 
 
-def _check_portable(value: Any, depth: int) -> None:
+def _check_portable(value: Any, depth: int) -> int:
+    """Return how many bytes the value grows by in JavaScript, which writes more numbers without an exponent."""
+    if isinstance(value, float) and 1e-6 <= abs(value) < 1e21 and "e" in (text := float.__repr__(value)):
+        return len(format(Decimal(text), "f")) - len(text)
     if isinstance(value, int) and abs(value) > 2**53:
         raise LogError("INVALID", "An integer beyond 2**53 would be rounded. Send it as a string.")
     if isinstance(value, (dict, list, tuple)):
         if depth == 0:
             raise LogError("INVALID", f"The value is nested more than {_DEPTH_MAX} levels deep.")
-        for member in value.values() if isinstance(value, dict) else value:
-            _check_portable(member, depth - 1)
+        members = value.values() if isinstance(value, dict) else value
+        return sum(_check_portable(member, depth - 1) for member in members)
+    return 0
 
 
 def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:

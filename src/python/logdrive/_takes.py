@@ -4,6 +4,7 @@ import math
 import os
 import secrets
 import socket
+import time
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
@@ -17,8 +18,12 @@ JOBS_MAX = 1_000
 _REPORT_BYTES = 512 * 1024
 #: The fields that a request can do without.
 _DETAILS = frozenset(("error", "progress", "result"))
-#: A node may take two seconds to respond while partitions have no leader.
-_SHORTEST_PATIENCE = 2.5
+#: A refusal lowers the size of requests for this many seconds, because the limit may be raised again.
+_LOWERED_TIME = 10.0
+#: A node is given up after this fraction of a lease. Leaderless partitions delay its response by a fifth.
+_PATIENCE_FRACTION = 0.3
+#: Nodes of 0.4.0 wait for leaderless partitions regardless of the lease.
+_OLD_NODE_PATIENCE = 2.5
 
 
 class Lease(NamedTuple):
@@ -51,6 +56,7 @@ class Takes:
         #: A dead connection must be given up while another one can still renew the leases.
         self._patience = math.inf
         self._report_bytes = _REPORT_BYTES
+        self._lowered_at = 0.0
         #: The number of successive responses with an unavailable partition.
         self._partial_responses = 0
 
@@ -94,9 +100,12 @@ class Takes:
                 await self._transport.pause_after(error, request)
                 return None
         self.confirmed_at = request.sent_at
-        self._patience = max(response["holdMs"] / 3_000, _SHORTEST_PATIENCE)
+        if time.monotonic() - self._lowered_at >= _LOWERED_TIME:
+            self._report_bytes = _REPORT_BYTES
         self.unavailable = response.get("unavailable", ())
         self._is_node_current = "unavailable" in response
+        patience = _PATIENCE_FRACTION * response["holdMs"] / 1000
+        self._patience = patience if self._is_node_current else max(patience, _OLD_NODE_PATIENCE)
         self._topic_id = response.get("topicId")
         self._reporting.has_history = response.get("history", False)
         # Another node may reach the leader that this one cannot. Each is tried once, because some may hang.
@@ -112,6 +121,7 @@ class Takes:
         """Make the next request avoid a refusal, and tell whether that is possible."""
         if code == "TOO_LARGE" and (len(settle) > 1 or progress):
             self._report_bytes = sum(map(_size, [*settle.values(), *progress.values()])) // 2
+            self._lowered_at = time.monotonic()
         elif code == "TOO_LARGE" and any(settlement.keys() & _DETAILS for settlement in settle.values()):
             # Only a refusal of the settlement alone shows that its details do not fit.
             [lease] = settle

@@ -113,7 +113,7 @@ class Topics:
             if result := await self._try_cached_layout(("records", topic, layout.topic_id, target), request):
                 ack = self._acknowledge(topic, layout.topic_id, result)
                 return await self._append_batches(topic, layout.topic_id, batches, [ack])
-        layout = await self._load_layout(topic)
+        layout = await self.load_layout(topic)
         return await self._append_batches(topic, layout.topic_id, layout.split(records), [])
 
     async def append_later(
@@ -128,7 +128,7 @@ class Topics:
     ) -> _Later:
         record = encode_record(value, key, headers)
         # The id must be current: cancel() would miss the record in a topic that was just recreated.
-        layout = await self._load_layout(topic)
+        layout = await self.load_layout(topic)
         [target] = layout.split([(key, record)]) if partition is None else [partition]
         request = Request("POST", route("topics", topic, "records", partition=target, **when), {"records": [record]})
         result = await self._producers.send(("later", topic, target), request)
@@ -146,7 +146,7 @@ class Topics:
 
         layout = self._cached_layout(topic)
         result = await self._try_cached_layout(*routed(layout)) if layout else None
-        result = result or await self._producers.send(*routed(await self._load_layout(topic)))
+        result = result or await self._producers.send(*routed(await self.load_layout(topic)))
         if result["id"] is None:
             raise LogError("INTERNAL", "The job was enqueued, but its id is no longer known.", outcome="unknown")
         return Enqueued(result["id"], result["isNew"])
@@ -186,11 +186,16 @@ class Topics:
             self._layouts.pop(topic, None)
         return Ack(topic, result["partition"], result["offset"], result["count"], result["timestamp"])
 
+    def known_partitions(self, topic: str) -> int | None:
+        """Return the last known number of partitions, however old."""
+        layout = self._layouts.get(topic)
+        return None if layout is None else layout.partitions
+
     def _cached_layout(self, topic: str) -> _Layout | None:
         layout = self._layouts.get(topic)
         return layout if layout is not None and time.monotonic() < layout.expires else None
 
-    async def _load_layout(self, topic: str) -> _Layout:
+    async def load_layout(self, topic: str) -> _Layout:
         info = await self._transport.send(Request("GET", route("topics", topic)))
         with_leader = [row["partition"] for row in info["partitions"] if row["leader"] is not None]
         layout = _Layout(info["id"], len(info["partitions"]), with_leader, time.monotonic() + _LAYOUT_MAX_AGE)

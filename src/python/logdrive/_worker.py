@@ -124,7 +124,8 @@ class Worker:
         )
         if response is None:
             return False
-        self._renewal_interval = response["holdMs"] / 3_000
+        # The rest of the lease suffices to give up one node and wait for a leaderless partition on the next.
+        self._renewal_interval = response["holdMs"] / 4_000
         lease_end = self._takes.confirmed_at + _LEASE_FRACTION * response["holdMs"] / 1000
         for fields in response["notHeld"]:
             if lost := self._running.pop(Lease(fields["partition"], fields["offset"], fields["grant"]), None):

@@ -41,6 +41,8 @@ import { idOf } from './values.ts';
 const PARTITIONS_MAX = 64;
 /** A partition that takes longer has no leader at the moment. The others do not wait for it. */
 const PARTITION_MS = 1_000;
+/** With a short lease, a partition gets only this fraction of it, so that the leases in the others stay renewed. */
+const PARTITION_LEASE_FRACTION = 1 / 10;
 /** The fraction of a lease that a request may wait. A worker that waits longer could lose its jobs. */
 const LEASE_FRACTION = 1 / 3;
 /** The errors of one request share this many bytes, so that it can be forwarded to a leader. */
@@ -105,7 +107,7 @@ export async function takeJobs(
   const { broker, env, turns, onRead } = dependencies;
   const fields = await fieldsOf(body, env.timers);
   const { partition, waitMs } = fields;
-  const { clusterId, id: topicId, partitions: count } = await broker.findTopic(topic, fields.topicId);
+  const { clusterId, id: topicId, partitions: count, queues } = await broker.findTopic(topic, fields.topicId);
   const all = partition === undefined ? Array.from({ length: count }, (_, at) => at) : [partition];
   if (all.length > PARTITIONS_MAX) {
     throw new LogError(
@@ -116,7 +118,11 @@ export async function takeJobs(
   // Each request starts at a random partition, so that all are served while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
   const names = { clusterId, topicId, queue };
-  const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)]);
+  // The jobs of a late response must be sent again, which only `resend` always allows.
+  const mayHurry = fields.mayResend && all.length > 1;
+  const holdMs = queues?.find(({ name }) => name === queue)?.holdMs ?? Number.POSITIVE_INFINITY;
+  const partitionMs = mayHurry ? Math.min(PARTITION_MS, holdMs * PARTITION_LEASE_FRACTION) : PARTITION_MS;
+  const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)], partitionMs);
   await taking.settle();
   await taking.take();
   // After an abort the worker may be gone, and jobs taken for it would be stuck until their lease expires.
@@ -140,6 +146,8 @@ class Taking {
   readonly #names: QueueNames;
   readonly #worker: Pick<TakeFields, 'worker' | 'workerName' | 'mayResend' | 'sequence'>;
   readonly #partitions: readonly number[];
+  /** Time limit of one call to a partition, beyond its long poll. */
+  readonly #partitionMs: number;
   readonly #max: number;
   readonly #isPartial: boolean;
   /**
@@ -172,12 +180,14 @@ class Taking {
     names: QueueNames,
     { worker, workerName, held, settle, max, partial, mayResend, sequence }: TakeFields,
     partitions: readonly number[],
+    partitionMs: number,
   ) {
     this.#broker = broker;
     this.#env = env;
     this.#names = names;
     this.#worker = { worker, workerName, mayResend, sequence };
     this.#partitions = partitions;
+    this.#partitionMs = partitionMs;
     this.#isPartial = partial && partitions.length > 1;
     this.#unsettled = [...settle];
     const settled = new Set(settle.map(keyOf));
@@ -207,20 +217,24 @@ class Taking {
       }
     };
     const confirmed = Promise.all([...named].filter((partition) => !this.#unavailable.has(partition)).map(confirm));
-    await (this.#isPartial ? this.#waitAtMost(PARTITION_MS, confirmed) : confirmed);
+    await (this.#isPartial ? this.#waitAtMost(this.#partitionMs, confirmed) : confirmed);
   }
 
   async take(): Promise<void> {
+    if (this.#unavailable.size > 0 && this.#taken.size < this.#max) await this.#probe(this.#partitions);
     for (const [at, partition] of this.#partitions.entries()) {
       const room = this.#max - this.#taken.size;
       if (room <= 0 || this.#bytesLeft <= 0) return;
       if (!this.#isAwaited(partition)) continue;
       await this.#tryToAsk(partition, room);
-      if (!this.#silent.has(partition)) continue;
-      // A failed node may have led many partitions. Probing them together takes one time limit instead of one each.
-      const rest = this.#partitions.slice(at + 1).filter((other) => this.#isAwaited(other));
-      await Promise.all(rest.map((other) => this.#tryToAsk(other, 0)));
+      if (this.#silent.has(partition)) await this.#probe(this.#partitions.slice(at + 1));
     }
+  }
+
+  /** A failed node may have led many partitions. Probing them together takes one time limit instead of one each. */
+  async #probe(partitions: readonly number[]): Promise<void> {
+    const awaited = partitions.filter((partition) => this.#isAwaited(partition));
+    await Promise.all(awaited.map((partition) => this.#tryToAsk(partition, 0)));
   }
 
   /** Waits until a partition has work. */
@@ -307,7 +321,7 @@ class Taking {
       if (!LogError.is(error)) throw error;
       this.#failure = error;
     });
-    if ((await this.#waitAtMost(waitMs + PARTITION_MS, asked)) === 'late') this.#silent.add(partition);
+    if ((await this.#waitAtMost(waitMs + this.#partitionMs, asked)) === 'late') this.#silent.add(partition);
   }
 
   async #waitAtMost<T>(limitMs: number, call: Promise<T>): Promise<T | 'late'> {

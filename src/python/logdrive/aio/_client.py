@@ -14,17 +14,15 @@ from .._member import DEFAULT_SESSION_MS, Member
 from .._producers import Producers
 from .._queues import JobRef, OnProgress
 from .._readers import Limits, Reader, Start, partition_reader
-from .._records import Headers, Json, Key, Record
+from .._records import Headers, Json, Key, NewRecord, Record, check_batch
 from .._streams import BaseStream, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time, job_options
 from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from .._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 from ._runtime import AsyncioRuntime
+from ._slots import AppendSlots
 from ._subscription import Subscription
 from ._tasks import TaskRunner, supervise
-
-#: Further appends to a topic wait, because each one in flight needs a connection and a producer.
-_APPENDS_MAX = 100
 
 
 class Later(BaseLater):
@@ -41,7 +39,7 @@ class Stream(BaseStream):
     """One stream of a topic, from `Client.stream`. The first append creates it."""
 
     def __init__(
-        self, transport: Transport, producers: Producers, topic: str, name: str, append_slots: asyncio.Semaphore
+        self, transport: Transport, producers: Producers, topic: str, name: str, append_slots: AppendSlots
     ) -> None:
         super().__init__(transport, producers, topic, name)
         self._append_slots = append_slots
@@ -61,7 +59,7 @@ class Stream(BaseStream):
         close: bool = False,
     ) -> StreamAck:
         """Append all of the values or none. The options are those of `append`."""
-        async with self._append_slots:
+        async with self._append_slots.hold(self.topic, [self.name], None):
             return await self._append(values, if_version, headers, close)
 
     def read(
@@ -103,7 +101,7 @@ class Client:
         self._transport = Transport(AsyncioRuntime(), servers, token, ca, plaintext, request_timeout_ms)
         self._producers = Producers(self._transport)
         self._topics = Topics(self._transport, self._producers)
-        self._append_slots: weakref.WeakValueDictionary[str, asyncio.Semaphore] = weakref.WeakValueDictionary()
+        self._append_slots = AppendSlots(self._topics)
         self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
 
     async def __aenter__(self) -> "Client":
@@ -137,7 +135,7 @@ class Client:
         partition: int | None = None,
     ) -> Ack:
         """Append a record, and return once a majority has flushed it. Retries never store a copy."""
-        async with self._slots_of(topic):
+        async with self._append_slots.hold(topic, [key], partition):
             return await self._topics.append(topic, value, key, headers, partition)
 
     async def append_batch(
@@ -150,7 +148,10 @@ class Client:
         partition: int | None = None,
     ) -> list[Ack]:
         """Append many values, and return an `Ack` for each partition that they went to."""
-        async with self._slots_of(topic):
+        check_batch(values)
+        values = list(values)
+        keys = (item.key if isinstance(item, NewRecord) and item.key is not None else key for item in values)
+        async with self._append_slots.hold(topic, keys, partition):
             return await self._topics.append_batch(topic, values, key, headers, partition)
 
     async def append_later(
@@ -166,7 +167,7 @@ class Client:
     ) -> Later:
         """Have the cluster append a record after a delay or at a time, at most 90 days from now."""
         when = delivery_time(after_ms, at)
-        async with self._slots_of(topic):
+        async with self._append_slots.hold(topic, [key], partition):
             return await self._topics.append_later(Later, topic, value, key, headers, partition, when)
 
     def read(
@@ -199,7 +200,7 @@ class Client:
 
     def stream(self, topic: str, name: str) -> Stream:
         """Return a stream of a topic that has streams. This sends no request."""
-        return Stream(self._transport, self._producers, topic, name, self._slots_of(topic))
+        return Stream(self._transport, self._producers, topic, name, self._append_slots)
 
     async def enqueue(
         self,
@@ -215,7 +216,7 @@ class Client:
     ) -> Enqueued:
         """Append a job for the work queues of a topic, and return its id. Retries never store a copy."""
         options = job_options(name, after_ms, replace)
-        async with self._slots_of(topic):
+        async with self._append_slots.hold(topic, [name or key], partition):
             return await self._topics.enqueue(topic, value, key, headers, partition, options)
 
     async def result(
@@ -274,10 +275,6 @@ class Client:
     async def request(self, method: str, path: str, body: Any = None) -> Any:
         """Send any request of the HTTP API, and return its parsed response."""
         return await self._transport.send(custom_request(method, path, body))
-
-    def _slots_of(self, topic: str) -> asyncio.Semaphore:
-        """Each topic has its own slots, so that appends that wait for a leader block no other topic."""
-        return self._append_slots.setdefault(topic, asyncio.Semaphore(_APPENDS_MAX))
 
 
 async def _iterate(reader: Reader) -> AsyncIterator[Record]:
