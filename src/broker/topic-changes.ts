@@ -43,6 +43,11 @@ export function topicNamedBy(command: CatalogCommand): string | undefined {
   }
 }
 
+/** Identifies a topic and its number of partitions. A key check or a cut holds only for one layout. */
+export function layoutOf({ id, partitions }: CatalogTopic): string {
+  return `${id}/${partitions.length}`;
+}
+
 export class TopicChanges {
   readonly #parts: TopicChangesParts;
   /** The last change of each name that has one in flight. */

@@ -190,8 +190,26 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   }
 
   async setPartitions({ topic: name, partitions }: FieldsOf<'setPartitions'>): Promise<object> {
-    const { routes, host } = this.#parts;
-    const topic = routes.topic({ name });
+    const { routes } = this.#parts;
+    const before = routes.topic({ name });
+    const deadlineMs = this.#deadline();
+    let outcome: CatalogOutcome;
+    do {
+      const topic = routes.topic({ name });
+      expectTopicId(topic, before.id);
+      outcome = await this.#grow(topic, partitions, deadlineMs);
+    } while (outcome === 'changed');
+    if (outcome === 'not-found') throw topicNotFound(name);
+    if (outcome !== 'done')
+      throw invalid(`The catalog refused ${partitions} partitions for topic "${name}": ${outcome}.`);
+    await this.#waitForLeaders(name, before.partitions.length, deadlineMs);
+    return { topic: name, partitions };
+  }
+
+  /** The outcome is 'changed' if the features were prepared for an outdated state of the topic. */
+  async #grow(topic: CatalogTopic, partitions: number, deadlineMs: number): Promise<CatalogOutcome> {
+    const { host, features } = this.#parts;
+    const { name } = topic;
     const { length: count, 0: first } = topic.partitions;
     if (topic.compaction !== undefined) {
       throw invalid(`Topic "${name}" is compacted: with more partitions a key would have a latest record in two.`);
@@ -208,14 +226,10 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     }
     const nodes = host.catalog.nodes.filter(({ state }) => state === 'member').length;
     const replicas = Math.min(topic.replicas ?? replicasAfterMove(first!).length, nodes);
-    const deadlineMs = this.#deadline();
-    for (const feature of this.#parts.features()) await feature.beforeGrowth?.(topic, partitions);
-    const outcome = await this.change({ kind: 'set-partitions', name, partitions, replicas }, deadlineMs);
-    if (outcome === 'not-found') throw topicNotFound(name);
-    if (outcome !== 'done')
-      throw invalid(`The catalog refused ${partitions} partitions for topic "${name}": ${outcome}.`);
-    await this.#waitForLeaders(name, count, deadlineMs);
-    return { topic: name, partitions };
+    const command = { kind: 'set-partitions', name, partitions, replicas } as const;
+    const [version] = features().flatMap((feature) => feature.versionFor?.(command, topic) ?? []);
+    for (const feature of features()) await feature.beforeGrowth?.(topic, partitions);
+    return await this.change(command, deadlineMs, version);
   }
 
   async deleteTopic({ topic }: FieldsOf<'deleteTopic'>): Promise<object> {

@@ -43,7 +43,7 @@ import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { checkReports } from './leader/job-reports.ts';
 import { findName } from './leader/name-index.ts';
-import { storeCuts } from './leader/order-cuts.ts';
+import { growthVersionOf, storeCuts } from './leader/order-cuts.ts';
 import { PartitionLeader } from './leader/partition-leader.ts';
 import type { TakeAnswer } from './leader/queue-leader.ts';
 import { LetterRetention } from './letter-retention.ts';
@@ -150,6 +150,7 @@ export class Queues implements Feature {
   }
 
   versionFor(command: CatalogCommand, topic: CatalogTopic): string | undefined {
+    if (command.kind === 'set-partitions') return growthVersionOf(this.#context, topic, command.partitions);
     if (command.kind === 'set-queue') return queueVersionOf(topic, command.queue.name);
     return command.kind === 'delete-queue' ? queueVersionOf(topic, command.name) : undefined;
   }

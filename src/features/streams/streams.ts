@@ -7,6 +7,7 @@ import type { Caller } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { LeaderRequests, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { withoutStreams } from '../../broker/produce.ts';
+import { layoutOf } from '../../broker/topic-changes.ts';
 import type { AnswerOf, CallOf, CallServer } from '../../cluster/index.ts';
 import { type CatalogCommand, type CatalogPartition, type CatalogTopic, isReadOnly } from '../../machines/index.ts';
 import { crc32c, type WantedVersion } from '../../partition/index.ts';
@@ -36,7 +37,7 @@ import { hidingMarker, isOver } from './ends.ts';
 import { IdleStreams, type StreamHolder } from './idle-streams.ts';
 import { serveStreamCalls } from './leader.ts';
 import { listStreams } from './lists.ts';
-import { layoutOf, Switching } from './switching.ts';
+import { Switching } from './switching.ts';
 
 /** The feature level from which nodes accept a cursor with tails. */
 const TAILS_LEVEL = 6;

@@ -2,6 +2,7 @@
 import { Background } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Context } from '../../broker/feature.ts';
+import { layoutOf } from '../../broker/topic-changes.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
 import { CATALOG_GROUP, type CatalogOutcome, type CatalogTopic } from '../../machines/index.ts';
 import { withDeadline } from '../../node/index.ts';
@@ -101,9 +102,4 @@ export class Switching {
     const advice = `Copy them into a new topic with streams, or trim partition ${partition} below offset ${before}.`;
     throw new LogError('INVALID', `${what} ${advice}`, { details: { topic: name, partition, offset: before } });
   }
-}
-
-/** Identifies a topic and its number of partitions. A key check holds only for one layout. */
-export function layoutOf({ id, partitions }: CatalogTopic): string {
-  return `${id}/${partitions.length}`;
 }

@@ -9,8 +9,8 @@
  * the caller's rank or higher. So the rank decreases along each chain of waits.
  */
 import { Background } from '../../../base/background.ts';
-import { expectCurrentCatalog } from '../../../broker/catalog-sync.ts';
 import { askAll } from '../../../broker/leader-requests.ts';
+import { layoutOf } from '../../../broker/topic-changes.ts';
 import { type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
 import type { QueueContext } from '../context.ts';
 import { BARRIER_LEVEL, type Barrier } from '../machine/index.ts';
@@ -20,18 +20,28 @@ import type { QueueLog, QueuePartition } from './queue-log.ts';
 
 /** Prepares the ordered queues of a topic for a new partition count. @throws LogError if a partition has no leader. */
 export async function storeCuts(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
-  const { env, host, routes, ask } = context;
-  if (topic.queues === undefined || host.catalog.level < BARRIER_LEVEL || mirrorOf(topic) !== undefined) return;
-  // This node may have missed an earlier growth, or that a queue has become ordered.
-  await expectCurrentCatalog(context);
-  const { partitions, queues = [] } = routes.topic({ id: topic.id });
-  if (count % partitions.length === 0) return;
-  for (const { name: queue } of queues.filter(({ order }) => order === 'key')) {
+  const { env, ask } = context;
+  const { partitions } = topic;
+  for (const queue of queuesToCut(context, topic, count)) {
     const cut = (await describeAll(context, partitions, queue)).map(({ tail = 0 }) => tail);
     await askAll(partitions, env, false, ({ groupId }, byMs) =>
       ask(groupId, 'store-cut', { groupId, queue, cut }, byMs),
     );
   }
+}
+
+/**
+ * Identifies the cuts that a growth needs, so that the catalog's leader refuses one that was prepared with others.
+ * Without cuts it must equal the layout, which is what a leader of 0.4.0 compares it with.
+ */
+export function growthVersionOf(context: QueueContext, topic: CatalogTopic, count: number): string {
+  return [layoutOf(topic), ...queuesToCut(context, topic, count).toSorted()].join(' ');
+}
+
+function queuesToCut({ host }: QueueContext, topic: CatalogTopic, count: number): readonly string[] {
+  const { partitions, queues = [] } = topic;
+  if (count % partitions.length === 0 || host.catalog.level < BARRIER_LEVEL || mirrorOf(topic) !== undefined) return [];
+  return queues.filter(({ order }) => order === 'key').map(({ name }) => name);
 }
 
 interface Progress {
