@@ -131,7 +131,8 @@ async function importJobs(
       });
     }
     const { orderBarrier, orderCuts = [] } = exact ?? {};
-    const orders = [['orderBarrier', orderBarrier] as const, ...orderCuts.map((cut) => ['orderCut', cut] as const)];
+    const cuts = [...orderCuts, ...missedCuts(exported, context.tails.get(topic)!, partition)];
+    const orders = [['orderBarrier', orderBarrier] as const, ...cuts.map((cut) => ['orderCut', cut] as const)];
     for (const [field, offsets] of orders) {
       if (offsets === undefined) continue;
       // New jobs reuse the offsets that the copy lacks.
@@ -152,6 +153,13 @@ async function importJobs(
     const remedy = 'Once that topic is restored, a redrive finds all its letters, including those that were handled.';
     context.warn(`${topic}: ${what}.${letters === exported.settings.deadLetters ? ` ${remedy}` : ''}`);
   }
+}
+
+/** If keys have moved between the partitions since the export, new jobs must wait for all copied jobs of their key. */
+function missedCuts({ settings, partitions }: ExportedQueue, tails: readonly number[], partition: number): number[][] {
+  const { size } = partitions;
+  const hasMovedKeys = tails.length > size && tails.length % size !== 0;
+  return settings.order === 'key' && hasMovedKeys && partition < size ? [tails.slice(0, size)] : [];
 }
 
 async function importOutcomes(

@@ -140,3 +140,16 @@ test('a queue that is exported and imported keeps its cuts', async () => {
   for (const stage of ['prepare', 'activate'] as const) await importState({ ...target, stage }, items);
   expect(await work()).toEqual(['ann 1']);
 });
+
+test('a queue whose export precedes a growth to a non-multiple gets a cut at its import', async () => {
+  const { client, admin, append, work } = await scene(['ann 1']);
+  await append(1, ['bob sleeps']);
+  const items: StateItem[] = [];
+  await exportState({ client, topics: ['orders'] }, async (some) => void items.push(...some));
+  await admin.deleteQueue('orders', 'ship');
+  await admin.setPartitions('orders', 3);
+  const target = { client, tails: new Map([['orders', [1, 1, 0]]]), warn: expect.unreachable };
+  for (const stage of ['prepare', 'activate'] as const) await importState({ ...target, stage }, items);
+  await append(0, ['bob 2', 'cyd 1']);
+  expect(await work()).toEqual(['ann 1', 'cyd 1']);
+});
