@@ -93,7 +93,8 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   }
 
   #lead(...[partition, machine, log]: Parameters<InternalTopic['lead']>): () => void {
-    const { env, metrics, host, topics, produce, options } = this.#context;
+    const { env, metrics, host, lag, topics, produce, options } = this.#context;
+    const floor = lag.knownIndex;
     const { groupId } = host.catalog.topic(LATER_TOPIC.name)!.partitions[partition]!;
     const leader: LaterLeader = new LaterLeader({
       env,
@@ -106,6 +107,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       onFull: () => metrics.add('logdrive_later_refused_total'),
       tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
       catalog: () => host.catalog,
+      isCatalogStale: () => lag.appliedIndex < Math.min(floor, lag.knownIndex),
       append: (request) => produce.append(request, this.#caller),
       onDelivered: (records) => metrics.add('logdrive_later_delivered_total', records),
       onDropped: (records) => metrics.add('logdrive_later_dropped_total', records),

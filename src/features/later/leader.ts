@@ -64,6 +64,8 @@ export interface LaterLeaderParts
   readonly indexedMax?: number | undefined;
   /** Called when a batch is refused because of `delayedBytesMax`. */
   onFull(): void;
+  /** Whether the catalog lacks a change that this node knew of at its election, which may be a demotion. */
+  isCatalogStale(): boolean;
 }
 
 /** When a batch is due, how it was routed, and the timeline of its topic. */
@@ -291,6 +293,7 @@ export class LaterLeader {
 
   /** Refuses records that another node admitted before their topic was demoted. @throws LogError FORBIDDEN */
   expectAccepting(target: number): void {
+    if (this.#parts.isCatalogStale()) throw new LogError('NOT_LEADER');
     expectNotDemoted(this.#parts.catalog().topicOfGroup(target));
   }
 

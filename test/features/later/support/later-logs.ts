@@ -216,6 +216,7 @@ export class LaterLogs {
     };
     const env = simEnv(this.time, this.#term, this.lines, this.life);
     const leader: LaterLeader = new LaterLeader({
+      isCatalogStale: () => false,
       env,
       groupId: SOURCE,
       machine: this.machine,
