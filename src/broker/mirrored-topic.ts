@@ -49,6 +49,11 @@ export function expectNotDemoted(topic: CatalogTopic | undefined): void {
   throw new LogError('FORBIDDEN', `${what} ${advice}`, { details: { topic: name } });
 }
 
+/** Like expectNotDemoted(), but a copy passes, because the import of its queues drops jobs. */
+export function expectJobsChangeable(topic: CatalogTopic | undefined): void {
+  if (topic !== undefined && mirrorOf(topic) === undefined) expectNotDemoted(topic);
+}
+
 /** The condition of a change in the field `ifCopy`: a topic must still be a copy, optionally of one mirror. */
 export interface CopyCondition {
   readonly topicId: number;

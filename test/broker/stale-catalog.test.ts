@@ -2,6 +2,7 @@
 // @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { BrokerApi } from '../../src/api/index.ts';
+import { LeaderRequests } from '../../src/broker/leader-requests.ts';
 import { Produce } from '../../src/broker/produce.ts';
 import { CATALOG_GROUP } from '../../src/machines/index.ts';
 import { Host, LeadershipTransfer } from '../../src/node/index.ts';
@@ -20,6 +21,19 @@ afterEach(() => vi.restoreAllMocks());
 
 const CATALOG_LOG = '/data/logs/0000000000';
 const ORDERS = { topic: { name: 'orders' }, partition: 0, producer: undefined, redirect: false };
+const MAILS = { topic: 'orders', queue: 'mails' };
+const TAKE = {
+  topic: ORDERS.topic,
+  partition: 0,
+  queue: 'mails',
+  worker: 'a'.repeat(32),
+  held: [],
+  settle: [],
+  recordsMax: 1,
+  bytesMax: 1_000,
+  waitMs: 0,
+  isLeaving: false,
+};
 const REFUSED = { code: 'NO_LEADER', outcome: 'none' };
 const DEFERRED: [string, (api: BrokerApi) => Promise<unknown>][] = [
   ['delayed', (api) => api.append({ ...ORDERS, batch: batchOf(['a']), later: { delayMs: 60_000 } })],
@@ -226,9 +240,7 @@ describe('a node that cannot store the catalog', () => {
     await run('createQueue', { topic: 'orders', queue: 'mails' });
     const shop = await loginAsShop({ admin: true });
     await fillCatalogLog();
-    const where = { topic: ORDERS.topic, partition: 0, queue: 'mails', worker: 'a'.repeat(32) };
-    const wanted = { held: [], settle: [], recordsMax: 1, bytesMax: 1_000, waitMs: 5_000, isLeaving: false };
-    const answer = shop.take({ ...where, ...wanted }).catch((error: unknown) => error);
+    const answer = shop.take({ ...TAKE, waitMs: 5_000 }).catch((error: unknown) => error);
     await cluster.time.advance(50);
     await run('deleteUser', { user: 'shop' });
     await cluster.wait(append(cluster, 'orders', ['secret'], { on: third }));
@@ -382,6 +394,32 @@ describe('a node that lacks a demotion and is elected after it', () => {
     deliver();
     expect(await cluster.wait(answer)).toMatchObject({ code: 'FORBIDDEN', outcome: 'none' });
     expect(await valuesOn(cluster, third, 'orders')).toEqual(['0:a']);
+  });
+
+  test.each<(typeof DEFERRED)[number]>([
+    ...DEFERRED,
+    ['take', (api) => api.take(TAKE)],
+    ['drop', (api) => api.run('dropJobs', { ...MAILS, state: 'waiting' })],
+  ])('refuses a call that was forwarded before the demotion: %s', async (_, request) => {
+    const { cluster, third, run, demoteAndElect } = await demotionScene();
+    await run('createQueue', MAILS);
+    await cluster.wait(request(cluster.broker(third)));
+    await cluster.wait(append(cluster, 'orders', ['a'], { on: third }));
+    await cluster.time.advance(1_000);
+    let deliver = (): void => expect.unreachable();
+    vi.spyOn(LeaderRequests.prototype, 'send').mockImplementationOnce(function (
+      this: typeof LeaderRequests.prototype,
+      ...call
+    ) {
+      return new Promise((resolve) => {
+        deliver = () => resolve(this.send(...call));
+      });
+    });
+    const answer = request(cluster.broker(third)).catch((error: unknown) => error);
+    await cluster.time.advance(50);
+    await demoteAndElect();
+    deliver();
+    expect(await cluster.wait(answer)).toMatchObject({ code: 'FORBIDDEN' });
   });
 
   test('delivers no delayed record until the topic is reinstated', async () => {

@@ -113,7 +113,7 @@ const ROWS = {
   'change-jobs': {
     method: 'take',
     form: 'steer',
-    fields: { groupId: 'count', queue: 'text', steer: 'jobChange' },
+    fields: { groupId: 'count', queue: 'text', steer: 'jobChange', catalogIndex: 'count?' },
     answer: {
       records: 'count',
       next: 'count?', // the offset at which to continue; absent if the scan is complete
@@ -172,7 +172,7 @@ const ROWS = {
   // The head of the answer is followed by record batches.
   take: {
     form: 'take',
-    fields: { groupId: 'count', queue: 'text', take: 'take' },
+    fields: { groupId: 'count', queue: 'text', take: 'take', catalogIndex: 'count?' },
     answer: { taken: 'takenRange[]', notHeld: 'jobRange[]', holdMs: 'count', hasHistory: 'flag?' },
     isRepeatable: false,
   },

@@ -2,6 +2,7 @@
 
 import { sleep } from '../../base/sleep.ts';
 import { type Ask, askOne, REQUEST_MS } from '../../broker/leader-requests.ts';
+import { expectJobsChangeable } from '../../broker/mirrored-topic.ts';
 import type { AnswerOf, CallOf } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import {
@@ -237,6 +238,8 @@ export class JobOperations {
   ): Promise<ResultOf<'dropJobs'>> {
     const { queue, job, count = NUMBER_MAX, reason, olderThanMs, newerThanMs, after, partial = false } = fields;
     await this.#context.jobsLevel.raise();
+    expectJobsChangeable(this.#context.host.catalog.topicById(topic.id));
+    const catalogIndex = this.#context.lag.appliedIndex;
     const one = job === undefined ? undefined : expectJob(this.#context.host.catalog, topic, job);
     const deadlineMs = this.#context.env.clock.monotonicMs() + REQUEST_MS;
     const missing: MissingPartition[] | undefined = partial ? [] : undefined;
@@ -246,7 +249,8 @@ export class JobOperations {
     for (; at < topic.partitions.length; at += 1, from = 0) {
       const selection = { reason, olderThanMs, newerThanMs, offset: one?.offset };
       const steer = { ...wanted, ...selection, from, max: count - records };
-      const asked = this.#ask('change-jobs', topic.partitions[at]!, { queue, steer }, deadlineMs, missing, isCounted);
+      const call = { queue, steer, catalogIndex };
+      const asked = this.#ask('change-jobs', topic.partitions[at]!, call, deadlineMs, missing, isCounted);
       const [answer] = await asked.catch((error: unknown) => {
         if (records === 0 || !LogError.is(error) || error.outcome !== 'none') throw error;
         // This error would claim that nothing has changed, although earlier partitions have. The next page gets it.

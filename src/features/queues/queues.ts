@@ -94,7 +94,10 @@ export class Queues implements Feature {
         const { jobs } = await leader.awaitJob(request);
         return { jobs: jobs && (await withoutEarlierRecords(context, leader, request.queue, jobs)) };
       },
-      'change-jobs': (leader, { queue, steer }) => leader.changeJobs(queue, steer),
+      'change-jobs': (leader, { queue, steer, catalogIndex }) => {
+        leader.expectWritable(catalogIndex);
+        return leader.changeJobs(queue, steer);
+      },
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
       'unfinished-keys': (leader, request) => leader.unfinishedKeys(request),
@@ -102,7 +105,8 @@ export class Queues implements Feature {
       'find-name': async (leader, { jobName }) => ({ offset: await findName(this.#context, leader, jobName) }),
       'release-letters': (leader, request) => this.#pruner.release(leader, request),
       'describe-queue': (leader, request) => leader.describe(request),
-      take: async (leader, { queue, take }) => {
+      take: async (leader, { queue, take, catalogIndex }) => {
+        leader.expectWritable(catalogIndex);
         const { batches, ...head } = await leader.expectQueue(queue).take(take);
         return new WithBytes(head, batches);
       },
@@ -161,7 +165,7 @@ export class Queues implements Feature {
 
   async take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult> {
     const { topic: ref, partition, queue, ...asked } = request;
-    const { routes, env, jobsLevel } = this.#context;
+    const { routes, env, lag, jobsLevel } = this.#context;
     const route = routes.partition(ref, partition);
     expectQueue(route.topic, queue);
     expectWriter(route.topic);
@@ -185,7 +189,8 @@ export class Queues implements Feature {
     // A local leader is called directly, which saves encoding the request and its answer.
     if (local !== undefined) return withSource(await local.take(take, signal));
     const deadlineMs = env.clock.monotonicMs() + REQUEST_MS + waitMs;
-    const { head, bytes } = await this.#leaders.ask(groupId, 'take', { groupId, queue, take }, deadlineMs);
+    const call = { groupId, queue, take, catalogIndex: lag.appliedIndex };
+    const { head, bytes } = await this.#leaders.ask(groupId, 'take', call, deadlineMs);
     return withSource({ ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) });
   }
 

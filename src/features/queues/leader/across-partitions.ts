@@ -1,4 +1,5 @@
 /** Asks all partitions of a queue for their state, and deletes a queue that none of them has used. */
+import { expectCurrentCatalog } from '../../../broker/catalog-sync.ts';
 import { askAll } from '../../../broker/leader-requests.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import type { CatalogPartition } from '../../../machines/index.ts';
@@ -15,13 +16,16 @@ import type { QueueLog, QueuePartition } from './queue-log.ts';
 export async function deleteIfUnused(
   context: QueueContext,
   { topicId, name: queue }: QueuePartition,
-  log: Pick<QueueLog, 'isEnded'>,
+  log: Pick<QueueLog, 'isEnded' | 'isDemoted'>,
   sinceMs: number,
 ): Promise<void> {
   const { env, host, topics } = context;
   const topic = host.catalog.topicById(topicId);
   const { expirySetAtMs = 0 } = queueIn(topic, queue) ?? {};
   if (topic === undefined || expirySetAtMs > sinceMs) return;
+  // This node may lack a demotion that keeps the workers away.
+  await expectCurrentCatalog(context);
+  if (log.isDemoted) return;
   const answers = await describeAll(context, topic.partitions, queue);
   const isUnused = answers.every(({ workers, usedAtMs = 0 }) => workers.length === 0 && usedAtMs <= sinceMs);
   if (!isUnused || log.isEnded) return;

@@ -516,6 +516,8 @@ export class Dispatcher {
 
   /** How many jobs may be dispatched now. */
   #allowed(): number {
+    // A long poll may have begun before the demotion.
+    if (this.#log.isDemoted) return 0;
     if (this.candidates.holdsAll) return 0;
     if (this.#log.state?.outcomes.isBacklogged === true) return 0;
     const { paused, concurrency } = this.#log.settings ?? {};

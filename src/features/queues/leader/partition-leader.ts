@@ -5,6 +5,7 @@
 import { onLogError } from '../../../base/background.ts';
 import { expectAppended, expectLeading } from '../../../broker/leader-requests.ts';
 import type { Leader } from '../../../broker/leaders.ts';
+import { expectJobsChangeable } from '../../../broker/mirrored-topic.ts';
 import type { AnswerOf, CallOf } from '../../../cluster/index.ts';
 import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
@@ -47,6 +48,8 @@ export class PartitionLeader implements Leader {
   readonly #closing = new Map<string, Promise<void>>();
   readonly #archive: DeadJobArchive;
   readonly #catalogCheck: CatalogCheck;
+  /** The catalog index that this node knew of at its election. */
+  readonly #floor: number;
   readonly #endDeadLetters: () => void;
   /** The catalog version that the queues match. Undefined makes the next tick reconcile them again. */
   #reconciledVersion: number | undefined;
@@ -55,6 +58,7 @@ export class PartitionLeader implements Leader {
   constructor(context: QueueContext, groupId: number, machine: QueueMachine, log: TopicLog) {
     const { env, deadLetters } = context;
     this.#context = context;
+    this.#floor = context.lag.knownIndex;
     this.groupId = groupId;
     this.machine = machine;
     this.log = batchingLog(log, env.timers);
@@ -95,6 +99,19 @@ export class PartitionLeader implements Leader {
     const queue = this.#queues.get(name);
     if (queue === undefined) throw new LogError('NOT_LEADER');
     return queue;
+  }
+
+  /**
+   * Refuses work that was admitted before the topic was demoted. The newer of the two catalogs decides, as for appends.
+   * @param catalogIndex The index with which the sender has checked the request. Reads and nodes of 0.4.0 send none.
+   * @throws LogError FORBIDDEN, or NOT_LEADER if both catalogs lack a change from before this term.
+   */
+  expectWritable(catalogIndex: number | undefined): void {
+    if (catalogIndex === undefined) return;
+    const { host, lag } = this.#context;
+    const { appliedIndex, knownIndex } = lag;
+    if (Math.max(catalogIndex, appliedIndex) < Math.min(this.#floor, knownIndex)) throw new LogError('NOT_LEADER');
+    if (catalogIndex < appliedIndex) expectJobsChangeable(host.catalog.topicOfGroup(this.groupId));
   }
 
   async describe(request: CallOf<'describe-queue', QueueCalls>): Promise<AnswerOf<'describe-queue', QueueCalls>> {

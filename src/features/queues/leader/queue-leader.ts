@@ -252,7 +252,8 @@ export class QueueLeader {
     const expiring = this.#expiry.tick({
       expiresAfterMs,
       usedAtMs: state?.usedAtMs ?? 0,
-      isUsed: this.#leases.workers.size > 0,
+      // A demoted topic refuses its workers, so their absence means nothing.
+      isUsed: this.#leases.workers.size > 0 || this.#log.isDemoted,
     });
     if (expiring !== undefined) this.#log.inBackground(expiring);
     this.#dispatcher.wake();

@@ -67,6 +67,10 @@ export class QueueLog {
     return queueIn(this.#context.host.catalog.topicById(this.#queue.topicId), this.#queue.name);
   }
 
+  get isDemoted(): boolean {
+    return this.#context.host.catalog.topicById(this.#queue.topicId)?.demotion !== undefined;
+  }
+
   /** Whether the queue has history by the catalog or by its state, either of which may be the newer one. */
   get hasHistory(): boolean {
     return this.state?.outcomes.hasHistory === true || this.settings?.history === true;
