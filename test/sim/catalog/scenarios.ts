@@ -135,7 +135,8 @@ const changeQueues: Scenario = async (admin, { isCalm }) => {
       const setRetention = async (): Promise<void> => {
         await calls.change('set the retention', (api) => api.run('setRetention', { topic, maxBytes: 8_000 }));
         await everyPartition('stopped-retention', async (api, partition) => {
-          await api.append(appendTo(topic, partition, 'k', 6_000));
+          // Only sealed segments are trimmed, and the largest holds 20 of these records.
+          for (let left = 3; left > 0; left -= 1) await api.append(appendTo(topic, partition, 'k', 6_000));
           return (await api.tail({ name: topic }, partition)).earliest > 0;
         });
       };
