@@ -681,6 +681,7 @@ export const QUEUE_OPERATIONS = {
       after: 'text?',
       partial: 'flag?',
     },
+    secretFields: ['name'],
     result: 'redriven',
     level: 7,
   },
