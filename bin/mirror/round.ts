@@ -386,7 +386,10 @@ function isHolding({ awaited, copy }: Visit): boolean {
 function awaitsSuccessors({ copy: { info, rounds } }: Visit, item: StateItem): boolean {
   // A target without timelines is too old for named jobs.
   const mayHaveNames = info.streams === true && info.timelines !== undefined;
-  return mayHaveNames && rounds.completed.stateAtMs !== undefined && hasDrops(item);
+  // An earlier export that is not reached yet will become the recovery point.
+  const hasEarlierState =
+    rounds.completed.stateAtMs !== undefined || Number.isFinite(rounds.storedAtMs) || rounds.held.items.length > 0;
+  return mayHaveNames && hasEarlierState && hasDrops(item);
 }
 
 function hasSteps({ copy }: Visit): boolean {

@@ -3,7 +3,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { type Client, utf8 } from '../../src/client/index.ts';
+import { type BatchReadResult, type Client, utf8 } from '../../src/client/index.ts';
+import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { DAY_MS, Scene } from './backup/support/scene.ts';
 import { copy, intercepted, listOf, Mirror, Region, until, withoutRecords } from './mirror/support.ts';
@@ -73,4 +74,34 @@ test.each([true, false])('a promotion keeps one job of a replaced name (records 
   }
   await us.promote();
   expect(await get(us)).toMatchObject({ job: (isLagging ? before : after).job, state: 'postponed' });
+});
+
+test('the first recovery point keeps a job that was replaced during the first copy', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  const check = await fill(eu.client);
+  const mails = eu.client.topic('mails', utf8);
+  const { offset: firstTail } = await mails.tail();
+  let [exports, readableBelow] = [0, 0];
+  const source = (client: Client): Client =>
+    intercepted(client, async (method, [name], call) => {
+      if (name === 'exportJobs') exports += 1;
+      if (method !== 'readBatches' || name !== 'mails') return await call();
+      const read = (await call()) as BatchReadResult;
+      const batches = read.batches.filter(({ bytes }) => readBatchHeader(bytes).baseOffset < readableBelow);
+      if (batches.length === 0) throw new LogError('TIMEOUT', 'The link is too slow.');
+      return { ...read, batches, nextOffset: Math.min(read.nextOffset, readableBelow) };
+    });
+  {
+    await using _ = new Mirror(eu, us, { source, stateMs: 100 });
+    await until('two rounds', () => exports > 2);
+    await mails.enqueue({ name: 'moved', value: 'b' }, { afterMs: DAY_MS, replace: true });
+    exports = 0;
+    await until('two more rounds', () => exports > 2);
+    readableBelow = firstTail;
+    const rowOfMails = async () => (await us.status()).find(({ topic }) => topic === 'mails');
+    await until('a recovery point', async () => (await rowOfMails())?.recoveryPointMs);
+  }
+  await us.promote();
+  await check(us.client);
 });
