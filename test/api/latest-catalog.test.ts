@@ -3,6 +3,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
+import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
 import { append, failure, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';
 import { batchOf, type SimCluster } from '../broker/support/sim-cluster.ts';
@@ -75,7 +76,13 @@ test('a worker of a recreated topic is served by a node that still has the old o
     return id;
   };
   const env = simEnv(cluster.time, 1, []);
-  const dependencies = { broker: n3, env, turns: new ReadScheduler(env), onRead: () => undefined };
+  const dependencies = {
+    broker: n3,
+    env,
+    turns: new ReadScheduler(env),
+    onRead: () => undefined,
+    latencies: new TakeLatencies(),
+  };
   const take = (topicId: number): Promise<string> => {
     const body = Buffer.from(JSON.stringify({ worker: 'w', topicId }));
     return takeJobs(dependencies, names, body, new AbortController().signal);

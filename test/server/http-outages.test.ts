@@ -1,8 +1,10 @@
 /** HTTP workers and readers while a part of a simulated cluster is unreachable. */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { ReadScheduler } from '../../src/api/index.ts';
+import { sleep } from '../../src/base/sleep.ts';
 import { readRecords } from '../../src/server/http/read.ts';
 import { type TakeDependencies, takeJobs } from '../../src/server/http/take.ts';
+import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
 import { append, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';
 import { batchOf, type SimCluster } from '../broker/support/sim-cluster.ts';
@@ -14,7 +16,13 @@ const { signal } = new AbortController();
 
 function dependenciesOf(cluster: SimCluster): TakeDependencies {
   const env = simEnv(cluster.time, 1, []);
-  return { broker: cluster.broker('n1'), env, turns: new ReadScheduler(env), onRead: () => undefined };
+  return {
+    broker: cluster.broker('n1'),
+    env,
+    turns: new ReadScheduler(env),
+    onRead: () => undefined,
+    latencies: new TakeLatencies(),
+  };
 }
 
 async function isolate(cluster: SimCluster, node: string): Promise<void> {
@@ -40,7 +48,7 @@ async function unreplicatedQueue(count: number, holdMs = 600_000) {
     return dependencies.broker.append(request);
   };
   const appendTo = (node: string, value: string) => cluster.wait(startAppend(node, value));
-  return { cluster, take, appendTo, startAppend };
+  return { cluster, dependencies, take, appendTo, startAppend };
 }
 
 test('a partial take gets the jobs of other partitions, and says which settlements to repeat', async () => {
@@ -97,6 +105,33 @@ test('leaderless partitions cost no short lease of another partition', { tags: '
     await cluster.time.advance(250);
     expect(await timedTake([healthy, stranded])).toMatchObject({ notHeld: [], unavailable: [stranded.partition] });
   }
+});
+
+test.each([1, 9])('%i slow partitions of 9 renew and settle a short lease', { tags: 'slow' }, async (slowCount) => {
+  const { cluster, dependencies, take, appendTo } = await unreplicatedQueue(9, 1_000);
+  const { broker, env } = dependencies;
+  await appendTo('n3', 'slow');
+  const [{ partition, offset, grant }] = (await take({})).jobs;
+  const jobs = [{ partition, offset, grant }];
+  const takeAtOnce = broker.take.bind(broker);
+  vi.spyOn(broker, 'take').mockImplementation(async (request) => {
+    if (slowCount === 9 || request.partition === partition) await sleep(env.timers, 150);
+    return await takeAtOnce(request);
+  });
+  const options = { waitMs: 0, partial: true, resend: true };
+  await expect(take({ ...options, held: jobs, max: 0 })).rejects.toMatchObject({ code: 'NO_LEADER' });
+  await cluster.time.advance(100);
+  const confirmed = { notHeld: [], unavailable: [] };
+  const durations: number[] = [];
+  for (let round = 0; round < 8; round++) {
+    const startMs = env.clock.monotonicMs();
+    expect(await take({ ...options, held: jobs })).toMatchObject(confirmed);
+    durations.push(env.clock.monotonicMs() - startMs);
+  }
+  // One request probes the partitions that are not yet known to be slow.
+  expect(durations.filter((durationMs) => durationMs > 350).length).toBeLessThanOrEqual(1);
+  expect(Math.max(...durations)).toBeLessThan(600);
+  expect(await take({ ...options, settle: jobs })).toMatchObject(confirmed);
 });
 
 test('a cut-off node serves the records that it has, but fails a long poll at its tail', async () => {

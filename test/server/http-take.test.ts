@@ -2,6 +2,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { ReadScheduler } from '../../src/api/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
+import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
 import { crashAll } from '../broker/support/endings.ts';
 import { batchOf, type SimCluster } from '../broker/support/sim-cluster.ts';
 import { simEnv } from '../broker/support/sim-env.ts';
@@ -10,7 +11,13 @@ import { withQueue } from '../features/queues/workers.ts';
 afterEach(crashAll);
 
 async function takeValues(cluster: SimCluster, fields: object, env = simEnv(cluster.time, 1, [])): Promise<string[]> {
-  const dependencies = { broker: cluster.broker('n1'), env, turns: new ReadScheduler(env), onRead: () => undefined };
+  const dependencies = {
+    broker: cluster.broker('n1'),
+    env,
+    turns: new ReadScheduler(env),
+    onRead: () => undefined,
+    latencies: new TakeLatencies(),
+  };
   const body = Buffer.from(JSON.stringify(fields));
   const json = await takeJobs(dependencies, { topic: 'mails', queue: 'send' }, body, new AbortController().signal);
   return JSON.parse(json).jobs.map(({ value }: { value: string }) => value);

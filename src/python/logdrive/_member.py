@@ -238,7 +238,6 @@ class Member:
         request = Request("POST", self._path, {**body, "waitMs": wait_ms}, idempotent=True, wait_ms=wait_ms)
         request.is_canceled = lambda: self._is_closed
         request.patience = self._patience
-        sent = time.monotonic()
         try:
             assignment = await self._transport.try_send(request)
         except LogError as error:
@@ -253,7 +252,7 @@ class Member:
         self._assign(assignment["partitions"])
         if assignment["seen"]:
             self._expired.clear()
-        self._session_end = sent + self._session_ms / 1000
+        self._session_end = request.sent_at + self._session_ms / 1000
         return int(assignment["seen"])
 
     def _assign(self, rows: list[Json]) -> None:

@@ -55,6 +55,8 @@ class Takes:
         self._sequence = 0
         #: A dead connection must be given up while another one can still renew the leases.
         self._patience = math.inf
+        #: The duration of the last attempt that succeeded without a long poll.
+        self._latency = 0.0
         self._report_bytes = _REPORT_BYTES
         self._lowered_at = 0.0
         #: The number of successive responses with an unavailable partition.
@@ -86,7 +88,7 @@ class Takes:
                 self._sequence += 1
                 body |= {"partial": not is_last, "resend": True, "sequence": self._sequence}
             request = Request("POST", self._path, body, idempotent=True, wait_ms=wait_ms, is_canceled=is_canceled)
-            request.patience = self._patience
+            request.patience = max(self._patience, 2 * self._latency)
             try:
                 response: Json = await self._transport.send(request)
                 break
@@ -100,6 +102,8 @@ class Takes:
                 await self._transport.pause_after(error, request)
                 return None
         self.confirmed_at = request.sent_at
+        if not wait_ms:
+            self._latency = time.monotonic() - request.sent_at
         if time.monotonic() - self._lowered_at >= _LOWERED_TIME:
             self._report_bytes = _REPORT_BYTES
         self.unavailable = response.get("unavailable", ())

@@ -36,6 +36,7 @@ import { type ReadDependencies, readRecords } from './read.ts';
 import type { EventsOptions } from './record-events.ts';
 import { streamRecords } from './stream.ts';
 import { takeJobs } from './take.ts';
+import { TakeLatencies } from './take-latencies.ts';
 import { traceOf } from './trace.ts';
 import { acceptedOf, numberOf, producerOf } from './values.ts';
 
@@ -74,6 +75,7 @@ export interface Route {
 }
 
 export class Routes {
+  readonly #takeLatencies = new TakeLatencies();
   readonly #world: RoutesWorld;
 
   constructor(world: RoutesWorld) {
@@ -118,7 +120,7 @@ export class Routes {
         url: '/v1/topics/:topic/queues/:queue/take',
         run: async ({ method, headers, params, body }, reply, broker) => {
           expectNoVersion(method, headers);
-          const dependencies = this.#readDependencies(broker);
+          const dependencies = { ...this.#readDependencies(broker), latencies: this.#takeLatencies };
           const names = params as { readonly topic: string; readonly queue: string };
           return reply.type(JSON_TYPE).send(await takeJobs(dependencies, names, body, this.#world.signalOf(reply)));
         },

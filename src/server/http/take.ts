@@ -35,13 +35,14 @@ import {
   WORKER_JOBS_MAX,
 } from '../../protocol/index.ts';
 import { type ReadDependencies, type ShownRecord, shownRecord } from './read.ts';
+import type { TakeLatencies } from './take-latencies.ts';
 import { idOf } from './values.ts';
 
 /** Maximum number of partitions in one request. */
 const PARTITIONS_MAX = 64;
 /** A partition that takes longer has no leader at the moment. The others do not wait for it. */
 const PARTITION_MS = 1_000;
-/** With a short lease, a partition gets only this fraction of it, so that the leases in the others stay renewed. */
+/** With a short lease, a fast partition gets only this fraction of it, so that the other leases stay renewed. */
 const PARTITION_LEASE_FRACTION = 1 / 10;
 /** The fraction of a lease that a request may wait. A worker that waits longer could lose its jobs. */
 const LEASE_FRACTION = 1 / 3;
@@ -54,6 +55,7 @@ export interface TakeDependencies {
   readonly broker: BrokerApi;
   readonly env: Env;
   readonly turns: ReadScheduler;
+  readonly latencies: TakeLatencies;
   readonly onRead: ReadDependencies['onRead'];
 }
 
@@ -146,8 +148,9 @@ class Taking {
   readonly #names: QueueNames;
   readonly #worker: Pick<TakeFields, 'worker' | 'workerName' | 'mayResend' | 'sequence'>;
   readonly #partitions: readonly number[];
-  /** Time limit of one call to a partition, beyond its long poll. */
+  /** Time limit of one call to a partition that is not known to be slow. */
   readonly #partitionMs: number;
+  readonly #latencies: TakeLatencies;
   readonly #max: number;
   readonly #isPartial: boolean;
   /**
@@ -176,7 +179,7 @@ class Taking {
   #failure: LogError | undefined;
 
   constructor(
-    { broker, env }: TakeDependencies,
+    { broker, env, latencies }: TakeDependencies,
     names: QueueNames,
     { worker, workerName, held, settle, max, partial, mayResend, sequence }: TakeFields,
     partitions: readonly number[],
@@ -188,6 +191,7 @@ class Taking {
     this.#worker = { worker, workerName, mayResend, sequence };
     this.#partitions = partitions;
     this.#partitionMs = partitionMs;
+    this.#latencies = latencies;
     this.#isPartial = partial && partitions.length > 1;
     this.#unsettled = [...settle];
     const settled = new Set(settle.map(keyOf));
@@ -217,17 +221,23 @@ class Taking {
       }
     };
     const confirmed = Promise.all([...named].filter((partition) => !this.#unavailable.has(partition)).map(confirm));
-    await (this.#isPartial ? this.#waitAtMost(this.#partitionMs, confirmed) : confirmed);
+    await (this.#isPartial ? this.#waitAtMost(this.#limitOf([...named]), confirmed) : confirmed);
   }
 
   async take(): Promise<void> {
     if (this.#unavailable.size > 0 && this.#taken.size < this.#max) await this.#probe(this.#partitions);
+    const { clock } = this.#env;
+    let spentMs = 0;
     for (const [at, partition] of this.#partitions.entries()) {
       const room = this.#max - this.#taken.size;
       if (room <= 0 || this.#bytesLeft <= 0) return;
       if (!this.#isAwaited(partition)) continue;
+      const startMs = clock.monotonicMs();
       await this.#tryToAsk(partition, room);
       if (this.#silent.has(partition)) await this.#probe(this.#partitions.slice(at + 1));
+      else spentMs += clock.monotonicMs() - startMs;
+      // Asking many slow partitions in turn would outlast the leases. The next request starts at another one.
+      if (this.#worker.mayResend && this.#held.size > 0 && spentMs > this.#partitionMs) return;
     }
   }
 
@@ -321,7 +331,13 @@ class Taking {
       if (!LogError.is(error)) throw error;
       this.#failure = error;
     });
-    if ((await this.#waitAtMost(waitMs + this.#partitionMs, asked)) === 'late') this.#silent.add(partition);
+    if ((await this.#waitAtMost(waitMs + this.#limitOf([partition]), asked)) === 'late') this.#silent.add(partition);
+  }
+
+  /** Time limit of concurrent calls to these partitions, beyond their long polls. */
+  #limitOf(partitions: readonly number[]): number {
+    const latencies = partitions.map((partition) => this.#latencies.longestMs(this.#names.topicId, partition));
+    return Math.min(PARTITION_MS, Math.max(this.#partitionMs, 2 * Math.max(...latencies)));
   }
 
   async #waitAtMost<T>(limitMs: number, call: Promise<T>): Promise<T | 'late'> {
@@ -342,6 +358,7 @@ class Taking {
       .map(({ offset, grant, progress, result }) => ({ offset, grant, progress, result }));
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const { topicId, queue } = this.#names;
+    const startMs = this.#env.clock.monotonicMs();
     const { taken, notHeld, holdMs, batches, timelines, hasHistory } = await this.#broker.take({
       topic: { id: topicId },
       partition,
@@ -355,6 +372,9 @@ class Taking {
       recordsMax: max,
       bytesMax: Math.max(1, this.#bytesLeft),
     });
+    const nowMs = this.#env.clock.monotonicMs();
+    // A response that came too late for this request still extends the limit of the next.
+    if (waitMs === 0) this.#latencies.record(topicId, partition, nowMs - startMs, nowMs);
     this.#silent.delete(partition);
     if (hasHistory === true) this.#hasHistory = true;
     this.#holdMs = Math.min(holdMs, this.#holdMs ?? holdMs);

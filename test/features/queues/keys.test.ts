@@ -5,6 +5,7 @@ import { ReadScheduler } from '../../../src/api/index.ts';
 import { RangeReader } from '../../../src/features/queues/leader/range-reader.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { takeJobs } from '../../../src/server/http/take.ts';
+import { TakeLatencies } from '../../../src/server/http/take-latencies.ts';
 import { withoutCatalogReports } from '../../broker/support/catalog-reports.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
@@ -373,7 +374,13 @@ test('a removed job that its worker never received frees its key after two lease
 
 function httpWorker(cluster: SimCluster): (fields: object) => Promise<unknown> {
   const env = simEnv(cluster.time, 1, []);
-  const dependencies = { broker: cluster.broker('n1'), env, turns: new ReadScheduler(env), onRead: () => undefined };
+  const dependencies = {
+    broker: cluster.broker('n1'),
+    env,
+    turns: new ReadScheduler(env),
+    onRead: () => undefined,
+    latencies: new TakeLatencies(),
+  };
   return async (fields: object): Promise<unknown> => {
     const body = Buffer.from(JSON.stringify({ worker: A, ...fields }));
     const names = { topic: 'mails', queue: 'send' };
