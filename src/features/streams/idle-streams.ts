@@ -79,6 +79,7 @@ function newScan(last: Scan | undefined, tail: number, nowMs: number): Scan {
 export class IdleStreams {
   readonly #env: Env;
   readonly #host: Host;
+  readonly #lag: Context['lag'];
   readonly #levels: Context['levels'];
   readonly #streams: Deletions;
   readonly #holders: StreamHolder[] = [];
@@ -90,10 +91,11 @@ export class IdleStreams {
   #pollMs = 0;
   #isBusy = false;
 
-  constructor({ env, host, levels, options, removalClock }: Context, streams: Deletions) {
+  constructor({ env, host, lag, levels, options, removalClock }: Context, streams: Deletions) {
     this.#durable = options.durableStreamsTopic;
     this.#env = { ...env, clock: removalClock };
     this.#host = host;
+    this.#lag = lag;
     this.#levels = levels;
     this.#streams = streams;
   }
@@ -172,12 +174,18 @@ export class IdleStreams {
 
   async #deleteIdle(partition: Partition): Promise<void> {
     const topic = this.#host.catalog.topicOfGroup(partition.groupId);
-    const idleMs = topic?.retention.streamIdleMs;
-    if (topic === undefined || idleMs === undefined || isReadOnly(topic)) return;
-    if (!partition.isReadyLeader || isRetentionHeld(topic, this.#env.clock.nowMs())) return;
+    const idleMs = this.#idleMsOf(partition);
+    if (topic === undefined || idleMs === undefined) return;
     const holders = this.#holders.filter((each) => each.areIn(topic.name));
     if (holders.length > 0) await this.#deleteUnheld(topic.name, partition, idleMs, holders);
-    else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition.reads, idleMs)));
+    else while (partition.isReadyLeader && (await this.#deleteSome(topic.name, partition, idleMs)));
+  }
+
+  /** The limit by which this node may delete idle streams now, if any. A pass ends when it changes. */
+  #idleMsOf(partition: Partition): number | undefined {
+    const topic = this.#host.catalog.topicOfGroup(partition.groupId);
+    if (topic === undefined || !partition.isReadyLeader || isReadOnly(topic)) return undefined;
+    return isRetentionHeld(topic, this.#env.clock.nowMs()) ? undefined : topic.retention.streamIdleMs;
   }
 
   /** Pages through all idle streams, because the holders may need any number of them. */
@@ -191,12 +199,13 @@ export class IdleStreams {
     const found = await partition.reads.offsetOfTime(clock.nowMs() - idleMs);
     let before = found.kind === 'offset' ? found.offset : undefined;
     let kept = 0;
-    while (before !== undefined && partition.isReadyLeader) {
+    while (before !== undefined && this.#idleMsOf(partition) === idleMs) {
       const page = await partition.reads.newestStreams(before, CONCURRENCY, { skipsUnreadable: true });
       const each = (page?.listed ?? []).map(async ({ stream, version, last }) => {
         const needs = await Promise.all(holders.map((holder) => holder.isNeeded({ topic, stream, partition, last })));
+        if (!this.#lag.isCurrent) await this.#lag.wait();
         if (needs.includes(true)) kept += 1;
-        else await this.#streams.deleteIdle(topic, stream, version);
+        else if (this.#idleMsOf(partition) === idleMs) await this.#streams.deleteIdle(topic, stream, version);
       });
       await Promise.all(each);
       before = page?.next;
@@ -206,10 +215,13 @@ export class IdleStreams {
   }
 
   /** @returns whether there may be more. If none of them could be deleted, the next round tries again. */
-  async #deleteSome(topic: string, reads: Partition['reads'], idleMs: number): Promise<boolean> {
+  async #deleteSome(topic: string, partition: Partition, idleMs: number): Promise<boolean> {
+    const { reads } = partition;
     const found = await reads.offsetOfTime(this.#env.clock.nowMs() - idleMs);
     if (found.kind !== 'offset') return false;
     const idle = await reads.idleStreams(found.offset, CONCURRENCY);
+    if (!this.#lag.isCurrent) await this.#lag.wait();
+    if (this.#idleMsOf(partition) !== idleMs) return false;
     const deleted = await Promise.all(
       idle.map(([name, version]) => this.#streams.deleteIdle(topic, TEXT.decode(name), version)),
     );
