@@ -203,12 +203,13 @@ export class PartitionCopy {
     const isOvertaken = from > this.#next!;
     // A trim that overtakes the copy, and the records that it relies on, may be newer than the polled tail.
     const wanted = isOvertaken ? read.tail : tail;
-    const limit = Math.min(wanted, await this.#markerLimit(read), this.#deletionLimit(read, deletionsTo));
+    const reserved = read.batches.map(({ bytes }) => bytes).filter(mayHaveReservedHeaders);
+    const limit = Math.min(wanted, await this.#markerLimit(reserved), this.#deletionLimit(read, deletionsTo));
     if (isOvertaken) await this.#skipTrimmed(from, read.tail);
     const batches = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < limit);
     const end = batches.length > 0 ? endOf(batches.at(-1)!) : Math.min(read.nextOffset, limit);
     if (end <= from) return 'behind';
-    await this.#markedJobs.admit(batches);
+    await this.#markedJobs.admit(reserved.filter((bytes) => endOf(bytes) <= end));
     const records = batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0);
     if (hasGaps(batches, from, end)) {
       this.#noteGap(read.tail);
@@ -241,9 +242,9 @@ export class PartitionCopy {
    * delayed jobs for plain records. The poll cannot tell: a node whose catalog lacks the streams still reports the
    * leader's tail.
    */
-  async #markerLimit({ batches }: BatchReadResult): Promise<number> {
+  async #markerLimit(batches: readonly Uint8Array[]): Promise<number> {
     const { source, topic, partition, hasStreams } = this.#parts;
-    if (hasStreams || !batches.some(({ bytes }) => mayHaveMarkers(bytes) || hasMarkedJob(bytes)))
+    if (hasStreams || !batches.some((bytes) => mayHaveMarkers(bytes) || hasMarkedJob(bytes)))
       return Number.POSITIVE_INFINITY;
     const { id, streams, partitions } = await new Lookups(source).run('describeTopic', { topic });
     this.#parts.expectSource(id);
@@ -299,6 +300,11 @@ export class PartitionCopy {
     this.#checkAt = undefined;
     await state.setUnchecked(topic, partition, false);
   }
+}
+
+/** The headers of markers and jobs share this prefix, so an ordinary batch is scanned only once. */
+function mayHaveReservedHeaders(batch: Uint8Array): boolean {
+  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes('logdrive');
 }
 
 function endOf(batch: Uint8Array): number {
