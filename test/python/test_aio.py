@@ -9,7 +9,7 @@ import threading
 import pytest
 
 import logdrive
-from logdrive import aio
+from logdrive import _transport, aio
 from logdrive._partitioning import partition_of_key
 from support.calls import create_queue, create_topic, dead_reasons, fails_with, is_settled, values
 from support.cluster import free_ports
@@ -85,8 +85,10 @@ async def test_records_streams_and_delayed_records_work(node):
 
 
 @on_loop
-async def test_the_outcome_says_whether_a_request_was_sent(client, proxy):
-    async with connect(f"127.0.0.1:{free_ports(1)[0]}", request_timeout_ms=200) as unreachable:
+async def test_the_outcome_says_whether_a_request_was_sent(client, proxy, monkeypatch):
+    # This pause rules out retries. With a short time limit instead, a stall could make the outcome unknown.
+    monkeypatch.setattr(_transport, "_FIRST_PAUSE", 4 * DEADLINE)
+    async with connect(f"127.0.0.1:{free_ports(1)[0]}") as unreachable:
         with pytest.raises(logdrive.LogError) as raised:
             await unreachable.append("orders", 1, partition=0)
         assert raised.value.outcome == "none"

@@ -297,7 +297,7 @@ def test_a_cached_layout_is_not_loaded_again(client, monkeypatch):
     topic = create_topic(client, partitions=2)
     batch = [NewRecord(1, key="21"), NewRecord(2, key="abc")]
     client.append_batch(topic, batch)
-    monkeypatch.delattr(_topics.Topics, "_load_layout")
+    monkeypatch.delattr(_topics.Topics, "load_layout")
     assert [(ack.partition, ack.offset) for ack in client.append_batch(topic, batch)] == [(0, 1), (1, 1)]
 
 
