@@ -30,6 +30,15 @@ async function isolate(cluster: SimCluster, node: string): Promise<void> {
   await cluster.time.advance(3_000);
 }
 
+/** Delays the take calls of one partition, or of all. */
+function delayTakes({ broker, env }: TakeDependencies, delayMs: number, partition?: number): void {
+  const takeAtOnce = broker.take.bind(broker);
+  vi.spyOn(broker, 'take').mockImplementation(async (request) => {
+    if (partition === undefined || request.partition === partition) await sleep(env.timers, delayMs);
+    return await takeAtOnce(request);
+  });
+}
+
 /** A queue whose partitions have one replica each, and an HTTP worker at n1. */
 async function unreplicatedQueue(count: number, holdMs = 600_000) {
   const cluster = await started(THREE);
@@ -109,15 +118,11 @@ test('leaderless partitions cost no short lease of another partition', { tags: '
 
 test.each([1, 9])('%i slow partitions of 9 renew and settle a short lease', { tags: 'slow' }, async (slowCount) => {
   const { cluster, dependencies, take, appendTo } = await unreplicatedQueue(9, 1_000);
-  const { broker, env } = dependencies;
+  const { env } = dependencies;
   await appendTo('n3', 'slow');
   const [{ partition, offset, grant }] = (await take({})).jobs;
   const jobs = [{ partition, offset, grant }];
-  const takeAtOnce = broker.take.bind(broker);
-  vi.spyOn(broker, 'take').mockImplementation(async (request) => {
-    if (slowCount === 9 || request.partition === partition) await sleep(env.timers, 150);
-    return await takeAtOnce(request);
-  });
+  delayTakes(dependencies, 150, slowCount === 9 ? undefined : partition);
   const options = { waitMs: 0, partial: true, resend: true };
   await expect(take({ ...options, held: jobs, max: 0 })).rejects.toMatchObject({ code: 'NO_LEADER' });
   await cluster.time.advance(100);
@@ -132,6 +137,54 @@ test.each([1, 9])('%i slow partitions of 9 renew and settle a short lease', { ta
   expect(durations.filter((durationMs) => durationMs > 350).length).toBeLessThanOrEqual(1);
   expect(Math.max(...durations)).toBeLessThan(600);
   expect(await take({ ...options, settle: jobs })).toMatchObject(confirmed);
+});
+
+test('an idle take of many slow partitions leaves time to renew its job', { tags: 'slow' }, async () => {
+  const { dependencies, take, appendTo, startAppend } = await unreplicatedQueue(18, 1_000);
+  const { clock, timers } = dependencies.env;
+  await take({ waitMs: 0 });
+  delayTakes(dependencies, 60);
+  const expectJobs = async (expected: readonly object[]) => {
+    const startMs = clock.monotonicMs();
+    const { jobs } = await take({ max: 10, partial: true, resend: true });
+    expect(clock.monotonicMs() - startMs).toBeLessThan(550);
+    expect(jobs).toMatchObject(expected);
+    for (const { partition, offset, grant } of jobs) {
+      expect(await take({ settle: [{ partition, offset, grant }], max: 0, waitMs: 0 })).toMatchObject({ notHeld: [] });
+    }
+  };
+  await expectJobs([]);
+  for (const node of THREE) {
+    await appendTo(node, 'waiting');
+    await expectJobs([{ value: 'waiting' }]);
+    timers.after(300, () => void startAppend(node, 'late'));
+    await expectJobs([{ value: 'late' }]);
+  }
+  // Without a long poll, only a whole scan finds the job.
+  await appendTo('n3', 'scanned');
+  expect(await take({ waitMs: 0, resend: true })).toMatchObject({ jobs: [{ value: 'scanned' }] });
+});
+
+test.each([
+  [1_500, 30_000],
+  [3_500, 600_000],
+])('a partition that takes %i ms serves a lease of %i ms', { tags: 'slow' }, async (delayMs, holdMs) => {
+  const { cluster, dependencies, take, appendTo } = await unreplicatedQueue(3, holdMs);
+  const { clock } = dependencies.env;
+  await appendTo('n3', 'first');
+  const [{ partition, offset, grant }] = (await take({})).jobs;
+  const jobs = [{ partition, offset, grant }];
+  const options = { waitMs: 0, partial: true, resend: true };
+  delayTakes(dependencies, delayMs, partition);
+  expect(await take({ ...options, held: jobs })).toMatchObject({ unavailable: [partition] });
+  await cluster.time.advance(delayMs);
+  for (const fields of [{ held: jobs }, { settle: jobs }]) {
+    const startMs = clock.monotonicMs();
+    expect(await take({ ...options, ...fields })).toMatchObject({ notHeld: [], unavailable: [] });
+    expect(clock.monotonicMs() - startMs).toBeLessThan(5_000);
+  }
+  await appendTo('n3', 'second');
+  expect(await take(options)).toMatchObject({ jobs: [{ value: 'second' }] });
 });
 
 test('a cut-off node serves the records that it has, but fails a long poll at its tail', async () => {

@@ -40,10 +40,12 @@ import { idOf } from './values.ts';
 
 /** Maximum number of partitions in one request. */
 const PARTITIONS_MAX = 64;
-/** A partition that takes longer has no leader at the moment. The others do not wait for it. */
+/** A partition that takes longer counts as leaderless, unless it is known to be slow. The others do not wait for it. */
 const PARTITION_MS = 1_000;
 /** With a short lease, a fast partition gets only this fraction of it, so that the other leases stay renewed. */
 const PARTITION_LEASE_FRACTION = 1 / 10;
+/** With a long lease, slow partitions share that fraction, up to this time. Workers would give up a longer request. */
+const SLOW_PARTITIONS_MS_MAX = 4_000;
 /** The fraction of a lease that a request may wait. A worker that waits longer could lose its jobs. */
 const LEASE_FRACTION = 1 / 3;
 /** The errors of one request share this many bytes, so that it can be forwarded to a leader. */
@@ -120,11 +122,8 @@ export async function takeJobs(
   // Each request starts at a random partition, so that all are served while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
   const names = { clusterId, topicId, queue };
-  // The jobs of a late response must be sent again, which only `resend` always allows.
-  const mayHurry = fields.mayResend && all.length > 1;
   const holdMs = queues?.find(({ name }) => name === queue)?.holdMs ?? Number.POSITIVE_INFINITY;
-  const partitionMs = mayHurry ? Math.min(PARTITION_MS, holdMs * PARTITION_LEASE_FRACTION) : PARTITION_MS;
-  const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)], partitionMs);
+  const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)], holdMs);
   await taking.settle();
   await taking.take();
   // After an abort the worker may be gone, and jobs taken for it would be stuck until their lease expires.
@@ -150,7 +149,12 @@ class Taking {
   readonly #partitions: readonly number[];
   /** Time limit of one call to a partition that is not known to be slow. */
   readonly #partitionMs: number;
+  /** Until this time, a slow partition may take longer than `PARTITION_MS`. */
+  readonly #slowDeadlineMs: number;
   readonly #latencies: TakeLatencies;
+  readonly #mayWait: boolean;
+  /** Time spent on asking partitions in turn. It is counted, and so limited, only with `resend`. */
+  #scanMs = 0;
   readonly #max: number;
   readonly #isPartial: boolean;
   /**
@@ -181,16 +185,20 @@ class Taking {
   constructor(
     { broker, env, latencies }: TakeDependencies,
     names: QueueNames,
-    { worker, workerName, held, settle, max, partial, mayResend, sequence }: TakeFields,
+    { worker, workerName, held, settle, max, waitMs, partial, mayResend, sequence }: TakeFields,
     partitions: readonly number[],
-    partitionMs: number,
+    holdMs: number,
   ) {
     this.#broker = broker;
     this.#env = env;
     this.#names = names;
     this.#worker = { worker, workerName, mayResend, sequence };
     this.#partitions = partitions;
-    this.#partitionMs = partitionMs;
+    const shareMs = holdMs * PARTITION_LEASE_FRACTION;
+    // The jobs of a late response must be sent again, which only `resend` always allows.
+    this.#partitionMs = mayResend && partitions.length > 1 ? Math.min(PARTITION_MS, shareMs) : PARTITION_MS;
+    this.#slowDeadlineMs = env.clock.monotonicMs() + Math.min(shareMs, SLOW_PARTITIONS_MS_MAX);
+    this.#mayWait = waitMs > 0;
     this.#latencies = latencies;
     this.#isPartial = partial && partitions.length > 1;
     this.#unsettled = [...settle];
@@ -227,17 +235,16 @@ class Taking {
   async take(): Promise<void> {
     if (this.#unavailable.size > 0 && this.#taken.size < this.#max) await this.#probe(this.#partitions);
     const { clock } = this.#env;
-    let spentMs = 0;
     for (const [at, partition] of this.#partitions.entries()) {
       const room = this.#max - this.#taken.size;
       if (room <= 0 || this.#bytesLeft <= 0) return;
+      // A scan of many slow partitions would outlast the leases. The long poll or a later request reaches the rest.
+      if (this.#scanMs > this.#partitionMs && (this.#mayWait || this.#held.size > 0)) return;
       if (!this.#isAwaited(partition)) continue;
       const startMs = clock.monotonicMs();
       await this.#tryToAsk(partition, room);
       if (this.#silent.has(partition)) await this.#probe(this.#partitions.slice(at + 1));
-      else spentMs += clock.monotonicMs() - startMs;
-      // Asking many slow partitions in turn would outlast the leases. The next request starts at another one.
-      if (this.#worker.mayResend && this.#held.size > 0 && spentMs > this.#partitionMs) return;
+      else if (this.#worker.mayResend) this.#scanMs += clock.monotonicMs() - startMs;
     }
   }
 
@@ -256,7 +263,7 @@ class Taking {
       waiting.clear();
     };
     signal.addEventListener('abort', end);
-    const longestMs = Math.min(waitMs, (this.#holdMs ?? 0) * LEASE_FRACTION);
+    const longestMs = Math.min(waitMs, Math.max(0, Math.floor((this.#holdMs ?? 0) * LEASE_FRACTION - this.#scanMs)));
     const polls = this.#partitions.map(async (partition) => {
       await this.#tryToAsk(partition, 1, longestMs);
       waiting.delete(partition);
@@ -337,7 +344,8 @@ class Taking {
   /** Time limit of concurrent calls to these partitions, beyond their long polls. */
   #limitOf(partitions: readonly number[]): number {
     const latencies = partitions.map((partition) => this.#latencies.longestMs(this.#names.topicId, partition));
-    return Math.min(PARTITION_MS, Math.max(this.#partitionMs, 2 * Math.max(...latencies)));
+    const longestMs = Math.max(PARTITION_MS, this.#slowDeadlineMs - this.#env.clock.monotonicMs());
+    return Math.min(longestMs, Math.max(this.#partitionMs, 2 * Math.max(...latencies)));
   }
 
   async #waitAtMost<T>(limitMs: number, call: Promise<T>): Promise<T | 'late'> {
