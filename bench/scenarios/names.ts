@@ -1,5 +1,6 @@
 /** Named jobs: the rate of enqueue(), and the latency of a lookup by name beside a large backlog. */
 import assert from 'node:assert/strict';
+import { JOB_HEADER } from '../../src/protocol/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { connectTo } from '../load.ts';
 import { figureOf } from '../result.ts';
@@ -9,6 +10,9 @@ import { percentile } from '../statistics.ts';
 const NODES = 3;
 const TOPIC = 'names';
 const CALLERS = 64;
+/** The rest of the backlog is appended in batches, as the same records, because single calls would take minutes. */
+const ENQUEUED_MAX = 20_000;
+const BATCH_RECORDS = 2_000;
 const TARGET_MS = 10;
 
 export const names: Scenario = defineScenario({
@@ -25,14 +29,20 @@ export const names: Scenario = defineScenario({
     await client.admin.createTopic({ name: TOPIC, streams: true });
     await client.admin.ensureQueue({ topic: TOPIC, name: 'work' });
     const [topic, value] = [client.topic(TOPIC), new Uint8Array(100)];
+    const enqueued = Math.min(jobs, ENQUEUED_MAX);
+    const headers = [{ key: JOB_HEADER, value: Buffer.from('named') }];
+    let next = 0;
+    while (next < jobs - enqueued) {
+      const length = Math.min(BATCH_RECORDS, jobs - enqueued - next);
+      await topic.appendBatch(Array.from({ length }, () => ({ key: `job-${next++}`, value, headers })));
+    }
     const before = await cluster.look();
     const begunMs = performance.now();
-    let next = 0;
     const enqueueAll = async (): Promise<void> => {
       while (next < jobs) await topic.enqueue({ name: `job-${next++}`, value });
     };
     await Promise.all(Array.from({ length: CALLERS }, enqueueAll));
-    const perSecond = (jobs * 1_000) / (performance.now() - begunMs);
+    const perSecond = (enqueued * 1_000) / (performance.now() - begunMs);
     context.log(`enqueued ${Math.round(perSecond)} jobs/s`);
     const rounds: Float64Array[] = [];
     for (let repeat = 0; repeat <= repeats; repeat++) {
