@@ -23,7 +23,7 @@ const REASONS: readonly Demotion['reason'][] = ['switch', 'failback', 'restore']
 export async function setDemotion(parts: PromotionParts, fields: FieldsOf<'setDemotion'>): Promise<void> {
   const { topic, topicId, epoch } = fields;
   const demotion = demotionOf(fields);
-  const command = { kind: 'set-demotion', topicId, epoch, demotion } as const;
+  const command = { kind: 'set-demotion', topicId, epoch, demotion, atMs: parts.timestamp() } as const;
   const outcome = parts.topic().id === topicId ? await parts.change(command) : 'not-found';
   const options = { details: { topic } };
   if (outcome === 'not-found') throw new LogError('TOPIC_NOT_FOUND', `Topic "${topic}" was deleted.`, options);

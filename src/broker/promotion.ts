@@ -21,6 +21,8 @@ import { failAsUnknown } from './leader-requests.ts';
 
 export interface PromotionParts {
   readonly random: Random;
+  /** The current time, or undefined if the feature level is too low to store it in a command. */
+  timestamp(): number | undefined;
   /** The topic in this node's catalog. @throws LogError TOPIC_NOT_FOUND */
   topic(): CatalogTopic;
   /** Resolves once this node has applied the command. */
@@ -46,7 +48,7 @@ export async function promote(parts: PromotionParts, fields: FieldsOf<'promoteTo
     if (fenceOnly === true) return;
     const number = NUMBER_MIN + parts.random.bytes(NUMBER_BYTES).reduce((sum, byte) => sum * 256 + byte, 0);
     const command = { kind: 'start-timeline', topicId, number, firstOffsets, forgetSource } as const;
-    outcome = await parts.change(command).catch(failAsUnknown);
+    outcome = await parts.change({ ...command, atMs: parts.timestamp() }).catch(failAsUnknown);
   }
   if (outcome === 'done' || outcome === 'exists') return;
   const options = { details: { topic } };

@@ -15,6 +15,7 @@ import {
   type CatalogOutcome,
   type CatalogPartition,
   type CatalogTopic,
+  DEMOTION_LEVEL,
   isInternalName,
   levelNeededBy,
   RETENTION_HOLD_LEVEL,
@@ -309,7 +310,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     };
     const topic = (): CatalogTopic => routes.topic({ name });
     const change = (command: CatalogCommand): Promise<CatalogOutcome> => this.change(command, deadlineMs);
-    return { random: env.random, topic, change, finalTail };
+    const timestamp = (): number | undefined => (host.catalog.level >= DEMOTION_LEVEL ? env.clock.nowMs() : undefined);
+    return { random: env.random, timestamp, topic, change, finalTail };
   }
 
   /** Resolves when the change is committed. The new replicas are created and catch up afterward. */

@@ -91,7 +91,7 @@ export interface StreamEnds {
   /** The headers of the first record; undefined if it is no longer stored. */
   readonly first?: HeaderTexts | undefined;
   readonly last: HeaderTexts;
-  /** When its last record was appended, in ms since the epoch. */
+  /** When its last record was appended or its TTL started over, in ms since the epoch. */
   readonly writtenAtMs: number;
 }
 

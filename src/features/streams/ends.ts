@@ -1,4 +1,5 @@
 /** When Durable Streams expire. */
+import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import { GONE_HEADER, type HeaderTexts, MARKER_HEADER, type StreamEnds } from '../../protocol/index.ts';
 
 /** The marker that hides a Durable Stream from all but its forks. A closed stream accepts no second `close`. */
@@ -18,6 +19,19 @@ export function endMsOf({ first = {}, last, writtenAtMs }: Omit<StreamEnds, 'par
   const endMs = ttl === undefined ? Date.parse(expiresAt ?? '') : writtenAtMs + Number(ttl) * 1_000;
   // NaN means that the stream has no expiry, or an invalid one.
   return Number.isNaN(endMs) ? Number.POSITIVE_INFINITY : endMs;
+}
+
+/**
+ * Nothing can renew a TTL while its topic refuses writes. So a demotion suspends it, and it starts over when the topic
+ * is reinstated or promoted. A copy gets its renewals from its source.
+ */
+export function withRenewal<Ends extends Pick<StreamEnds, 'writtenAtMs'>>(
+  ends: Ends,
+  topic: CatalogTopic,
+  nowMs: number,
+): Ends {
+  const isSuspended = topic.demotion !== undefined && mirrorOf(topic) === undefined;
+  return { ...ends, writtenAtMs: Math.max(ends.writtenAtMs, isSuspended ? nowMs : (topic.writableAtMs ?? 0)) };
 }
 
 export function isOver(ends: Omit<StreamEnds, 'partition'>, nowMs: number): boolean {

@@ -6,11 +6,11 @@
 import type { Env } from '../../base/env.ts';
 import type { Context } from '../../broker/feature.ts';
 import { notIndexed } from '../../broker/produce.ts';
-import { isReadOnly, isRetentionHeld } from '../../machines/index.ts';
+import { type CatalogTopic, isReadOnly, isRetentionHeld } from '../../machines/index.ts';
 import type { Host } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { LogError, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';
-import { endMsOf, isOver } from './ends.ts';
+import { endMsOf, isOver, withRenewal } from './ends.ts';
 import { endsOf } from './leader.ts';
 
 export interface IdleStream {
@@ -125,7 +125,7 @@ export class IdleStreams {
       try {
         if (topic.name === this.#durable) {
           let pauseMs = 0;
-          while (pauseMs === 0 && partition.isReadyLeader) pauseMs = await this.#deleteExpired(topic.name, partition);
+          while (pauseMs === 0 && partition.isReadyLeader) pauseMs = await this.#deleteExpired(topic, partition);
           this.#dueMs.set(partition, this.#env.clock.monotonicMs() + pauseMs);
         }
         if (topic.retention.streamIdleMs === undefined) continue;
@@ -145,17 +145,17 @@ export class IdleStreams {
    * Deletes the expired streams of the next page. One that cannot be read or deleted does not block the others.
    * @returns the pause before the next page, in ms.
    */
-  async #deleteExpired(topic: string, partition: Partition): Promise<number> {
+  async #deleteExpired(topic: CatalogTopic, partition: Partition): Promise<number> {
     const { clock } = this.#env;
     const [nowMs, beganMs] = [clock.nowMs(), clock.monotonicMs()];
     const { tail } = partition.reads;
     const last = this.#scans.get(partition);
     const scan = last?.before === undefined ? newScan(last, tail, nowMs) : last;
-    const { expired, endMs, failure, next } = await findExpired(partition, scan.before ?? tail, nowMs);
+    const { expired, endMs, failure, next } = await findExpired(topic, partition, scan.before ?? tail, nowMs);
     const ended: PromiseSettledResult<boolean>[] = [];
     for (let at = 0; at < expired.length; at += CONCURRENCY) {
       const some = expired.slice(at, at + CONCURRENCY);
-      const each = some.map(({ stream, version }) => this.#streams.endExpired(topic, stream, version));
+      const each = some.map(({ stream, version }) => this.#streams.endExpired(topic.name, stream, version));
       ended.push(...(await Promise.allSettled(each)));
     }
     // Some streams stay for their forks.
@@ -240,7 +240,12 @@ interface ExpiredPage {
 }
 
 /** Finds the expired streams in one page of a partition that this node leads. */
-async function findExpired(partition: Partition, before: number, nowMs: number): Promise<ExpiredPage> {
+async function findExpired(
+  topic: CatalogTopic,
+  partition: Partition,
+  before: number,
+  nowMs: number,
+): Promise<ExpiredPage> {
   const { reads } = partition;
   const page = await reads.newestStreams(before, STREAMS_PER_PAGE_MAX, { isAll: true, skipsUnreadable: true });
   if (page === undefined) throw notIndexed();
@@ -252,7 +257,7 @@ async function findExpired(partition: Partition, before: number, nowMs: number):
     const row = reads.streamRow(name);
     if (row === undefined || row.isDeleted || row.last >= reads.tail) continue;
     try {
-      const ends = await endsOf(partition, name, row);
+      const ends = withRenewal(await endsOf(partition, name, row), topic, nowMs);
       if (isOver(ends, nowMs)) expired.push({ stream, version: ends.version });
       else endMs = Math.min(endMs, endMsOf(ends));
     } catch (error) {

@@ -33,7 +33,7 @@ import {
   TRIM_HEADER,
 } from '../../protocol/index.ts';
 import { STREAM_CALLS, type StreamCalls } from './calls.ts';
-import { hidingMarker, isOver } from './ends.ts';
+import { hidingMarker, isOver, withRenewal } from './ends.ts';
 import { IdleStreams, type StreamHolder } from './idle-streams.ts';
 import { serveStreamCalls } from './leader.ts';
 import { listStreams } from './lists.ts';
@@ -102,7 +102,7 @@ export class Streams implements Feature {
   async streamEnds(topic: string, stream: string, findsSequence?: boolean): Promise<StreamEnds | undefined> {
     const { groupId, partition } = this.#partitionOf(topic, stream);
     const { ends } = await this.#ask('stream-ends', { groupId, stream, isEnds: true, findsSequence });
-    return ends && { partition, ...ends };
+    return ends && withRenewal({ partition, ...ends }, this.#topic(topic), this.#context.env.clock.nowMs());
   }
 
   /** Like describeStream(), but a deleted stream is not found. */

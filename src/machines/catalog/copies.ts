@@ -15,6 +15,7 @@ export type CopyCommand =
       readonly topicId: number;
       readonly epoch: number;
       readonly demotion?: Demotion | undefined;
+      readonly atMs?: number | undefined;
     }
   /** Makes a topic a copy that its mirror alone writes, names the next holder of its lock, or promotes it as 0.3.0. */
   | {
@@ -37,6 +38,8 @@ export type CopyCommand =
       readonly number: number;
       readonly firstOffsets: readonly number[];
       readonly forgetSource?: boolean | undefined;
+      /** The time of the promotion. Needs DEMOTION_LEVEL. */
+      readonly atMs?: number | undefined;
     };
 
 /** Returns the mark of the mirror that alone may write to the topic, or undefined if everybody may. */
@@ -59,8 +62,9 @@ export function applyToCopy(
     case 'set-mirror':
       return setMirror(topic, command);
     case 'set-demotion': {
-      const { epoch, demotion } = command;
-      if (epoch > (topic.demotionEpoch ?? 0)) return { ...topic, demotion, demotionEpoch: epoch };
+      const { epoch, demotion, atMs } = command;
+      const writableAtMs = topic.demotion !== undefined && demotion === undefined ? atMs : topic.writableAtMs;
+      if (epoch > (topic.demotionEpoch ?? 0)) return { ...topic, demotion, demotionEpoch: epoch, writableAtMs };
       const isSame = demotion?.reason === topic.demotion?.reason && demotion?.clusterId === topic.demotion?.clusterId;
       return epoch === topic.demotionEpoch && isSame ? 'exists' : 'changed';
     }
@@ -69,10 +73,10 @@ export function applyToCopy(
       return { ...topic, timelines: historyOf(topic, clusterId), isPromoting: true };
     case 'start-timeline': {
       if (topic.isPromoting !== true) return mirrorOf(topic) === undefined ? 'exists' : 'changed';
-      const { number, firstOffsets, forgetSource } = command;
+      const { number, firstOffsets, forgetSource, atMs } = command;
       const timelines = withTimeline(topic.timelines!, { clusterId, number, firstOffsets });
       const mirror = forgetSource === true ? undefined : mirrorInOrder({ ...topic.mirror!, isPromoted: true });
-      return { ...topic, mirror, timelines, isPromoting: undefined, demotion: undefined };
+      return { ...topic, mirror, timelines, isPromoting: undefined, demotion: undefined, writableAtMs: atMs };
     }
     default:
       return command satisfies never;

@@ -154,6 +154,7 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     isPromoting: topic.isPromoting,
     demotion: topic.demotion && { reason: topic.demotion.reason, clusterId: topic.demotion.clusterId },
     demotionEpoch: topic.demotionEpoch,
+    writableAtMs: topic.writableAtMs,
   };
 }
 

@@ -115,6 +115,8 @@ export interface CatalogTopic {
   readonly demotion?: Demotion | undefined;
   /** The epoch of the last `set-demotion`. */
   readonly demotionEpoch?: number | undefined;
+  /** When the topic was last reinstated or promoted, from feature level 11 on. */
+  readonly writableAtMs?: number | undefined;
 }
 
 export interface CatalogQueue extends QueueSettings {
