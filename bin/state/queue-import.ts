@@ -58,6 +58,8 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
   } catch (error) {
     // The cluster is too old for the queue's settings, or has a topic that cannot take the dead letters.
     if (!isRefusal(error, 'UNSUPPORTED', 'INVALID')) throw error;
+    if ((settings.history ?? settings.concurrency) !== undefined)
+      return await importWithoutNewSettings(context, target, queue, error);
     warn(`${topic}: queue ${name} was not restored. ${error.message}`);
     return false;
   }
@@ -68,6 +70,23 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
     warn(`${topic}: queue ${name} continues at its oldest unsettled job, so later jobs run again. ${why}`);
   }
   context.importedIn(topic).queues.push(saved);
+  return true;
+}
+
+/** Keeps the jobs of a queue in a cluster that cannot reach feature level 11. A promotion has no second chance. */
+async function importWithoutNewSettings(
+  context: ImportContext,
+  target: QueueTarget,
+  queue: ExportedQueue,
+  refusal: Error,
+): Promise<boolean> {
+  const { history, concurrency, ...others } = queue.settings;
+  // Handlers may rely on the limit, so the operator decides whether they run without it.
+  const settings: QueueSettings = concurrency === undefined ? others : { ...others, paused: true };
+  if (!(await importQueue(context, target, { ...queue, settings }))) return false;
+  const what = `queue ${settings.name} lacks the settings ${JSON.stringify({ history, concurrency })}`;
+  const advice = concurrency === undefined ? 'Set them again' : 'It is paused: set them again, and resume it';
+  context.warn(`${target.topic}: ${what}. ${advice}. ${refusal.message}`);
   return true;
 }
 
@@ -172,14 +191,16 @@ async function importOutcomes(
     for (let at = 0; at < dropped.length; at += RANGES_AT_ONCE) {
       await admin.run('importJobs', { ...fields, dropped: dropped.slice(at, at + RANGES_AT_ONCE) });
     }
+    for (let at = 0; at < finished.length; at += FINISHED_AT_ONCE) {
+      await admin.run('importJobs', { ...fields, finished: finished.slice(at, at + FINISHED_AT_ONCE) });
+    }
   } catch (error) {
-    const isTooOld = ['unknownBelow', 'dropped'].some((field) => isUnknownField(error, field));
+    const isTooOld = ['unknownBelow', 'dropped', 'finished'].some((field) => isUnknownField(error, field));
     if (!isTooOld && !isRefusal(error, 'UNSUPPORTED')) throw error;
     const what = `dropped jobs of queue ${fields.queue} in partition ${fields.partition} are shown as completed`;
     if (dropped.length > 0) warn(`${fields.topic}: ${what}, because the cluster is below feature level 11.`);
-  }
-  for (let at = 0; at < finished.length; at += FINISHED_AT_ONCE) {
-    await admin.run('importJobs', { ...fields, finished: finished.slice(at, at + FINISHED_AT_ONCE) });
+    if (finished.length > 0)
+      warn(`${fields.topic}: queue ${fields.queue} lacks its latest results, which need feature level 11.`);
   }
 }
 
