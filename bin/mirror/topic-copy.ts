@@ -292,6 +292,7 @@ export class TopicCopy {
     await admin.setMirror(name, copy.mirror!, onlyThisCopy(copy));
     const condition = copyCondition(copy, mark.epoch);
     if (isGrown) {
+      await this.#removeConcurrency(condition);
       const grown = { topic: name, partitions: topic.partitions.length };
       await ifCopy(condition, (fields) => admin.run('setPartitions', { ...grown, ...fields }));
     }
@@ -303,6 +304,21 @@ export class TopicCopy {
       await ifCopy(condition, (fields) => admin.run('enableStreams', { topic: name, ...fields }));
       this.drop();
     } else active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
+  }
+
+  /**
+   * A copy keeps the queues that it had before a failback, and their `concurrency` would keep it from growing. They are
+   * paused instead, because a promotion replaces only the queues that the source has.
+   */
+  async #removeConcurrency(condition: string): Promise<void> {
+    const { target, log } = this.#parts;
+    const { queues } = await new Lookups(target).run('listQueues', { topic: this.name });
+    for (const { name, concurrency } of queues) {
+      if (concurrency === undefined) continue;
+      const changes = { concurrency: null, paused: true };
+      await ifCopy(condition, (fields) => target.admin.setQueue(this.name, name, { ...changes, ...fields }));
+      log(`topic "${this.name}" has grown, so the copy's old queue "${name}" is paused and loses its concurrency`);
+    }
   }
 }
 

@@ -380,3 +380,24 @@ test('compares every record of topics without a common timeline', async () => {
   await mirror.logged('--discard-from differs/0:1-3\n');
   await mirror.logged('--discard-from trimmed/0:0-3\n');
 });
+
+test('follows added partitions although its old queues have a concurrency limit', async () => {
+  await eu.admin.createTopic({ name: 'mails' });
+  const limited = { topic: 'mails', concurrency: 2, deadLetters: false } as const;
+  await eu.admin.ensureQueue({ ...limited, name: 'send' });
+  await failOver('mails');
+  await eu.admin.ensureQueue({ ...limited, name: 'uncopied' });
+  await us.admin.setQueue('mails', 'send', { concurrency: null });
+  await us.admin.setPartitions('mails', 2);
+  await us.append('mails', 'a');
+  {
+    await using mirror = new Mirror(us, eu);
+    await mirror.logged('concurrency');
+    expect(mirror.log).not.toContain('Remove it first');
+    await mirror.round('mails');
+  }
+  await eu.promote();
+  expect((await eu.admin.describeTopic('mails')).partitions).toHaveLength(2);
+  expect(await eu.work('mails', 'send', 1)).toEqual(['a']);
+  expect(await eu.admin.describeQueue('mails', 'uncopied')).toMatchObject({ paused: true });
+});
