@@ -7,6 +7,8 @@ import { groupFiles } from './log-files.ts';
 
 /** Whether `logdrive wal verify` finds no damage in the flushed files of a log. The node may not have read them yet. */
 async function isSoundOnDisk(node: SimNode, groupId: number): Promise<boolean> {
+  // The copy has no unreadable sectors.
+  if (!groupFiles(node, [groupId]).every((path) => node.disk.isReadable(path))) return false;
   const disk = node.disk.flushedCopy();
   for await (const { state } of verifyFiles(disk, DATA_PATH, groupId)) {
     if (state !== 'sound' && state !== 'derived' && state !== 'leftover') return false;
