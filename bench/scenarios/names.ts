@@ -34,7 +34,7 @@ export const names: Scenario = defineScenario({
     let next = 0;
     while (next < jobs - enqueued) {
       const length = Math.min(BATCH_RECORDS, jobs - enqueued - next);
-      await topic.appendBatch(Array.from({ length }, () => ({ key: `job-${next++}`, value, headers })));
+      await topic.appendBatch(Array.from({ length }, () => ({ key: Buffer.from(`job-${next++}`), value, headers })));
     }
     const before = await cluster.look();
     const begunMs = performance.now();
