@@ -12,7 +12,8 @@ const TOPIC = 'names';
 const CALLERS = 64;
 /** The rest of the backlog is appended in batches, as the same records, because single calls would take minutes. */
 const ENQUEUED_MAX = 20_000;
-const BATCH_RECORDS = 2_000;
+/** A lookup decodes the batch of its job, and enqueue() writes batches of one, so this must be small. */
+const BATCH_RECORDS = 100;
 const TARGET_MS = 10;
 
 export const names: Scenario = defineScenario({
@@ -32,9 +33,9 @@ export const names: Scenario = defineScenario({
     const enqueued = Math.min(jobs, ENQUEUED_MAX);
     const headers = [{ key: JOB_HEADER, value: Buffer.from('named') }];
     let next = 0;
+    const nextRecord = () => ({ key: Buffer.from(`job-${next++}`), value, headers });
     while (next < jobs - enqueued) {
-      const length = Math.min(BATCH_RECORDS, jobs - enqueued - next);
-      await topic.appendBatch(Array.from({ length }, () => ({ key: Buffer.from(`job-${next++}`), value, headers })));
+      await topic.appendBatch(Array.from({ length: Math.min(BATCH_RECORDS, jobs - enqueued - next) }, nextRecord));
     }
     const before = await cluster.look();
     const begunMs = performance.now();
