@@ -36,11 +36,15 @@ async function deleteQueues(it: SimClient): Promise<void> {
     await admin.transferLeader(TOPIC, 0, random.pick([...world.cluster.nodes.keys()])).catch(none);
   }
   await untilOver(it);
+  const queues = new Set<string>();
+  // A read may end before the tail, so each poll continues the previous one.
+  let from = { offset: 0 };
   await settle(it, async () => {
-    const page = await sdk.topic(LETTERS, utf8).read({ from: 'earliest' }).catch(none);
+    const page = await sdk.topic(LETTERS, utf8).read({ from }).catch(none);
+    if (page !== undefined) from = { offset: page.nextOffset };
     const headers = page?.records.flatMap((record) => record.headers.filter(({ key }) => key === DEAD_LETTER_HEADER));
-    const queues = headers?.map(({ value }) => (JSON.parse(Buffer.from(value).toString()) as DeadLetter).queue);
-    const missing = owed.find((name) => queues?.includes(name) !== true);
+    for (const { value } of headers ?? []) queues.add((JSON.parse(Buffer.from(value).toString()) as DeadLetter).queue);
+    const missing = owed.find((name) => !queues.has(name));
     return missing && `the job that the deleted queue ${missing} rejected has no letter in ${LETTERS}`;
   });
   world.done['letter of a deleted queue'] = owed.length;
