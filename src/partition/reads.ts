@@ -266,7 +266,9 @@ export class Reads {
       if (next.kind !== 'batches') return next.kind === 'at-tail' ? outcome : next;
       outcome = { ...next, isCompacted: true };
     }
-    return outcome;
+    // A compacted batch may have no record from the offset on, and an empty page must not end below the log start.
+    const isOvertaken = outcome.kind === 'batches' && outcome.isCompacted && outcome.nextOffset < this.earliest;
+    return isOvertaken ? { kind: 'trimmed' } : outcome;
   }
 
   /**

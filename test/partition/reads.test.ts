@@ -26,7 +26,7 @@ interface Bench {
   meanwhile: () => void;
 }
 
-function bench(cached: readonly LogEntry[] = [], { firstOffset = 0, streams = {} } = {}): Bench {
+function bench(cached: readonly LogEntry[] = [], { firstOffset = 0, streams = {}, stored = FIVE } = {}): Bench {
   const cache = new TailCache(new CacheBudget(1_000_000));
   cache.append(cached);
   const state = { logStart: 0, highWatermark: 3, appliedIndex: 4 };
@@ -51,7 +51,7 @@ function bench(cached: readonly LogEntry[] = [], { firstOffset = 0, streams = {}
           made.meanwhile();
           const failure = made.failures.shift();
           if (failure !== undefined) throw failure;
-          return FIVE.slice(FIVE.findIndex(({ header }) => header.baseOffset + header.recordCount > offset));
+          return stored.slice(stored.findIndex(({ header }) => header.baseOffset + header.recordCount > offset));
         },
         offsetOfTime: async () => {
           const failure = made.failures.shift();
@@ -121,6 +121,17 @@ describe('a read', () => {
     const made = bench();
     made.failures.push(new StorageError('TRIMMED', 'gone'));
     expect(await made.reads.read(0, 1)).toEqual({ kind: 'trimmed' });
+  });
+
+  test.each([
+    [2, 'batches'],
+    [3, 'trimmed'],
+  ])('of a compacted batch that ends at 2, during a trim to %i, returns %s', async (logStart, kind) => {
+    const { header, payload } = FIVE[0]!;
+    const compacted = { payloadBytes: payload.length, payloadChecksum: 0 };
+    const made = bench([], { stored: [{ header: { ...header, compacted }, payload }] });
+    made.meanwhile = () => Object.assign(made.state, { logStart });
+    expect(await made.reads.read(1, 1)).toMatchObject({ kind });
   });
 
   test('of a damaged entry is repaired and read again', async () => {
