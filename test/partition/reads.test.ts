@@ -129,7 +129,7 @@ describe('a read', () => {
   ])('of a compacted batch that ends at 2, during a trim to %i, returns %s', async (logStart, kind) => {
     const { header, payload } = FIVE[0]!;
     const compacted = { payloadBytes: payload.length, payloadChecksum: 0 };
-    const made = bench([], { stored: [{ header: { ...header, compacted }, payload }] });
+    const made = bench([], { stored: [{ ...FIVE[0]!, header: { ...header, compacted } }] });
     made.meanwhile = () => Object.assign(made.state, { logStart });
     expect(await made.reads.read(1, 1)).toMatchObject({ kind });
   });
