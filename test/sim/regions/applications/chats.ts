@@ -45,7 +45,11 @@ export class Chats implements Application {
     for (const name of NAMES) {
       // The lineage has checked the records that are absent.
       const own = records.filter(({ key, isAbsent }) => key === name && isAbsent !== true);
-      const current = own.slice(own.findLastIndex(({ mark }) => mark === MARKS.delete) + 1);
+      // A trim frees the name of a closed stream. A copy can have the next stream of that name without the trim.
+      const lastEnd = own.findLastIndex(
+        ({ mark }, at) => mark === MARKS.delete || (mark === MARKS.close && at < own.length - 1),
+      );
+      const current = own.slice(lastEnd + 1);
       const expected = current.filter(({ mark }) => mark === MARKS.none).map(({ value }) => value);
       const read = await listOf(sdk.topic(TOPIC, utf8).stream(name).read({ follow: false }));
       const found = read.map(({ value }) => value);
