@@ -111,7 +111,7 @@ class Drain {
   readonly #considered = new Set<number>();
   /** The topics whose demotion was requested, as it leaves them, by id. */
   readonly #demoted = new Map<number, TopicInfo>();
-  /** Those of them that were writable until then. */
+  /** The demoted topics that were writable before. */
   readonly #undoable: TopicInfo[] = [];
   /** A hash of the delayed records that the last round has copied, by topic id. */
   #delays: ReadonlyMap<number, string> = new Map();

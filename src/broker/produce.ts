@@ -77,7 +77,7 @@ const TOPIC_CHECK_MS = 100;
 
 export class Produce {
   readonly #parts: ProduceParts;
-  /** For each replica, the catalog index that this node knew of at the first append of its latest term as leader. */
+  /** The catalog index that this node knew of at the first append of its latest term as leader, by replica. */
   readonly #floors = new WeakMap<Partition, { readonly term: number; readonly index: number }>();
 
   constructor(parts: ProduceParts) {

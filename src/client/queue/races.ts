@@ -134,7 +134,7 @@ export class WaitGroup {
   }
 }
 
-/** With a single wait among its members, only the stack tells a race from an all(). */
+/** Only the stack tells a race from an all() if it has a single wait among its members. */
 function callingCombinator(): string | undefined {
   return COMBINATOR_FRAME.exec(stackTrace(FRAMES))?.[1];
 }

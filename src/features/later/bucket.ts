@@ -46,9 +46,9 @@ export class Bucket {
   readonly #name: Uint8Array;
   #rows: BucketRows;
   #windows: ReadonlyMap<number, Window> = new Map();
-  /** For each target, the position up to which all batches are known to be delivered or canceled. */
+  /** The position up to which all batches are known to be delivered or canceled, by target. */
   readonly #settled = new Map<number, Due>();
-  /** For each target, the position that was last asked for. Its next window begins there. */
+  /** The last requested position of each target. Its next window begins there. */
   readonly #cursors = new Map<number, Due>();
   readonly #canceled = new Set<number>();
   /** The batches that were delivered out of order. */

@@ -42,9 +42,9 @@ import { idOf } from './values.ts';
 const PARTITIONS_MAX = 64;
 /** A partition that takes longer counts as leaderless, unless it is known to be slow. The others do not wait for it. */
 const PARTITION_MS = 1_000;
-/** With a short lease, a fast partition gets only this fraction of it, so that the other leases stay renewed. */
+/** The fraction of a short lease that a fast partition may take, so that the other leases stay renewed. */
 const PARTITION_LEASE_FRACTION = 1 / 10;
-/** With a long lease, slow partitions share that fraction, up to this time. Workers would give up a longer request. */
+/** The most time that slow partitions may share under a long lease. Workers would give up a longer request. */
 const SLOW_PARTITIONS_MS_MAX = 4_000;
 /** The fraction of a lease that a request may wait. A worker that waits longer could lose its jobs. */
 const LEASE_FRACTION = 1 / 3;
@@ -149,7 +149,7 @@ class Taking {
   readonly #partitions: readonly number[];
   /** Time limit of one call to a partition that is not known to be slow. */
   readonly #partitionMs: number;
-  /** Until this time, a slow partition may take longer than `PARTITION_MS`. */
+  /** The time until which a slow partition may take longer than `PARTITION_MS`. */
   readonly #slowDeadlineMs: number;
   readonly #latencies: TakeLatencies;
   readonly #mayWait: boolean;

@@ -101,7 +101,7 @@ export interface DeliveryState {
 
 /** What the jobs of an ordered queue wait for, in an added partition or behind a cut. */
 export interface Barrier {
-  /** For each partition that it covers, the offset below which its jobs go first. */
+  /** The offset in each covered partition below which jobs go first. */
   readonly tails: readonly number[];
   /** Whether all those jobs are finished. */
   readonly isPassed: boolean;
