@@ -18,6 +18,7 @@ const PEER_COLUMNS: Readonly<Record<Exclude<RatioName, typeof FAILOVER>, string>
   'consume 100 B': 'Reading',
   'one in flight p50': 'One append, p50',
   'one in flight p99': 'p99',
+  'one in flight p50, cold': 'p50, cold',
   singles: '200 connections',
   'HTTP POST': 'HTTP',
   work: 'Jobs',

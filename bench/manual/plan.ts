@@ -1,6 +1,6 @@
 /**
  * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the plan takes about 22 minutes on two cores without the long `failures` steps at its end.
+ * that the plan takes about half an hour on two cores.
  */
 
 /** The marked sections of the page that hold figures of logdrive alone. */
@@ -36,38 +36,60 @@ function peer(name: string, seconds: number, command: string): PeerStep {
   return { peer: name, seconds, command };
 }
 
+function mixedRows(rate: string, label: string): Row[] {
+  return [
+    [`${label}: CPU in use`, `${rate}: CPU of all processes`],
+    ['p99: consumer group; job', `${rate}: record to a consumer of a group, p99`, `${rate}: job to its handler, p99`],
+    [
+      'p99: stream reader; HTTP POST',
+      `${rate}: record to the reader of its stream, p99`,
+      `${rate}: HTTP POST until its response, p99`,
+    ],
+  ];
+}
+
 export const PLAN: readonly Step[] = [
   own('log', 14, 'produce --repeats 3', ['Batched appends', 'acknowledged']),
   own('log', 16, 'produce --size 1024 --records 200000 --repeats 3', ['Batched appends, 1 KiB', 'acknowledged values']),
-  own('log', 16, 'latency --seconds 1.5 --repeats 3', [
-    'One append at a time, p50; p99',
-    'append() p50',
-    'append() p99',
-  ]),
-  own('log', 13, 'singles --seconds 2 --repeats 3', [
-    '200 connections, one append in flight each',
-    'acknowledged, 200 connections',
-  ]),
+  own(
+    'log',
+    28,
+    'latency --seconds 1.5 --repeats 3',
+    ['One append at a time, p50; p99', 'append() p50', 'append() p99'],
+    ['Cold, p50', 'append() p50, cold'],
+  ),
+  own(
+    'log',
+    13,
+    'singles --seconds 2 --repeats 3',
+    ['200 connections, one append in flight each', 'acknowledged, 200 connections'],
+    ['Cold', 'acknowledged, cold'],
+  ),
   own('log', 12, 'http --seconds 2 --repeats 3', ['HTTP POST, 100 connections', 'POST of one record, 100 connections']),
-  own('log', 20, 'rate --rate 10000 --seconds 3', [
+  own('log', 32, 'rate --rate 10000 --seconds 3', [
     'Producer to consumer, p50; p99',
     '10,000 records/s, due to consumed, p50',
     '10,000 records/s, due to consumed, p99',
   ]),
   own('log', 12, 'consume --repeats 3', ['Reading by record; by batch', 'for await (record)', 'batches()']),
   own('jobs', 24, 'work --records 100000 --repeats 3', ['Jobs appended and completed, 150 handlers', 'settled']),
+  own('jobs', 35, 'job-start', [
+    'Append to start at 250 jobs/s, p50; p99',
+    'append to start, p50',
+    'append to start, p99',
+  ]),
   own('operations', 28, 'failover --kills 7 --seconds 2', [
     'Pause in appends after SIGKILL of the leader',
     'longest time between two acks',
   ]),
-  peer('NATS, flushed', 60, 'peers --only nats-always --seconds 1'),
-  peer('NATS', 125, 'peers --only nats --seconds 1 --kills 1'),
-  peer('Kafka', 230, 'peers --only kafka --seconds 1 --kills 1'),
-  peer('Redis', 60, 'peers --only redis --seconds 0.5'),
-  peer('etcd', 45, 'peers --only etcd --seconds 1 --kills 1'),
-  peer('NATS, flushed', 110, 'peers --only nats-always --partitions 1000 --seconds 2 --repeats 2'),
-  peer('NATS', 90, 'peers --only nats --partitions 1000 --seconds 2 --repeats 2'),
-  peer('Kafka', 110, 'peers --only kafka --partitions 1000 --seconds 2 --repeats 2'),
+  peer('NATS, flushed', 85, 'peers --only nats-always --seconds 1'),
+  peer('NATS', 150, 'peers --only nats --seconds 1 --kills 1'),
+  peer('Kafka', 255, 'peers --only kafka --seconds 1 --kills 1'),
+  peer('Redis', 85, 'peers --only redis --seconds 0.5'),
+  peer('etcd', 70, 'peers --only etcd --seconds 1 --kills 1'),
+  peer('NATS, flushed', 135, 'peers --only nats-always --partitions 1000 --seconds 2 --repeats 2'),
+  peer('NATS', 115, 'peers --only nats --partitions 1000 --seconds 2 --repeats 2'),
+  peer('Kafka', 135, 'peers --only kafka --partitions 1000 --seconds 2 --repeats 2'),
   own(
     'operations',
     35,
@@ -102,14 +124,10 @@ export const PLAN: readonly Step[] = [
   own('operations', 22, 'start --repeats 3', ['`npm start` to first acknowledgment', 'npm start, empty directory']),
   own(
     'log',
-    17,
+    50,
     'mixed --seconds 3',
-    [
-      'Four loads at 250/s each, p99: consumer group; job',
-      'record to a consumer of a group, p99',
-      'job to its handler, p99',
-    ],
-    ['Stream reader; HTTP POST', 'record to the reader of its stream, p99', 'HTTP POST until its response, p99'],
+    ...mixedRows('light', 'Unsaturated, four loads at 50/s each'),
+    ...mixedRows('heavy', 'Saturated, at 250/s each'),
   ),
   own('jobs', 15, 'job', [
     '`getJob()` beside a million waiting jobs, by id; by key',

@@ -11,6 +11,7 @@ import {
   type BeatOptions,
   consume,
   createPartitions,
+  firstAppends,
   http,
   produce,
   SteadyLoad,
@@ -27,6 +28,7 @@ export interface ClientCalls {
   leader(args: { topic: string }): Promise<number | null>;
   produce: OnOpened<typeof produce>;
   consume: OnOpened<typeof consume>;
+  firstAppends: OnOpened<typeof firstAppends>;
   singles: OnOpened<typeof singles>;
   http: OnOpened<typeof http>;
   work: OnOpened<typeof work>;
@@ -90,6 +92,7 @@ const CALLS: ClientCalls = {
   leader: async ({ topic }) => (await driver().leader?.(topic)) ?? null,
   produce: (args) => produce(driver(), args),
   consume: (args) => consume(driver(), args),
+  firstAppends: (args) => firstAppends(driver(), args),
   singles: (args) => singles(driver(), args),
   http: (args) => http(driver(), args),
   work: (args) => work(driver(), args),

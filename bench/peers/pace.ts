@@ -46,12 +46,16 @@ export async function inLanes(
 }
 
 /** Calls `act` once with each number below `count`, in `loops` parallel loops. */
-export async function forEachBelow(count: number, loops: number, act: (n: number) => Promise<unknown>): Promise<void> {
+export async function forEachBelow(
+  count: number,
+  loops: number,
+  act: (n: number, lane: number) => Promise<unknown>,
+): Promise<void> {
   let next = 0;
-  const loop = async (): Promise<void> => {
-    while (next < count) await act(next++);
+  const loop = async (lane: number): Promise<void> => {
+    while (next < count) await act(next++, lane);
   };
-  await Promise.all(Array.from({ length: loops }, loop));
+  await Promise.all(Array.from({ length: loops }, (_, lane) => loop(lane)));
 }
 
 /** Counts what workers have settled. */

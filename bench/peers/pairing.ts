@@ -10,7 +10,7 @@ import { ClientProcess } from './client-process.ts';
 import type { ClientSpec, NamedSample, RatioName, RunningPeer } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
 import { ratioOf } from './ratios.ts';
-import { type Contestant, type Numbers, specOf, spreadOver, WORKS, type Work } from './rounds.ts';
+import { type Contestant, type Numbers, specOf, spreadOver, WORKS, type Work, warmUpClient } from './rounds.ts';
 
 const FAILOVER = { loops: 16, size: 100, settleMs: 500, watchMs: 2_000, timeoutMs: 60_000 };
 const LEADER_MS_MAX = 30_000;
@@ -57,6 +57,9 @@ export class Pairing {
 
   async run(options: PairingOptions): Promise<void> {
     const { partitions, kills } = options;
+    const takesPart = ({ offer }: Contestant): boolean => partitions === 0 || offer.spread === true;
+    await this.#warmUp([this.#ours]);
+    await this.#warmUp(this.#theirs.filter(takesPart));
     if (partitions > 0) {
       // The larger set is created after the smaller one was measured, because idle partitions cost CPU time too.
       if (partitions > FEW_PARTITIONS) await this.#rounds([spreadOver(FEW_PARTITIONS)], options);
@@ -96,8 +99,16 @@ export class Pairing {
     );
   }
 
+  /** Only the first client of a system finds its servers cold, so only its figure is kept. */
+  async #warmUp(clients: readonly Contestant[]): Promise<void> {
+    for (const [at, client] of clients.filter(({ offer }) => offer.sender === true).entries()) {
+      const cold = await this.#attempt(client, { name: 'warm-up' }, () => warmUpClient(client));
+      if (at === 0) keep(client, cold);
+    }
+  }
+
   async #rounds(works: readonly Work[], { seconds, repeats, connections }: PairingOptions): Promise<void> {
-    // The first round is a warm-up, which takes some seconds for Java.
+    // The first round is not counted: it warms up the code that single appends do not reach.
     let before: readonly NamedSample[] = [];
     for (let repeat = 0; repeat <= repeats; repeat++) {
       if (repeat === 1) before = await this.#look();

@@ -107,6 +107,7 @@ export type RatioName =
   | 'consume 100 B'
   | 'one in flight p50'
   | 'one in flight p99'
+  | 'one in flight p50, cold'
   | 'singles'
   | 'HTTP POST'
   | 'work'

@@ -19,6 +19,7 @@ const SPECS: Readonly<Record<RatioName, Spec>> = {
   'produce 1 KiB': { unit: 'MB/s', better: 'higher' },
   'one in flight p50': { unit: 'ms', better: 'lower' },
   'one in flight p99': { unit: 'ms', better: 'lower' },
+  'one in flight p50, cold': { unit: 'ms', better: 'lower' },
   singles: { unit: 'records/s', better: 'higher' },
   'HTTP POST': { unit: 'requests/s', better: 'higher' },
   work: { unit: 'records/s', better: 'higher' },
@@ -56,6 +57,14 @@ export interface Work {
   readonly name: string;
   offers(offer: Offer): boolean;
   measure(contestant: Contestant, round: Round): Promise<Numbers>;
+}
+
+/** The same number of single appends for every client. */
+export async function warmUpClient({ process, id }: Contestant): Promise<Numbers> {
+  const topic = `warm-up-${id}`;
+  await process.call('createTopic', { topic });
+  const { p50Ms } = await process.call('firstAppends', { topic, size: SMALL_BYTES });
+  return { 'one in flight p50, cold': p50Ms };
 }
 
 export const WORKS: readonly Work[] = [

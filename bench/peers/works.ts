@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import autocannon from 'autocannon';
 import { makeValues } from '../payload.ts';
 import { type Distribution, distributionOf } from '../statistics.ts';
+import { type ColdFigures, warmUp } from '../warm-up.ts';
 import type { Driver, Sender, Throughput } from './peer.ts';
 
 const VALUES = 1_024;
@@ -60,6 +61,15 @@ export async function consume(
     total.seconds += pass.seconds;
   } while (total.seconds < seconds && driver.consumesOnce !== true);
   return total;
+}
+
+/** Warms up the client and the servers with single appends. */
+export async function firstAppends(driver: Driver, { topic, size }: Omit<TopicLoad, 'seconds'>): Promise<ColdFigures> {
+  const sender = await need(driver.sender, 'sender').call(driver, topic);
+  const [value] = makeValues(1, size);
+  const cold = await warmUp(1, () => sender.send(value!));
+  await sender.close();
+  return cold;
 }
 
 /** Keeps one record in flight on each connection. @returns the duration of each send in ms. */

@@ -4,6 +4,7 @@ import { BenchCluster, durabilityOf, type Look } from '../bench-cluster.ts';
 import { makeValues } from '../payload.ts';
 import { figureOf } from '../result.ts';
 import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
+import { WARM_UP_OPERATIONS } from '../warm-up.ts';
 
 const TARGET_REQUESTS_PER_SECOND = 4_000;
 const TARGET_CONNECTIONS = 100;
@@ -41,7 +42,8 @@ export const http: Scenario = defineScenario({
     let before: Look | undefined;
     for (let repeat = 0; repeat <= repeats; repeat++) {
       if (repeat === 1) before = await cluster.look();
-      const result = await autocannon({ ...request, connections, duration: seconds });
+      const length = repeat === 0 ? { amount: Math.max(WARM_UP_OPERATIONS, connections) } : { duration: seconds };
+      const result = await autocannon({ ...request, connections, ...length });
       if (result.errors > 0 || result.non2xx > 0) {
         throw new Error(
           `${result.non2xx} responses other than 2xx and ${result.errors} errors among ${result['2xx']} good ones`,

@@ -18,6 +18,7 @@ import { http } from './http.ts';
 import { idle } from './idle.ts';
 import { job } from './job.ts';
 import { jobResult } from './job-result.ts';
+import { jobStart } from './job-start.ts';
 import { latency } from './latency.ts';
 import { limit } from './limit.ts';
 import { memory } from './memory.ts';
@@ -68,6 +69,7 @@ export const SCENARIOS: readonly Scenario[] = [
   names,
   turns,
   job,
+  jobStart,
   jobResult,
   failures,
   mirror,

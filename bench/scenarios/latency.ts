@@ -5,6 +5,7 @@ import { makeValues } from '../payload.ts';
 import { figureOf } from '../result.ts';
 import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
 import { distributionOf } from '../statistics.ts';
+import { WARM_UP_OPERATIONS, warmUp } from '../warm-up.ts';
 
 const TARGET_P50_MS = 1.5;
 const TOPIC = 'latency';
@@ -29,7 +30,8 @@ export const latency: Scenario = defineScenario({
       { name: 'append()', send: (value: Uint8Array) => topic.append({ value }) },
       { name: 'producer.send()', send: (value: Uint8Array) => producer.send({ value }) },
     ].map((way) => ({ ...way, p50s: [] as number[], p99s: [] as number[], all: [] as number[] }));
-    let acked = 0;
+    const cold = await warmUp(1, () => topic.append({ value: values[0]! }));
+    let acked = WARM_UP_OPERATIONS;
     let before: Look | undefined;
     for (let repeat = 0; repeat <= repeats; repeat++) {
       if (repeat === 1) before = await cluster.look();
@@ -49,10 +51,13 @@ export const latency: Scenario = defineScenario({
     const after = await cluster.look();
     return {
       durability: durabilityOf(nodes, context.machine.fileSystem),
-      figures: ways.flatMap(({ name, p50s, p99s }) => [
-        figureOf({ name: `${name} p50`, unit: 'ms', better: 'lower', target: TARGET_P50_MS }, p50s),
-        figureOf({ name: `${name} p99`, unit: 'ms', better: 'lower' }, p99s),
-      ]),
+      figures: [
+        ...ways.flatMap(({ name, p50s, p99s }) => [
+          figureOf({ name: `${name} p50`, unit: 'ms', better: 'lower', target: TARGET_P50_MS }, p50s),
+          figureOf({ name: `${name} p99`, unit: 'ms', better: 'lower' }, p99s),
+        ]),
+        figureOf({ name: 'append() p50, cold', unit: 'ms', better: 'lower' }, [cold.p50Ms]),
+      ],
       distributions: ways.map(({ name, all }) => ({ name, unit: 'ms', ...distributionOf(all) })),
       processes: cluster.useBetween(before!, after),
       notes: ['There is one append at a time, so no append waits for another.', inlineNote(before!, after)],

@@ -12,6 +12,7 @@ import { type Figure, figureOf, type NamedDistribution } from '../result.ts';
 import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
 import { Schedule } from '../schedule.ts';
 import { distributionOf } from '../statistics.ts';
+import { warmUp } from '../warm-up.ts';
 
 const RATES = [1_000, 10_000, 50_000];
 /** The rate to which the target for the time to the consumer applies. */
@@ -33,6 +34,9 @@ export const rate: Scenario = defineScenario({
   async run(context, { size, rate: only, seconds, nodes, repeats }) {
     const cluster = await BenchCluster.start(context, { nodes });
     const client = await connectTo(context, cluster);
+    await cluster.createTopic('warm-up');
+    const producer = client.topic('warm-up').producer();
+    await warmUp(1, () => producer.send({ value: new Uint8Array(size) }));
     const figures: Figure[] = [];
     const distributions: NamedDistribution[] = [];
     for (const perSecond of only > 0 ? [only] : RATES) {

@@ -9,6 +9,7 @@ import { makeValues } from '../payload.ts';
 import { figureOf } from '../result.ts';
 import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
 import { distributionOf } from '../statistics.ts';
+import { WARM_UP_OPERATIONS, warmUp } from '../warm-up.ts';
 
 const TOPIC = 'singles';
 
@@ -30,7 +31,9 @@ export const singles: Scenario = defineScenario({
     const speeds: number[] = [];
     const p50s: number[] = [];
     const p99s: number[] = [];
-    let acked = 0;
+    const topics = clients.map((client) => client.topic(TOPIC));
+    const cold = await warmUp(connections, (lane) => topics[lane]!.append({ value: values[0]! }));
+    let acked = WARM_UP_OPERATIONS;
     let before: Look | undefined;
     for (let repeat = 0; repeat <= repeats; repeat++) {
       if (repeat === 1) before = await cluster.look();
@@ -53,6 +56,7 @@ export const singles: Scenario = defineScenario({
         figureOf({ name: `acknowledged, ${connections} connections`, unit: 'records/s', better: 'higher' }, speeds),
         figureOf({ name: 'acknowledgement p50', unit: 'ms', better: 'lower' }, p50s),
         figureOf({ name: 'acknowledgement p99', unit: 'ms', better: 'lower' }, p99s),
+        figureOf({ name: 'acknowledged, cold', unit: 'records/s', better: 'higher' }, [cold.perSecond]),
       ],
       processes: cluster.useBetween(before!, await cluster.look()),
       notes: ['All clients share one process, and its processor time limits the result.'],

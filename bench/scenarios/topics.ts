@@ -1,7 +1,6 @@
 /**
  * Compares many topics with one topic on the same cluster: throughput, single appends with one in flight per topic, and
- * latency at a low rate per topic. Each load runs for some seconds before it is counted, because the nodes first have
- * to optimize their code.
+ * latency at a low rate per topic. Each load begins with a warm-up.
  */
 import type { Client, Producer } from '../../src/client/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
@@ -12,6 +11,7 @@ import { type Figure, figureOf } from '../result.ts';
 import { type BenchContext, defineScenario, type OptionValues, type Scenario } from '../scenario.ts';
 import { Schedule } from '../schedule.ts';
 import { distributionOf } from '../statistics.ts';
+import { warmUp } from '../warm-up.ts';
 
 const COUNTS = [1, 100, 1_000];
 const TARGET_THROUGHPUT_SHARE = 0.5;
@@ -29,7 +29,7 @@ const OPTIONS = {
   records: { default: 1_000_000, least: 1, description: 'records for the throughput, over all topics' },
   rate: { default: 10, least: 1, description: 'appends per second and topic, for the latency' },
   seconds: { default: 5, least: 1, description: 'duration of each load with single appends in seconds' },
-  warm: { default: 3, least: 0, description: 'warm-up before each of these loads in seconds' },
+  warm: { default: 3, least: 0, description: 'seconds at a fixed rate that are not counted' },
   together: { default: 250, least: 1, description: 'requests to create a topic that are in flight at once' },
   nodes: { default: 3, least: 1, description: 'nodes of the cluster' },
 } as const;
@@ -95,7 +95,7 @@ async function measure(
   await busy(all, Math.ceil(records / 10));
   const perSecond = await busy(all, records);
   context.log(`${label}: ${Math.round(perSecond)} records/s`);
-  const single = await oneInFlight(all, warm, seconds);
+  const single = await oneInFlight(all, seconds);
   context.log(
     `${label}: ${Math.round(single.perSecond)} appends/s, ${single.cpuMicros.toFixed(0)} us of processor time each`,
   );
@@ -197,7 +197,6 @@ function busy(all: Topics, records: number): Promise<number> {
 /** Keeps one append in flight per topic. @returns appends per second and the processor time per append. */
 function oneInFlight(
   all: Topics,
-  warm: number,
   seconds: number,
 ): Promise<{ readonly perSecond: number; readonly cpuMicros: number }> {
   const { cluster, values } = all;
@@ -214,7 +213,7 @@ function oneInFlight(
       await Promise.all(producers.map(appendTo));
       return appends;
     };
-    await appendFor(warm);
+    await warmUp(producers.length, (lane) => producers[lane]!.send({ value: values[0]! }));
     const before = await cluster.look();
     const begunMs = performance.now();
     const appends = await appendFor(seconds);

@@ -62,7 +62,9 @@ describe('the page', () => {
     ];
     const step = { command: 'peers --only other', seconds: 10, peer: 'Other' };
     const page = renderPage(PAGE, [{ step, result: resultOf(figures, { ratios }) }]);
-    expect(block(page, 'ratios').slice(2)).toEqual(['| Other: other.js 3.4 | 3 (2–4) ||| **0.33 (0.25–0.5)** |||||||']);
+    expect(block(page, 'ratios').slice(2)).toEqual([
+      '| Other: other.js 3.4 | 3 (2–4) ||| **0.33 (0.25–0.5)** ||||||||',
+    ]);
     expect(block(page, 'peers').slice(2)).toEqual(['| `peers --only other` | Other 1.2 | 3,000 ms; 80 ms |']);
   });
 
@@ -72,7 +74,7 @@ describe('the page', () => {
       const ratios = [ratioOf({ spec, peer: 'Other 1.2', client: 'other.js', logdrive: [4 + at], theirs: [2] })];
       return { step: { command: `peers ${at}`, seconds: 10, peer: 'Other' }, result: resultOf([], { ratios }) };
     });
-    expect(block(renderPage(PAGE, measured), 'ratios').slice(2)).toEqual(['| Other: other.js | 2 ||||||||| 2.5 |']);
+    expect(block(renderPage(PAGE, measured), 'ratios').slice(2)).toEqual(['| Other: other.js | 2 |||||||||| 2.5 |']);
   });
 
   test.each([{ commit: '1234567' }, { cpu: 'Other CPU' }, { node: 'v24.0.0' }])('refuses to mix in %j', (change) => {
