@@ -1,4 +1,4 @@
-/** Runs the examples of docs/client.md against a broker. */
+/** Runs the examples of the client's guide and options against a broker. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { continueTrace } from '../../src/client/index.ts';
@@ -16,7 +16,8 @@ import { eventually } from '../support/eventually.ts';
 import { examplesOf, runExample } from './support/document-examples.ts';
 
 /** By heading. */
-const EXAMPLES = new Map(examplesOf('docs/client.md').map(({ heading, code }) => [heading, code]));
+const PAGES = ['docs/client.md', 'docs/client-options.md'];
+const EXAMPLES = new Map(PAGES.flatMap(examplesOf).map(({ heading, code }) => [heading, code]));
 
 type Order = { readonly id: number };
 

@@ -1,4 +1,4 @@
-/** The client on Bun and Deno, with the permissions that docs/client.md names. */
+/** The client on Bun and Deno, with the permissions that docs/client-options.md names. */
 import { execFile, spawnSync } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';

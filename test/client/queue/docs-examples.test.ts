@@ -1,4 +1,4 @@
-/** Runs the examples of docs/work-queues.md against a broker. */
+/** Runs the examples of docs/work-queues.md and docs/webhooks.md against a broker. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { json, nodePlatform, Reject, type Topic, utf8 } from '../../../src/client/index.ts';
 import { Breakers } from '../../../src/client/webhook/breaker.ts';
@@ -7,7 +7,7 @@ import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { examplesOf, runExample } from '../support/document-examples.ts';
 
-const EXAMPLES = examplesOf('docs/work-queues.md');
+const EXAMPLES = [...examplesOf('docs/work-queues.md'), ...examplesOf('docs/webhooks.md')];
 
 interface Order {
   readonly id: number;
