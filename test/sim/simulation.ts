@@ -30,6 +30,8 @@ import { TOPIC as CONSUMED_TOPIC, GROUP, useGroup } from './groups/consumers.ts'
 import { GroupOracle } from './groups/group-oracle.ts';
 import { useLock } from './groups/locks.ts';
 import { allInvariants } from './invariants/all.ts';
+import { erasedBytesVanish } from './invariants/erased-bytes-vanish.ts';
+import { recoveryIsFaithful } from './invariants/recovery-is-faithful.ts';
 import { LoggedRecords } from './invariants/logged-records.ts';
 import { type GroupView, View, Violation } from './invariants/view.ts';
 import { foundCluster } from './levels/founding.ts';
@@ -176,6 +178,13 @@ class Simulation {
       [
         ...allInvariants(),
         this.#doubts.invariant,
+        recoveryIsFaithful((node) => this.#cluster.node(node).faults),
+        erasedBytesVanish({
+          logged: this.#logged,
+          hasStreams: (group) => this.#partitionOf(CHATS_TOPIC, group) !== undefined,
+          node: (id) => this.#cluster.node(id),
+          count: (effect) => this.#count(effect),
+        }),
         interruptedCatchUps((group, interruption) => {
           const partition = this.#made.find(({ name }) => this.#groupsOf(name).includes(group))?.name;
           if (partition !== undefined)
@@ -411,11 +420,15 @@ class Simulation {
       world.later(fault.everyMs * (0.3 + 1.4 * random.next()), () => {
         const hasStruck = fault.strike(world, random);
         this.#trace(() => `${hasStruck ? 'FAULT' : 'fault without effect'} ${fault.name}`);
-        if (hasStruck) this.#effects[fault.name] = (this.#effects[fault.name] ?? 0) + 1;
+        if (hasStruck) this.#count(fault.name);
         next();
       });
     };
     next();
+  }
+
+  #count(effect: string): void {
+    this.#effects[effect] = (this.#effects[effect] ?? 0) + 1;
   }
 
   // Healing.

@@ -5,6 +5,7 @@ import { DamageReports } from '../damage-reports.ts';
 import { lineText } from '../end/describe-cluster.ts';
 import { Harm } from '../faults/harm.ts';
 import { allInvariants } from '../invariants/all.ts';
+import { recoveryIsFaithful } from '../invariants/recovery-is-faithful.ts';
 import { type Invariant, View } from '../invariants/view.ts';
 import { type ClusterSettings, SimCluster } from '../world/cluster.ts';
 import { type CommittedPartition, CommittedRecords } from './committed-records.ts';
@@ -26,7 +27,8 @@ export class Region {
     const applied: Invariant['applied'] = ({ id }) => {
       if (id === CATALOG_GROUP) this.#catalog = undefined;
     };
-    this.view = new View([...allInvariants(), ...this.#committed.invariants, { applied }], fail);
+    const recovery = recoveryIsFaithful((node) => this.cluster.node(node).faults);
+    this.view = new View([...allInvariants(), recovery, ...this.#committed.invariants, { applied }], fail);
     this.cluster = new SimCluster(world.scheduler, random.below(2 ** 31), settings, {
       onLine: (process, line) => {
         world.trace(() => `${process.name} ${lineText(line)}`);
