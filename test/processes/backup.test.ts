@@ -7,7 +7,7 @@ import { readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { type Client, connect, utf8 } from '../../src/client/index.ts';
+import { type Client, connect, type Job, utf8 } from '../../src/client/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
@@ -272,19 +272,26 @@ describe('work queues', () => {
     await using target = await TestCluster.create({ isNear: true, nodes: 3 });
     await using client = await connect(source.servers);
     await client.admin.createTopic({ name: TOPIC, partitions: 2 });
-    const queue = { topic: TOPIC, name: 'mails', maxDeliveries: 3, backoffMs: [60_000], ratePerSecond: 500 };
-    await client.admin.ensureQueue(queue);
+    const queue = { topic: TOPIC, name: 'mails', maxDeliveries: 3, ratePerSecond: 500 };
+    // The lease and the backoff outlast the test.
+    await client.admin.ensureQueue({ ...queue, holdMs: 900_000, backoffMs: [3_600_000] });
     await client.admin.ensureQueue({ topic: TOPIC, name: 'new', from: 'latest', deadLetters: false });
     const retention = { maxAgeMs: 86_400_000, settled: true };
     await client.admin.setRetention(TOPIC, retention);
     const stdin = Array.from({ length: 12 }, (_, at) => `m${at}\n`).join('');
     await logdriveOk(['produce', TOPIC, '-p', '1', '-s', source.servers], { stdin });
-    const jobs = client.topic(TOPIC, utf8).queue('mails').jobs({ inHand: 10 })[Symbol.asyncIterator]();
-    for (const end of ['ack', 'reject', 'reject', 'retry', 'ack', 'hold'] as const) {
+    const jobs = client.topic(TOPIC, utf8).queue('mails').jobs({ inHand: 12 })[Symbol.asyncIterator]();
+    // Jobs arrive in any order, because a worker returns those that it has not started within 50 ms.
+    const running = new Map<number, Job<string, unknown>>();
+    while (running.size < 12) {
       const { value: job } = await jobs.next();
-      if (end === 'ack') await job!.ack();
-      else if (end === 'retry') await job!.retry();
-      else if (end === 'reject') await job!.reject('no address');
+      running.set(job!.offset, job!);
+    }
+    for (const [offset, end] of (['ack', 'reject', 'reject', 'retry', 'ack'] as const).entries()) {
+      const job = running.get(offset)!;
+      if (end === 'ack') await job.ack();
+      else if (end === 'retry') await job.retry();
+      else await job.reject('no address');
     }
     // The queue counts a job as dead only some time after its dead letter can be read.
     const isRejected = async (): Promise<boolean> =>
@@ -293,11 +300,9 @@ describe('work queues', () => {
     expect((await client.topic(`${TOPIC}.dead`).tail(0)).offset).toBe(2);
     // One of them is handled after all.
     expect(await client.admin.redriveQueue(TOPIC, 'mails', { offset: 0 })).toBe(1);
-    for (let isDone = false; !isDone; ) {
-      const { value: job } = await jobs.next();
-      isDone = job!.value === 'm1';
-      if (isDone) await job!.ack();
-    }
+    const { value: redriven } = await jobs.next();
+    expect(redriven!.value).toBe('m1');
+    await redriven!.ack();
 
     const file = join(source.dir, 'backup.logdrive');
     const saved = await logdriveOk(['snapshot', 'save', file, '-s', source.servers]);
