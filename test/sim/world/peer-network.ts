@@ -117,7 +117,8 @@ export class PeerNetwork {
   carry(from: SimPeers, to: string, lane: LaneName, bytes: number, act: (peers: SimPeers) => void): void {
     const end = from.end(to);
     const receiver = this.#nodes.get(to);
-    if (end === undefined || receiver === undefined) return;
+    // A process that exits within an event still runs that event's promise callbacks, which a real one does not.
+    if (from.process.isOver || end === undefined || receiver === undefined) return;
     const { latencyMs, blockedUntilMs, isCut } = this.options;
     const sender = from.process.name;
     const { nowMs } = receiver.process.scheduler;
