@@ -9,6 +9,8 @@ export interface Committed extends LoggedRecord {
   /** When the first replica applied it. No client was told of it earlier. */
   readonly atMs: number;
   readonly producerEpoch: number | undefined;
+  /** The first offset of its partition at that time. */
+  readonly logStart: number;
   /** It was removed in an earlier cluster before it could be copied. */
   readonly isAbsent?: boolean;
 }
@@ -39,7 +41,7 @@ export class CommittedRecords {
     const applied: Invariant['applied'] = ({ id }, { index, term, producer }, state) => {
       const { records = [], trims = [], earliest = 0, appliedIndex = 0 } = this.#groups.get(id) ?? {};
       if (index <= appliedIndex) return;
-      const stamp = { atMs: trueTimeMs(scheduler), producerEpoch: producer?.epoch };
+      const stamp = { atMs: trueTimeMs(scheduler), producerEpoch: producer?.epoch, logStart: state.logStart };
       records.push(...logged.of(id, index, term).map((record) => ({ ...record, ...stamp })));
       if (state.logStart > earliest) trims.push({ before: state.logStart, atMs: stamp.atMs });
       this.#groups.set(id, {

@@ -37,12 +37,13 @@ export class Chats implements Application {
     });
   }
 
-  /** Each stream has the records since its last deletion. */
+  /** Each stream has the records since its name was last freed. */
   async check({ sdk }: SimClient): Promise<void> {
     const { world, lineage } = this.#context;
     const starts = lineage.partitionsOf(TOPIC).map(({ earliest }) => earliest);
     const records = lineage.recordsOf(TOPIC).filter(({ partition, offset }) => offset >= starts[partition]!);
     for (const name of NAMES) {
+      this.#checkClosed(name);
       // The lineage has checked the records that are absent.
       const own = records.filter(({ key, isAbsent }) => key === name && isAbsent !== true);
       // A trim frees the name of a closed stream. A copy can have the next stream of that name without the trim.
@@ -55,6 +56,18 @@ export class Chats implements Application {
       const found = read.map(({ value }) => value);
       if (`${found}` !== `${expected}`)
         world.anomalies.add('wrong-stream', `stream ${name} has [${found}], and should have [${expected}]`);
+    }
+  }
+
+  /** A cluster accepts only the deletion of a closed stream, until it has trimmed the stream's end. */
+  #checkClosed(name: string): void {
+    const { world, lineage } = this.#context;
+    const own = lineage.recordsOf(TOPIC).filter(({ key }) => key === name);
+    for (const [at, { mark, offset, isAbsent }] of own.entries()) {
+      const next = own[at + 1];
+      if (mark !== MARKS.close || isAbsent === true || next === undefined) continue;
+      if (next.mark !== MARKS.delete && next.logStart <= offset)
+        world.anomalies.add('wrong-stream', `stream ${name} was closed at ${offset}, and continues at ${next.offset}`);
     }
   }
 }
