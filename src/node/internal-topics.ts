@@ -17,6 +17,7 @@ export interface InternalLog {
 /** The leader's log of a partition that also holds records. */
 export interface TopicLog extends InternalLog {
   readonly reads: Pick<Reads, 'read' | 'watch' | 'tail' | 'earliest' | 'rewrites' | 'markersFrom'>;
+  readonly watchRounds: Partition['watchRounds'];
 }
 
 /** The leader's log of a partition whose records are in streams. */
@@ -69,6 +70,7 @@ export function logOfTerm(partition: Partition): StreamLog {
     reads,
     append: (batch, header, producer) =>
       isCurrent() ? partition.append(batch, header, producer, { isAnywhere: true }) : NOT_LEADER,
+    watchRounds: (watcher) => partition.watchRounds(watcher),
     checkProducer: (producer) => partition.checkProducer(producer),
     trim: (before) => (isCurrent() ? partition.proposeTrim(before) : NOT_LEADER),
     propose: (command) => (isCurrent() ? partition.proposeCommand(command, true) : NOT_LEADER),

@@ -42,7 +42,7 @@ export { describeLostEntry, type LostEntry } from './repair/lost-entries.ts';
 export type { Replica } from './repair/readable-part.ts';
 export type { RecoveringLog } from './repair/recovering-log.ts';
 export { newMarker } from './repair/rejoining.ts';
-export type { Appended, AppendOutcome, AppendRefusal } from './replication/appends.ts';
+export type { Appended, AppendOutcome, AppendRefusal, ProposedRecords } from './replication/appends.ts';
 export { DOUBT_LEVEL, refusalAsDamaged } from './replication/peer-codec.ts';
 export type { Lane, Transport } from './replication/transport.ts';
 export { SnapshotPace } from './snapshots/snapshot-pace.ts';

@@ -21,7 +21,7 @@ import { isTermKnown } from './repair/entry-supply.ts';
 import type { Replica } from './repair/readable-part.ts';
 import { Rejoining } from './repair/rejoining.ts';
 import { AppendQueue } from './replication/append-queue.ts';
-import type { AppendOutcome, QueuedBatch } from './replication/appends.ts';
+import type { AppendOutcome, ProposedRecords, QueuedBatch } from './replication/appends.ts';
 import { CommittedEntries } from './replication/committed-entries.ts';
 import { Drive } from './replication/drive.ts';
 import { FlushReports } from './replication/flush-reports.ts';
@@ -432,6 +432,16 @@ export class Partition implements Replica {
       new Promise((settle) => this.#queue.push({ kind: 'batch', ...append, settle }));
     const isFreeing = this.#log.isFull && this.#streams.followed !== undefined && endsStreams(batch);
     return isFreeing ? this.#withReserve(propose) : propose();
+  }
+
+  /**
+   * Leader: reports the new records of each round before it is sent. Commands that the watcher proposes synchronously
+   * join the round behind the records, and so cannot commit without them. Rounds that may contain stream markers or
+   * offset gaps are not reported.
+   * @returns a function that ends the watch.
+   */
+  watchRounds(watcher: (records: ProposedRecords) => void): () => void {
+    return this.#queue.watchRounds(watcher);
   }
 
   /** The first record that the state machine still needs. Undefined: none. */

@@ -351,6 +351,8 @@ export const PARTS = {
     // the worker lists or settles every job that it has started, so an unlisted job may be sent any number of times
     mayResend: [15, 'flag?'],
     reports: [16, 'JobReport[]?'],
+    // nothing awaits these acknowledgments, so on an empty queue they may wait for the next job or request
+    mayDefer: [17, 'flag?'],
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],

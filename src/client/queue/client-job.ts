@@ -48,6 +48,8 @@ export class HeldJob {
   isLost = false;
   /** Whether the application has received the job. */
   isBegun = false;
+  /** Whether the worker has acknowledged the job for its handler, so that the application does not await that. */
+  isAutoAcked = false;
   /** The latest progress and the result, as they are sent. */
   progress: string | undefined;
   result: string | undefined;
@@ -223,6 +225,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   /** Ends the attempt, unless the application has settled the job itself, or the job is lost. */
   end(outcome: Outcome): Promise<void> | undefined {
     if (this.#isDecided || this.isLost) return undefined;
+    this.#held.isAutoAcked = outcome.kind === 'done';
     if (outcome.kind === 'done') return this.#ack(outcome.result);
     if (outcome.kind === 'failed') return this.#holder.settle(this.#held, settlementOfFailure(outcome.error));
     return this.#postponeFor(outcome);

@@ -43,6 +43,8 @@ export interface Ask {
   readonly ahead: number;
   /** Whether to long-poll for jobs. A request that settles jobs never does. */
   readonly waits: boolean;
+  /** Whether the worker has slots to spare, so that automatic acknowledgments may wait for the next job. */
+  readonly isIdle?: boolean;
 }
 
 interface Pending {
@@ -58,11 +60,13 @@ interface Asked {
   /** The slots that its jobs will need. */
   readonly slots: number;
   readonly sentMs: number;
-  /** Whether the request is a long poll, which reserves no slots. */
+  /** Whether the request may wait for jobs, in which case it reserves no slots. */
   readonly isWaiting: boolean;
 }
 
 const WAIT_MS = 10_000;
+/** How long automatic acknowledgments may wait for the round of the next job. */
+const DEFER_MS = 20;
 const BYTES_MAX = 1024 * 1024;
 /** Time limit of the last request of a worker that has no jobs. */
 const LEAVE_MS = 1_000;
@@ -90,6 +94,10 @@ export class PartitionJobs implements JobHolder {
   /** The requests in flight, by number. */
   readonly #inFlight = new Map<number, Asked>();
   #lastRequest = 0;
+  /** Whether the node may defer the settlements of the last request, until the next one arrives. */
+  #mayBeDeferred = false;
+  /** Whether the last request for jobs has brought fewer than it asked for. */
+  #isCaughtUp = false;
   /** Settled or revoked jobs, by offset, which the response to an older request may deliver again. */
   readonly #endedJobs = new Map<number, { readonly grant: number; readonly lastRequest: number }>();
   /** Why no more requests are sent. */
@@ -128,6 +136,7 @@ export class PartitionJobs implements JobHolder {
   /** Whether a request must be sent even without a free slot, to settle jobs, report progress or renew the lease. */
   get mustSend(): boolean {
     if (this.#end !== undefined || this.#retry !== undefined) return false;
+    if (this.#mayBeDeferred && this.#settling.length > 0 && (this.#isHurried || this.#pending.length > 0)) return true;
     // Progress ends a long poll, but waits for other requests.
     if (this.#isProgressDue && this.#inFlight.size === (this.isWaiting ? 1 : 0)) return true;
     return (
@@ -230,6 +239,7 @@ export class PartitionJobs implements JobHolder {
   /** Stops retrying, because the application awaits the shutdown. If a request times out, its jobs are redelivered. */
   hurry(): void {
     this.#isHurried = true;
+    if (this.#mayBeDeferred) this.#events.onChange();
   }
 
   /** Aborts the work on all jobs in flight. They can still be settled. */
@@ -248,7 +258,7 @@ export class PartitionJobs implements JobHolder {
   }
 
   /** Sends the pending settlements, and takes new jobs. */
-  async ask({ slots, ahead, waits }: Ask): Promise<void> {
+  async ask({ slots, ahead, waits, isIdle = false }: Ask): Promise<void> {
     const [pending, left] = this.#settling.length > 0 ? [[], this.#pending] : splitForRequest(this.#pending);
     this.#pending = left;
     if (pending.length > 0) this.#settling = pending;
@@ -259,7 +269,10 @@ export class PartitionJobs implements JobHolder {
     const held = this.#heldBeside(pending);
     // Nodes before 0.5.0 do not count the other requests in flight, and cut free handlers before prefetching.
     const demand = withinBudget({ recordsMax: slots, ahead }, WORKER_JOBS_MAX - held.length - this.#requested);
-    this.#inFlight.set(request, { slots: demand.recordsMax, sentMs, isWaiting });
+    const isLastWork = isIdle && this.#isCaughtUp && pending.length > 0 && held.length + left.length === 0;
+    const mayDefer = isLastWork && slots > ahead && pending.every(({ job }) => job.isAutoAcked);
+    this.#mayBeDeferred = mayDefer;
+    this.#inFlight.set(request, { slots: demand.recordsMax, sentMs, isWaiting: isWaiting || mayDefer });
     if (slots > 0) this.#askedMs = sentMs;
     this.#isRenewalDue = false;
     this.#isProgressDue = false;
@@ -272,14 +285,16 @@ export class PartitionJobs implements JobHolder {
         settle,
         ...reports,
         ...demand,
-        waitMs,
+        waitMs: mayDefer ? DEFER_MS : waitMs,
         isLeaving: false,
+        mayDefer: mayDefer || undefined,
       });
       const isInTime = this.#answered(sentMs, answer.holdMs);
       // A request that has left the budget to the others tells nothing about the jobs of the partition.
       const hasAsked = demand.recordsMax > 0 || (slots > 0 && held.length >= WORKER_JOBS_MAX);
       if (hasAsked && request === this.#lastRequest) {
         this.#lastCount = answer.jobs.length;
+        this.#isCaughtUp = answer.jobs.length < demand.recordsMax;
         this.#hadJobs = answer.jobs.length > 0;
       }
       this.#settled(pending, answer.notHeld);
@@ -343,6 +358,7 @@ export class PartitionJobs implements JobHolder {
       readonly ahead: number;
       readonly waitMs: number;
       readonly isLeaving: boolean;
+      readonly mayDefer?: boolean | undefined;
     },
     timeoutMs?: number,
   ): Promise<{

@@ -338,7 +338,10 @@ export class TakenJobs<V, K> {
       for (const each of able) void each.ask({ slots: free, ahead, waits: waits(each) });
       return;
     }
-    if (nowMs - this.#busyUntilMs >= TURN_MS) this.#pollEmpty(able, unused, Math.max(0, wanted - freeSlots));
+    const hasSpareSlots = nowMs - this.#busyUntilMs >= TURN_MS;
+    // The other queues of a worker must learn at once that this one is empty.
+    const isIdle = hasSpareSlots && this.#sharing === undefined;
+    if (hasSpareSlots) this.#pollEmpty(able, unused, Math.max(0, wanted - freeSlots));
     // Partitions that are due for a poll come first, then those that must send a request anyway.
     const rank = (each: PartitionJobs): number => (isDue(each) ? 0 : each.mustSend ? 1 : 2);
     const chosen = free === 0 ? settling : able.filter((each) => each.mustSend || each.hadJobs || isDue(each));
@@ -350,7 +353,7 @@ export class TakenJobs<V, K> {
       const early = count === 0 ? 0 : Math.floor((ahead * count) / free);
       free -= count;
       ahead -= early;
-      if (count > 0 || partition.mustSend) void partition.ask({ slots: count, ahead: early, waits: false });
+      if (count > 0 || partition.mustSend) void partition.ask({ slots: count, ahead: early, waits: false, isIdle });
     }
   }
 

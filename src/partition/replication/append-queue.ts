@@ -35,7 +35,14 @@ import { refusalOf } from '../streams/append-check.ts';
 import type { LogStreams } from '../streams/log-streams.ts';
 import { misplacedIn, type StreamPlacement } from '../streams/stream-placement.ts';
 import { endsStreams } from '../streams/stream-records.ts';
-import type { AppendOutcome, AppendRefusal, QueuedAppend, QueuedBatch, QueuedCommand } from './appends.ts';
+import type {
+  AppendOutcome,
+  AppendRefusal,
+  ProposedRecords,
+  QueuedAppend,
+  QueuedBatch,
+  QueuedCommand,
+} from './appends.ts';
 import type { Drive } from './drive.ts';
 import { joinCommands } from './joined-commands.ts';
 
@@ -49,6 +56,8 @@ interface LogEnd {
   /** The wall-clock time, but never before the last append time: append times never decrease within a partition. */
   readonly appendTimeMs: number;
 }
+
+type RoundEnd = Pick<LogEnd, 'nextOffset' | 'chain' | 'appendTimeMs'>;
 
 export interface AppendQueueParts {
   readonly raft: Raft;
@@ -77,6 +86,7 @@ const ROUND_BYTES = 64 * 1024;
 
 export class AppendQueue {
   readonly #parts: AppendQueueParts;
+  readonly #watchers = new Set<(records: ProposedRecords) => void>();
   #queued: (QueuedAppend | QueuedCommand)[] = [];
   #queuedBytes = 0;
   #hasCommands = false;
@@ -99,6 +109,12 @@ export class AppendQueue {
     this.#queued.push(append);
     this.#queuedBytes += append.kind === 'command' ? append.command.length : appendBytes(append);
     this.#schedule();
+  }
+
+  /** See Partition.watchRounds(). */
+  watchRounds(watcher: (records: ProposedRecords) => void): () => void {
+    this.#watchers.add(watcher);
+    return () => void this.#watchers.delete(watcher);
   }
 
   /** Entries were committed. */
@@ -130,27 +146,53 @@ export class AppendQueue {
   }
 
   #runRound(): void {
-    const { drive, clock } = this.#parts;
-    const queued = this.#hasCommands ? joinCommands(this.#queued) : (this.#queued as QueuedAppend[]);
-    this.#queued = [];
-    this.#queuedBytes = 0;
-    this.#hasCommands = false;
-    this.#isRoundScheduled = false;
+    const { log, drive, clock } = this.#parts;
+    const queued = this.#takeQueued();
     this.#nextRound?.cancel();
     this.#nextRound = undefined;
     this.#roundMs = clock.monotonicMs();
     try {
-      this.#propose(queued);
+      const { nextOffset: first, lastChain: chain } = log;
+      const appendTimeMs = Math.max(clock.nowMs(), log.lastAppendTimeMs);
+      const end = this.#propose(queued, { nextOffset: first, chain, appendTimeMs });
+      if (this.#watchers.size > 0 && end.nextOffset > first) this.#announce(queued, first, end.nextOffset);
+      if (this.#queued.length > 0) {
+        const joined = this.#takeQueued();
+        queued.push(...joined);
+        this.#propose(joined, end);
+      }
+      this.#isRoundScheduled = false;
+      drive.run();
     } catch (error) {
+      this.#isRoundScheduled = false;
       drive.stopFor(error);
-      for (const append of queued) append.settle({ kind: 'unknown' });
+      for (const append of [...queued, ...this.#takeQueued()]) append.settle({ kind: 'unknown' });
     }
   }
 
-  #propose(queued: readonly QueuedAppend[]): void {
-    const { raft, log, drive, clock } = this.#parts;
-    let { nextOffset, lastChain: chain } = log;
-    const appendTimeMs = Math.max(clock.nowMs(), log.lastAppendTimeMs);
+  #takeQueued(): QueuedAppend[] {
+    const queued = this.#hasCommands ? joinCommands(this.#queued) : (this.#queued as QueuedAppend[]);
+    this.#queued = [];
+    this.#queuedBytes = 0;
+    this.#hasCommands = false;
+    return queued;
+  }
+
+  #announce(queued: readonly QueuedAppend[], first: number, tail: number): void {
+    if (this.#parts.streams.followed !== undefined) return;
+    let bytes = 0;
+    for (const append of queued) {
+      if (append.kind !== 'batch') continue;
+      if (append.isCopy === true || append.layout?.hasStreams === true) return;
+      bytes += append.batch.length;
+    }
+    for (const watcher of this.#watchers) watcher({ first, tail, bytes });
+  }
+
+  #propose(queued: readonly QueuedAppend[], from: RoundEnd): RoundEnd {
+    const { raft, log, drive } = this.#parts;
+    const { appendTimeMs } = from;
+    let { nextOffset, chain } = from;
     for (const arrived of queued) {
       const append = this.#newPartOf(arrived);
       if (append === undefined) continue;
@@ -170,7 +212,7 @@ export class AppendQueue {
       // The entry becomes pending at once, since a duplicate may follow in the same round.
       drive.accept(entry, waiterFor(append.settle));
     }
-    drive.run();
+    return { nextOffset, chain, appendTimeMs };
   }
 
   /**

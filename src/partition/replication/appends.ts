@@ -4,6 +4,15 @@ import type { BatchHeader, LogError, PartlyKnown } from '../../protocol/index.ts
 import type { StreamRefusal, WantedVersion } from '../streams/append-check.ts';
 import type { Misplaced } from '../streams/stream-placement.ts';
 
+/** The new records of a round, which have their offsets but are not committed. */
+export interface ProposedRecords {
+  readonly first: number;
+  /** The offset after the last one. */
+  readonly tail: number;
+  /** An upper bound for the size of their batches. */
+  readonly bytes: number;
+}
+
 export type AppendRefusal =
   | { readonly kind: 'not-leader' }
   | { readonly kind: 'overloaded' }

@@ -63,6 +63,7 @@ export async function take(
     partition?: number;
     sequence?: number;
     mayResend?: boolean;
+    mayDefer?: boolean;
   } = {},
 ): Promise<Taken> {
   const {
@@ -95,6 +96,7 @@ export async function take(
     workerName,
     sequence,
     mayResend,
+    mayDefer: options.mayDefer,
   };
   const { batches, taken, notHeld } = await cluster.broker(on).take(request);
   const values = batches.flatMap((batch) => decodeRecords(batch)).map(({ value }) => Buffer.from(value).toString());

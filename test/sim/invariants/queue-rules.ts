@@ -58,6 +58,9 @@ export function queuesKeepTheirRules(): Invariant {
       // The other replicas are compared with this one.
       if (!isNew(id, step)) return;
       const change = changeOf(step);
+      if (change.kind === 'take' && change.ranges.some(({ last }) => last >= step.tail)) {
+        throw new Violation(`group ${id}: a lease precedes its record: ${JSON.stringify(change)} at ${step.index}`);
+      }
       for (const queue of step.machine.all()) {
         const before = step.before.get(queue.name);
         const problem =

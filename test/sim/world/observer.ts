@@ -118,6 +118,8 @@ export interface QueueStep {
   readonly index: number;
   /** Position in the entry. */
   readonly at: number;
+  /** The offset after the last record that precedes the entry. */
+  readonly tail: number;
   readonly change: Uint8Array | { readonly logStart: number };
   readonly machine: Queues;
   /** By name. */
@@ -155,7 +157,7 @@ class Watch {
   /** The log whose Raft core is being created: termRuns() is called just before. */
   making: Log | undefined;
   /** The group whose entry is being applied, and how many of its commands are. */
-  applying = { group: 0, index: 0, commands: 0 };
+  applying = { group: 0, index: 0, tail: 0, commands: 0 };
   /** The replica whose core ran last. Its messages are sent in the same tick, before any other core runs. */
   driven: Observed | undefined;
 
@@ -414,7 +416,8 @@ function wrapPartition(): void {
     'apply',
     (apply) =>
       function (this: PartitionState, header, payload) {
-        if (watch !== undefined) watch.applying = { group: header.groupId, index: header.index, commands: 0 };
+        if (watch !== undefined)
+          watch.applying = { group: header.groupId, index: header.index, tail: header.baseOffset, commands: 0 };
         const result = apply.call(this, header, payload);
         watch?.events.applied(watch.currentNode(), header.groupId, header, this);
         return result;
@@ -427,7 +430,7 @@ function reportQueues<T>(machine: Queues, change: QueueStep['change'], apply: ()
   const before = new Map([...machine.all()].map((queue) => [queue.name, queue.copy()]));
   const outcome = apply();
   const { applying } = watch;
-  const step = { index: applying.index, at: applying.commands, change, machine, before };
+  const step = { index: applying.index, tail: applying.tail, at: applying.commands, change, machine, before };
   applying.commands += 1;
   watch.events.queued(applying.group, step);
   return outcome;

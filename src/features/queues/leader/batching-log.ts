@@ -17,6 +17,8 @@ export function batchingLog(log: TopicLog, timers: Pick<Timers, 'soon'>): TopicL
   let waiting: (() => void)[] = [];
   let inFlight = 0;
   let open: Entry | undefined;
+  /** Whether commands join a round that is sent anyway, so that waiting would save nothing. */
+  let isJoining = false;
   const begin = (): Entry => {
     const entry = { commands: 0 };
     open = entry;
@@ -29,7 +31,16 @@ export function batchingLog(log: TopicLog, timers: Pick<Timers, 'soon'>): TopicL
   return {
     reads: log.reads,
     isLeading: () => log.isLeading(),
+    watchRounds: (watcher) =>
+      log.watchRounds((records) => {
+        // Commands must not overtake those that wait.
+        if (waiting.length > 0) return;
+        isJoining = true;
+        watcher(records);
+        isJoining = false;
+      }),
     async propose(command) {
+      if (isJoining) return await log.propose(command);
       while (open === undefined && inFlight >= ENTRIES_MAX) {
         await new Promise<void>((resolve) => waiting.push(resolve));
       }

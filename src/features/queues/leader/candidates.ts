@@ -85,7 +85,12 @@ export class Candidates {
 
   /** The number of candidates, without the jobs that are not due yet. */
   count(tail: number, nowMs: number): number {
-    return this.countDue(nowMs) + Math.max(0, tail - this.#from());
+    return this.countDue(nowMs) + this.countNew(tail);
+  }
+
+  /** The number of records below `tail` that takeNew() has not reached in log order. */
+  countNew(tail: number): number {
+    return Math.max(0, tail - this.#from());
   }
 
   protected isDue(nowMs: number): boolean {

@@ -1,9 +1,13 @@
 /**
  * Chooses the jobs of a queue's partition for its workers, leases them, and reads their records. Requests that find no
  * job wait here as long polls.
+ *
+ * In a plain queue, a long poll gets its lease in the round that appends the job. The lease follows the record in the
+ * log, so it never commits alone, and the record is read afterward. If the round is lost, this leader's term is over.
  */
 import type { TimerHandle } from '../../../base/env.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
+import type { ProposedRecords } from '../../../partition/index.ts';
 import {
   DELIVERIES_DEFAULT,
   type JobDemand,
@@ -47,7 +51,22 @@ export interface Dispatched {
   readonly batches: readonly Uint8Array[];
 }
 
+/** A request that waits for jobs. */
+export interface Poll {
+  readonly worker: Worker;
+  readonly capacity: Capacity;
+  readonly settings: CatalogQueue;
+  readonly signal: AbortSignal | undefined;
+  /** Proposes the deferred acknowledgments of the request. It is called once, however the wait ends. */
+  readonly proposeAcks?: () => void;
+}
+
+/** Ends a wait with a dispatch. @param proposedTail The end of the current round's records, to lease those. */
+type Wake = (proposedTail?: number) => void;
+
 export const NOTHING: Dispatched = { taken: [], batches: [] };
+
+const UNREAD: RangeRead = { batches: [], ranges: [], isFull: false, erased: [], unavailable: [], gaps: [] };
 
 /** How long an unreadable dead letter is reported as the reason for a blocked queue. */
 const UNAVAILABLE_MS = 2_000;
@@ -65,8 +84,9 @@ export class Dispatcher {
   readonly #rate: RateLimit;
   /** Whether new jobs get the spare handler when the number of free handlers is odd. */
   #favorsNew = false;
-  /** The long polls, oldest first: the function that wakes each one, and the id of its worker. */
-  readonly #polls = new Map<() => void, string>();
+  /** The long polls, oldest first. */
+  readonly #polls = new Map<Wake, Poll>();
+  readonly #unwatchRounds: (() => void) | undefined;
   /** Redriven jobs whose dead letters could not be read. They become candidates again at the next tick. */
   readonly #unavailable: number[] = [];
   #unavailableMs = Number.NEGATIVE_INFINITY;
@@ -121,6 +141,17 @@ export class Dispatcher {
       onSlots: () => this.wake(),
     });
     this.candidates.tick(false, env.clock.nowMs());
+    if (rules === undefined) this.#unwatchRounds = queue.log.watchRounds((records) => this.#joinRound(records));
+  }
+
+  /** Whether no job can be waiting for the acknowledgment of another one, or for its worker. */
+  get mayDeferAcks(): boolean {
+    return this.#log.settings?.concurrency === undefined && this.#isPlainAndEmpty(this.#queue.log.reads.tail);
+  }
+
+  /** Ends the waits of deferred acknowledgments, which proposes them. */
+  flushAcks(): void {
+    for (const { worker, proposeAcks } of this.#polls.values()) if (proposeAcks !== undefined) worker.endPoll?.();
   }
 
   /** Why jobs are not dispatched as usual, for operators. */
@@ -142,6 +173,7 @@ export class Dispatcher {
   /** Ends the long polls. The log must have been ended first. */
   end(): void {
     this.candidates.end();
+    this.#unwatchRounds?.();
     this.#watch?.cancel();
     this.#dueTimer?.cancel();
     for (const wake of this.#polls.keys()) wake();
@@ -178,8 +210,8 @@ export class Dispatcher {
   }
 
   /** Leases jobs to the worker. It tracks the dispatch, so that the jobs can be released if it leaves meanwhile. */
-  dispatch(worker: Worker, capacity: Capacity, settings: CatalogQueue): Promise<Dispatched> {
-    const dispatched = this.#dispatch(worker, capacity, settings);
+  dispatch(worker: Worker, capacity: Capacity, settings: CatalogQueue, proposedTail?: number): Promise<Dispatched> {
+    const dispatched = this.#dispatch(worker, capacity, settings, proposedTail);
     worker.dispatches.add(dispatched);
     return dispatched.finally(() => worker.dispatches.delete(dispatched));
   }
@@ -230,36 +262,47 @@ export class Dispatcher {
   }
 
   /**
-   * Waits until there may be jobs for the worker, but at least for `pauseMs`.
-   * @returns false if the request must return instead.
+   * Waits until there may be jobs for the worker, but at least for `pauseMs`, and dispatches them.
+   * @returns undefined if the request must return instead.
    */
-  poll(worker: Worker, leftMs: number, pauseMs: number, signal: AbortSignal | undefined): Promise<boolean> {
-    if (this.#log.isEnded || signal?.aborted === true) return Promise.resolve(false);
+  poll(poll: Poll, leftMs: number, pauseMs: number): Promise<Dispatched | undefined> {
+    const { worker, capacity, settings, signal, proposeAcks } = poll;
     return new Promise((resolve) => {
       let pause: TimerHandle | undefined;
-      const finish = (mayHaveJobs: boolean): void => {
+      const finish = (): void => {
         timer.cancel();
         pause?.cancel();
         signal?.removeEventListener('abort', end);
         this.#polls.delete(wake);
         if (worker.endPoll === end) worker.endPoll = undefined;
-        resolve(mayHaveJobs);
+        proposeAcks?.();
       };
-      const end = (): void => finish(false);
-      const wake = (): void => finish(!this.#log.isEnded);
+      const end = (): void => {
+        finish();
+        resolve(undefined);
+      };
+      const wake: Wake = (proposedTail) => {
+        finish();
+        const dispatch = (): Promise<Dispatched> =>
+          this.dispatch(worker, capacity, this.#log.settings ?? settings, proposedTail);
+        if (this.#log.isEnded) resolve(undefined);
+        // Outside a round, the caller may be in the middle of a change.
+        else resolve(proposedTail === undefined ? Promise.resolve().then(dispatch) : dispatch());
+      };
       const wait = (): void => {
         if (this.#log.isEnded) {
-          finish(false);
+          end();
           return;
         }
-        this.#polls.set(wake, worker.id);
+        this.#polls.set(wake, poll);
         this.wake();
       };
       const { timers } = this.#context.env;
       const timer = timers.after(leftMs, end);
       signal?.addEventListener('abort', end);
       worker.endPoll = end;
-      if (pauseMs > 0) pause = timers.after(pauseMs, wait);
+      if (this.#log.isEnded || signal?.aborted === true) end();
+      else if (pauseMs > 0) pause = timers.after(pauseMs, wait);
       else wait();
     });
   }
@@ -287,28 +330,56 @@ export class Dispatcher {
     if (nextDueMs > nowMs) this.#dueTimer = timers.after(Math.ceil(nextDueMs - nowMs), () => this.wake());
   }
 
-  #nextToWake(nowMs: number): (() => void) | undefined {
+  /** Leases the records of a round to the long polls, unless other jobs come first. */
+  #joinRound({ first, tail, bytes }: ProposedRecords): void {
+    if (this.#polls.size === 0 || !this.#isPlainAndEmpty(first)) return;
+    for (const [wake, { capacity }] of this.#polls) {
+      if (this.candidates.countNew(tail) === 0) break;
+      if (bytes > capacity.bytesMax || this.#allowed() <= 0) return;
+      wake(tail);
+    }
+    this.flushAcks();
+  }
+
+  /** Whether new records can be leased without reading them, and no job below `tail` waits for a worker. */
+  #isPlainAndEmpty(tail: number): boolean {
+    if (this.#queue.rules !== undefined || this.marked.isActive || this.#isFull()) return false;
+    return this.#poisonJobs.isEmpty && !this.candidates.has(tail, this.#context.env.clock.nowMs(), false);
+  }
+
+  #nextToWake(nowMs: number): Wake | undefined {
     if (this.candidates.has(this.#queue.log.reads.tail, nowMs, this.#isFull())) return this.#polls.keys().next().value;
     const { holdMs } = this.#log.settings ?? {};
     if (this.#poisonJobs.isEmpty || holdMs === undefined) return undefined;
-    for (const [wake, id] of this.#polls) if (this.#poisonJobs.mayGoTo(id, holdMs)) return wake;
+    for (const [wake, { worker }] of this.#polls) if (this.#poisonJobs.mayGoTo(worker.id, holdMs)) return wake;
     return undefined;
   }
 
-  async #dispatch(worker: Worker, capacity: Capacity, settings: CatalogQueue): Promise<Dispatched> {
+  /** @param proposedTail See Wake. If it is given, nothing is awaited before the lease is proposed. */
+  async #dispatch(
+    worker: Worker,
+    capacity: Capacity,
+    settings: CatalogQueue,
+    proposedTail?: number,
+  ): Promise<Dispatched> {
     const { name, rules, log } = this.#queue;
+    const isEarly = proposedTail !== undefined;
     const reading = this.candidates.readAhead();
     if (reading !== undefined) await reading;
     // A worker that gets nothing would give its free handler to another queue, although a time slot may be free.
-    const asking = settings.ratePerSecond !== undefined && this.#lacksSlots(capacity) ? this.#rate.asking : undefined;
+    const lacksSlots = !isEarly && settings.ratePerSecond !== undefined && this.#lacksSlots(capacity);
+    const asking = lacksSlots ? this.#rate.asking : undefined;
     if (asking !== undefined) await asking;
     const { recordsMax, ahead } = withinBudget(capacity, capacity.budget());
+    const tail = proposedTail ?? log.reads.tail;
     // The available jobs are spread over the polling workers, so that a few jobs run on as many workers.
-    const count = this.candidates.count(log.reads.tail, this.#context.env.clock.nowMs());
+    const count = isEarly
+      ? this.candidates.countNew(tail)
+      : this.candidates.count(tail, this.#context.env.clock.nowMs());
     const fairShare = Math.max(1, Math.ceil(count / (this.#polls.size + 1)));
     const max = count === 0 && this.#poisonJobs.isEmpty ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
     const freeHandlers = Math.max(0, Math.min(max, recordsMax - ahead));
-    const chosen = this.#choose(worker.id, freeHandlers, max, settings);
+    const chosen = this.#choose(worker.id, freeHandlers, max, settings, tail);
     if (chosen.length === 0) return NOTHING;
     this.#rate.use(countOf(chosen));
     worker.beginDispatch(countOf(chosen));
@@ -316,7 +387,7 @@ export class Dispatcher {
     let taken: readonly TakenRange[] = [];
     let unavailable: readonly number[] = [];
     try {
-      const found = await this.#read(chosen, capacity.bytesMax);
+      const found = isEarly ? { ...UNREAD, ranges: chosen } : await this.#read(chosen, capacity.bytesMax);
       unavailable = found.unavailable;
       if (found.erased.length > 0) await this.#skipErased(found.erased);
       if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
@@ -332,7 +403,7 @@ export class Dispatcher {
       if (outcome.kind !== 'dispatched') return NOTHING;
       taken = outcome.ranges.map((range) => ({ ...range, grant }));
       worker.addPrefetched(offsetsOf(taken).slice(freeHandlers), grant, this.#context.time.nowMs);
-      const isAll = countOf(taken) === countOf(found.ranges);
+      const isAll = !isEarly && countOf(taken) === countOf(found.ranges);
       const { batches } = isAll ? found : await this.#reader.read(taken, Number.POSITIVE_INFINITY);
       return { batches, taken };
     } finally {
@@ -383,7 +454,7 @@ export class Dispatcher {
    * jobs and retries each get half of the free handlers, so that neither starves the other after an outage. Only new
    * jobs with more than one delivery left are prefetched.
    */
-  #choose(id: string, freeHandlers: number, max: number, settings: CatalogQueue): readonly WantedRange[] {
+  #choose(id: string, freeHandlers: number, max: number, settings: CatalogQueue, tail: number): readonly WantedRange[] {
     if (max <= 0) return [];
     const half = Math.floor((freeHandlers + (this.#favorsNew ? 0 : 1)) / 2);
     const retries = this.#takeRetries(id, half, settings);
@@ -391,7 +462,7 @@ export class Dispatcher {
     const mayPrefetch = settings.maxDeliveries !== 1 && retries.length === 0;
     // A prefetched job would occupy a slot of the queue's `concurrency` without running.
     const left = (mayPrefetch && settings.concurrency === undefined ? max : freeHandlers) - retries.length;
-    const fresh = this.#isFull() ? [] : this.candidates.takeNew(left, this.#queue.log.reads.tail);
+    const fresh = this.#isFull() ? [] : this.candidates.takeNew(left, tail);
     const more = this.#takeRetries(id, freeHandlers - retries.length - countOf(fresh), settings);
     const old = [...retries, ...more];
     const inTurn = this.#favorsNew ? interleave(fresh, old) : interleave(old, fresh);

@@ -19,13 +19,20 @@ export function endsWait(job: Observed, after: string | undefined): boolean {
 export class JobWaiters {
   readonly #timers: Timers;
   readonly #waiters = new Map<number, Set<() => void>>();
+  readonly #onWait: () => void;
 
-  constructor(timers: Timers) {
+  constructor(timers: Timers, onWait: () => void) {
     this.#timers = timers;
+    this.#onWait = onWait;
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiters.size === 0;
   }
 
   /** Resolves when the job may have changed, or after `waitMs`. */
   wait(offset: number, waitMs: number): Promise<void> {
+    this.#onWait();
     return new Promise((resolve) => {
       const waiters = this.#waiters.get(offset) ?? new Set();
       const wake = (): void => {

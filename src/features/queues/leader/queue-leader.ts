@@ -23,7 +23,7 @@ import { SlotAllocator, type Slots } from '../rate.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
 import { DelayGuard } from './delay-guard.ts';
-import { type Dispatched, Dispatcher, NOTHING } from './dispatcher.ts';
+import { type Dispatched, Dispatcher, NOTHING, type Poll } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
 import { HistoryWriter } from './history-writer.ts';
 import { JobReports } from './job-reports.ts';
@@ -48,6 +48,8 @@ export interface TakeAnswer extends Dispatched {
 const DEAD_LETTER_WAIT_MS = 2_000;
 /** The pause before a long poll that found nothing is woken again, and between two checks for dead letters. */
 const PAUSE_MS = 20;
+/** The longest wait of deferred acknowledgments, which is far below the shortest lease. */
+const DEFER_MS_MAX = 100;
 /** The fraction of a lease for which a request may wait while `holdMs` is being lowered, or for a read. */
 const WAIT_FRACTION = 1 / 4;
 
@@ -97,7 +99,7 @@ export class QueueLeader {
     });
     this.#slots = new SlotAllocator(env.clock.monotonicMs());
     this.#completed = new Meter(env.clock.monotonicMs());
-    this.waiters = new JobWaiters(env.timers);
+    this.waiters = new JobWaiters(env.timers, () => this.#dispatcher.flushAcks());
     this.reports = new JobReports(context.options.batchBytesMax, (offset) => this.waiters.wake(offset, offset));
     this.history = new HistoryWriter(context, queue, log, {
       progressOf: (offset) => this.reports.progressOf(offset),
@@ -144,6 +146,7 @@ export class QueueLeader {
     const { state, isEnded } = this.#log;
     if (state !== undefined && !isEnded) state.onLeaseRemoved = undefined;
     if (state !== undefined && !isEnded) state.onChange = undefined;
+    this.#dispatcher.flushAcks();
     const ended = this.#log.end();
     this.history.end();
     this.waiters.wake(0, Number.POSITIVE_INFINITY);
@@ -186,14 +189,18 @@ export class QueueLeader {
     const { held, settle, recordsMax, bytesMax, isLeaving, ahead = 0 } = request;
     const { holdMs } = settings;
     const { env } = this.#context;
-    const settled = this.#storeAndSettle(settle, settings, worker, request.reports);
     const capacity = { recordsMax: recordsMax - countOf(missing), ahead, bytesMax, budget };
+    const poll = { worker, capacity, settings, signal };
+    const deferred = missing.length === 0 && this.#mayDefer(request) ? this.#defer(request, poll) : undefined;
+    const settled = deferred?.settled ?? this.#storeAndSettle(settle, settings, worker, request.reports);
     const released = isLeaving ? this.#release(worker, settle) : undefined;
-    const dispatching = isLeaving ? NOTHING : this.#dispatcher.dispatch(worker, capacity, settings);
+    const dispatching = isLeaving
+      ? NOTHING
+      : (deferred?.polled ?? this.#dispatcher.dispatch(worker, capacity, settings));
     const revoked = revokedJobs(this.#log.state, request);
     // They are awaited together because several of them reject when this node loses the leadership.
     const [fenced, first] = await Promise.all([settled, dispatching, released, storing]);
-    let dispatched = first;
+    let dispatched = first ?? NOTHING;
     const resent = await this.#dispatcher.resend(missing, bytesMax);
     worker.unlisted.resent(resent.taken);
     // The request also waits if its missing jobs are unreadable now. Otherwise the worker would ask in a tight loop.
@@ -209,8 +216,9 @@ export class QueueLeader {
       mayWait && worker.request === request && dispatched.taken.length === 0 && leftMs > 0;
       leftMs = deadlineMs - env.clock.monotonicMs()
     ) {
-      if (!(await this.#dispatcher.poll(worker, leftMs, pauseMs, signal))) break;
-      dispatched = await this.#dispatcher.dispatch(worker, capacity, this.#log.settings ?? settings);
+      const polled = await this.#dispatcher.poll(poll, leftMs, pauseMs);
+      if (polled === undefined) break;
+      dispatched = polled;
       pauseMs = PAUSE_MS;
     }
     // A deposed leader must not confirm leases. A commit proves the leadership; without one, a majority is asked.
@@ -227,6 +235,23 @@ export class QueueLeader {
       holdMs,
       ...(this.#log.hasHistory && { hasHistory: true }),
     };
+  }
+
+  #mayDefer({ mayDefer, waitMs, settle, isLeaving, recordsMax, ahead = 0 }: TakeRequest): boolean {
+    if (mayDefer !== true || waitMs === 0 || isLeaving || recordsMax <= ahead || settle.length === 0) return false;
+    return settle.every(({ how }) => how === 'ack') && this.waiters.isEmpty && this.#dispatcher.mayDeferAcks;
+  }
+
+  /** Polls briefly before it proposes the acknowledgments, so that they share the round of the next job. */
+  #defer(
+    { settle, reports, waitMs }: TakeRequest,
+    poll: Poll,
+  ): { readonly settled: Promise<readonly JobRange[]>; readonly polled: Promise<Dispatched | undefined> } {
+    let proposeAcks!: () => void;
+    const settled = new Promise<readonly JobRange[]>((resolve) => {
+      proposeAcks = () => resolve(this.#settle(settle, poll.settings, poll.worker.name, reports));
+    });
+    return { settled, polled: this.#dispatcher.poll({ ...poll, proposeAcks }, Math.min(waitMs, DEFER_MS_MAX), 0) };
   }
 
   tick(): void {
@@ -298,6 +323,7 @@ export class QueueLeader {
 
   /** Drops jobs in any state, for an operator. */
   async drop(ranges: readonly OffsetRange[]): Promise<void> {
+    this.#dispatcher.flushAcks();
     const canceled = offsetsOf(ranges).filter((offset) => this.#log.state?.dead.has(offset) !== true).length;
     await this.#dispatcher.drop(ranges);
     this.history.schedule();

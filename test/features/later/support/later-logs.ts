@@ -194,6 +194,7 @@ export class LaterLogs {
         return { kind: 'known', knownCount: 1, found, nextSequence: sequence + 1 };
       },
       isLeading: async () => !isDeposed(),
+      watchRounds: () => () => undefined,
       append: async (batch, header, producer) => {
         // Some take longer than others.
         this.#appends += 1;

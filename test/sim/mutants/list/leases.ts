@@ -7,6 +7,16 @@ const CLIENT = 'src/client/queue/partition-jobs.ts';
 
 export const LEASE_MUTANTS: readonly Mutant[] = [
   {
+    id: 'lease-before-its-record',
+    mistake: 'A lease that joins the round of an append also covers the next offset, which has no record yet.',
+    edits: [{ file: 'src/features/queues/leader/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
+  },
+  {
+    id: 'deferred-ack-not-stored',
+    mistake: 'An acknowledgment that has waited for the next job is confirmed, but never proposed.',
+    edits: [{ file: LEADER, from: 'this.#settle(settle, poll.settings,', to: 'this.#settle([], poll.settings,' }],
+  },
+  {
     id: 'lease-follows-the-setting',
     mistake: 'A lower `holdMs` shortens the leases that workers already have.',
     edits: [

@@ -160,6 +160,7 @@ export class TwoLogs {
       log: {
         reads: this.#reads(),
         isLeading: async () => !this.isDeposed,
+        watchRounds: () => () => undefined,
         propose: async (bytes) => {
           const step = STEPS.get(bytes[0]) ?? 'other';
           let result: unknown;
