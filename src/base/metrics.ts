@@ -57,6 +57,8 @@ export type MetricName =
   | 'logdrive_wal_flush_stalled'
   | 'logdrive_wal_flush_entries'
   | 'logdrive_wal_flush_bytes_total'
+  | 'logdrive_wal_journal_bytes_total'
+  | 'logdrive_wal_checkpoints_total'
   | 'logdrive_wal_torn_ends_total'
   | 'logdrive_wal_damage_total'
   | 'logdrive_wal_repairs_total'
@@ -168,7 +170,9 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_wal_slow_flushes_total: { kind: 'counter', help: 'Flushes that took more than half the maximum election timeout.', labels: [] },
   logdrive_wal_flush_stalled: { kind: 'gauge', help: '1 while the node gives up leaderships because its disk is too slow, otherwise 0.', labels: [] },
   logdrive_wal_flush_entries: { kind: 'histogram', help: 'Entries per flush.', labels: [], buckets: COUNT_BUCKETS },
-  logdrive_wal_flush_bytes_total: { kind: 'counter', help: 'Bytes of flushed entries.', labels: [] },
+  logdrive_wal_flush_bytes_total: { kind: 'counter', help: 'Bytes of entries flushed to segments.', labels: [] },
+  logdrive_wal_journal_bytes_total: { kind: 'counter', help: 'Bytes flushed to the journal.', labels: [] },
+  logdrive_wal_checkpoints_total: { kind: 'counter', help: 'Completed checkpoints of the journal.', labels: [] },
   logdrive_wal_torn_ends_total: { kind: 'counter', help: 'Incomplete writes truncated during log recovery.', labels: [] },
   logdrive_wal_damage_total: { kind: 'counter', help: 'Damaged regions found in stored data.', labels: [] },
   logdrive_wal_repairs_total: { kind: 'counter', help: 'Damaged entries repaired from a peer.', labels: [] },

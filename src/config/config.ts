@@ -57,7 +57,12 @@ export interface Config {
     readonly snapshotBytesPerSecond: number;
     readonly uncommittedBytesMax: number;
   };
-  readonly wal: { readonly segmentBytes: number; readonly inlineFlush: boolean; readonly packAfterMs?: number };
+  readonly wal: {
+    readonly segmentBytes: number;
+    readonly inlineFlush: boolean;
+    readonly journal: boolean;
+    readonly packAfterMs?: number;
+  };
   readonly disk: {
     readonly warnBelowBytes: number;
     readonly warnBelowPercent: number;

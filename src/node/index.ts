@@ -8,6 +8,7 @@ export { DiskHealth } from './disk-health.ts';
 export { EntryRequests } from './entry-requests.ts';
 export { Host } from './host.ts';
 export type { InternalLog, InternalTopic, StreamLog, TopicLog, TopicMachine } from './internal-topics.ts';
+export { reportJournalEvent } from './journal-events.ts';
 export { LeadershipTransfer } from './leadership-transfer.ts';
 export { Maintenance } from './maintenance.ts';
 export type { BrokerDependencies, BrokerOptions, FetchKeySet, MeasureNode } from './options.ts';

@@ -6,6 +6,7 @@ export {
   decodeEntries,
   type EntryId,
   entryBytes,
+  type JournalEvent,
   type LogEntry,
   type LogEvent,
 } from '../../storage/index.ts';

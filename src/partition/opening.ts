@@ -4,6 +4,7 @@
  */
 import type { EntryId, Log, Marker } from '../../storage/index.ts';
 import { runInChunks } from '../base/chunks.ts';
+import type { Membership } from '../raft/index.ts';
 import type { PartitionDependencies, PartitionEvents, PartitionOptions } from './options.ts';
 import { EntryRepair } from './repair/entry-repair.ts';
 import type { LostEntry } from './repair/lost-entries.ts';
@@ -37,6 +38,11 @@ export interface Opened {
   setListener(listener: LogListener): void;
 }
 
+/** Whether the other voters are a majority, which a replica needs to recover from a damaged journal. */
+function toleratesLoss({ voters, votersOutgoing }: Membership): boolean {
+  return voters.length >= 3 && votersOutgoing.length === 0;
+}
+
 /** @throws StorageError when the log cannot be opened; UnsupportedEntry when a newer version wrote it. */
 export async function openReplayed(
   options: PartitionOptions,
@@ -46,6 +52,8 @@ export async function openReplayed(
   const { groupId, segmentBytes, firstOffset, clusterId, createMachine } = options;
   const { timers } = dependencies.env;
   let listener: LogListener | undefined;
+  let mayJournal = (): boolean => false;
+  let fullCause: Error | undefined;
   // Opening does not change the marker. It is read first, because a new log has no standing to read yet.
   const marker = await dependencies.directory.marker(groupId);
   const log = await dependencies.directory.openLog(groupId, {
@@ -53,10 +61,14 @@ export async function openReplayed(
     ...(firstOffset !== undefined && { firstOffset }),
     clusterId,
     timers,
+    mayJournal: () => mayJournal(),
     // Nothing is accepted before there is a listener, so nothing is flushed or sealed either.
     onFlushed: (at) => listener?.onFlushed(at),
     onSealed: (last) => listener?.onSealed(last),
-    onFull: (cause) => listener?.onFull(true, cause),
+    onFull: (cause) => {
+      fullCause = cause;
+      listener?.onFull(true, cause);
+    },
     onSpace: () => listener?.onFull(false, undefined),
     observe: (event) => {
       events.onLogEvent(event);
@@ -94,6 +106,9 @@ export async function openReplayed(
     );
     const setListener = (by: LogListener): void => {
       listener = by;
+      mayJournal = () => toleratesLoss(state.membership ?? options.membership);
+      // The write-back of journaled entries may have found the disk full already.
+      if (log.isFull) by.onFull(true, fullCause);
     };
     const { streamSpan: span = SPAN, streamsFrom: createdFrom } = options;
     const { env } = dependencies;

@@ -30,6 +30,7 @@ import {
 } from '../api/index.ts';
 import type { Env, Logger } from '../base/env.ts';
 import { type Config, isLoopback, parseAddress } from '../config/config.ts';
+import { reportJournalEvent } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
 import { AdminFile } from './admin-file.ts';
 import { anonymousOf } from './anonymous.ts';
@@ -192,6 +193,11 @@ export class NodeServer {
       nodeId,
       randomBytes: (count) => this.#env.random.bytes(count),
       flushGuard: this.#flushGuard(disk instanceof NodeDisk && this.#config.wal.inlineFlush),
+      journal: {
+        timers: this.#env.timers,
+        isEnabled: this.#config.wal.journal && this.#config.storage === 'disk',
+        observe: (event) => reportJournalEvent(this.#env.logger, this.#metrics, event),
+      },
       flushesInFlightMax: flushesAtOnce(),
       // The queue must stay well below half an election timeout, at which a flush counts as slow (slow-disk.ts).
       flushQueueMs: this.#config.raft.electionMsMax / 5,

@@ -6,6 +6,7 @@
  *   <path>/admin.json  for commands on this machine: how to reach the node, written by it at each start
  *   <path>/reserve     space that is released when the disk is full (space-reserve.ts)
  *   <path>/witness     the last flushed entry of each log (witness.ts)
+ *   <path>/journal-<generation>  recent small appends of all logs (journal/journal.ts)
  *   <path>/standing/<group id>   whether there is a replica of the group here, and whether it takes part (standing.ts)
  *   <path>/logs/<group id, 10 digits>/
  *       manifest, hard-state, <segment id, 16 digits>.segment, snapshot-<index, 16 digits>, doubt
@@ -18,11 +19,13 @@ import assert from 'node:assert/strict';
 import { DirectorySync } from '../disk/directory-sync.ts';
 import { type Disk, type DiskLock, joinPath, parentPath } from '../disk/disk.ts';
 import { isStorageError, StorageError } from '../disk/errors.ts';
-import { toHex } from '../disk/fields.ts';
+import { FieldReader, toHex } from '../disk/fields.ts';
 import type { HandleCache } from '../disk/handle-cache.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import { isTemporary, replaceFile } from '../disk/small-file.ts';
 import { RESERVE_BYTES_MIN, SpaceReserve } from '../disk/space-reserve.ts';
+import { Journal, usesJournal } from '../journal/journal.ts';
+import type { JournalHome, JournalOptions } from '../journal/options.ts';
 import type { GroupId, Offset } from '../types.ts';
 import type { FlushGuard } from './flush-guard.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
@@ -39,7 +42,7 @@ import { Witness } from './witness.ts';
 
 export interface DataDirectoryOptions {
   readonly nodeId: string;
-  /** Source of the disk UUID of a new directory. */
+  /** Source of the disk UUID of a new directory, and of the journal's checksum seeds. */
   randomBytes(count: number): Uint8Array;
   /** Maximum number of concurrent flushes of all logs. The rest of the thread pool (4 threads by default) stays free
    *  for reads. */
@@ -48,6 +51,8 @@ export interface DataDirectoryOptions {
   readonly flushGuard?: FlushGuard;
   /** While the guard's average is at most this, flushes beyond `flushesInFlightMax` are queued in the thread pool. */
   readonly flushQueueMs?: number;
+  /** Enables the journal once the cluster id is set. An existing journal is replayed in any case. */
+  readonly journal?: JournalOptions | undefined;
   /** Maximum number of files open for reading, for all logs. */
   readonly openFilesMax?: number;
   /** Space that is kept for a full disk, at most 1 % of the disk. It should hold what all logs accept before they find
@@ -116,6 +121,7 @@ export class DataDirectory {
   /** The open logs whose standing is durable. Only they are witnessed. */
   readonly #openLogs = new Set<Log>();
   readonly #witness: Witness;
+  readonly #journal: Journal;
   readonly #logsSync: DirectorySync;
   readonly #standingsSync: DirectorySync;
   readonly #creations = new Semaphore(CREATIONS_MAX);
@@ -143,12 +149,16 @@ export class DataDirectory {
     this.#reserve = new SpaceReserve(disk, path, options.reserveBytes);
     this.#logsSync = new DirectorySync(disk, logsPath(path));
     this.#standingsSync = new DirectorySync(disk, standingPath(path));
+    const randomSeed = (): number => new FieldReader(options.randomBytes(4)).u32();
+    this.#journal = new Journal(this.#journalHome(), options.journal && { ...options.journal, randomSeed });
   }
 
   /** Takes the lock (LOCKED contains path and pid), checks the identity (FOREIGN), and removes leftovers. */
   static async open(disk: Disk, path: string, options: DataDirectoryOptions): Promise<DataDirectory> {
     await disk.makeDirectory(path);
-    const lock = await disk.lock(joinPath(path, 'lock'), options.onFatal);
+    let directory: DataDirectory | undefined;
+    const onLost = (error: StorageError): void => (directory ? directory.#fail(error) : options.onFatal(error));
+    const lock = await disk.lock(joinPath(path, 'lock'), onLost);
     try {
       const found = await loadIdentity(disk, path);
       const identity = found?.identity ?? (await createIdentity(disk, path, options));
@@ -163,9 +173,10 @@ export class DataDirectory {
       if (found?.isWhole === false) await repairIdentity(disk, path, identity);
       await openStandings(disk, path);
       await removeLeftovers(disk, path);
-      const directory = new DataDirectory(disk, path, options, lock, identity, await loadWitness(disk, path));
+      directory = new DataDirectory(disk, path, options, lock, identity, await loadWitness(disk, path));
       // The rest is reserved by refillReserve(): a start does not wait for so many bytes.
       await directory.#reserve.ensure(RESERVE_BYTES_MIN);
+      await directory.#journal.load(identity.journal ?? []);
       return directory;
     } catch (error) {
       await lock.release();
@@ -256,7 +267,7 @@ export class DataDirectory {
     } catch (error) {
       this.#logs.delete(groupId);
       // A repair did not reach the disk. There is no log yet that could report it, so it is reported here.
-      if (isStorageError(error, 'FLUSH_FAILED')) this.#options.onFatal(error);
+      if (isStorageError(error, 'FLUSH_FAILED')) this.#fail(error);
       throw error;
     }
   }
@@ -265,10 +276,13 @@ export class DataDirectory {
     const context = this.#contextOf(groupId, options.clusterId);
     const standing = await this.#standing(groupId);
     await this.#logsSync.retryFailed();
+    if (usesJournal(groupId)) await this.#journal.recover();
     if ((await this.#disk.stat(context.directory)) !== undefined) {
       // This precedes recovery, which may fail on an unreadable file that an operator then removes with the evidence.
       if (standing === undefined && (await hadStanding(context, this.#witness))) throw this.#lostStanding(groupId);
-      return this.#start(context, await recover(context, this.#witness.endOf(groupId)), options, standing);
+      return this.#journal.withClosedLog(groupId, async (records) => {
+        return this.#start(context, await recover(context, this.#witness.endOf(groupId), records), options, standing);
+      });
     }
     if (standing === undefined && this.#witness.endOf(groupId) !== undefined) throw this.#lostStanding(groupId);
     if (standing !== undefined && standing.marker === undefined) {
@@ -276,6 +290,8 @@ export class DataDirectory {
         file: context.directory,
       });
     }
+    // Segment ids restart in a new log, so it would take the records of an earlier one for its own.
+    await this.#journal.purge(groupId);
     return this.#creations.run(async () => {
       return this.#start(context, await this.#createLog(context, options.firstOffset), options, standing);
     });
@@ -288,7 +304,8 @@ export class DataDirectory {
     standing: Standing | undefined,
   ): Promise<Log> {
     const log: Log = new Log(context, recovered, options, {
-      onFatal: (error) => this.#options.onFatal(error),
+      journal: usesJournal(context.own.groupId) && this.clusterId !== undefined ? this.#journal : undefined,
+      onFatal: (error) => this.#fail(error),
       onClosed: () => {
         if (this.#openLogs.delete(log)) this.#witness.note(log.groupId, log.end);
         this.#logs.delete(log.groupId);
@@ -310,12 +327,13 @@ export class DataDirectory {
     this.#assertOpen();
     assert(!this.#logs.has(groupId), `log ${groupId} is open`);
     const name = groupName(groupId);
-    const removed = await this.#renameAway([name, name + LOST_SUFFIX]);
+    const removed = await this.#journal.withClosedLog(groupId, () => this.#renameAway([name, name + LOST_SUFFIX]));
     this.#witness.forget(groupId);
     // The standing goes after the log, since a log without a standing counts as lost, and before the renamed files,
     // which tell the next open that the log was removed.
     await removeStanding(this.#disk, this.#path, groupId);
     for (const path of removed) await removeTree(this.#disk, path);
+    await this.#journal.purge(groupId).catch(leaveToNextCheckpoint);
   }
 
   /** Makes these names disappear, durably. @returns the new paths. */
@@ -367,8 +385,11 @@ export class DataDirectory {
   async setAside(groupId: GroupId): Promise<void> {
     assert(!this.#logs.has(groupId), `log ${groupId} is open`);
     assert((await this.marker(groupId)) !== undefined, `group ${groupId} is marked before its log is set aside`);
+    await this.#journal.withClosedLog(groupId, () => this.#setAside(groupName(groupId)));
+  }
+
+  async #setAside(name: string): Promise<void> {
     const logs = logsPath(this.#path);
-    const name = groupName(groupId);
     if ((await this.#disk.stat(joinPath(logs, name))) === undefined) return;
     if ((await this.#disk.stat(joinPath(logs, name + LOST_SUFFIX))) !== undefined) {
       // The name must not be '<group>.removed', which would tell the next open that the whole group was removed.
@@ -437,10 +458,31 @@ export class DataDirectory {
     this.#isClosed = true;
     // If a log cannot be opened, the caller of openLog() has received the error.
     for (const opening of [...this.#logs.values()]) await (await opening.catch(() => undefined))?.close();
+    await this.#journal.close().catch(leaveToNextCheckpoint);
     await this.#handles.closeAll();
     await this.#reserve.settled();
     await this.#witness.settled();
     await this.#lock.release();
+  }
+
+  #fail(error: StorageError): void {
+    this.#journal.halt(error);
+    this.#options.onFatal(error);
+  }
+
+  #journalHome(): JournalHome {
+    return {
+      disk: this.#disk,
+      path: this.#path,
+      scheduler: this.#scheduler,
+      flushGuard: this.#options.flushGuard,
+      reserve: this.#reserve,
+      groups: () => groupsWithLog(this.#disk, this.#path),
+      contextOf: (groupId) => this.#contextOf(groupId, this.clusterId ?? ''),
+      // Nothing else changes the identity once it has a cluster id.
+      storeList: (journal) => storeIdentity(this.#disk, this.#path, { ...this.#identity, journal }),
+      onFatal: (error) => this.#options.onFatal(error),
+    };
   }
 
   #contextOf(groupId: GroupId, clusterId: string): LogContext {
@@ -475,6 +517,11 @@ export class DataDirectory {
   }
 }
 
+/** The journal has reported the failure of its checkpoint, and keeps its files for the next one. */
+function leaveToNextCheckpoint(error: unknown): void {
+  if (!isStorageError(error)) throw error;
+}
+
 /** False only for a log whose creation was interrupted. A rejoining replica may have no term, but a lost log. */
 export async function hadStanding(
   { disk, directory, own }: Pick<LogContext, 'disk' | 'directory' | 'own'>,
@@ -486,8 +533,11 @@ export async function hadStanding(
 }
 
 export async function loadWitness(disk: Disk, path: string): Promise<Witness> {
-  const groups = (await disk.list(logsPath(path))).flatMap(({ name }) => groupIdOf(name) ?? []);
-  return Witness.load(disk, path, groups);
+  return Witness.load(disk, path, await groupsWithLog(disk, path));
+}
+
+export async function groupsWithLog(disk: Disk, path: string): Promise<GroupId[]> {
+  return (await disk.list(logsPath(path))).flatMap(({ name }) => groupIdOf(name) ?? []);
 }
 
 /** A full disk must not prevent a start: one intact copy is enough, and a later start repairs the other. */

@@ -48,6 +48,8 @@ const POOL_AFTER_STALL_MS: Ms = 5 * 60_000;
 export class FlushGuard {
   readonly #options: FlushGuardOptions;
   #averageMs: Ms = FIRST_AVERAGE_MS;
+  /** The recent minimum of the journal's flushes. An average would mostly measure the contention for the CPU. */
+  #blockMs: Ms = FIRST_AVERAGE_MS;
   #poolUntilMs: Ms = Number.NEGATIVE_INFINITY;
 
   constructor(options: FlushGuardOptions) {
@@ -74,6 +76,21 @@ export class FlushGuard {
       const endMs = clock.monotonicMs();
       this.#averageMs += (endMs - startMs - this.#averageMs) * LATEST_WEIGHT;
       if (isInline) this.#afterInline(endMs - startMs, endMs);
+    }
+  }
+
+  /** Like run(), for a block of the journal, which has already waited for the end of the tick. */
+  async runBlock(bytes: ByteCount, isAlone: boolean, write: FrameFlush['write']): Promise<void> {
+    const { allowsInline, clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    const isFast = this.#blockMs <= FAST_MS && startMs >= this.#poolUntilMs;
+    const isInline = allowsInline && isAlone && isFast && bytes <= INLINE_BYTES_MAX;
+    try {
+      await write(isInline ? 'main' : 'pool');
+    } finally {
+      const tookMs = clock.monotonicMs() - startMs;
+      this.#blockMs = Math.min(tookMs, this.#blockMs + (tookMs - this.#blockMs) * LATEST_WEIGHT);
+      if (isInline) this.#afterInline(tookMs, startMs + tookMs);
     }
   }
 

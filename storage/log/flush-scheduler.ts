@@ -77,11 +77,21 @@ export class FlushScheduler {
     try {
       return await flush();
     } finally {
-      this.#running.splice(this.#running.indexOf(running), 1);
-      if (kind === 'hard-state') this.#hardStates -= 1;
-      this.#adjustExtraSlots();
-      this.#startNext();
+      this.#end(running);
     }
+  }
+
+  /** Counts a flush of the journal, which serves all logs and waits for no slot. Returns the function that ends it. */
+  beginNow(): () => void {
+    const running = this.#begin('entries');
+    return () => this.#end(running);
+  }
+
+  #end(running: Running): void {
+    this.#running.splice(this.#running.indexOf(running), 1);
+    if (running.kind === 'hard-state') this.#hardStates -= 1;
+    this.#adjustExtraSlots();
+    this.#startNext();
   }
 
   #acquireSlot(kind: FlushKind): Promise<Running> {

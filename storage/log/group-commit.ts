@@ -6,12 +6,18 @@
  * All other changes of files (cut, roll, trim, install) are steps in the same queue. They run between flushes, never
  * during one. Each step waits until a given entry is flushed.
  *
+ * Small appends go to the journal instead, which makes them durable while they still wait here. They are written back
+ * as an ordinary frame, at the latest before the active segment changes. In this file, "flushed" means in a segment.
+ *
  * When the disk is full or read-only (FULL), the queue stops without losing accepted entries: the file is cut back to
  * its flushed end, the cut is flushed, new entries are refused, and the same work is repeated later. Any other failure
  * ends the log: nothing is repeated, nothing more is reported as flushed, and the process must end.
  */
 import assert from 'node:assert/strict';
 import { isTransient, StorageError } from '../disk/errors.ts';
+import { RECORD_BYTES_MAX } from '../journal/block.ts';
+import { JournaledEntries } from '../journal/journaled-entries.ts';
+import type { JournalMember } from '../journal/options.ts';
 import type { ByteCount, EntryId, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment } from './active-segment.ts';
 import { entryBytes } from './format.ts';
@@ -47,7 +53,12 @@ export interface GroupCommitEvents {
   locateCut(last: LogPoint): Promise<CutPosition>;
   /** The log ends at `last` on disk too. Files are shortened or removed after this call. */
   onCut(last: LogPoint): void;
-  onFlushed(at: EntryId, flush: { readonly entries: number; readonly bytes: ByteCount }): void;
+  onFrame(entries: number, bytes: ByteCount): void;
+  /** Everything up to `at` is in a segment or in the journal. */
+  onDurable(at: EntryId): void;
+  mayJournal(): boolean;
+  /** See Journal.add(). */
+  addToJournal(entries: readonly LogEntry[], bytes: ByteCount): LogEntry[] | undefined;
   onSealed(last: EntryId): void;
   onFull(cause: StorageError): void;
   onSpace(): void;
@@ -68,7 +79,7 @@ interface Step {
   reject(error: StorageError): void;
 }
 
-export class GroupCommit {
+export class GroupCommit implements JournalMember {
   readonly #segments: Segments;
   readonly #options: GroupCommitOptions;
   readonly #events: GroupCommitEvents;
@@ -76,6 +87,11 @@ export class GroupCommit {
   #waiting: LogEntry[] = [];
   #waitingBytes: ByteCount = 0;
   #flushed: EntryId;
+  #durable: EntryId;
+  /** The journaled entries are the first of #waiting, unless a cut is pending. */
+  readonly #journaled = new JournaledEntries();
+  /** Entries are on their way to the segment without the journal, so later ones cannot use it yet. */
+  #isFlushingDirectly = false;
   /** The lowest cut since the flush in flight began. Entries after it do not count as flushed. */
   #cutDuringFlush: LogIndex | undefined;
   /** The point after which everything on disk must be removed, once the flush in flight is done. */
@@ -100,11 +116,20 @@ export class GroupCommit {
     this.#events = events;
     const { term, index } = segments.active.last;
     this.#flushed = { term, index };
+    this.#durable = this.#flushed;
     this.#armProof();
   }
 
   get flushed(): EntryId {
     return this.#flushed;
+  }
+
+  get durable(): EntryId {
+    return this.#durable;
+  }
+
+  get journaled(): Pick<JournaledEntries, 'all' | 'bytes' | 'lastDurable' | 'durable'> {
+    return this.#journaled;
   }
 
   /** Accepted entries that are not flushed, oldest first. Not to be modified. */
@@ -145,7 +170,59 @@ export class GroupCommit {
       this.#waiting.push(entry);
       this.#waitingBytes += entryBytes(entry);
     }
+    this.#tryJournal();
     this.#schedule();
+  }
+
+  /** Queues the entries that recovery found in the journal. Called before any other entry is accepted. */
+  restore(entries: readonly LogEntry[]): void {
+    const last = entries.at(-1);
+    if (last === undefined) return;
+    for (const entry of entries) this.#journaled.push(entry);
+    this.#journaled.confirm(last);
+    this.#waiting = [...entries];
+    this.#waitingBytes = this.#journaled.bytes;
+    this.#durable = { term: last.header.term, index: last.header.index };
+    void this.writeBack();
+  }
+
+  onJournaled(last: LogEntry): void {
+    if (!this.#journaled.confirm(last) || this.#failure !== undefined) return;
+    const cut = this.#pendingCut;
+    this.#reportDurable(cut !== undefined && cut.index < last.header.index ? cut : last.header);
+  }
+
+  writeBack(): Promise<boolean> {
+    const written = this.#journaled.requestWriteBack();
+    if (this.#isFull || this.#failure !== undefined) this.#journaled.failRequests();
+    this.#schedule();
+    return written;
+  }
+
+  /** Gives the new entries to the journal, if they are small and certain to belong to the active segment. */
+  #tryJournal(): boolean {
+    const bytes = this.#waitingBytes - this.#journaled.bytes;
+    if (bytes > RECORD_BYTES_MAX || this.#isFlushingDirectly || this.#isFull || this.#isEndDue) return false;
+    if (this.#pendingCut !== undefined || this.#steps.length > 0) return false;
+    if (!this.#events.mayJournal() || this.#events.hardStatePending() !== undefined) return false;
+    if (this.#segments.active.dataEnd + this.#waitingBytes > this.#options.segmentBytes) return false;
+    let at = this.#journaled.all.length;
+    const entries = this.#waiting.slice(at);
+    // A new membership may have too few replicas to make up for a damaged journal.
+    if (entries.some(({ header }) => header.kind === 'membership')) return false;
+    const copies = this.#events.addToJournal(entries, bytes);
+    if (copies === undefined) return false;
+    for (const copy of copies) {
+      this.#waiting[at++] = copy;
+      this.#journaled.push(copy);
+    }
+    return true;
+  }
+
+  #reportDurable({ term, index }: EntryId): void {
+    if (index <= this.#durable.index) return;
+    this.#durable = { term, index };
+    this.#events.onDurable(this.#durable);
   }
 
   /** Removes accepted entries after `point`, and cuts the files there before anything later is written. */
@@ -154,6 +231,7 @@ export class GroupCommit {
     for (const step of this.#steps) step.after = Math.min(step.after, point.index);
     if (this.#cutDuringFlush === undefined || point.index < this.#cutDuringFlush) this.#cutDuringFlush = point.index;
     if (this.#pendingCut === undefined || point.index < this.#pendingCut.index) this.#pendingCut = point;
+    if (this.#durable.index > point.index) this.#durable = { term: point.term, index: point.index };
     if (this.#flushed.index > point.index) this.#flushed = { term: point.term, index: point.index };
     this.#schedule();
   }
@@ -191,6 +269,7 @@ export class GroupCommit {
     for (const step of this.#steps) step.after = 0;
     this.#pendingCut = undefined;
     this.#flushed = at;
+    this.#durable = at;
   }
 
   /** Writes the empty frame that proves the last one, if needed. Called from within a step. */
@@ -210,6 +289,7 @@ export class GroupCommit {
     this.#failure ??= new StorageError('CLOSED', 'the log is closed');
     this.#proofTimer?.cancel();
     this.#probeTimer?.cancel();
+    this.#journaled.failRequests();
     for (const step of this.#steps.splice(0)) step.reject(this.#failure);
   }
 
@@ -238,7 +318,10 @@ export class GroupCommit {
     let isDone = true;
     try {
       // The check is synchronous, so no work can be added between it and the end of the loop.
-      while (this.#hasWork()) await this.#runNext();
+      while (this.#hasWork()) {
+        await this.#runNext();
+        this.#isFlushingDirectly = false;
+      }
     } catch (error) {
       isDone = false;
       await this.#onFailure(error);
@@ -250,18 +333,32 @@ export class GroupCommit {
 
   #hasWork(): boolean {
     if (this.#failure !== undefined) return false;
-    const isIdle = this.#pendingCut === undefined && this.#steps.length === 0 && this.#waiting.length === 0;
-    return !isIdle || this.#isProofDue || this.#isEndDue;
+    const isIdle = this.#pendingCut === undefined && this.#steps.length === 0 && !this.#hasNewEntries;
+    return !isIdle || this.#isProofDue || this.#isEndDue || this.#journaled.isWriteBackDue;
+  }
+
+  get #hasNewEntries(): boolean {
+    return this.#waiting.length > this.#journaled.all.length;
+  }
+
+  /**
+   * A cut or a step may replace the active segment, which makes its records in the journal obsolete. Even entries that
+   * were cut are written back: their removal then starts a new segment, so that no replay can bring them back.
+   */
+  get #mustWriteBack(): boolean {
+    if (this.#journaled.all.length === 0) return false;
+    return this.#pendingCut !== undefined || this.#steps.length > 0 || this.#journaled.isWriteBackDue;
   }
 
   async #runNext(): Promise<void> {
     if (this.#isEndDue) return this.#endAtFlushed();
     const freeing = this.#steps.find(({ isFreeing }) => isFreeing);
     if (freeing !== undefined) return this.#run(freeing);
+    if (this.#mustWriteBack) return this.#writeJournaled();
     if (this.#pendingCut !== undefined) return this.#cut(this.#pendingCut);
     const step = this.#steps[0];
     if (step !== undefined && step.after <= this.#flushed.index) return this.#run(step);
-    if (this.#waiting.length > 0) return this.#flush();
+    if (this.#hasNewEntries) return this.#tryJournal() ? undefined : this.#flush();
     if (step !== undefined)
       assert.fail(`a step waits for ${step?.after}, everything accepted ends at ${this.#flushed.index}`);
     this.#isProofDue = false;
@@ -280,12 +377,14 @@ export class GroupCommit {
     // waits for.
     const pending = this.#events.hardStatePending();
     if (pending !== undefined) return this.#waitFor(pending);
+    this.#isFlushingDirectly = true;
     const { active } = this.#segments;
     const segmentSpace = this.#events.mayRoll()
       ? this.#options.segmentBytes - active.dataEnd
       : Number.POSITIVE_INFINITY;
     const firstBytes = entryBytes(this.#waiting[0]!);
     if (!active.isEmpty && firstBytes > segmentSpace) {
+      if (this.#journaled.all.length > 0) return this.#writeJournaled();
       const last = await this.#segments.roll(this.storableHint);
       this.#events.onSealed({ term: last.term, index: last.index });
       return;
@@ -301,6 +400,15 @@ export class GroupCommit {
     this.#segments.fillAhead(bytes, this.#options.segmentBytes);
   }
 
+  async #writeJournaled(): Promise<void> {
+    const { all } = this.#journaled;
+    const limits = { bytesMax: this.#options.flushBytesMax, countMax: all.length };
+    const entries = all.slice(0, ActiveSegment.frameLength(all, limits));
+    this.#cutDuringFlush = this.#pendingCut?.index;
+    this.#isProofDue = false;
+    this.#afterFlush(entries, await this.#segments.writeFrame(entries, this.storableHint));
+  }
+
   /** Waits for a hard state to be saved, or for the next step that frees space, since the save may need that space. */
   async #waitFor(pending: Promise<void>): Promise<void> {
     const freeing = new Promise<void>((resolve) => {
@@ -311,6 +419,7 @@ export class GroupCommit {
 
   /** Only entries that were not cut during the flush count as flushed. */
   #afterFlush(entries: readonly LogEntry[], bytes: ByteCount): void {
+    this.#journaled.writtenUpTo(this.#segments.active.last.index);
     const limit = this.#cutDuringFlush ?? Number.MAX_SAFE_INTEGER;
     const kept = entries.filter((entry) => entry.header.index <= limit);
     const last = kept.at(-1)?.header;
@@ -320,7 +429,8 @@ export class GroupCommit {
       assert.fail(`flushed ${last.index}, waited for ${flushed.at(-1)?.header.index}`);
     for (const entry of flushed) this.#waitingBytes -= entryBytes(entry);
     this.#flushed = { term: last.term, index: last.index };
-    this.#events.onFlushed(this.#flushed, { entries: kept.length, bytes });
+    this.#events.onFrame(kept.length, bytes);
+    this.#reportDurable(this.#flushed);
   }
 
   async #cut(point: LogPoint): Promise<void> {
@@ -347,6 +457,7 @@ export class GroupCommit {
     }
     const wasFull = this.#isFull;
     this.#isFull = true;
+    this.#journaled.failRequests();
     if (!wasFull) this.#events.onFull(error);
     if (this.#failure === undefined) this.#probeLater();
   }
@@ -367,6 +478,7 @@ export class GroupCommit {
             cause: error,
           });
     this.#failure = failure;
+    this.#journaled.failRequests();
     for (const step of this.#steps.splice(0)) step.reject(failure);
     this.#events.onFatal(failure);
   }
@@ -435,6 +547,8 @@ export class GroupCommit {
   }
 
   #proofDue(): void {
+    // The next write-back proves the frame.
+    if (this.#journaled.all.length > 0) return;
     this.#isProofDue = true;
     this.#schedule();
   }

@@ -6,18 +6,32 @@
  *
  * Releases before 0.5.0 ignore the initial level.
  *
+ * Version 2 is written only while the journal has files, so that releases that would ignore them refuse the directory.
+ * It always has the initial level, or 0, and then for each file:
+ *
+ *   u64 generation, u32 checksum seed, u8 1 when the intact bytes follow, u32 intact bytes
+ *
  * The disk UUID is random and set once, when the directory is created. An emptied disk gets another one, so the cluster
  * does not confuse it with the old one.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import type { EnvelopeKind } from '../disk/envelope.ts';
-import { StorageError } from '../disk/errors.ts';
+import { isStorageError, StorageError } from '../disk/errors.ts';
 import { FieldReader, FieldWriter, fromHex, toHex } from '../disk/fields.ts';
 import { decodeTwoCopies, encodeTwoCopies, readWhole, replaceFile } from '../disk/small-file.ts';
 
 export const IDENTITY_NAME = 'identity';
 
 const KIND: EnvelopeKind = { magic: 'LDIDENT ', version: 1, bodyBytesMax: 1024 };
+const KIND_WITH_JOURNAL: EnvelopeKind = { ...KIND, version: 2 };
+
+export interface ListedJournalFile {
+  readonly generation: number;
+  /** The random seed of its checksums, so that neither a payload nor a block of another file passes for a block. */
+  readonly seed: number;
+  /** Total size of its intact blocks, once a start has recorded the doubts for the others. */
+  readonly intactBytes?: number;
+}
 
 export interface Identity {
   readonly nodeId: string;
@@ -26,14 +40,31 @@ export interface Identity {
   readonly clusterId: string | undefined;
   /** The feature level on which the founders of the cluster agreed. Only founders have it. */
   readonly initialLevel?: number;
+  /** The files of the journal, oldest first. */
+  readonly journal?: readonly ListedJournalFile[];
 }
 
 export function encodeIdentity(identity: Identity): Uint8Array {
   const body = new FieldWriter().text(identity.nodeId).bytes(fromHex(identity.diskUuid, 16));
   body.u8(identity.clusterId === undefined ? 0 : 1);
   if (identity.clusterId !== undefined) body.text(identity.clusterId);
-  if (identity.initialLevel !== undefined) body.u8(identity.initialLevel);
-  return encodeTwoCopies(KIND, body.finish());
+  const { initialLevel, journal = [] } = identity;
+  if (initialLevel !== undefined || journal.length > 0) body.u8(initialLevel ?? 0);
+  for (const { generation, seed, intactBytes } of journal) {
+    body.u64(generation).u32(seed);
+    if (intactBytes === undefined) body.u8(0);
+    else body.u8(1).u32(intactBytes);
+  }
+  return encodeTwoCopies(journal.length > 0 ? KIND_WITH_JOURNAL : KIND, body.finish());
+}
+
+function decodeEitherVersion(bytes: Uint8Array, file: string): ReturnType<typeof decodeTwoCopies> {
+  try {
+    return decodeTwoCopies(KIND, bytes, file);
+  } catch (error) {
+    if (!isStorageError(error, 'UNSUPPORTED')) throw error;
+    return decodeTwoCopies(KIND_WITH_JOURNAL, bytes, file);
+  }
 }
 
 /** The identity, and whether both copies are intact; undefined when neither is. */
@@ -41,14 +72,20 @@ export function decodeIdentity(
   bytes: Uint8Array,
   file: string,
 ): { readonly identity: Identity; readonly isWhole: boolean } | undefined {
-  const decoded = decodeTwoCopies(KIND, bytes, file);
+  const decoded = decodeEitherVersion(bytes, file);
   if (decoded === undefined) return undefined;
   const fields = new FieldReader(decoded.body);
   const nodeId = fields.text();
   const diskUuid = toHex(fields.bytes(16));
   const clusterId = fields.u8() === 0 ? undefined : fields.text();
-  const level = fields.left > 0 && { initialLevel: fields.u8() };
-  return { identity: { nodeId, diskUuid, clusterId, ...level }, isWhole: decoded.isWhole };
+  const initialLevel = fields.left > 0 ? fields.u8() : 0;
+  const journal: ListedJournalFile[] = [];
+  while (fields.left !== 0) {
+    const listed = { generation: fields.u64(), seed: fields.u32() };
+    journal.push(fields.u8() === 0 ? listed : { ...listed, intactBytes: fields.u32() });
+  }
+  const optional = { ...(initialLevel > 0 && { initialLevel }), ...(journal.length > 0 && { journal }) };
+  return { identity: { nodeId, diskUuid, clusterId, ...optional }, isWhole: decoded.isWhole };
 }
 
 /** The identity of a data directory, or undefined when it has none yet. CORRUPT when the file exists and is damaged. */

@@ -7,6 +7,7 @@
  * process has just created is known without reading it.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
+import { NO_CONTINUATION } from '../journal/continuation.ts';
 import type { Offset } from '../types.ts';
 import { ActiveSegment } from './active-segment.ts';
 import { DamageList } from './damage.ts';
@@ -50,6 +51,7 @@ export async function openNewLog(context: LogContext, manifest: Manifest): Promi
       damage: new DamageList(),
       latestSnapshot: undefined,
       snapshotIndexes: [],
+      journaled: NO_CONTINUATION,
       torn: undefined,
       isEndInDoubt: false,
       repaired: [],

@@ -30,6 +30,8 @@ export interface LogOptions {
   readonly timers: LogTimers;
   /** The cluster id, which is stored in every file of the log. Files of another cluster are refused. */
   readonly clusterId: string;
+  /** Whether appends may use the journal now. Damage there costs the end of the log, so it needs other replicas. */
+  mayJournal?(): boolean;
   /** Everything up to `at` is durable. Called after each flush. */
   onFlushed(at: EntryId): void;
   /** A segment that ends at `last` was sealed. A snapshot is due when the applied index reaches it. */

@@ -1,6 +1,6 @@
 /** Two views of a segment: StoredSegment for readers, SegmentInfo for retention and compaction. */
 import { baseName, joinPath } from '../disk/disk.ts';
-import type { ByteCount, LogIndex, Ms, Offset } from '../types.ts';
+import type { ByteCount, EntryHeader, LogIndex, Ms, Offset } from '../types.ts';
 import type { SegmentSummary } from './footer.ts';
 import type { IndexTable } from './index-table.ts';
 
@@ -45,6 +45,18 @@ export interface SegmentInfo {
   readonly firstAppendTimeMs: Ms;
   readonly lastAppendTimeMs: Ms;
   readonly isSealed: boolean;
+}
+
+/** Describes a segment as if it also held the entries from `first` to `last`. */
+export function extendedInfo(info: SegmentInfo, first: EntryHeader, last: EntryHeader, bytes: ByteCount): SegmentInfo {
+  return {
+    ...info,
+    lastIndex: last.index,
+    nextOffset: last.baseOffset + last.recordCount,
+    bytes: info.bytes + bytes,
+    firstAppendTimeMs: first.index === info.firstIndex ? first.appendTimeMs : info.firstAppendTimeMs,
+    lastAppendTimeMs: last.appendTimeMs,
+  };
 }
 
 export function infoOf({

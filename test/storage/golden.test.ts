@@ -8,6 +8,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { isStorageError } from '../../storage/disk/errors.ts';
+import { decodeBlocks, encodeBlock, RecordBuffer } from '../../storage/journal/block.ts';
 import { compactEntry } from '../../storage/log/compacted-entry.ts';
 import { decodeFooter, decodeIndex, encodeFooter, type SegmentSummary } from '../../storage/log/footer.ts';
 import { decodeEntries, encodeEntry, type NewEntry } from '../../storage/log/format.ts';
@@ -116,7 +117,22 @@ function compactedOf(left: Uint8Array): Uint8Array {
   return new Uint8Array([...headerBytes, ...payload]);
 }
 
-/** For each format: its bytes, and the result of reading bytes (undefined: refused). */
+const identityWithJournal = {
+  ...identity,
+  journal: [
+    { generation: 4, seed, intactBytes: 900 },
+    { generation: 5, seed: 1 },
+  ],
+};
+const record = { groupId: 7, segmentId: 12, commitHint: 40, entries: decodeEntries(entryOf({}), before.chain) };
+
+function journalBlock(): Uint8Array {
+  const records = new RecordBuffer();
+  records.add(record, entryOf({}).length);
+  return Buffer.concat(encodeBlock(records.take(), 0, seed));
+}
+
+/** The formats, each with its bytes and the result of reading bytes (undefined: refused). */
 const formats: Record<string, { bytes: Uint8Array; read(bytes: Uint8Array): unknown }> = {
   'entry-batch': { bytes: entryOf(batch), read: (bytes) => decodeEntries(bytes, before.chain) },
   'entry-control': { bytes: entryOf({}), read: (bytes) => decodeEntries(bytes, before.chain) },
@@ -150,6 +166,11 @@ const formats: Record<string, { bytes: Uint8Array; read(bytes: Uint8Array): unkn
     read: (bytes) => decodeHardStateSlot(bytes, own, 'golden'),
   },
   identity: { bytes: trimmed(encodeIdentity(identity)), read: (bytes) => decodeIdentity(bytes, 'golden')?.identity },
+  'identity.v2': {
+    bytes: trimmed(encodeIdentity(identityWithJournal)),
+    read: (bytes) => decodeIdentity(bytes, 'golden')?.identity,
+  },
+  'journal-block': { bytes: journalBlock(), read: (bytes) => decodeBlocks(bytes, seed)[0]?.records },
   standing: { bytes: trimmed(encodeStanding(standing)), read: (bytes) => decodeStanding(bytes, 'golden')?.standing },
   snapshot: { bytes: encodeSnapshot(snapshot, own), read: (bytes) => decodeSnapshot(bytes, own, 'golden') },
 };
@@ -163,6 +184,8 @@ const expected: Record<string, unknown> = {
   'hard-state': hardState,
   'incoming-snapshot': incoming,
   identity,
+  'identity.v2': identityWithJournal,
+  'journal-block': [record],
   standing,
   snapshot,
 };
@@ -174,7 +197,7 @@ function trimmed(bytes: Uint8Array): Uint8Array {
 }
 
 function goldenPath(name: string): string {
-  return fileURLToPath(new URL(`../golden/storage/${name}.v1.hex`, import.meta.url));
+  return fileURLToPath(new URL(`../golden/storage/${name}${name.includes('.') ? '' : '.v1'}.hex`, import.meta.url));
 }
 
 function golden(name: string): Uint8Array {

@@ -32,12 +32,12 @@ beforeAll(async () => {
   pristine.damage(ACTIVE, (bytes) => new Uint8Array([...bytes, 1, 2, 3]));
 });
 
-/** Changes every envelope with this magic to version 2, with the right checksum. */
-function newerEnvelope(magic: string): (bytes: Uint8Array) => Uint8Array {
+/** Changes every envelope with this magic to a newer version, with the right checksum. */
+function newerEnvelope(magic: string, version = 2): (bytes: Uint8Array) => Uint8Array {
   return (bytes) => {
     const copy = Buffer.from(bytes);
     for (let at = copy.indexOf(magic); at >= 0; at = copy.indexOf(magic, at + 1)) {
-      copy.writeUInt32LE(copy.readUInt32LE(at + 8) + 1, at + 8);
+      copy.writeUInt32LE(version, at + 8);
       const body = copy.subarray(at + 20, at + 20 + copy.readUInt32LE(at + 12));
       copy.writeUInt32LE(crc32c(body, crc32c(copy.subarray(at, at + 16))), at + 16);
     }
@@ -58,7 +58,12 @@ const contentOf = (disk: ModelDisk): Map<string, string> =>
   new Map(disk.files().map((file) => [file, createHash('sha256').update(disk.peek(file)).digest('hex')]));
 
 const kinds: readonly { name: string; file: string; change: (bytes: Uint8Array) => Uint8Array; says: RegExp }[] = [
-  { name: 'identity', file: `${PATH}/identity`, change: newerEnvelope('LDIDENT '), says: /LDIDENT format version 2/ },
+  {
+    name: 'identity',
+    file: `${PATH}/identity`,
+    change: newerEnvelope('LDIDENT ', 3),
+    says: /LDIDENT format version 3/,
+  },
   { name: 'manifest', file: `${LOG}/manifest`, change: newerEnvelope('LDMANIF '), says: /LDMANIF format version 2/ },
   {
     name: 'hard state',

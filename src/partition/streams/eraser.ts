@@ -162,6 +162,7 @@ export class Eraser {
     };
     const thinned = await thinSegments({ log, segments, segmentBytes, keep, pace });
     if (thinned === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
+    await log.purgeJournal();
     if (this.#resets !== resets) return { kind: 'given-up', why: 'entries were restored from peers during the pass' };
     // Followers get entries from the cache, so it must not keep the erased records.
     cache.dropUpTo(segments.at(-1)?.lastIndex ?? 0);

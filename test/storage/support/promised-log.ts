@@ -8,7 +8,7 @@ export class PromisedLog {
   readonly #opened: Opened;
   readonly #promises: Promises;
 
-  private constructor(opened: Opened, promises: Promises) {
+  constructor(opened: Opened, promises: Promises) {
     this.#opened = opened;
     this.#promises = promises;
   }
