@@ -59,6 +59,7 @@ const CORRUPTIONS = [
   'misdirected-write',
   'damage-while-down',
   'end-damage',
+  'journal-damage',
   'old disk restored',
 ] as const;
 const MEMBERSHIP = [

@@ -10,8 +10,10 @@ import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-p
 import { LATER_OPERATIONS, NEW_OPERATIONS, OPERATIONS } from './clients/operators.ts';
 import { FAULT_GENERATIONS, FAULTS, NAMED_FAULTS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
+import { JOURNAL_FAULTS } from './faults/journal-faults.ts';
 import { LASTING_FAULTS } from './faults/lasting-faults.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
+import { JOURNAL_KINDS, planJournal } from './journal-plan.ts';
 import { LEVEL_KINDS, type LevelPlan, planLevels } from './levels/plan.ts';
 import {
   brokerOptions,
@@ -50,6 +52,7 @@ export const KINDS: readonly string[] = [
   ...['scrub', 'compaction', 'packing', 'interrupted-change', 'single-founder', 'small-buckets'],
   ...COORDINATED,
   ...LEVEL_KINDS,
+  ...JOURNAL_KINDS,
   ...WORKLOADS.map(({ name }) => name),
 ];
 
@@ -127,6 +130,7 @@ export class Plan {
       [new Prng(seed * 64 + 58), 0.3],
       [namedStream(seed, 'end-damage'), 0.2],
     ];
+    const journal = planJournal(namedStream(seed, 'journal'), without);
     const lasting = namedStream(seed, 'lasting-fault');
     // Chosen and numbered for every kind, also for those left out, so that the others stay the same.
     this.faults = FAULT_GENERATIONS.flatMap((faults, generation) => {
@@ -142,6 +146,7 @@ export class Plan {
         }),
       )
       .filter(({ fault }) => !without.includes(fault.name))
+      .filter(({ fault }) => journal.kinds.length > 0 || !JOURNAL_FAULTS.includes(fault))
       // Leases need clocks with a bounded drift.
       .filter(({ fault }) => fault.name !== 'clock-drift' || !features.includes('leases'));
     const latestYet = new Prng(seed * 64 + 59);
@@ -175,6 +180,7 @@ export class Plan {
       nodeIds,
       hasSingleFounder: this.growth !== undefined,
       zones: shape.zones,
+      journal,
       broker: {
         ...brokerOptions(random),
         ...featureOptions(features, later),
@@ -200,7 +206,7 @@ export class Plan {
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
     const features = [...this.features, ...this.levels.kinds, ...(this.growth === undefined ? [] : ['single-founder'])];
     const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];
-    const storage = [...compaction, ...packing, ...buckets];
+    const storage = [...compaction, ...packing, ...buckets, ...this.cluster.journal.kinds];
     return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];
   }
 }

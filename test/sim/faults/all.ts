@@ -3,6 +3,7 @@ import { END_FAULTS, KILL_AT_SEAL, TORN_FOLLOWER } from './end-faults.ts';
 import type { Fault } from './fault.ts';
 import { FILE_FAULTS } from './file-faults.ts';
 import { FORGED_ENTRIES } from './forged-entries.ts';
+import { JOURNAL_FAULTS } from './journal-faults.ts';
 import { LEADER_FAULTS, WRITING_LEADER_FAULTS } from './leader-faults.ts';
 import { NETWORK_FAULTS } from './network-faults.ts';
 import { PROCESS_FAULTS } from './process-faults.ts';
@@ -28,6 +29,7 @@ export const NAMED_FAULTS: ReadonlyMap<Fault, number> = new Map([
   [TORN_FOLLOWER, 0.08],
   [KILL_AT_SEAL, 0.08],
   ...FILE_FAULTS.map((fault) => [fault, 0.15] as const),
+  ...JOURNAL_FAULTS.map((fault) => [fault, fault.name === 'offline-repair' ? 0.1 : 0.3] as const),
 ]);
 
 export const FAULTS: readonly Fault[] = [...FAULT_GENERATIONS.flat(), ...NAMED_FAULTS.keys()];

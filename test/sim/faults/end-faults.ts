@@ -4,11 +4,13 @@ import type { Prng } from '../../raft/support/prng.ts';
 import type { SimNode } from '../world/cluster.ts';
 import { framesOf } from './disk-faults.ts';
 import { awhile, type Fault } from './fault.ts';
+import type { Harm } from './harm.ts';
+import { damageJournal } from './journal-faults.ts';
+import { journalFiles } from './journal-files.ts';
 import { activeSegments, damageFile, damageWitness } from './log-files.ts';
 
 /** Zeroes the last page, or everything from a frame boundary or from any byte on, or flips a bit in the last frame. */
-function damageEnd(bytes: Uint8Array, random: Prng): void {
-  const frames = framesOf(bytes);
+function damageEnd(bytes: Uint8Array, frames: readonly number[], random: Prng): void {
   if (frames.length === 0) return;
   const last = bytes.findLastIndex((byte) => byte !== 0);
   const after = (start: number): number => start + random.below(last + 1 - start);
@@ -19,7 +21,13 @@ function damageEnd(bytes: Uint8Array, random: Prng): void {
   else bytes[after(frames.at(-1)!)]! ^= 1 << random.below(8);
 }
 
-/** Leaves the first byte of an unfinished write in these segments of a node that has just lost power. */
+/** The files that a node may have been appending to: the newest one of its journal, or its active segments. */
+function growingFiles(harm: Harm, node: SimNode, random: Prng): string[] {
+  const journal = journalFiles(node).at(-1);
+  return journal !== undefined && random.chance(0.4) ? [journal.path] : activeSegments(node, harm.groups());
+}
+
+/** Leaves the first byte of an unfinished write in these files of a node that has just lost power. */
 function tear({ crashes, disk }: SimNode, paths: readonly string[]): void {
   crashes.splice(-1, 1, 'a forced tear');
   for (const path of paths) disk.damage(path, (bytes) => Buffer.concat([bytes, Buffer.of(1)]));
@@ -36,7 +44,7 @@ export const TORN_FOLLOWER: Fault = {
     const torn = cluster.node(random.pick(nodeIds));
     const downMs = random.pick([1, 900]);
     if (nodeIds.length < 3 || !cluster.restart(torn.id, 'power', downMs)) return false;
-    tear(torn, activeSegments(torn, harm.groups()));
+    tear(torn, growingFiles(harm, torn, random));
     if (downMs > 1) {
       cluster.restart(random.pick(nodeIds.filter((id) => id !== torn.id)), 'kill', downMs + 700);
       return true;
@@ -84,7 +92,10 @@ export const END_FAULTS: readonly Fault[] = [
           const node = cluster.node(id);
           if (!cluster.restart(id, 'power', random.below(100))) continue;
           for (const path of activeSegments(node, harm.spareGroups(id))) {
-            damageFile(harm, node, path, (bytes) => damageEnd(bytes, random));
+            damageFile(harm, node, path, (bytes) => damageEnd(bytes, framesOf(bytes), random));
+          }
+          for (const file of journalFiles(node).filter(() => random.chance(0.7))) {
+            damageJournal(harm, node, file, (bytes, blocks) => damageEnd(bytes, blocks, random));
           }
           if (random.chance(0.4)) damageWitness(harm, node, random);
           // A second crash must not erase the evidence.
@@ -103,7 +114,7 @@ export const END_FAULTS: readonly Fault[] = [
       for (const node of struck.map((id) => cluster.node(id))) {
         tear(
           node,
-          activeSegments(node, harm.groups()).filter(() => random.chance(0.5)),
+          growingFiles(harm, node, random).filter(() => random.chance(0.5)),
         );
       }
       return struck.length > 0;

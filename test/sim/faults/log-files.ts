@@ -11,6 +11,7 @@ import type { Prng } from '../../raft/support/prng.ts';
 import { spoil } from '../../support/spoil.ts';
 import { DATA_PATH, type SimNode } from '../world/cluster.ts';
 import type { Harm } from './harm.ts';
+import { replayedIndex } from './journal-files.ts';
 
 export const IDENTITY_PATH: string = `${DATA_PATH}/identity`;
 
@@ -104,8 +105,9 @@ export function damageFile(harm: Harm, node: SimNode, path: string, change: (byt
     const { position, index } = endOfFrames(bytes, manifest.diskUuid, segment);
     const isBlank = (all: Uint8Array): boolean =>
       all.subarray(position, position + FRAME_HEADER_BYTES).every((byte) => byte === 0);
-    if (isBlank(bytes) && !isBlank(before) && witnessedIndex(node, groupOf(path), segment.segmentId) <= index)
-      bytes[position] = 1;
+    if (!isBlank(bytes) || isBlank(before)) return bytes;
+    const recovered = replayedIndex(node, groupOf(path), segment.segmentId, index);
+    if (witnessedIndex(node, groupOf(path), segment.segmentId) <= recovered) bytes[position] = 1;
     return bytes;
   });
 }

@@ -3,12 +3,14 @@
 import { verifyFiles, verifyStart } from '../../../storage/tools/verify.ts';
 import { DATA_PATH, type SimNode } from '../world/cluster.ts';
 import type { Fault, FaultWorld } from './fault.ts';
+import { journalFiles } from './journal-files.ts';
 import { groupFiles } from './log-files.ts';
 
 /** Whether `logdrive wal verify` finds no damage in the flushed files of a log. The node may not have read them yet. */
 async function isSoundOnDisk(node: SimNode, groupId: number): Promise<boolean> {
   // The copy has no unreadable sectors.
-  if (!groupFiles(node, [groupId]).every((path) => node.disk.isReadable(path))) return false;
+  const paths = [...groupFiles(node, [groupId]), ...journalFiles(node).map(({ path }) => path)];
+  if (!paths.every((path) => node.disk.isReadable(path))) return false;
   const disk = node.disk.flushedCopy();
   for await (const { state } of verifyFiles(disk, DATA_PATH, groupId)) {
     if (state !== 'sound' && state !== 'derived' && state !== 'leftover') return false;

@@ -1,4 +1,4 @@
-/** Searches the disks for batches that must be gone: those of erased streams, and those of a removed log. */
+/** Searches the disks for batches that must be gone: those of erased streams, and those of a removed or replaced log. */
 import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import type { LogEntry } from '../../../storage/index.ts';
 import type { SimNode } from '../world/cluster.ts';
@@ -66,8 +66,15 @@ export function erasedBytesVanish({ logged, hasStreams, node, count }: ErasingPa
       const erased = erasedBatches(group, compactedByAll);
       const replicas = [...group.replicas.values()];
       // A replica that has just been moved away still has its log.
-      const voters = replicas.filter((one) => replicas.every(({ membership }) => membership?.voters.includes(one.node)));
+      const voters = replicas.filter((one) =>
+        replicas.every(({ membership }) => membership?.voters.includes(one.node)),
+      );
       for (const voter of voters) expectGone(voter.node, erased, 'erasing');
+    },
+    opened({ id }, replica, before) {
+      const { lastIndex, hardState } = replica.observed.log;
+      if (before === undefined && lastIndex === 0 && hardState.term === 0)
+        expectGone(replica.node, batchesOf(id), 'a creation');
     },
     removed: (id, group) => expectGone(id, batchesOf(group), 'a removal'),
   };

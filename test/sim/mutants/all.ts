@@ -9,6 +9,7 @@ import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
 import { HISTORY_MUTANTS } from './list/history.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
+import { JOURNAL_MUTANTS, TESTED_JOURNAL_MUTANTS } from './list/journal.ts';
 import { TESTED_LATER_MUTANTS } from './list/later.ts';
 import { LEVEL_MUTANTS } from './list/levels.ts';
 import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
@@ -34,6 +35,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_GROUP_MUTANTS,
   ...TESTED_CATALOG_MUTANTS,
   ...TESTED_LOG_END_MUTANTS,
+  ...TESTED_JOURNAL_MUTANTS,
   ...TESTED_LATER_MUTANTS,
   ...TESTED_NAME_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
@@ -42,6 +44,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
 /** Those that a seed of the simulator has to find. */
 export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
+  ...JOURNAL_MUTANTS,
   ...RAFT_MUTANTS,
   ...LOG_END_MUTANTS,
   ...MEMBERSHIP_MUTANTS,

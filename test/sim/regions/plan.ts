@@ -4,6 +4,7 @@ import type { Prng } from '../../raft/support/prng.ts';
 import type { Fault } from '../faults/fault.ts';
 import { NETWORK_FAULTS } from '../faults/network-faults.ts';
 import { PROCESS_FAULTS } from '../faults/process-faults.ts';
+import { JOURNAL_KINDS, planJournal } from '../journal-plan.ts';
 import { EARLIER_LEVELS } from '../levels/plan.ts';
 import { namedStream, type PlanOptions } from '../plan.ts';
 import type { ClusterSettings } from '../world/cluster.ts';
@@ -47,6 +48,7 @@ export const REGION_KINDS: readonly string[] = [
   ...Object.keys(APPLICATIONS),
   ...HABITS,
   ...MIRROR_FAULTS,
+  ...JOURNAL_KINDS,
   ...FAULTS.map(({ name }) => name),
 ];
 
@@ -68,8 +70,10 @@ export class RegionsPlan {
       names.filter((name) => this.stream(`has ${name}`).chance(chance));
     const moves = Array.from({ length: random.pick([1, 1, 2, 2, 2, 3]) }, () => random.pick([...MOVES, 'promote']));
     const applications = Object.keys(APPLICATIONS);
+    const journal = planJournal(this.stream('journal'), without);
     const kinds = [
       ...moves,
+      ...journal.kinds,
       random.pick(applications.slice(0, FIRST_APPLICATIONS)),
       ...some(applications, 0.35),
       ...some([...HABITS, ...MIRROR_FAULTS], 0.35),
@@ -86,6 +90,7 @@ export class RegionsPlan {
     this.clusters = ['eu', 'us'].map((name) => ({
       name,
       nodeIds: Array.from({ length: Math.min(nodes, random.pick([1, 1, 1, 3])) }, (_, at) => `${name}${at + 1}`),
+      journal,
       broker: {
         initialLevel: initialLevelOf(this.stream(`level of ${name}`)),
         tickMs: 20,

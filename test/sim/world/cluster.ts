@@ -8,10 +8,11 @@ import { Broker, type BrokerOptions } from '../../../src/api/index.ts';
 import type { Metrics } from '../../../src/base/metrics.ts';
 import type { Partition } from '../../../src/partition/index.ts';
 import { Session, type SessionOptions } from '../../../src/server/websocket/session.ts';
-import { DataDirectory, FlushGuard, isStorageError } from '../../../storage/index.ts';
+import { DataDirectory, FlushGuard, isStorageError, type JournalEvent } from '../../../storage/index.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import { type Call, type CallKind, ModelDisk, type ModelDiskOptions } from '../../support/model-disk.ts';
 import { noKeySets } from '../../support/no-key-sets.ts';
+import type { JournalPlan } from '../journal-plan.ts';
 import { ClientNetwork } from './client-network.ts';
 import { type DiskFaults, MachineDisk } from './machine-disk.ts';
 import { MachineFaults } from './machine-faults.ts';
@@ -52,8 +53,10 @@ export interface SimNode {
   isStopping: boolean;
   /** It is not started again until the faults end. */
   isKeptDown: boolean;
-  /** Ends the process after this many disk calls; with `kind`, after so many calls of that kind. */
-  crashIn: { calls: number; readonly kind?: CallKind; readonly how: Ending; readonly downMs: number } | undefined;
+  /** Ends the process after this many disk calls; `kind` and `path` restrict the calls that count. */
+  crashIn:
+    | { calls: number; readonly kind?: CallKind; readonly path?: RegExp; readonly how: Ending; readonly downMs: number }
+    | undefined;
   /** How each of its processes ended. */
   readonly crashes: ('a kill' | 'a power cut' | 'a failed write' | 'a forced tear')[];
   /** Why the last process did not start, or ended by itself. */
@@ -77,6 +80,7 @@ export interface ClusterSettings {
   /** The nodes are assigned to so many zones in turn. Absent or 0: they have none. */
   readonly zones?: number | undefined;
   readonly broker: Partial<BrokerOptions>;
+  readonly journal: JournalPlan;
   readonly latencyMs: number;
   readonly flushMs: number;
 }
@@ -96,6 +100,8 @@ export class SimCluster {
     kills: 0,
     'old disk restored': 0,
   };
+  /** How often the journals reported each kind of event. */
+  readonly journalEvents: Record<string, number> = {};
   /** Set while a message is to be replaced by a forged one. */
   forge: ((from: string, to: string, groupId: number, bytes: Uint8Array) => Uint8Array) | undefined;
   /** Whether this machine may lose its unflushed data now; otherwise a power cut only kills its process. */
@@ -226,6 +232,11 @@ export class SimCluster {
       nodeId: node.id,
       randomBytes: (count) => env.random.bytes(count),
       flushGuard: new FlushGuard({ ...env, allowsInline: true, onInline: () => undefined, onStall: () => undefined }),
+      journal: {
+        ...this.#settings.journal.next(),
+        timers: env.timers,
+        observe: (event) => this.#observe(process, event),
+      },
       onFatal: (error) => this.#endedByItself(node, process, error),
     });
     if (process.isOver) return;
@@ -240,6 +251,12 @@ export class SimCluster {
       fetchKeySet: noKeySets,
     });
     if (!process.isOver) node.broker = broker;
+  }
+
+  #observe({ env }: SimProcess, { kind, ...fields }: JournalEvent): void {
+    const name = `journal ${kind}`;
+    this.journalEvents[name] = (this.journalEvents[name] ?? 0) + 1;
+    if (kind !== 'block') env.logger.info(fields, name);
   }
 
   /** The process exits with an error; a supervisor starts it again. */
@@ -371,6 +388,7 @@ export class SimCluster {
         const { crashIn, process } = node;
         if (crashIn === undefined || process === undefined) return undefined;
         if (crashIn.kind !== undefined && crashIn.kind !== call.kind) return undefined;
+        if (crashIn.path?.test(call.path) === false) return undefined;
         crashIn.calls -= 1;
         if (crashIn.calls > 0) return undefined;
         node.crashIn = undefined;

@@ -88,7 +88,7 @@ export class MachineFaults implements DiskFaults {
       return this.#counted(failure);
     }
     // Only for entries. A forgotten vote can be given twice, and no Raft implementation survives that.
-    if (this.ignoresFlushes && path.endsWith('.segment')) {
+    if (this.ignoresFlushes && /\.segment$|\/journal-/.test(path)) {
       this.hasIgnoredFlush = true;
       return this.#counted('lie');
     }
