@@ -1,7 +1,13 @@
-/** Finds the segment files of a node. */
+/** Finds the segment files and the journaled entries of a node. */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { inspectDirectory, NodeDisk, type SegmentReport } from '../../storage/index.ts';
+import {
+  inspectDirectory,
+  inspectSegment,
+  type JournaledItem,
+  NodeDisk,
+  type SegmentReport,
+} from '../../storage/index.ts';
 
 /** Log numbers of the two topics, in the order in which the lab creates them. The catalog is 0. */
 export const TOPIC_LOG = 1;
@@ -23,7 +29,16 @@ export async function listedSegments(dataDir: string, log: number): Promise<read
   return logs.find(({ groupId }) => groupId === log)?.segments ?? [];
 }
 
-/** Plain size of the written data. Segment files are allocated in advance, so trailing zeros are not counted. */
+/** The entries of a log that only the journal has. */
+export async function journaledEntries(dataDir: string, log: number): Promise<JournaledItem[]> {
+  const active = (await listedSegments(dataDir, log)).at(-1);
+  if (active === undefined) return [];
+  const items: JournaledItem[] = [];
+  for await (const item of inspectSegment(new NodeDisk(), active)) if (item.kind === 'journaled') items.push(item);
+  return items;
+}
+
+/** Plain size of the segments without the zeros that are allocated in advance, plus the journaled payloads. */
 export async function writtenBytes(dataDir: string, log: number): Promise<number> {
   const listed = await listedSegments(dataDir, log);
   let sum = 0;
@@ -31,6 +46,7 @@ export async function writtenBytes(dataDir: string, log: number): Promise<number
     const sealed = listed.find(({ path, isSealed }) => isSealed && path === file);
     sum += sealed?.fileBytes ?? (await readFile(file)).findLastIndex((byte) => byte !== 0) + 1;
   }
+  for (const { header } of await journaledEntries(dataDir, log)) sum += header.payloadBytes;
   return sum;
 }
 

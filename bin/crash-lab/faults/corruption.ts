@@ -4,8 +4,9 @@
  */
 import { createHash } from 'node:crypto';
 import { appendFile, copyFile, open, readFile, rename, rm, stat, truncate } from 'node:fs/promises';
+import type { JournaledItem } from '../../../storage/index.ts';
 import { eventually } from '../eventually.ts';
-import { listedSegments, segmentsOf, TOPIC_LOG } from '../files.ts';
+import { journaledEntries, listedSegments, segmentsOf, TOPIC_LOG } from '../files.ts';
 import type { Lab, LabNode } from '../lab.ts';
 import type { Evidence, Fault } from './fault.ts';
 
@@ -15,6 +16,8 @@ const GARBAGE_BYTES_MAX = 20_000;
 const SEALED_MIN = 6;
 /** Number of damaged files on one node. */
 const FILES_DAMAGED = 3;
+/** Number of entries that only the journal must have before it is damaged. */
+const JOURNALED_MIN = 4;
 const FILLED_WITHIN_MS = 60_000;
 
 type Damage = (file: string, lab: Lab) => Promise<string>;
@@ -104,7 +107,13 @@ export const CORRUPTIONS: readonly Fault[] = [
       return `${node.node.id} ${short(file)}: one bit at ${at} of ${written}`;
     });
   }),
-  fault('end of a log, while the third node lags', 1, damagedEnd),
+  fault('end of a log, while the third node lags', 1, (lab) => damagedEnd(lab, zeroSegmentEnd)),
+  fault('journal, while the third node lags', 1, (lab) => damagedEnd(lab, (victim) => damageJournal(lab, victim))),
+  fault('journal of one node', 1, async (lab) => {
+    await lab.repaired();
+    const victim = await lab.pick(lab.random.chance(0.5) ? 'leader' : 'follower');
+    return { tookEffect: true, detail: await damageJournal(lab, victim) };
+  }),
   fault('garbage behind the last segment', 1, async (lab) => {
     const victim = await lab.pick('follower');
     return damaged(lab, [victim], async (node) => {
@@ -156,13 +165,25 @@ async function damaged(
 }
 
 /** The damaged follower and the lagging one return first. If they elected a leader, it would lack records. */
-async function damagedEnd(lab: Lab): Promise<Evidence> {
+async function damagedEnd(lab: Lab, killAndDamage: (victim: LabNode) => Promise<string>): Promise<Evidence> {
   await lab.repaired();
   const { leader: intact } = await lab.leadership();
   const [victim, lagging] = lab.others(intact) as [LabNode, LabNode];
   await lagging.node.kill();
   await lab.moreAcks(300);
-  await Promise.all([intact.node.kill(), victim.node.kill()]);
+  const detail = await killAndDamage(victim);
+  await intact.node.kill();
+  for (const { node } of [victim, lagging]) node.start();
+  const report = async (): Promise<string> => (await fetch(`http://${victim.node.address}/readyz?verbose`)).text();
+  await eventually(async () => (await report()).includes(`${TOPIC_LOG} (in doubt on `), {
+    what: 'the report of a waiting partition',
+    timeoutMs: FILLED_WITHIN_MS,
+  });
+  return { tookEffect: true, detail };
+}
+
+async function zeroSegmentEnd(victim: LabNode): Promise<string> {
+  await victim.node.kill();
   const file = await activeOf(victim);
   const bytes = await readFile(file);
   // The first block is the segment's header. One byte of garbage precedes the zeros, even in an empty segment.
@@ -173,13 +194,38 @@ async function damagedEnd(lab: Lab): Promise<Evidence> {
   const from = BLOCK_BYTES + Math.floor((written - BLOCK_BYTES) / 2);
   await truncate(file, from);
   await appendFile(file, Buffer.alloc(written - from + 1).fill(0xff, 0, 1));
-  for (const { node } of [victim, lagging]) node.start();
-  const report = async (): Promise<string> => (await fetch(`http://${victim.node.address}/readyz?verbose`)).text();
-  await eventually(async () => (await report()).includes(`${TOPIC_LOG} (in doubt on `), {
-    what: 'the report of a waiting partition',
-    timeoutMs: FILLED_WITHIN_MS,
-  });
-  return { tookEffect: true, detail: `${victim.node.id} ${short(file)}: zeros from ${from} to ${written}` };
+  return `${victim.node.id} ${short(file)}: zeros from ${from} to ${written}`;
+}
+
+/** Kills the node, and destroys a block whose entries are in no segment yet. */
+async function damageJournal(lab: Lab, victim: LabNode): Promise<string> {
+  const entries = await lab.load.withSlowWriters(() => killWithJournal(victim));
+  const { file, position, header } = lab.random.pick(entries);
+  const how = lab.random.pick(['flipped bit', 'zeroed block', 'cut file', 'deleted file']);
+  // The checksum and the magic number stay, since zeros from a block boundary on may leave no evidence.
+  const at = position + 8;
+  if (how === 'flipped bit') await patch(file, at, 1, (bytes) => bytes.fill(bytes[0]! ^ 1));
+  else if (how === 'zeroed block') await patch(file, at, BLOCK_BYTES, (bytes) => bytes.fill(0));
+  else if (how === 'cut file') await truncate(file, at);
+  else await rm(file);
+  return `${victim.node.id} ${short(file)}: ${how} at entry ${header.index}, one of ${entries.length} in no segment`;
+}
+
+/** Kills the node at a moment when some entries of the topic are only in its journal, and returns them. */
+function killWithJournal({ node, disk }: LabNode): Promise<JournaledItem[]> {
+  const journaled = async (): Promise<JournaledItem[] | undefined> => {
+    const entries = await journaledEntries(disk.dataDir, TOPIC_LOG);
+    return entries.length >= JOURNALED_MIN ? entries : undefined;
+  };
+  return eventually(
+    async () => {
+      if (!node.isRunning) node.start();
+      if ((await journaled()) === undefined) return undefined;
+      await node.kill();
+      return journaled();
+    },
+    { what: `entries in the journal of ${node.id}`, timeoutMs: FILLED_WITHIN_MS, pollMs: 100 },
+  );
 }
 
 /** Hash of names and contents of all segments. */

@@ -7,7 +7,8 @@ import { type Lab, type LabNode, type Leadership, TOPIC } from '../lab.ts';
 import type { Evidence, Fault } from './fault.ts';
 
 const LOOPS = 6;
-const MOMENT_WITHIN_MS = 10_000;
+/** A checkpoint of the journal begins at least every 30 s. */
+const MOMENT_WITHIN_MS = 45_000;
 /** An interrupted compaction is retried after a minute. */
 const COMPACTING_WITHIN_MS = 120_000;
 const RECHECK_MS = 50;
@@ -73,6 +74,7 @@ export const KILLS: readonly Fault[] = [
   atMoment('while it rolls a segment', /\.segment$/),
   { ...atMoment('while it packs a segment', /\.segment\.new$/), needsPacking: true },
   atMoment('while it writes a snapshot', /snapshot/),
+  atMoment('during a checkpoint of the journal', /^journal-/),
   {
     name: 'SIGKILL while leadership is transferred',
     group: 'kill',

@@ -82,12 +82,16 @@ export const FILES: readonly SurvivalRow[] = [
     },
   },
   {
-    fault: 'end of a log damaged, zeroed or cut off',
+    fault: 'end of a log or the journal damaged, zeroed or cut off',
     cells: {
       'one of three': {
         kept: 'kept; without a leader, the partition waits for both other nodes',
         tests: held('test/broker/log-end.test.ts', 'after %s, the partition waits and loses nothing'),
-        lab: ['corruption: end of a log, while the third node lags'],
+        lab: [
+          'corruption: end of a log, while the third node lags',
+          'corruption: journal, while the third node lags',
+          'corruption: journal of one node',
+        ],
         sim: ['end-damage'],
       },
       'a majority': lossy,

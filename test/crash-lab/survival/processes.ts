@@ -47,6 +47,7 @@ export const PROCESSES: readonly SurvivalRow[] = [
           'SIGKILL of a node while it rolls a segment',
           'SIGKILL of a node while it packs a segment',
           'SIGKILL of a node while it writes a snapshot',
+          'SIGKILL of a node during a checkpoint of the journal',
           'SIGKILL while leadership is transferred',
         ],
         sim: ['kill', 'crash-at-call', 'crash-loop'],
