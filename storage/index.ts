@@ -27,6 +27,7 @@ export * from './tools/accept-end.ts';
 export * from './tools/diff.ts';
 export * from './tools/file-report.ts';
 export * from './tools/inspect.ts';
+export * from './tools/inspect-journal.ts';
 export * from './tools/offline-repair.ts';
 export * from './tools/replay-journal.ts';
 export { type UnpackResult, unpackLog } from './tools/unpack.ts';

@@ -5,6 +5,7 @@ import {
   type DirectoryReport,
   type DiskLock,
   inspectDirectory,
+  isBad,
   type LogReport,
   NodeDisk,
 } from '../../storage/index.ts';
@@ -14,7 +15,7 @@ import { parseCount } from '../cli/values.ts';
 
 export const LOG_FLAG: Flag = { kind: 'text', description: 'Only the log with this number.', placeholder: 'N' };
 
-/** Reads the structure of a data directory. Warns if a node is running on it. */
+/** Reads the structure of a data directory. Warns if a node is running on it, or if its journal is damaged. */
 export async function openDirectory(invocation: Invocation, path: string): Promise<DirectoryReport> {
   const disk = new NodeDisk();
   // statSync follows links, like a node does.
@@ -27,6 +28,8 @@ export async function openDirectory(invocation: Invocation, path: string): Promi
   if (pid !== undefined) {
     invocation.terminal.info(`logdrive: process ${pid} is running on ${path}; the output may already be outdated`);
   }
+  for (const { file } of report.journal.filter(({ state }) => isBad(state)))
+    invocation.terminal.warn(`logdrive: ${file} is damaged or missing, so the logs may lack their latest entries`);
   return report;
 }
 

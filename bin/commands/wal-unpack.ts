@@ -1,8 +1,8 @@
 /**
- * `logdrive wal unpack`: makes the packed segments of a stopped node plain again, so that a release before 0.4.0 can
- * open them. It can be interrupted and run again. Exit code 1 if a file could not be unpacked.
+ * `logdrive wal unpack`: makes the packed segments of a stopped node plain again and empties its journal, so that a
+ * release before 0.4.0 can open it. It can be interrupted and run again. Exit code 1 if a file could not be unpacked.
  */
-import { isStorageError, type UnpackResult, unpackLog } from '../../storage/index.ts';
+import { isStorageError, replayJournal, type UnpackResult, unpackLog } from '../../storage/index.ts';
 import type { Command } from '../cli/command.ts';
 import { EXIT_OTHER, ExitError, UsageError } from '../cli/exit.ts';
 import { formatBytes, groupDigits, renderDocument } from '../cli/render.ts';
@@ -30,6 +30,7 @@ export const walUnpack: Command = {
       for (const { groupId } of logs) {
         for await (const result of unpackLog(disk, path, found.identity, groupId)) files.push(result);
       }
+      if (invocation.text('log') === undefined) await replayJournal(disk, path);
     } catch (error) {
       if (!isStorageError(error, 'FULL')) throw error;
       invocation.terminal.warn(`logdrive: ${error.message}. Free some space and run this command again`);

@@ -1,12 +1,14 @@
 /** Takes all readings and measurements for the checks, which have no side effects themselves. */
+import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, realpath, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
-import { type File, NodeDisk } from '../../storage/index.ts';
+import { type File, inspectJournal, isStorageError, NodeDisk } from '../../storage/index.ts';
 import { type FileSystemReadings, mountOf, type SpaceReadings } from './file-system-check.ts';
 import type { FlushFailure, FlushReadings, FlushTimes, Medium } from './flush-check.ts';
 import { fillFile, percentile, type Samples, timeWrites } from './flush-timing.ts';
+import type { JournalReadings } from './journal-check.ts';
 import { type MemoryReadings, memoryLimitOf, openFilesOf } from './limits-check.ts';
 import type { ClockReadings, EventLoopReadings } from './timing-check.ts';
 
@@ -14,6 +16,8 @@ export interface Readings {
   readonly flush: FlushReadings | FlushFailure;
   readonly fileSystem: FileSystemReadings;
   readonly space: SpaceReadings;
+  /** Absent unless the directory has a journal. */
+  readonly journal?: JournalReadings | undefined;
   readonly clock: ClockReadings;
   readonly eventLoop: Omit<EventLoopReadings, 'electionMsMin'>;
   readonly openFiles: { readonly softLimit: number | undefined };
@@ -38,6 +42,7 @@ export async function takeReadings(directory: string, durationMs: number): Promi
     flush: await measureFlush(disk, directory, durationMs).catch((error: Error) => ({ failed: error.message })),
     fileSystem: await readFileSystem(directory),
     space: await disk.space(directory),
+    journal: await readJournalFiles(disk, directory),
     clock,
     eventLoop,
     openFiles: { softLimit: openFilesOf((await readText('/proc/self/limits')) ?? '') },
@@ -47,6 +52,18 @@ export async function takeReadings(directory: string, durationMs: number): Promi
       threadPoolSize: Number(process.env.UV_THREADPOOL_SIZE ?? THREADS_DEFAULT),
     },
   };
+}
+
+async function readJournalFiles(disk: NodeDisk, directory: string): Promise<JournalReadings | undefined> {
+  if (!['identity', 'logs'].every((name) => existsSync(join(directory, name)))) return undefined;
+  try {
+    const { files } = await inspectJournal(disk, directory);
+    if (files.length === 0) return undefined;
+    return { files, isRunning: (await disk.lockHolder(join(directory, 'lock'))) !== undefined };
+  } catch (error) {
+    if (!isStorageError(error)) throw error;
+    return { failed: error.message };
+  }
 }
 
 async function measureFlush(disk: NodeDisk, directory: string, durationMs: number): Promise<FlushReadings> {

@@ -125,7 +125,8 @@ class Cursor {
     const { disk, log } = this.#source;
     for (const segment of log.segments) {
       for await (const item of inspectSegment(disk, segment)) {
-        if (item.kind === 'entry') yield item.header;
+        if (item.kind === 'entry' || item.kind === 'journaled') yield item.header;
+        if (item.kind === 'journaled') this.#commitHint = Math.max(this.#commitHint, item.commitHint);
         if (item.kind === 'frame') this.#commitHint = Math.max(this.#commitHint, item.frame.commitHint);
         if (item.kind === 'fault') this.#damaged.push({ first: item.before.index + 1, last: item.after.index });
       }

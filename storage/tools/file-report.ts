@@ -10,6 +10,7 @@ export type FileKind =
   | 'admin'
   | 'reserve'
   | 'witness'
+  | 'journal'
   | 'doubt'
   | 'logs'
   | 'standing'
@@ -62,7 +63,7 @@ export interface FileReport {
   readonly kind: FileKind;
   readonly groupId: GroupId | undefined;
   readonly bytes: ByteCount;
-  /** Number of intact entries in a segment; 0 for other files. */
+  /** Number of intact entries in a segment or a file of the journal; 0 for other files. */
   readonly entries: number;
   readonly state: FileState;
   readonly findings: readonly Finding[];
@@ -71,7 +72,7 @@ export interface FileReport {
 /** Damage that cannot be repaired on this disk alone. */
 export interface Unrepaired {
   readonly file: string;
-  /** Undefined for the identity, which affects the whole directory. */
+  /** Undefined for the identity and the journal, which affect the whole directory. */
   readonly groupId: GroupId | undefined;
   readonly position: ByteCount | undefined;
   /** The damaged entries, inclusive. */

@@ -8,13 +8,14 @@ import { type Disk, joinPath, type ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../disk/errors.ts';
 import { readOrNothing } from '../disk/file-window.ts';
 import { readWhole } from '../disk/small-file.ts';
+import { continuationOf } from '../journal/continuation.ts';
 import { groupIdOf, logsPath } from '../log/data-directory.ts';
 import { readFooter } from '../log/footer.ts';
 import type { FrameHeader } from '../log/frame.ts';
 import { HARD_STATE_NAME, readHardState } from '../log/hard-state.ts';
 import { IDENTITY_NAME, type Identity, loadIdentity } from '../log/identity.ts';
 import type { Mark } from '../log/index-table.ts';
-import type { LogPoint } from '../log/log-point.ts';
+import { type LogPoint, pointAfter } from '../log/log-point.ts';
 import { decodeManifest, MANIFEST_NAME, type Manifest } from '../log/manifest.ts';
 import { openSegment, withSegment } from '../log/open-segment.ts';
 import { PackedFile } from '../log/packed-file.ts';
@@ -23,6 +24,8 @@ import { type Fault, scanFrames } from '../log/segment-scan.ts';
 import { decodeSnapshot, snapshotIndexOf } from '../log/snapshot.ts';
 import { segmentIdOf, segmentPath } from '../log/stored-segment.ts';
 import type { ByteCount, EntryHeader, GroupId, HardState, LogIndex, Offset, Term } from '../types.ts';
+import type { FileReport } from './file-report.ts';
+import { inspectJournal, type LocatedRecord, NO_JOURNAL } from './inspect-journal.ts';
 
 /** A problem with a file, as text. */
 export interface Problem {
@@ -43,6 +46,8 @@ export interface SegmentReport {
   readonly fileBytes: ByteCount;
   /** Size of the file if it is packed. */
   readonly packedBytes: ByteCount | undefined;
+  /** The journal's records of the log, if this is its active segment. */
+  readonly records: readonly LocatedRecord[];
 }
 
 export interface SnapshotReport {
@@ -66,8 +71,15 @@ export interface LogReport {
 export interface DirectoryReport {
   readonly path: string;
   readonly identity: Identity | undefined;
+  readonly journal: readonly FileReport[];
   readonly logs: readonly LogReport[];
   readonly problems: readonly Problem[];
+}
+
+/** An entry that continues the active segment, and is only in the journal so far. The position is that of its block. */
+export interface JournaledItem extends Pick<LocatedRecord, 'file' | 'position' | 'commitHint'> {
+  readonly kind: 'journaled';
+  readonly header: EntryHeader;
 }
 
 /** One item of a segment, in the order of the file. Faults come last, since the whole file must be read to know
@@ -76,9 +88,11 @@ export type SegmentItem =
   | { readonly kind: 'frame'; readonly frame: FrameHeader }
   | { readonly kind: 'entry'; readonly header: EntryHeader; readonly position: ByteCount; readonly frame: number }
   | ({ readonly kind: 'fault' } & Fault)
+  | JournaledItem
   | {
       readonly kind: 'end';
       readonly position: ByteCount;
+      /** The last entry, which may be a journaled one. */
       readonly last: LogPoint;
       readonly frames: number;
       /** Bytes after the end that a start would cut. */
@@ -91,18 +105,20 @@ export async function inspectDirectory(disk: Disk, path: string): Promise<Direct
   const found = await recordProblems(problems, identityFile, () => loadIdentity(disk, path));
   if (found?.isWhole === false) problems.push({ file: identityFile, what: 'one of its two copies is damaged' });
   const identity = found?.identity;
+  // The journal is read first, because a running node moves its entries to the segments.
+  const { files: journal, records } = identity === undefined ? NO_JOURNAL : await inspectJournal(disk, path);
   const logs: LogReport[] = [];
   if ((await disk.stat(logsPath(path))) === undefined) {
     problems.push({ file: logsPath(path), what: 'there are no logs' });
-    return { path, identity, logs, problems };
+    return { path, identity, journal, logs, problems };
   }
   for (const { name } of await disk.list(logsPath(path))) {
     const groupId = groupIdOf(name);
     const file = joinPath(logsPath(path), name);
     if (groupId === undefined) problems.push({ file, what: 'part of an unfinished change' });
-    else logs.push(await inspectLog(disk, file, groupId));
+    else logs.push(await inspectLog(disk, file, groupId, records));
   }
-  return { path, identity, logs, problems };
+  return { path, identity, journal, logs, problems };
 }
 
 /** All items of one segment, checked. */
@@ -124,10 +140,28 @@ export async function* inspectSegment(
     }
     const { faults, dataEnd, last, frames: count, tornBytes } = next.value;
     for (const fault of faults) yield { kind: 'fault', ...fault };
-    yield { kind: 'end', position: dataEnd, last, frames: count, tornBytes };
+    const journaled = journaledItems(segment, last);
+    yield* journaled;
+    const newest = journaled.at(-1)?.header;
+    yield { kind: 'end', position: dataEnd, last: newest ? pointAfter(newest) : last, frames: count, tornBytes };
   } finally {
     await file.close();
   }
+}
+
+function journaledItems({ records, segmentId }: SegmentReport, last: LogPoint): JournaledItem[] {
+  const replayed = new Set(continuationOf(records, segmentId, last).entries);
+  return records.flatMap(({ entries, file, position, commitHint }) =>
+    entries
+      .filter((entry) => replayed.has(entry))
+      .map(({ header }) => ({
+        kind: 'journaled',
+        header,
+        file,
+        position,
+        commitHint: Math.min(commitHint, header.index),
+      })),
+  );
 }
 
 /** The sparse index of a sealed segment; undefined when it is missing or damaged. */
@@ -137,7 +171,12 @@ export async function inspectMarks(disk: Disk, segment: SegmentReport): Promise<
   return withSegment(disk, path, (file) => recordProblems([], path, () => readFooter(file, { ...segment, ...end })));
 }
 
-async function inspectLog(disk: Disk, path: string, groupId: GroupId): Promise<LogReport> {
+async function inspectLog(
+  disk: Disk,
+  path: string,
+  groupId: GroupId,
+  records: readonly LocatedRecord[],
+): Promise<LogReport> {
   const problems: Problem[] = [];
   const names = (await disk.list(path)).map((item) => item.name);
   const manifest = await inspectManifest(disk, path, problems);
@@ -171,6 +210,7 @@ async function inspectLog(disk: Disk, path: string, groupId: GroupId): Promise<L
       before,
       end,
       ...sizes,
+      records: end === undefined ? records.filter((record) => record.groupId === groupId) : [],
     });
   }
   for (const name of names) {

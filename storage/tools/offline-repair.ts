@@ -23,11 +23,13 @@ import { type Fault, scanProven } from '../log/segment-scan.ts';
 import type { Segments } from '../log/segments.ts';
 import type { StoredSegment } from '../log/stored-segment.ts';
 import type { ByteCount, GroupId } from '../types.ts';
-import { needsOf, type Unrepaired } from './file-report.ts';
+import { isBad, needsOf, type Unrepaired } from './file-report.ts';
+import { inspectJournal } from './inspect-journal.ts';
+import { replayJournal } from './replay-journal.ts';
 import { replaceByCopy } from './unpack.ts';
 import { findLoss, groupsIn } from './verify-standings.ts';
 
-/** Repairs the directory, or one log of it. Returns the damage that it could not repair. */
+/** Repairs the directory and empties its journal, or repairs one log. Returns the damage that remains. */
 export async function repairDirectory(disk: Disk, path: string, only?: GroupId): Promise<Unrepaired[]> {
   const unrepaired: Unrepaired[] = [];
   const identity = await repairIdentity(disk, path, unrepaired);
@@ -37,7 +39,10 @@ export async function repairDirectory(disk: Disk, path: string, only?: GroupId):
     const what = 'the directory of the logs is missing';
     return [{ file: logs, groupId: undefined, position: undefined, indexes: undefined, what, needs: 'replica' }];
   }
-  if (only === undefined) await removeLeftovers(disk, path);
+  if (only === undefined) {
+    await removeLeftovers(disk, path);
+    unrepaired.push(...(await emptyJournal(disk, path)));
+  }
   // A missing log may still have a standing.
   const groups = new Set([...(await groupsIn(disk, logs)), ...(await groupsIn(disk, standingPath(path)))]);
   for (const groupId of groups) {
@@ -45,6 +50,22 @@ export async function repairDirectory(disk: Disk, path: string, only?: GroupId):
     unrepaired.push(...(await repairReplica(disk, path, identity, groupId)));
   }
   return unrepaired;
+}
+
+/** Replays and removes the journal. Returns its damage, which has put the logs in doubt. */
+async function emptyJournal(disk: Disk, path: string): Promise<Unrepaired[]> {
+  const { files } = await inspectJournal(disk, path);
+  try {
+    await replayJournal(disk, path);
+  } catch (error) {
+    // A log of a newer format keeps the journal in place, and is reported with the other logs.
+    if (!isStorageError(error, 'UNSUPPORTED')) throw error;
+  }
+  return files.flatMap(({ file, findings }) =>
+    findings
+      .filter(({ state }) => isBad(state))
+      .map(({ position, what }) => ({ file, groupId: undefined, position, indexes: undefined, what, needs: 'peer' })),
+  );
 }
 
 /** Repairs one log as a start would. A log that counts as lost because of its standing is not changed. */

@@ -11,6 +11,8 @@ import { isStorageError, isUnreadable } from '../disk/errors.ts';
 import { readOrNothing } from '../disk/file-window.ts';
 import { isTemporary, readWhole } from '../disk/small-file.ts';
 import { RESERVE_NAME } from '../disk/space-reserve.ts';
+import { usesJournal } from '../journal/journal.ts';
+import { generationOf, journalName } from '../journal/journal-file.ts';
 import {
   ADMIN_NAME,
   groupIdOf,
@@ -56,6 +58,7 @@ import {
   type Unrepaired,
   uncountedFile,
 } from './file-report.ts';
+import { inspectJournal } from './inspect-journal.ts';
 import { repairReplica } from './offline-repair.ts';
 import { reportSetAside, verifyStandings } from './verify-standings.ts';
 
@@ -68,10 +71,12 @@ export interface LogVerdict {
   readonly unmended: readonly Unrepaired[];
 }
 
-/** Reports on every file of a data directory, or of the log of group `only`. */
+/** Reports on every file of a data directory, or on those with entries of group `only`. */
 export async function* verifyFiles(disk: Disk, path: string, only?: GroupId): AsyncGenerator<FileReport> {
   const identity = await identityOf(disk, path);
-  if (only === undefined) yield* verifyTop(disk, path);
+  if (only === undefined) yield* verifyTop(disk, path, identity);
+  if (identity !== undefined && (only === undefined || usesJournal(only)))
+    yield* (await inspectJournal(disk, path)).files;
   const logs = logsPath(path);
   if ((await disk.stat(logs)) === undefined) {
     yield missing(logs, 'logs', undefined, REFUSES_NODE);
@@ -109,10 +114,12 @@ async function identityOf(disk: Disk, path: string): Promise<Identity | undefine
   }
 }
 
-async function* verifyTop(disk: Disk, path: string): AsyncGenerator<FileReport> {
+async function* verifyTop(disk: Disk, path: string, identity: Identity | undefined): AsyncGenerator<FileReport> {
   for (const { name, kind } of await disk.list(path)) {
     const file = joinPath(path, name);
     if ((name === 'logs' || name === STANDING_NAME) && kind === 'directory') continue;
+    if (identity?.journal?.some(({ generation }) => journalName(generation) === name)) continue;
+    const isJournal = generationOf(name) !== undefined;
     const bytes = (await disk.stat(file))?.bytes ?? 0;
     const facts = { file, groupId: undefined, bytes };
     if (name === IDENTITY_NAME) {
@@ -125,7 +132,9 @@ async function* verifyTop(disk: Disk, path: string): AsyncGenerator<FileReport> 
     else if (name === RESERVE_NAME) yield reportOn({ ...facts, kind: 'reserve' }, []);
     // A node replaces damaged slots of the witness by itself.
     else if (name === WITNESS_NAME) yield reportOn({ ...facts, kind: 'witness' }, []);
-    else yield uncountedFile(file, isTemporary(name) || name.startsWith('lock.'), undefined, bytes);
+    // Only the identity says which files of the journal are in use, and how to check them.
+    else if (isJournal && identity === undefined) yield reportOn({ ...facts, kind: 'journal' }, []);
+    else yield uncountedFile(file, isJournal || isTemporary(name) || name.startsWith('lock.'), undefined, bytes);
   }
   if ((await disk.stat(joinPath(path, IDENTITY_NAME))) === undefined) {
     yield missing(joinPath(path, IDENTITY_NAME), 'identity', undefined, REFUSES_NODE);

@@ -4,6 +4,7 @@ import { diagnose } from '../../../bin/commands/doctor.ts';
 import { checkFileSystem, checkSpace, mountOf } from '../../../bin/doctor/file-system-check.ts';
 import { checkFlush, type FlushReadings } from '../../../bin/doctor/flush-check.ts';
 import { percentile, timeWrites } from '../../../bin/doctor/flush-timing.ts';
+import { checkJournal } from '../../../bin/doctor/journal-check.ts';
 import {
   checkMemory,
   checkOpenFiles,
@@ -200,6 +201,17 @@ test('timeWrites() makes at least one write and stays within the file', async ()
   const samples = await timeWrites({ bytes: 4, fileBytes: 8, durationMs: 0, write });
   expect([samples.length, places]).toEqual([1, [0]]);
   expect([percentile([1, 2, 3, 4], 0.5), percentile([1, 2, 3, 4], 0.99), percentile([7], 0.001)]).toEqual([2, 4, 7]);
+});
+
+test.each([
+  ['sound', true, 'ok', '7 entries'],
+  ['torn end', true, 'ok', '7 entries'],
+  ['sound', false, 'warning', 'did not finish its shutdown'],
+  ['damaged', true, 'warning', '/data/journal-1 is damaged'],
+] as const)('a journal in the state %s, with a running node: %s, has the level %s', (state, isRunning, level, text) => {
+  const file = { file: '/data/journal-1', kind: 'journal', groupId: undefined, bytes: 4096, entries: 7 } as const;
+  const finding = checkJournal({ files: [{ ...file, state, findings: [] }], isRunning });
+  expect(finding).toMatchObject({ level, found: expect.stringContaining(text) });
 });
 
 test('the verdict is the worst finding of all checks', () => {

@@ -1,0 +1,75 @@
+/** Going back to 0.4.0, which has no journal. */
+import { readFile } from 'node:fs/promises';
+import { expect, test } from 'vitest';
+import { journaledEntries } from '../../bin/crash-lab/files.ts';
+import { connect, utf8 } from '../../src/client/index.ts';
+import { inspectJournal, NodeDisk } from '../../storage/index.ts';
+import { replicated } from '../processes/support/replicated.ts';
+import { TestCluster } from '../processes/support/test-cluster.ts';
+import { logdrive, logdriveOk } from '../support/command.ts';
+import { eventually } from '../support/eventually.ts';
+import { hasReleased, Released } from '../support/released.ts';
+
+test.runIf(hasReleased)(
+  '0.4.0 opens a directory after a graceful shutdown, and after a kill only once it is repaired',
+  async () => {
+    const { executable } = await Released.build('0.4.0');
+    await using cluster = await TestCluster.create({ released: { n3: '0.4.0' } });
+    await using client = await connect(cluster.node('n3').address, { discover: false });
+    await client.admin.createTopic({ name: 'orders' });
+    const node = cluster.node('n1');
+    const { dataDir } = node;
+    const values: string[] = [];
+    const isJournaled = async (): Promise<boolean> => (await journaledEntries(dataDir, 1)).length > 0;
+    const appendUntilJournaled = async (): Promise<void> => {
+      await cluster.start();
+      do {
+        values.push(`order ${values.length}`);
+        await client.topic('orders', utf8).append({ value: values.at(-1)! });
+        await replicated(cluster, 'orders', values.length - 1);
+      } while (!(await isJournaled()));
+    };
+    const wal = async (tool: string, ...flags: string[]): Promise<string> =>
+      `${(await logdriveOk(['wal', tool, dataDir, ...flags])).stdout}`;
+    const dumpedBatches = async (): Promise<string[]> => (await wal('dump', '--log', '1')).match(/kind=batch.*/g)!;
+    /** The files are checked before the start, after which the other nodes would supply what is missing. */
+    const expectOldReleaseToRead = async (stored: number): Promise<void> => {
+      expect((await dumpedBatches()).filter((line) => line.endsWith('.segment'))).toHaveLength(stored);
+      node.start({ executable });
+      await node.ready();
+      await using direct = await connect(node.address, { discover: false });
+      const read = () => direct.topic('orders', utf8).read({ from: 'earliest', level: 'linearizable' });
+      expect((await eventually(read, { what: 'a read' })).records.map(({ value }) => value)).toEqual(values);
+      await node.drain();
+    };
+
+    await appendUntilJournaled();
+    expect((await node.drain()).code).toBe(0);
+    await expectOldReleaseToRead(values.length);
+
+    // A checkpoint may come just before the kill.
+    do {
+      await appendUntilJournaled();
+      await node.kill();
+    } while (!(await isJournaled()));
+    const batches = await dumpedBatches();
+    expect(await wal('dump', '--log', '1')).toMatch(/journal-\d+\n/);
+    expect(JSON.parse(await wal('ls', '--log', '1', '--output', 'json')).at(-1).nextOffset).toBe(batches.length);
+    expect(await wal('inspect')).toMatch(/journal-\d+: [1-9]\d* entries/);
+    expect(await wal('verify', '--all')).toMatch(/journal-\d+: journal, .* sound/);
+    const doctor = await logdrive(['doctor', '--data-dir', dataDir, '--duration', '100ms']);
+    expect(`${doctor.stdout}`).toMatch(/warning +journal: .*\n.*wal repair/);
+
+    const { files } = await inspectJournal(new NodeDisk(), dataDir);
+    const paths = [node.path('identity'), ...files.map(({ file }) => file)];
+    const contents = async (): Promise<Buffer> => Buffer.concat(await Promise.all(paths.map((path) => readFile(path))));
+    const before = await contents();
+    node.start({ executable });
+    expect((await node.exited()).code).not.toBe(0);
+    expect(node.log).toContain('format version 2');
+    expect((await contents()).equals(before)).toBe(true);
+
+    expect(await wal('repair')).toContain('remove the replayed journal file');
+    await expectOldReleaseToRead(batches.length);
+  },
+);
