@@ -1,2 +1,8 @@
 /** `logdrive/testing`: a broker for the tests of applications. */
-export { type TestBroker, type TestBrokerOptions, testBroker } from './test-broker.ts';
+export {
+  type AdvanceOptions,
+  type IdleOptions,
+  type TestBroker,
+  type TestBrokerOptions,
+  testBroker,
+} from './test-broker.ts';

@@ -11,6 +11,7 @@ import {
   type Platform,
 } from '../client/index.ts';
 import { createLogger } from '../server/index.ts';
+import { untilIdle } from './activity.ts';
 import { LiveTime } from './live-time.ts';
 import { SimNetwork } from './sim-network.ts';
 import { TestNode } from './test-node.ts';
@@ -22,6 +23,20 @@ const RECONNECT = { minDelayMs: 1, maxDelayMs: 20 } as const;
  * hang.
  */
 const SCHEDULED_MS = 2_000;
+const IDLE_TIMEOUT_MS = 30_000;
+
+export interface IdleOptions {
+  /** Time limit of a wait until the broker is idle, in real time. Default: 30000. */
+  readonly timeoutMs?: number;
+}
+
+export interface AdvanceOptions extends IdleOptions {
+  /**
+   * Stops at each scheduled run, delayed record and postponed job that becomes due, and waits there as idle() does.
+   * Default: false.
+   */
+  readonly stepwise?: boolean;
+}
 
 export interface TestBrokerOptions {
   /** The number of nodes. Use 3 to test node failures. Default: 1. */
@@ -43,7 +58,12 @@ export interface TestBroker extends AsyncDisposable {
    * Advances the clock of all nodes and of new records. Resolves when everything that became due has happened, such as
    * retention. A scheduled run or an outbox check that does not end delays this by two seconds.
    */
-  advance(ms: number): Promise<void>;
+  advance(ms: number, options?: AdvanceOptions): Promise<void>;
+  /**
+   * Waits until no job or scheduled run is in progress, and workers have no job left that is due.
+   * @throws LogError TIMEOUT that names the remaining work.
+   */
+  idle(options?: IdleOptions): Promise<void>;
   /**
    * Kills a node like `kill -9`, and resolves once the others have elected new leaders. `'leader'` is the leader of
    * partition 0 of `topic`, or without `topic` the catalog leader.
@@ -87,6 +107,8 @@ class Cluster implements TestBroker {
   readonly #clients = new Set<Client>();
   /** The scheduled work of clients that is running now. */
   readonly #scheduled = new Set<Promise<void>>();
+  /** The client through which idle() observes the cluster. */
+  #observer: Client | undefined;
   #stopping: Promise<void> | undefined;
 
   constructor(count: number, isListening: boolean) {
@@ -139,13 +161,42 @@ class Cluster implements TestBroker {
     return client;
   }
 
-  async advance(ms: number): Promise<void> {
+  async advance(ms: number, options: AdvanceOptions = {}): Promise<void> {
     this.#expectRunning();
     if (!(ms >= 0 && ms < Infinity)) {
       throw new LogError('INVALID', `advance() needs a number of milliseconds, 0 or more, not ${ms}.`);
     }
+    checkOptions('advance()', options, ['stepwise', 'timeoutMs']);
+    const { stepwise = false, timeoutMs } = options;
+    if (stepwise) return await this.#advanceStepwise(ms, timeoutMs);
+    if (timeoutMs !== undefined) throw new LogError('INVALID', 'timeoutMs of advance() needs stepwise: true.');
     await this.#time.advance(ms);
     await this.#scheduledWork();
+  }
+
+  async #advanceStepwise(ms: number, timeoutMs: number | undefined): Promise<void> {
+    const time = this.#time;
+    let dueMs = await this.#untilIdle(timeoutMs);
+    for (const endMs = time.nowMs + ms; time.nowMs < endMs; dueMs = await this.#untilIdle(timeoutMs)) {
+      // Clocks are rounded down, so a timer fires up to a millisecond after its due time.
+      await time.advance(Math.max(0, Math.min(dueMs, endMs) - time.nowMs) + 1);
+    }
+  }
+
+  async idle(options: IdleOptions = {}): Promise<void> {
+    this.#expectRunning();
+    checkOptions('idle()', options, ['timeoutMs']);
+    await this.#untilIdle(options.timeoutMs);
+  }
+
+  /** @returns the next due time. */
+  #untilIdle(timeoutMs = IDLE_TIMEOUT_MS): Promise<number> {
+    if (!(timeoutMs > 0)) throw new LogError('INVALID', `timeoutMs is a positive number, not ${timeoutMs}.`);
+    this.#observer ??= this.client({ auth: { token: '' } });
+    return untilIdle(
+      { client: this.#observer, nowMs: () => this.#time.nowMs, hasScheduledWork: () => this.#scheduled.size > 0 },
+      timeoutMs,
+    );
   }
 
   /** Waits for scheduled work, whose appends and handlers need real time. Work that hangs is waited for only once. */
@@ -239,4 +290,10 @@ class Cluster implements TestBroker {
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
+}
+
+function checkOptions(method: string, options: object, names: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  throw new LogError('INVALID', `${method} has no option "${unknown}"; there are ${names.join(', ')}.`);
 }

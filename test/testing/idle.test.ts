@@ -1,0 +1,93 @@
+/** idle(), and advance() with `stepwise`. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { type QueueSpec, utf8 } from '../../src/client/index.ts';
+import { testBroker } from '../../src/testing/index.ts';
+
+const DAY_MS = 86_400_000;
+
+describe.each([1, 3] as const)('with %i nodes', (nodes) => {
+  async function scene(settings: Partial<QueueSpec> = {}) {
+    const broker = await testBroker({ nodes });
+    onTestFinished(() => broker.stop());
+    const client = broker.client();
+    await client.admin.createTopic({ name: 'orders', partitions: 2 });
+    await client.admin.ensureQueue({ topic: 'orders', name: 'mails', ...settings });
+    const orders = client.topic('orders', utf8);
+    return { broker, client, orders, queue: orders.queue('mails'), seen: [] as string[] };
+  }
+
+  test.each([{}, { ratePerSecond: 2 }])(
+    'idle() waits for a new worker and for jobs that jobs add: %j',
+    async (settings) => {
+      const { broker, orders, seen } = await scene(settings);
+      await orders.append({ value: 'a' });
+      await broker.idle();
+      broker
+        .client()
+        .topic('orders', utf8)
+        .queue('mails')
+        .work(async ({ value }) => {
+          await sleep(80);
+          if (value.length < 3) await orders.append({ value: `${value}a` });
+          seen.push(value);
+        });
+      await broker.idle();
+      expect(seen).toEqual(['a', 'aa', 'aaa']);
+    },
+  );
+
+  test('idle() does not wait for a retry or the jobs behind it, and advance() stops at each retry', async () => {
+    const { broker, client, orders, queue, seen } = await scene({
+      order: 'key',
+      maxDeliveries: 3,
+      backoffMs: [DAY_MS],
+    });
+    for (const value of ['bad', 'good']) await orders.append({ key: 'k', value });
+    queue.work(async (job) => {
+      seen.push(job.value);
+      if (job.value === 'bad') await job.retry();
+    });
+    await broker.idle();
+    expect(seen).toEqual(['bad']);
+    await broker.advance(3 * DAY_MS, { stepwise: true });
+    expect(seen).toEqual(['bad', 'bad', 'bad', 'good']);
+    expect((await client.topic('orders.dead').read({ from: 'earliest' })).records).toHaveLength(1);
+  });
+
+  test('idle() waits for a job that has received its answer', async () => {
+    const { broker, orders, queue, seen } = await scene({ steps: true });
+    let id = '';
+    queue.work(async (job) => {
+      id = job.id;
+      seen.push(await job.waitFor<string>('approval'));
+    });
+    await orders.append({ value: 'a' });
+    await broker.idle();
+    await queue.answer(id, 'approval', 'yes');
+    await broker.idle();
+    expect(seen).toEqual(['yes']);
+  });
+
+  test('idle() names the work that does not end', async () => {
+    const { broker, orders, queue } = await scene();
+    queue.work(() => new Promise(() => undefined));
+    await orders.append({ value: 'a' });
+    await expect(broker.idle({ timeoutMs: 200 })).rejects.toThrow('queue "mails" of topic "orders" has 1 running');
+  });
+
+  test('seven days run seven nightly jobs, in order with delayed records and sleeps', async () => {
+    const { broker, client, orders, queue, seen } = await scene({ steps: true });
+    await client.schedule('nightly', { cron: '17 3 * * *' }, () => orders.append({ value: 'n' }));
+    await orders.appendLater({ value: 'L' }, { afterMs: 2 * DAY_MS });
+    queue.work(async (job) => {
+      if (job.value === 'n') return seen.push('n');
+      await job.step('first', () => seen.push('L'));
+      await job.sleep('pause', 3 * DAY_MS);
+      return seen.push('S');
+    });
+    await broker.advance(7 * DAY_MS, { stepwise: true });
+    expect(seen.join('')).toBe('nnLnnnSnn');
+  });
+});
