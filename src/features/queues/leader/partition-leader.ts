@@ -36,6 +36,9 @@ import type { KeyRules } from './keyed-candidates.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand } from './queue-log.ts';
 
+/** How long the creation of a queue waits here for its start, before the caller retries. */
+const START_MS = 100;
+
 export class PartitionLeader implements Leader {
   readonly groupId: number;
   readonly machine: QueueMachine;
@@ -46,6 +49,8 @@ export class PartitionLeader implements Leader {
   readonly #adopting = new Map<string, Promise<void>>();
   /** Deleted queues whose state is being removed. */
   readonly #closing = new Map<string, Promise<void>>();
+  /** The requests that wait for a new queue: the function that wakes each one, and the queue's name. */
+  readonly #startWaiters = new Map<() => void, string>();
   readonly #archive: DeadJobArchive;
   readonly #catalogCheck: CatalogCheck;
   /** The catalog index that this node knew of at its election. */
@@ -83,11 +88,8 @@ export class PartitionLeader implements Leader {
   }
 
   tick(): void {
-    const { host, jobsLevel } = this.#context;
-    if (this.#reconciledVersion !== host.catalog.version) {
-      this.#reconciledVersion = host.catalog.version;
-      this.#reconcile();
-    }
+    const { jobsLevel } = this.#context;
+    this.#followCatalog();
     for (const [name, queue] of this.#queues) {
       queue.tick();
       if (jobsLevel.isReached && this.machine.get(name)?.hasAdopted === false) this.#adoptInBackground(name);
@@ -124,6 +126,7 @@ export class PartitionLeader implements Leader {
     }
     // A deposed leader would report the queue as drained, or a tail that lets an added partition overtake its jobs.
     if (mayBeStale !== true) await expectLeading(this.log);
+    else if (!this.#queues.has(name)) await this.#startNow(name);
     const queue = this.expectQueue(name);
     const stopped = this.#context.deadLetters.stallReason(this.groupId, name);
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};
@@ -342,6 +345,27 @@ export class PartitionLeader implements Leader {
     return { queue, tail: this.log.reads.tail, nowMs: this.#context.env.clock.nowMs(), nameOf };
   }
 
+  /** Starts a new queue without waiting for the next tick. Resolves when it runs, or after START_MS. */
+  #startNow(name: string): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        timer.cancel();
+        this.#startWaiters.delete(wake);
+        resolve();
+      };
+      const timer = this.#context.env.timers.after(START_MS, wake);
+      this.#startWaiters.set(wake, name);
+      this.#followCatalog();
+    });
+  }
+
+  #followCatalog(): void {
+    const { version } = this.#context.host.catalog;
+    if (this.#reconciledVersion === version) return;
+    this.#reconciledVersion = version;
+    this.#reconcile();
+  }
+
   /** Starts, restarts and closes queues so that they match the catalog. */
   #reconcile(): void {
     const { host, deadLetters } = this.#context;
@@ -398,6 +422,7 @@ export class PartitionLeader implements Leader {
     const { machine, log } = this;
     const rules = rulesOf(this.#context.host.catalog.topicById(topicId), name);
     this.#queues.set(name, new QueueLeader(this.#context, { topicId, topic, partition, name, rules, machine, log }));
+    for (const [wake, awaited] of this.#startWaiters) if (awaited === name) wake();
   }
 
   /** Concurrent calls share one `close` command, because a second one could hit the next queue of this name. */
