@@ -1,7 +1,8 @@
 /** The flags that grant permissions to users and token issuers. */
 import { itemsOf } from '../../src/config/text.ts';
-import { type Rights, TOPIC_RIGHTS } from '../../src/protocol/index.ts';
+import { type Rights, stepsTopicOf, TOPIC_RIGHTS, topicNameProblem } from '../../src/protocol/index.ts';
 import type { Flag, Flags, Invocation } from './command.ts';
+import { UsageError } from './exit.ts';
 
 const MEANINGS = {
   append: 'Allow appending to these topics or streams (chats/u42~*).',
@@ -43,6 +44,29 @@ export function changedRights(invocation: Invocation): Rights {
     ...Object.fromEntries(lists.map(([right, texts]) => [right, texts.flatMap(patternsIn)])),
     ...Object.fromEntries(switches.map((right) => [right, given[right]])),
   };
+}
+
+export const WORKER_FLAG: Flag = {
+  kind: 'list',
+  description: 'Add all permissions that a worker of these topics needs, including those for steps.',
+  placeholder: 'TOPICS',
+};
+
+/** Returns the topics of `--worker`. No pattern could cover their steps topics without covering them too. */
+export function workerTopicsOf(invocation: Invocation): readonly string[] {
+  const topics = invocation.list('worker').flatMap((text) => itemsOf(text));
+  const wrong = topics.find((topic) => topicNameProblem(topic) !== undefined);
+  if (wrong !== undefined) throw new UsageError(`--worker takes topic names without patterns, not '${wrong}'`);
+  return topics;
+}
+
+/** Adds the permissions of a worker. It may delete the streams of a steps topic, but not the topic. */
+export function withWorkerRights<Given extends Rights>(rights: Given, topics: readonly string[]): Given {
+  if (topics.length === 0) return rights;
+  const steps = topics.map(stepsTopicOf);
+  const added = { work: topics, append: steps, read: steps, manage: steps.map((topic) => `${topic}/*`) };
+  const lists = TOPIC_RIGHTS.map((right) => [right, [...new Set([...(rights[right] ?? []), ...added[right]])]]);
+  return { ...rights, ...Object.fromEntries(lists) };
 }
 
 /** Splits a list of patterns. Topic and group names have no spaces, but stream names may. */

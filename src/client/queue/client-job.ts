@@ -20,6 +20,7 @@ import { Attempt, type Outcome, type Wait, type Waiting } from './attempt.ts';
 import { settlementOfFailure } from './failure.ts';
 import type { Job, PostponeOptions, RetryOptions, WaitOptions } from './job.ts';
 import type { HowSettled } from './settlements.ts';
+import { postponementAfter } from './step-refusal.ts';
 import { type JobSteps, stepsOf } from './steps.ts';
 import { JobWaits, limitOf, type WaitCall } from './waits.ts';
 
@@ -123,6 +124,8 @@ export class ClientJob<V, K> implements Job<V, K> {
   #steps: JobSteps | undefined;
   #waits: JobWaits | undefined;
   #attempt: Attempt | undefined;
+  /** The settlement that replaces a retry, once a step or wait was refused for lack of a permission. */
+  #postponement: HowSettled | undefined;
   /** Whether the settlement is decided, but waits for running steps. */
   #isDeferred = false;
   /** Whether a worker ends the attempt when the handler ends. In a loop over jobs(), nothing marks that moment. */
@@ -162,7 +165,12 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   step<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
-    return this.#ownAttempt.step(() => this.#ownSteps.run(name, run));
+    return this.#ownAttempt.step(() =>
+      this.#ownSteps.run(name, run).catch((error: unknown) => {
+        this.#postponement ??= postponementAfter(error);
+        throw error;
+      }),
+    );
   }
 
   waitFor<T = unknown>(name: string, options: WaitOptions = {}, list?: unknown): Promise<T> {
@@ -195,6 +203,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     try {
       return (await attempt.waitFor({ ...call, ...combined }, () => waits.lookUp(call))) as T;
     } catch (error) {
+      this.#postponement ??= postponementAfter(error);
       if (attempt.isMiss(error)) onMiss();
       if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
         const outcome = attempt.outcomeAfter({ kind: 'failed', error });
@@ -227,8 +236,13 @@ export class ClientJob<V, K> implements Job<V, K> {
     if (this.#isDecided || this.isLost) return undefined;
     this.#held.isAutoAcked = outcome.kind === 'done';
     if (outcome.kind === 'done') return this.#ack(outcome.result);
-    if (outcome.kind === 'failed') return this.#holder.settle(this.#held, settlementOfFailure(outcome.error));
+    if (outcome.kind === 'failed')
+      return this.#holder.settle(this.#held, this.#unlessForbidden(settlementOfFailure(outcome.error)));
     return this.#postponeFor(outcome);
+  }
+
+  #unlessForbidden(settlement: HowSettled): HowSettled {
+    return settlement.how === 'retry' ? (this.#postponement ?? settlement) : settlement;
   }
 
   #postponeFor({ reason, dueMs }: Waiting): Promise<void> {
@@ -319,7 +333,8 @@ export class ClientJob<V, K> implements Job<V, K> {
    * Settles the job for another attempt, which must not overlap with the steps of this one. If some still run, the
    * caller may be one of them, and so does not wait.
    */
-  #release(how: HowSettled): Promise<void> {
+  #release(asked: HowSettled): Promise<void> {
+    const how = this.#unlessForbidden(asked);
     const refusal = this.#refusal();
     if (refusal !== undefined) return refusal;
     if (this.#attempt === undefined || this.#attempt.isIdle) return this.#holder.settle(this.#held, how);

@@ -30,6 +30,7 @@ import { asLogError } from '../connection/requests.ts';
 import { bytes } from '../records/codec.ts';
 import { ClientStream, type Stream, type StreamHost, type StreamVersion } from '../stream/stream.ts';
 import { Reject } from './job.ts';
+import { explainRefusal } from './step-refusal.ts';
 import { decodeStored, encodeStored } from './stored-value.ts';
 
 /** A job, as one attempt sees it. */
@@ -72,7 +73,7 @@ export interface StoredWaits {
 const NAME_CHARS_MAX = 100;
 const WAITS_PER_ENTRY = 20;
 
-type StepsHost = Pick<StreamHost, 'oneShots' | 'platform' | 'settings'>;
+type StepsHost = Pick<StreamHost, 'oneShots' | 'platform' | 'requests' | 'settings'>;
 type StepsStream = Pick<Stream<Uint8Array>, 'append' | 'delete' | 'fold' | 'read'>;
 
 export function stepsOf(host: StreamHost, job: SteppedJob): JobSteps {
@@ -300,9 +301,8 @@ export class JobSteps {
       const error = asLogError(caught);
       if (error.code === 'VERSION_CONFLICT') this.#job.lose();
       this.#job.expectHeld();
-      if (error.code === 'TOPIC_NOT_FOUND') {
-        const what = `The steps of a job need topic "${stepsTopicOf(this.#job.topic)}": ensureQueue({ steps: true }) creates it.`;
-        throw new LogError(error.code, what, { cause: error });
+      if (error.code === 'TOPIC_NOT_FOUND' || error.code === 'FORBIDDEN') {
+        throw await explainRefusal(this.#host.requests, this.#job, error);
       }
       if (!error.retriable || !settings.retries) throw error;
       await new Promise<void>((resolve) => {

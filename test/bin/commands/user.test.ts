@@ -137,3 +137,16 @@ test.each([
   expect(refusal).toContain(reason);
   expect(refusal).not.toContain('"se');
 });
+
+test('--worker adds the permissions for jobs and steps to the others', async () => {
+  expect((await run(['user', 'add', 'packer', '--worker', 'orders', '--read', 'prices'])).code).toBe(0);
+  expect(await resultOf(['user', 'set', 'packer', '--worker', 'orders,mails'])).toMatchObject([
+    {
+      work: ['orders', 'mails'],
+      append: ['orders.steps', 'mails.steps'],
+      read: ['prices', 'orders.steps', 'mails.steps'],
+      manage: ['orders.steps/*', 'mails.steps/*'],
+    },
+  ]);
+  expect(await refusalOf('user', 'set', 'packer', '--worker', 'orders*')).toContain('without patterns');
+});

@@ -88,6 +88,7 @@ class Scene {
       read: () => expect.unreachable('only answers are read record by record'),
     };
     const host = {
+      requests: { run: () => expect.unreachable('no step is refused') },
       platform: {
         random: { next: this.chance },
         timers: { after: (_: number, fn: () => void) => void this.#next(attempt).then(fn) },
@@ -162,6 +163,7 @@ test.each([
   const delayed = new Promise<void>((resolve) => setImmediate(resolve));
   let running = Promise.resolve();
   const host = {
+    requests: { run: () => expect.unreachable('no step is refused') },
     platform: { clock: { monotonicMs: () => 50 }, random: { next: () => 0 } },
     settings: { backoff: { minDelayMs: 1, maxDelayMs: 1, factor: 1 } },
     oneShots: { run: (_topic: string, call: () => Promise<void>) => (running = call()) },
