@@ -51,6 +51,7 @@ export interface Task {
   readonly run: AnyScheduledRecord | ScheduleHandler;
   readonly timeoutMs: number | undefined;
   readonly abandonAfterMs: number;
+  readonly sessionMs: number;
 }
 
 /** 'retry': the run has failed and is still unsettled. */
@@ -219,7 +220,8 @@ export class Runner {
     // pause() ends the wait for the lock, but not a handler that has it.
     const wait = new AbortController();
     const endWait = onAbort(this.#paused.signal, () => wait.abort());
-    const lock = await acquireLock(this.#host, lockNameOf(this.#task.name), { signal: wait.signal }).finally(endWait);
+    const { name, sessionMs } = this.#task;
+    const lock = await acquireLock(this.#host, lockNameOf(name), { sessionMs, signal: wait.signal }).finally(endWait);
     try {
       const known = await this.#store.read();
       if (known === undefined || this.#paused.signal.aborted) return 'continue';

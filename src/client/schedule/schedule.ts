@@ -3,7 +3,16 @@
  * creates and lists them. protocol/schedule has the states of a run, and runner.ts the work of one process.
  */
 import { captureError } from '../../base/error-info.ts';
-import { type ErrorInfo, LogError, nameProblem, SCHEDULES_TOPIC, shown } from '../../protocol/index.ts';
+import {
+  type ErrorInfo,
+  LogError,
+  nameProblem,
+  SCHEDULES_TOPIC,
+  SESSION_MS_DEFAULT,
+  SESSION_MS_MAX,
+  SESSION_MS_MIN,
+  shown,
+} from '../../protocol/index.ts';
 import {
   type Missed,
   nextDueMs,
@@ -42,6 +51,8 @@ export interface ScheduleOptions {
   readonly timeoutMs?: number;
   /** With `missed: 'all'`, how long a failing handler is retried before later runs proceed. Default: an hour. */
   readonly abandonAfterMs?: number;
+  /** How long a silent process keeps a handler's run before another one takes over. Default: 30000. */
+  readonly sessionMs?: number;
 }
 
 /** This process's participation in a schedule. */
@@ -94,12 +105,13 @@ export async function openSchedule(
     missed: true,
     timeoutMs: true,
     abandonAfterMs: true,
+    sessionMs: true,
   });
   if (typeof run !== 'function' && typeof run?.topic !== 'string' && typedTopicOf(run?.topic) === undefined) {
     throw new LogError('INVALID', `A schedule runs a function, or appends { topic, value }, not ${shown(run)}.`);
   }
   const times = timesOf(options);
-  const { timeoutMs, abandonAfterMs = ABANDON_AFTER_MS_DEFAULT } = options;
+  const { timeoutMs, abandonAfterMs = ABANDON_AFTER_MS_DEFAULT, sessionMs = SESSION_MS_DEFAULT } = options;
   if (timeoutMs !== undefined) {
     if (typeof run !== 'function') throw new LogError('INVALID', 'timeoutMs limits a handler, not a record.');
     integer('timeoutMs', timeoutMs, 1, DURATION_MS_MAX);
@@ -108,9 +120,13 @@ export async function openSchedule(
     throw new LogError('INVALID', "abandonAfterMs applies only to a handler with missed: 'all'.");
   }
   integer('abandonAfterMs', abandonAfterMs, 0, DURATION_MS_MAX);
+  if (options.sessionMs !== undefined && typeof run !== 'function') {
+    throw new LogError('INVALID', 'sessionMs applies only to a handler, because a record needs no lock.');
+  }
+  integer('sessionMs', sessionMs, SESSION_MS_MIN, SESSION_MS_MAX);
   const store = new ScheduleStore(host, name);
   await clockOf(host).sync();
-  const runner = new Runner(host, store, { name, run, timeoutMs, abandonAfterMs });
+  const runner = new Runner(host, store, { name, run, timeoutMs, abandonAfterMs, sessionMs });
   // The first lookup in a cluster creates the topic.
   await host.directory.lookup(SCHEDULES_TOPIC);
   const record = await admit(host, name, run);

@@ -19,7 +19,7 @@ async function start() {
     if (database.isDown) throw new Error('the database is down');
     database.done.push(dueMs);
   };
-  return { client, advance, database, handler };
+  return { broker, client, advance, database, handler };
 }
 
 test('the back-off after failures holds up no later run', async () => {
@@ -80,4 +80,28 @@ test('a change of times that leaves no room for a run is refused, and the stored
   await define(versions - 1);
   await sleep(1_000);
   expect((await client.topic('jobs').tail()).offset).toBe(versions);
+});
+
+test.each([
+  [{ sessionMs: 2_000 }, true],
+  [{}, false],
+])('with %j, five seconds without the cluster abort a run: %s', { tags: 'slow' }, async (options, isAborted) => {
+  const { broker, client } = await start();
+  const signals: AbortSignal[] = [];
+  await client.schedule('report', { everyMs: MINUTE_MS, ...options }, ({ signal }) => {
+    signals.push(signal);
+    return sleep(MINUTE_MS, undefined, { signal });
+  });
+  await broker.advance(MINUTE_MS);
+  expect(signals[0]?.aborted).toBe(false);
+  await broker.kill('n1');
+  await sleep(5_000);
+  expect(signals[0]?.aborted).toBe(isAborted);
+});
+
+test('sessionMs is refused outside its range, and for a record', async () => {
+  const { client, handler } = await start();
+  await expect(client.schedule('a', { everyMs: MINUTE_MS, sessionMs: 1 }, handler)).rejects.toThrow('sessionMs');
+  const record = { topic: 'orders', value: 'a' };
+  await expect(client.schedule('a', { everyMs: MINUTE_MS, sessionMs: 2_000 }, record)).rejects.toThrow('sessionMs');
 });
