@@ -69,6 +69,9 @@ export interface PrepareOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A Delivery, unless the caller expects a `Promise<void>`. */
+type DeliveryOrVoid<R> = Promise<R> extends Promise<void> ? R : Delivery;
+
 /** Durable records that await a verdict. */
 export interface Prepared {
   readonly id: string;
@@ -78,6 +81,8 @@ export interface Prepared {
    * whatever the program appends next comes after them.
    * @throws LogError DECIDED
    */
+  commit<R = Delivery>(): Promise<DeliveryOrVoid<R>>;
+  /** The signature that a test double implements. */
   commit(): Promise<Delivery>;
   /** Discards the records. Resolves when the verdict is durable. @throws LogError DECIDED */
   rollback(): Promise<void>;

@@ -242,3 +242,12 @@ test.each([
   await expect(client.topic('orders', utf8).append(record)).rejects.toMatchObject({ code: 'INVALID' });
   await expect(outbox.prepare({ topic: 'orders', ...record })).rejects.toMatchObject({ code: 'INVALID' });
 });
+
+test('commit() compiles as in 0.3.0, where it had no result, and as in 0.4.0', { tags: 'slow' }, async () => {
+  const { client } = await started();
+  const prepared = await prepareBoth(client.outbox('shop', { check: () => 'rollback' }), 'a');
+  const hook = (): Promise<void> => prepared.commit();
+  await hook();
+  const delivery = await prepared.commit();
+  expect(delivery satisfies string).toBe('delivered');
+});
