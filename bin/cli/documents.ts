@@ -65,7 +65,7 @@ export function groupDocument(group: GroupInfo): GroupDocument {
 
 const QUEUE_FIELDS = [
   ...(['ratePerSecond', 'ratePerKey', 'order', 'share', 'perKey', 'concurrency'] as const),
-  ...(['paused', 'expiresAfterMs', 'history'] as const),
+  ...(['paused', 'expiresAfterMs', 'history', 'jitterPercent'] as const),
 ] as const;
 
 export function queueSettingsDocument(queue: QueueSettings): QueueSettings {

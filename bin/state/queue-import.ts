@@ -58,7 +58,7 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
   } catch (error) {
     // The cluster is too old for the queue's settings, or has a topic that cannot take the dead letters.
     if (!isRefusal(error, 'UNSUPPORTED', 'INVALID')) throw error;
-    if ((settings.history ?? settings.concurrency) !== undefined)
+    if ((settings.history ?? settings.concurrency ?? settings.jitterPercent) !== undefined)
       return await importWithoutNewSettings(context, target, queue, error);
     warn(`${topic}: queue ${name} was not restored. ${error.message}`);
     return false;
@@ -80,11 +80,11 @@ async function importWithoutNewSettings(
   queue: ExportedQueue,
   refusal: Error,
 ): Promise<boolean> {
-  const { history, concurrency, ...others } = queue.settings;
+  const { history, concurrency, jitterPercent, ...others } = queue.settings;
   // Handlers may rely on the limit, so the operator decides whether they run without it.
   const settings: QueueSettings = concurrency === undefined ? others : { ...others, paused: true };
   if (!(await importQueue(context, target, { ...queue, settings }))) return false;
-  const what = `queue ${settings.name} lacks the settings ${JSON.stringify({ history, concurrency })}`;
+  const what = `queue ${settings.name} lacks the settings ${JSON.stringify({ history, concurrency, jitterPercent })}`;
   const advice = concurrency === undefined ? 'Set them again' : 'It is paused: set them again, and resume it';
   context.warn(`${target.topic}: ${what}. ${advice}. ${refusal.message}`);
   return true;

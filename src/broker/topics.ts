@@ -248,9 +248,10 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (streamIdleMs !== undefined && routes.topic({ name: topic }).streams !== true) throw withoutStreams(topic);
     const idle = streamIdleMs !== undefined && { streamIdleMs };
     const retention = { maxBytes, maxAgeMs, maxRecords, ...(settled === true && { settled }), ...idle };
-    const outcome = await this.change({ kind: 'set-retention', name: topic, retention }, this.#deadline());
+    const raise = fields.raiseOnly === true && ({ raiseOnly: true, retention: { ...retention, settled } } as const);
+    const outcome = await this.change({ kind: 'set-retention', name: topic, retention, ...raise }, this.#deadline());
     if (outcome === 'not-found') throw topicNotFound(topic);
-    return { topic, retention };
+    return raise ? { topic } : { topic, retention };
   }
 
   /** Never raises the feature level, because the backup before an upgrade must not rule out a downgrade. */

@@ -35,6 +35,7 @@ import {
   type Rights,
   readTopicNameProblem,
   STREAMS_PER_PAGE_MAX,
+  shown,
   stepsTopicOf,
   type Timeline,
   type TopicInfo,
@@ -57,6 +58,7 @@ import {
   type TopicDifference,
   type TopicSpec,
 } from './topic-spec.ts';
+import { type TopicUpdate, TopicUpdater, topicUpdateOf } from './topic-update.ts';
 
 export interface SnapshotInfo {
   /** The last log index that the snapshot covers. */
@@ -76,6 +78,9 @@ const LISTED_STATES = ['running', 'postponed', 'dead', 'waiting'] as const satis
 
 /** The steps of a job are deleted after this long without a write, as when the job was dropped or is dead. */
 const STEPS_IDLE_MS = 90 * 24 * 3_600_000;
+
+/** The queue settings that nodes before 0.5.0 refuse. */
+const NEW_QUEUE_FIELDS = ['concurrency', 'history', 'jitterPercent'];
 
 const CALL_OPTIONS: OptionNames<AdminCallOptions> = { signal: true };
 const BALANCE_OPTIONS: OptionNames<BalanceOptions> = { bytesPerSecond: true, signal: true };
@@ -145,7 +150,7 @@ export interface FinishedJobsOptions extends AdminCallOptions {
 
 /** The queue settings to change. Omitted settings keep their current values, and `null` removes a limit. */
 export type QueueChanges = Partial<
-  Pick<QueueSettings, 'holdMs' | 'maxDeliveries' | 'backoffMs' | 'deadLetters' | 'history'> & {
+  Pick<QueueSettings, 'holdMs' | 'maxDeliveries' | 'backoffMs' | 'jitterPercent' | 'deadLetters' | 'history'> & {
     readonly [Limit in 'ratePerSecond' | 'ratePerKey' | 'perKey' | 'concurrency' | 'expiresAfterMs']: number | null;
   } & { readonly [Rule in 'order' | 'share']: 'key' | 'none' } & { readonly paused: boolean }
 >;
@@ -216,6 +221,19 @@ export interface OverviewOptions extends AdminCallOptions {
   readonly points?: number;
 }
 
+export interface EnsureTopicOptions extends AdminCallOptions {
+  /**
+   * Raises the retention limits and replicas of an existing topic to those of the spec. An object also allows
+   * irreversible changes. Omitted settings keep their values. Default: false.
+   */
+  readonly update?: boolean | TopicUpdate;
+}
+
+export interface EnsureQueueOptions extends AdminCallOptions {
+  /** Applies the given settings, except `from`, to an existing queue. Others keep their values. Default: false. */
+  readonly update?: boolean;
+}
+
 export interface EnsuredTopic extends TopicInfo {
   /** False if the topic already existed. */
   readonly created: boolean;
@@ -228,10 +246,10 @@ export interface Admin {
   /** Creates a topic. Resolves once each partition has a leader. @throws LogError TOPIC_EXISTS if the name is taken. */
   createTopic(spec: TopicSpec, options?: AdminCallOptions): Promise<TopicInfo>;
   /**
-   * Creates a topic unless it exists, and reports how an existing one differs from the spec. The only change to an
-   * existing topic is that `streams: true` enables streams.
+   * Creates a topic unless it exists, and reports how an existing one differs from the spec. Without `update`, the only
+   * change to an existing topic is that `streams: true` enables streams.
    */
-  ensureTopic(spec: TopicSpec, options?: AdminCallOptions): Promise<EnsuredTopic>;
+  ensureTopic(spec: TopicSpec, options?: EnsureTopicOptions): Promise<EnsuredTopic>;
   /** Lists the topics, optionally only those with a name prefix. */
   listTopics(filter?: { readonly prefix?: string } & AdminCallOptions): AsyncIterable<TopicInfo>;
   /** Returns a topic's settings and the state of its partitions. */
@@ -342,8 +360,11 @@ export interface Admin {
   transferLeader(topic: string, partition: number, to: string, options?: AdminCallOptions): Promise<void>;
   /** Takes a Raft snapshot of a partition's state. This is not a backup. */
   snapshot(topic: string, partition: number, options?: AdminCallOptions): Promise<SnapshotInfo>;
-  /** Creates a work queue unless it exists. @throws LogError QUEUE_EXISTS if it exists with different settings. */
-  ensureQueue(spec: QueueSpec, options?: AdminCallOptions): Promise<QueueInfo>;
+  /**
+   * Creates a work queue unless it exists.
+   * @throws LogError QUEUE_EXISTS if it exists with different settings, and `update` is not set.
+   */
+  ensureQueue(spec: QueueSpec, options?: EnsureQueueOptions): Promise<QueueInfo>;
   /** Lists a topic's work queues. */
   listQueues(topic: string, options?: AdminCallOptions): AsyncIterable<QueueSettings>;
   /** Returns a queue's settings, job counts and lag. @throws LogError QUEUE_NOT_FOUND */
@@ -507,8 +528,10 @@ export class ClientAdmin implements Admin {
     return topic;
   }
 
-  async ensureTopic(spec: TopicSpec, options: AdminCallOptions = {}): Promise<EnsuredTopic> {
-    checkOptions('ensureTopic()', options, CALL_OPTIONS);
+  async ensureTopic(spec: TopicSpec, given: EnsureTopicOptions = {}): Promise<EnsuredTopic> {
+    checkOptions('ensureTopic()', given, { signal: true, update: true });
+    const options = { signal: given.signal };
+    const update = topicUpdateOf(given.update ?? false);
     try {
       return { ...(await this.#create(spec, { ...options, isRepeatable: true })), created: true, differences: [] };
     } catch (error) {
@@ -519,7 +542,7 @@ export class ClientAdmin implements Admin {
       if (!mayExist || options.signal?.aborted === true) throw error;
       let mayHaveChanged = isUnknown;
       try {
-        let topic = await this.describeTopic(spec.name, options);
+        let topic = await (update ? this.#update(spec, update, options) : this.describeTopic(spec.name, options));
         if (spec.streams === true && topic.streams !== true) {
           await this.enableStreams(spec.name, options);
           mayHaveChanged = true;
@@ -532,6 +555,17 @@ export class ClientAdmin implements Admin {
         if ((isUnknown || isForbidden) && isAbsent) throw error;
         throw mayHaveChanged && LogError.is(failure) ? withOutcome(failure, 'unknown') : failure;
       }
+    }
+  }
+
+  async #update(spec: TopicSpec, update: TopicUpdate, options: AdminCallOptions): Promise<TopicInfo> {
+    const updater = new TopicUpdater(this.#requests, spec, options);
+    try {
+      const topic = await updater.apply(update);
+      this.#directory.learn(topic);
+      return topic;
+    } catch (error) {
+      throw updater.hasChanged && LogError.is(error) ? withOutcome(error, 'unknown') : error;
     }
   }
 
@@ -723,16 +757,22 @@ export class ClientAdmin implements Admin {
     return { index, nextOffset };
   }
 
-  async ensureQueue({ name, steps = false, ...spec }: QueueSpec, options: AdminCallOptions = {}): Promise<QueueInfo> {
-    checkOptions('ensureQueue()', options, CALL_OPTIONS);
+  async ensureQueue({ name, steps = false, ...spec }: QueueSpec, given: EnsureQueueOptions = {}): Promise<QueueInfo> {
+    checkOptions('ensureQueue()', given, { signal: true, update: true });
+    const { update = false, ...options } = given;
+    if (typeof update !== 'boolean') throw new LogError('INVALID', `update is true or false, not ${shown(update)}.`);
     checkSpec('ensureQueue', spec);
     // The steps topic is created before the queue, whose workers may already be waiting.
     // With history, the cluster creates it.
     if (steps && spec.history !== true) await this.#ensureSteps(spec.topic, options);
-    return await requiringNewFields(
-      ['concurrency', 'history'],
-      this.#run('createQueue', { queue: name, ...spec }, options),
-    );
+    try {
+      return await requiringNewFields(NEW_QUEUE_FIELDS, this.#run('createQueue', { queue: name, ...spec }, options));
+    } catch (error) {
+      if (!update || !LogError.is(error) || error.code !== 'QUEUE_EXISTS') throw error;
+      // One request carries all given settings, so concurrent callers never leave a mix of their values.
+      const { from: _from, firstOffsets: _firstOffsets, ...settings } = spec;
+      return await requiringNewFields(NEW_QUEUE_FIELDS, this.#run('setQueue', { queue: name, ...settings }, options));
+    }
   }
 
   async #ensureSteps(topic: string, options?: AdminCallOptions): Promise<void> {
@@ -763,7 +803,7 @@ export class ClientAdmin implements Admin {
     checkSpec('setQueue', changes);
     const fields = checkedFields('setQueue', { topic, queue, ...changes });
     const changed = this.#requests.run('setQueue', { ...fields, ...removedBy(changes) }, options);
-    return await requiringNewFields(['concurrency', 'history'], changed);
+    return await requiringNewFields(NEW_QUEUE_FIELDS, changed);
   }
 
   listJobs(topic: string, queue: string, options: FinishedJobsOptions): AsyncGenerator<ListedJob>;

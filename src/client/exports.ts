@@ -31,6 +31,8 @@ export type {
   DescribeOptions,
   DropOptions,
   EnsuredTopic,
+  EnsureQueueOptions,
+  EnsureTopicOptions,
   ExportedUser,
   FinishedJobsOptions,
   GroupInfo,
@@ -127,4 +129,5 @@ export type {
   Topic,
 } from './topic.ts';
 export type { RetentionSpec, TopicDifference, TopicSpec } from './topic-spec.ts';
+export type { TopicUpdate } from './topic-update.ts';
 export { continueTrace } from './trace.ts';

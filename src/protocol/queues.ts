@@ -18,6 +18,8 @@ export interface QueueSettings {
   readonly maxDeliveries: number;
   /** The delays before successive retries. The last one repeats. Default: `[1000, 10000, 60000, 600000]`. */
   readonly backoffMs: readonly number[];
+  /** Shortens each delay of `backoffMs` by a random part of up to this percentage, from 0 to 100. Default: 0. */
+  readonly jitterPercent?: number | undefined;
   /** The topic for rejected and exhausted jobs, or `false` to drop them. Default: `TOPIC.dead`. */
   readonly deadLetters: string | false;
   /** The maximum number of deliveries per second, across all partitions. Default: no limit. */

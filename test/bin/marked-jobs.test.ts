@@ -14,7 +14,7 @@ async function fill(source: Client): Promise<(target: Client) => Promise<void>> 
   const enqueue = (client: Client, name: string, replace: boolean) =>
     client.topic('mails', utf8).enqueue({ name, value: 'a' }, { afterMs: DAY_MS, replace });
   await source.admin.createTopic({ name: 'mails', streams: true });
-  await source.admin.ensureQueue({ topic: 'mails', name: 'send', concurrency: 2 });
+  await source.admin.ensureQueue({ topic: 'mails', name: 'send', concurrency: 2, jitterPercent: 30 });
   for (const name of ['moved', 'moved', 'dropped']) await enqueue(source, name, true);
   await source.admin.dropJobs('mails', 'send', { name: 'dropped' });
   const { job, dueMs } = await source.admin.getJob('mails', 'send', { name: 'moved' });
@@ -22,7 +22,7 @@ async function fill(source: Client): Promise<(target: Client) => Promise<void>> 
     expect((await target.admin.cluster()).featureLevel).toBe(11);
     expect(await enqueue(target, 'moved', false)).toEqual({ id: job, isNew: false });
     expect(await listOf(target.admin.listJobs('mails', 'send'))).toMatchObject([{ job, state: 'postponed', dueMs }]);
-    expect(await target.admin.describeQueue('mails', 'send')).toMatchObject({ concurrency: 2 });
+    expect(await target.admin.describeQueue('mails', 'send')).toMatchObject({ concurrency: 2, jitterPercent: 30 });
   };
 }
 

@@ -96,6 +96,7 @@ test('queues are created, listed, described and deleted', async () => {
     expiresAfterMs: null,
     concurrency: null,
     history: null,
+    jitterPercent: null,
   };
   const flags = '--from latest --hold 10s --max-deliveries 3 --backoff 1s,1m --dead-letters failed --rate 50';
   const byKey = '--order key --per-key 2';

@@ -27,3 +27,23 @@ def test_ensure_queue_refuses_other_settings(client):
         assert client.ensure_queue(topic, "jobs", max_deliveries=3, from_="latest")["maxDeliveries"] == 3
     with fails_with("QUEUE_EXISTS"):
         client.ensure_queue(topic, "jobs", max_deliveries=4)
+
+
+def test_ensure_queue_updates_only_the_given_settings(client):
+    topic = create_topic(client)
+    client.ensure_queue(topic, "jobs", max_deliveries=3, hold_ms=5_000)
+    queue = client.ensure_queue(topic, "jobs", update=True, max_deliveries=4, jitter_percent=20, from_="latest")
+    assert [queue[name] for name in ("maxDeliveries", "jitterPercent", "holdMs", "from")] == [4, 20, 5_000, "earliest"]
+
+
+def test_ensure_topic_makes_irreversible_changes_only_if_told_to(client):
+    def ensure(**options):
+        topic = client.ensure_topic("updated", partitions=2, retention={"max_records": 20, "max_age_ms": 50}, **options)
+        return len(topic["partitions"]), topic["retention"]["maxRecords"], topic["retention"]["maxAgeMs"]
+
+    client.ensure_topic("updated", retention={"max_records": 10, "max_age_ms": 100})
+    assert ensure() == (1, 10, 100)
+    assert ensure(update=True) == (1, 20, 100)
+    assert ensure(update=True, lower_retention=True, add_partitions=True) == (2, 20, 50)
+    with fails_with("INVALID"):
+        ensure(lower_retention=True)

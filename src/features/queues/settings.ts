@@ -18,6 +18,7 @@ const NAMES = [
   'holdMs',
   'maxDeliveries',
   'backoffMs',
+  'jitterPercent',
   'deadLetters',
   'ratePerSecond',
   'ratePerKey',
@@ -29,6 +30,15 @@ const NAMES = [
   'expiresAfterMs',
   'history',
 ] as const satisfies readonly (keyof QueueSettings)[];
+
+/** The values that turn a setting off. The catalog stores them as undefined. */
+const OFF: Readonly<Record<string, unknown>> = {
+  jitterPercent: 0,
+  order: 'none',
+  share: 'none',
+  paused: false,
+  history: false,
+};
 
 type GivenSettings = Omit<FieldsOf<'createQueue'>, 'firstOffsets' | 'originalPartitions'> | FieldsOf<'setQueue'>;
 
@@ -43,7 +53,8 @@ export function newSettings(fields: FieldsOf<'createQueue'>): QueueSettings {
 /** @throws LogError INVALID */
 export function changedSettings<Settings extends QueueSettings>(before: Settings, fields: GivenSettings): Settings {
   const settings = { ...before, ...givenIn(fields) };
-  const { from, holdMs, order, share } = settings;
+  const { from, holdMs, order, share, jitterPercent = 0 } = settings;
+  if (jitterPercent > 100) throw new LogError('INVALID', `jitterPercent is from 0 to 100, not ${jitterPercent}.`);
   if (!isByKey(order) || !isByKey(share)) throw new LogError('INVALID', "order and share are 'key' or 'none'.");
   if (from !== 'earliest' && from !== 'latest') throw new LogError('INVALID', "from is 'earliest' or 'latest'.");
   if (holdMs < SESSION_MS_MIN || holdMs > SESSION_MS_MAX) {
@@ -84,11 +95,7 @@ export function settingsOf(queue: CatalogQueue): QueueSettings {
 function givenIn(fields: GivenSettings): Partial<QueueSettings> {
   const given = NAMES.filter((name) => name in fields).map((name) => {
     const value = (fields as Partial<Record<string, unknown>>)[name];
-    const isOff =
-      name === 'paused' || name === 'history'
-        ? value === false
-        : (name === 'order' || name === 'share') && value === 'none';
-    return [name, isOff ? undefined : value];
+    return [name, value === OFF[name] ? undefined : value];
   });
   return Object.fromEntries(given);
 }

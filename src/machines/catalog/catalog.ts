@@ -42,6 +42,7 @@ import {
   mirrorInOrder,
   policyOf,
   queueInOrder,
+  raisedBounds,
 } from './state.ts';
 import { TopicIndex } from './topic-index.ts';
 import type {
@@ -74,6 +75,8 @@ export const CATALOG_GROUP = 0;
 export const EXPIRY_START_LEVEL = 10;
 /** The feature level of the `concurrency` of a queue. */
 const CONCURRENCY_LEVEL = 11;
+const JITTER_LEVEL = 11;
+const RAISE_ONLY_LEVEL = 11;
 
 /** The nodes of each new partition, as the catalog's leader chose them. Needs BALANCING_LEVEL. */
 type NewReplicas = readonly (readonly string[])[];
@@ -103,7 +106,12 @@ export type CatalogCommand =
   | { readonly kind: 'streams-begun'; readonly name: string }
   | { readonly kind: 'delete-topic'; readonly name: string }
   /** Replaces all retention limits. */
-  | { readonly kind: 'set-retention'; readonly name: string; readonly retention: Partial<Retention> }
+  | {
+      readonly kind: 'set-retention';
+      readonly name: string;
+      readonly retention: Partial<Retention>;
+      readonly raiseOnly?: true;
+    }
   /** Adds partitions, with `replicas` replicas each, until the topic has `partitions`. */
   | {
       readonly kind: 'set-partitions';
@@ -403,7 +411,9 @@ export class Catalog implements StateMachine {
       case 'set-retention': {
         const topic = this.#index.byName.get(command.name);
         if (topic === undefined) return 'not-found';
-        this.#replace(topic, { ...topic, retention: boundsOf(command.retention) });
+        const retention =
+          command.raiseOnly === true ? raisedBounds(topic.retention, command.retention) : boundsOf(command.retention);
+        this.#replace(topic, { ...topic, retention });
         return 'done';
       }
       case 'hold-retention': {
@@ -614,6 +624,7 @@ export function isInternalName(name: string): boolean {
 export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'raise-level') return command.level;
   // An older node would drop these fields, and its catalog would diverge.
+  if (command.kind === 'set-retention' && command.raiseOnly === true) return RAISE_ONLY_LEVEL;
   if (hasBalancingFields(command)) return BALANCING_LEVEL;
   if ('timelines' in command && command.timelines !== undefined) return TIMELINES_LEVEL;
   if (command.kind === 'set-mirror' && command.topicId !== undefined) return TIMELINES_LEVEL;
@@ -623,6 +634,7 @@ export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'set-queue') {
     const { ratePerKey, paused, expiresAfterMs, expirySetAtMs } = command.queue;
     if (command.queue.concurrency !== undefined) return CONCURRENCY_LEVEL;
+    if (command.queue.jitterPercent !== undefined) return JITTER_LEVEL;
     if (command.queue.history !== undefined) return HISTORY_LEVEL;
     if (expirySetAtMs !== undefined) return EXPIRY_START_LEVEL;
     if ((ratePerKey ?? paused ?? expiresAfterMs) !== undefined) return 7;

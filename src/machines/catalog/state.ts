@@ -131,6 +131,20 @@ export function boundsOf(given: Partial<Retention>): Retention {
   return { ...bounds, ...(settled === true && { settled }), ...(streamIdleMs !== undefined && { streamIdleMs }) };
 }
 
+/** Applies only the given settings that keep more records. A limit that is not set cannot be raised. */
+export function raisedBounds(current: Retention, given: Partial<Retention>): Retention {
+  const [maxBytes, maxAgeMs, maxRecords, streamIdleMs] = (
+    ['maxBytes', 'maxAgeMs', 'maxRecords', 'streamIdleMs'] as const
+  ).map((name) => current[name] && Math.max(current[name], given[name] ?? 0));
+  return boundsOf({
+    maxBytes,
+    maxAgeMs,
+    maxRecords,
+    streamIdleMs,
+    settled: given.settled !== false && current.settled,
+  });
+}
+
 export function policyOf(compaction: Compaction | undefined): Compaction | undefined {
   return compaction === undefined ? undefined : { tombstoneRetentionMs: compaction.tombstoneRetentionMs };
 }
@@ -176,7 +190,7 @@ export function queueInOrder(queue: CatalogQueue): InOrder<CatalogQueue> & Catal
   // These need feature level 10.
   const latest = { expirySetAtMs, originalPartitions: queue.originalPartitions };
   // These need feature level 11.
-  const newest = { concurrency: queue.concurrency, history: queue.history };
+  const newest = { concurrency: queue.concurrency, history: queue.history, jitterPercent: queue.jitterPercent };
   return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, ...latest, ...newest };
 }
 

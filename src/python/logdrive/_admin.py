@@ -1,5 +1,6 @@
-"""Creates topics and queues unless they exist."""
+"""Creates topics and queues unless they exist, and updates their settings."""
 
+import math
 import re
 from collections.abc import Mapping
 from typing import Any
@@ -9,7 +10,16 @@ from ._records import Json
 from ._transport import Request, Transport, logger, route
 
 
-async def ensure_topic(transport: Transport, name: str, settings: Mapping[str, Any]) -> Json:
+async def ensure_topic(
+    transport: Transport,
+    name: str,
+    settings: Mapping[str, Any],
+    update: bool,
+    lower_retention: bool,
+    add_partitions: bool,
+) -> Json:
+    if (lower_retention or add_partitions) and not update:
+        raise LogError("INVALID", "lower_retention and add_partitions need update=True.")
     fields = _to_fields(settings)
     try:
         created: Json = await transport.send(
@@ -21,28 +31,71 @@ async def ensure_topic(transport: Transport, name: str, settings: Mapping[str, A
         if error.code not in ("TOPIC_EXISTS", "FORBIDDEN") and error.outcome == "none":
             raise
         refusal = error
-    describe = Request("GET", route("topics", name))
+    describe = Request("GET", route("topics", name, linearizable=update or None))
     try:
         topic: Json = await transport.send(describe)
     except LogError as error:
         if refusal.code == "TOPIC_EXISTS":
             raise
         raise refusal from error
+    # Partitions come first, because streams fix their number.
+    for field, is_allowed in (("partitions", add_partitions), ("replicas", update)):
+        if is_allowed and fields.get(field, 0) > _counts(topic)[field]:
+            topic = await _grow(transport, describe, name, field, fields[field])
     if fields.get("streams") and not topic.get("streams"):
         await transport.send(Request("POST", route("topics", name, "streams"), {}, idempotent=True))
         topic = await transport.send(describe)
-    partitions = topic["partitions"]
-    actual = {"streams": False, **topic, "partitions": len(partitions), "replicas": len(partitions[0]["replicas"])}
+    if update and (change := _retention_change(topic["retention"], fields.get("retention", {}), lower_retention)):
+        await transport.send(Request("POST", route("topics", name, "retention"), change, idempotent=True))
+        topic = await transport.send(describe)
+    actual = {"streams": False, **topic, **_counts(topic)}
     for field, wanted in fields.items():
         if not _matches(actual.get(field), wanted):
             logger.warning("Topic %s exists with %s %s, not %s.", name, field, actual.get(field), wanted)
     return topic
 
 
-async def ensure_queue(transport: Transport, topic: str, name: str, settings: Mapping[str, Any]) -> Json:
-    body = {**_to_fields(settings), "queue": name}
-    queue: Json = await transport.send(Request("POST", route("topics", topic, "queues"), body, idempotent=True))
+async def ensure_queue(transport: Transport, topic: str, name: str, settings: Mapping[str, Any], update: bool) -> Json:
+    fields = _to_fields(settings)
+    body = {**fields, "queue": name}
+    try:
+        queue: Json = await transport.send(Request("POST", route("topics", topic, "queues"), body, idempotent=True))
+    except LogError as error:
+        if not update or error.code != "QUEUE_EXISTS":
+            raise
+        changes = {field: value for field, value in fields.items() if field not in ("from", "firstOffsets")}
+        path = route("topics", topic, "queues", name, "settings")
+        queue = await transport.send(Request("POST", path, changes, idempotent=True))
     return queue
+
+
+def _counts(topic: Json) -> dict[str, int]:
+    partitions = topic["partitions"]
+    return {"partitions": len(partitions), "replicas": max(len(each["replicas"]) for each in partitions)}
+
+
+async def _grow(transport: Transport, describe: Request, name: str, field: str, count: int) -> Json:
+    try:
+        await transport.send(Request("POST", route("topics", name, field), {field: count}, idempotent=True))
+    except LogError as error:
+        # Another process may have asked for more meanwhile.
+        if error.code != "INVALID" or _counts(await transport.send(describe))[field] < count:
+            raise
+    topic: Json = await transport.send(describe)
+    return topic
+
+
+def _retention_change(current: Json, wanted: Json, may_lower: bool) -> Json | None:
+    """Return the body of the request that applies the wanted limits, if one is needed."""
+    pairs = [(_amount_kept(current.get(name)), _amount_kept(limit)) for name, limit in wanted.items()]
+    if not any(after != before if may_lower else after > before for before, after in pairs):
+        return None
+    return {**_to_fields(current), **wanted} if may_lower else {**wanted, "raiseOnly": True}
+
+
+def _amount_kept(limit: float | None) -> float:
+    """Order the values of one retention setting, including `settled`, by how much they keep."""
+    return 0 if limit is True else limit or math.inf
 
 
 def _to_fields(settings: Mapping[str, Any]) -> Json:

@@ -123,21 +123,31 @@ class Client:
         """Close the connections. Further requests fail with CLOSED."""
         run(self._transport.close())
 
-    def ensure_topic(self, name: str, **settings: Any) -> Json:
+    def ensure_topic(
+        self,
+        name: str,
+        *,
+        update: bool = False,
+        lower_retention: bool = False,
+        add_partitions: bool = False,
+        **settings: Any,
+    ) -> Json:
         """Create a topic unless it exists, and return its description.
 
         The settings are those of the HTTP API in snake case, such as `retention={"max_age_ms": 60_000}`.
-        `streams=True` also enables streams in an existing topic. Its other differences are logged as warnings.
+        `streams=True` also enables streams in an existing topic. `update=True` raises its retention limits and
+        replicas, and may be combined with `lower_retention` and `add_partitions`. Other differences are logged as
+        warnings.
         """
-        return run(_admin.ensure_topic(self._transport, name, settings))
+        return run(_admin.ensure_topic(self._transport, name, settings, update, lower_retention, add_partitions))
 
-    def ensure_queue(self, topic: str, name: str, **settings: Any) -> Json:
+    def ensure_queue(self, topic: str, name: str, *, update: bool = False, **settings: Any) -> Json:
         """Create a work queue unless it exists, and return its description.
 
         The settings are those of the HTTP API in snake case, such as `max_deliveries=3` or `from_="latest"`. Fails with
-        QUEUE_EXISTS if the queue has other settings.
+        QUEUE_EXISTS if the queue has other settings, unless `update=True` applies them.
         """
-        return run(_admin.ensure_queue(self._transport, topic, name, settings))
+        return run(_admin.ensure_queue(self._transport, topic, name, settings, update))
 
     def append(
         self,

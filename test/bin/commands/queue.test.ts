@@ -47,6 +47,7 @@ test.each([
   ['queue ls orders --timeout 30d', "--timeout must be from 1ms to 1d, not '30d'"],
   ['queue work orders mails --job-timeout 0s -- true', "--job-timeout must be from 1ms to 1d, not '0s'"],
   ['consume orders --group mails --session 500ms', "--session must be from 1s to 1h, not '500ms'"],
+  ['queue set orders mails --jitter 0.5', "--jitter must be a whole percentage from 0 to 100, not '0.5'"],
   ['queue set orders mails --hold 500ms', "--hold must be from 1s to 1h, not '500ms'"],
   ['webhook orders mails http://127.0.0.1/ --response-timeout 6m', '--response-timeout must be from 1ms to 5m'],
   ['lock mails --session 2h -- true', "--session must be from 1s to 1h, not '2h'"],
@@ -118,6 +119,8 @@ test('result waits for a job, which job and jobs then show as finished', { tags:
   });
   expect((await queue('result', 'exports', 'run')).code).toBe(2);
   expect(await resultOf('set', 'exports', 'run', '--no-history')).toMatchObject({ history: null });
+  expect(await resultOf('set', 'exports', 'run', '--jitter', '25%')).toMatchObject({ jitterPercent: 25 });
+  expect(await resultOf('set', 'exports', 'run', '--jitter', '0')).toMatchObject({ jitterPercent: null });
 });
 
 test('jobs escapes the control characters of an error', { tags: 'slow' }, async () => {

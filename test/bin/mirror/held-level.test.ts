@@ -6,13 +6,14 @@ import { testBroker } from '../../../src/testing/index.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 import { copy, listOf, Region } from './support.ts';
 
-test('queues with history or concurrency keep their jobs while a node of the target is down', async () => {
+test('queues with settings of level 11 keep their jobs while a node of the target is down', async () => {
   foundClustersAt(10);
   await using eu = await Region.start((options) => testBroker({ ...options, nodes: 3 }));
   await using us = await Region.start((options) => testBroker({ ...options, nodes: 3 }));
   await eu.admin.createTopic({ name: 'mails' });
   await eu.admin.ensureQueue({ topic: 'mails', name: 'limited', concurrency: 2 });
   await eu.admin.ensureQueue({ topic: 'mails', name: 'recorded', history: true });
+  await eu.admin.ensureQueue({ topic: 'mails', name: 'spread', jitterPercent: 20 });
   const queues = await eu.queues('mails');
   await eu.append('mails', 'done');
   for (const queue of queues) await eu.work('mails', queue, 1);
@@ -24,7 +25,8 @@ test('queues with history or concurrency keep their jobs while a node of the tar
   );
   await us.broker.kill('n3');
   await us.promote();
-  expect(await us.queues('mails')).toEqual(['limited', 'recorded']);
+  expect(await us.queues('mails')).toEqual(['limited', 'recorded', 'spread']);
+  expect(us.warnings.join()).toMatch(/spread lacks.*"jitterPercent":20/);
   expect(us.warnings.join()).toMatch(/limited lacks.*"concurrency":2.*recorded lacks.*"history":true/);
   expect(await us.work('mails', 'recorded', 1)).toEqual(['open']);
   expect(await us.admin.describeQueue('mails', 'limited')).toMatchObject({ paused: true });

@@ -59,6 +59,7 @@ class Renders implements WorkloadRun {
       holdMs: SESSION_MS,
       maxDeliveries: 1_000,
       backoffMs: [20],
+      jitterPercent: 100,
       ...(it.random.chance(0.5) && { deadLetters: false as const }),
     };
     await retry(it, [], async () => {

@@ -1,6 +1,7 @@
 /**
  * Several processes create the same queues and change their settings at the same time. Each setting of a queue is
  * changed by one call, so in the end the queue must have every acknowledged change, and its first values otherwise.
+ * They also ask for different retention limits with ensureTopic(), of which the highest must remain.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueChanges } from '../../../src/client/admin.ts';
@@ -22,6 +23,8 @@ const CHANGES: readonly QueueChanges[] = [
   { holdMs: 5_000, maxDeliveries: 3 },
   { backoffMs: [10, 20] },
 ];
+/** The feature level of jitter, and of raising a retention limit. */
+const UPDATES_LEVEL = 11;
 
 export const QUEUE_SETTINGS: Workload = {
   name: 'queue-settings',
@@ -31,12 +34,15 @@ export const QUEUE_SETTINGS: Workload = {
 
 async function changeSettings(it: SimClient, { newClient }: WorkloadContext): Promise<void> {
   const { random, sdk, world } = it;
-  await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC }));
+  await retry(it, [], () => sdk.admin.ensureTopic({ name: TOPIC, retention: { maxRecords: 1 } }));
+  const hasUpdates = ((await sdk.admin.cluster().catch(none))?.featureLevel ?? 0) >= UPDATES_LEVEL;
+  const possible = hasUpdates ? [...CHANGES, { jitterPercent: 50 }] : CHANGES;
+  let maxRecords = 1;
   const operators = OPERATORS.map((name) => newClient(name));
   const expected = new Map<string, object>();
   do {
     const queue = `q${expected.size}`;
-    const changes = CHANGES.filter(() => random.chance(0.7)).map((change) => ({ change, by: random.pick(operators) }));
+    const changes = possible.filter(() => random.chance(0.7)).map((change) => ({ change, by: random.pick(operators) }));
     await Promise.all(
       operators.map((operator) => {
         const own = changes.filter(({ by }) => by === operator).map(({ change }) => change);
@@ -44,15 +50,30 @@ async function changeSettings(it: SimClient, { newClient }: WorkloadContext): Pr
       }),
     );
     expected.set(queue, Object.assign({ ...FIRST }, ...changes.map(({ change }) => change)));
+    if (hasUpdates) maxRecords = await raiseRetention(operators, maxRecords);
     await it.sleep(random.below(2_000));
   } while (!world.isHealed && expected.size < QUEUES_MAX);
   await untilOver(it);
-  await settle(it, () => problemOf(it, expected));
+  await settle(it, () => problemOf(it, expected, maxRecords));
   await Promise.all(operators.map((operator) => inProcess(operator, () => operator.sdk.close())));
 }
 
 function inProcess({ process }: SimClient, work: () => Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => process.in(0, 'client', () => void work().then(resolve, reject)));
+}
+
+/** @returns the highest limit that a process has asked for. */
+async function raiseRetention(operators: readonly SimClient[], before: number): Promise<number> {
+  const highest = before + operators.length;
+  await Promise.all(
+    operators.map((it, at) =>
+      inProcess(it, async () => {
+        const spec = { name: TOPIC, retention: { maxRecords: highest - at } };
+        await retry(it, [], () => it.sdk.admin.ensureTopic(spec, { update: true }));
+      }),
+    ),
+  );
+  return highest;
 }
 
 /** A process starts: it ensures the queue, and then applies its changes. */
@@ -66,7 +87,13 @@ async function deploy(it: SimClient, queue: string, changes: readonly QueueChang
   }
 }
 
-async function problemOf(it: SimClient, expected: ReadonlyMap<string, object>): Promise<string | undefined> {
+async function problemOf(
+  it: SimClient,
+  expected: ReadonlyMap<string, object>,
+  maxRecords: number,
+): Promise<string | undefined> {
+  const kept = (await it.sdk.admin.describeTopic(TOPIC).catch(none))?.retention.maxRecords;
+  if (kept !== maxRecords) return `topic ${TOPIC} keeps ${kept} records instead of the acknowledged ${maxRecords}`;
   const queues = await listOf(it.sdk.admin.listQueues(TOPIC)).catch(none);
   for (const [name, settings] of expected) {
     const actual: Record<string, unknown> = { ...queues?.find((queue) => queue.name === name) };

@@ -407,7 +407,7 @@ export class QueueLeader {
     const settled = named.flatMap((jobs) => {
       if (jobs.how === 'return' && jobs.isSurplus === true) this.#dispatcher.refund(jobs);
       const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
-      return settleCommands(jobs, inputs).map((command) =>
+      return settleCommands(jobs, inputs, env.random).map((command) =>
         this.#applySettlement(complete?.(command) ?? command, jobs.delayMs),
       );
     });

@@ -1,4 +1,5 @@
 /** Turns a worker's settlement into commands, by the queue's retry policy and the cluster's feature level. */
+import type { Random } from '../../../base/env.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import { firstChars, type JobSettlement, REASON_CHARS_MAX, TIME_MS_MAX } from '../../../protocol/index.ts';
 import {
@@ -31,6 +32,9 @@ export interface SettleInputs {
   readonly nowMs: number;
 }
 
+/** Jobs that fail together get at most this many different delays, because each delay needs a command. */
+const JITTER_GROUPS_MAX = 32;
+
 /** The label `how` of logdrive_queue_settled_total. */
 export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
   ack: 'ack',
@@ -46,10 +50,10 @@ export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
 };
 
 /** A retry gets the backoff for its number of deliveries, and becomes a rejection after the last delivery. */
-export function settleCommands(jobs: NamedSettlement, inputs: SettleInputs): readonly SettleCommand[] {
+export function settleCommands(jobs: NamedSettlement, inputs: SettleInputs, random: Random): readonly SettleCommand[] {
   const { first, last, grant, how, delayMs } = jobs;
   const { state, settings, worker, level, nowMs } = inputs;
-  const { name: queue, backoffMs, maxDeliveries } = settings;
+  const { name: queue, backoffMs, jitterPercent, maxDeliveries } = settings;
   const hasJobsLevel = level >= JOBS_LEVEL;
   const reason = jobs.reason && firstChars(jobs.reason, REASON_CHARS_MAX);
   const command = (settlement: Settlement, ranges: readonly OffsetRange[] = [{ first, last }]) =>
@@ -72,15 +76,24 @@ export function settleCommands(jobs: NamedSettlement, inputs: SettleInputs): rea
     if (offsets === undefined) byDeliveries.set(deliveries, [offset]);
     else offsets.push(offset);
   }
-  return Array.from(byDeliveries, ([deliveries, offsets]) => {
+  return [...byDeliveries].flatMap(([deliveries, offsets]) => {
     const ranges = rangesOf(offsets);
     if (deliveries >= maxDeliveries) {
       return command(rejection(reason ?? `given up after ${deliveries} deliveries`), ranges);
     }
     const waitMs = delayMs ?? backoffMs[Math.min(deliveries, backoffMs.length) - 1] ?? 0;
-    const dueMs = Math.min(nowMs + waitMs, TIME_MS_MAX);
     const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
-    return command(hasJobsLevel ? { kind: 'fail', dueMs, error, worker } : { kind: 'retry', dueMs }, ranges);
+    const retryAfter = (ms: number): Settlement => {
+      const dueMs = Math.min(nowMs + ms, TIME_MS_MAX);
+      return hasJobsLevel ? { kind: 'fail', dueMs, error, worker } : { kind: 'retry', dueMs };
+    };
+    if (jitterPercent === undefined || delayMs !== undefined) return command(retryAfter(waitMs), ranges);
+    // The entry carries the due time, so only the leader draws a random number.
+    const size = Math.ceil(offsets.length / JITTER_GROUPS_MAX);
+    return Array.from({ length: Math.ceil(offsets.length / size) }, (_, at) => {
+      const jitterMs = Math.floor((waitMs * jitterPercent * random.next()) / 100);
+      return command(retryAfter(waitMs - jitterMs), rangesOf(offsets.slice(at * size, (at + 1) * size)));
+    });
   });
 }
 

@@ -117,13 +117,21 @@ class Client:
         finally:
             await self._transport.close()
 
-    async def ensure_topic(self, name: str, **settings: Any) -> Json:
+    async def ensure_topic(
+        self,
+        name: str,
+        *,
+        update: bool = False,
+        lower_retention: bool = False,
+        add_partitions: bool = False,
+        **settings: Any,
+    ) -> Json:
         """Create a topic unless it exists, and return its description."""
-        return await _admin.ensure_topic(self._transport, name, settings)
+        return await _admin.ensure_topic(self._transport, name, settings, update, lower_retention, add_partitions)
 
-    async def ensure_queue(self, topic: str, name: str, **settings: Any) -> Json:
+    async def ensure_queue(self, topic: str, name: str, *, update: bool = False, **settings: Any) -> Json:
         """Create a work queue unless it exists, and return its description."""
-        return await _admin.ensure_queue(self._transport, topic, name, settings)
+        return await _admin.ensure_queue(self._transport, topic, name, settings, update)
 
     async def append(
         self,

@@ -1,0 +1,107 @@
+/**
+ * Applies a spec to an existing topic. Processes with different specs may do this at once. Unless retention may be
+ * lowered, every change only increases a value, so their order does not matter.
+ */
+import { LogError, shown, type TopicInfo } from '../protocol/index.ts';
+import { requiringNewFields } from './connection/new-fields.ts';
+import { checkOptions } from './connection/options.ts';
+import type { RequestOptions, Requests } from './connection/requests.ts';
+import type { RetentionSpec, TopicSpec } from './topic-spec.ts';
+
+/** The irreversible changes that ensureTopic() may make. */
+export interface TopicUpdate {
+  /** Allows lower retention limits, which delete records. Default: false. */
+  readonly lowerRetention?: boolean;
+  /** Allows more partitions, which moves keys to other partitions. Default: false. */
+  readonly addPartitions?: boolean;
+}
+
+/** Checks the option `update`. Returns undefined if it is off. @throws LogError INVALID */
+export function topicUpdateOf(update: boolean | TopicUpdate): TopicUpdate | undefined {
+  if (typeof update === 'boolean') return update ? {} : undefined;
+  checkOptions('update', update, { lowerRetention: true, addPartitions: true });
+  for (const [name, flag = false] of Object.entries(update)) {
+    if (typeof flag !== 'boolean') throw new LogError('INVALID', `${name} is true or false, not ${shown(flag)}.`);
+  }
+  return update;
+}
+
+export class TopicUpdater {
+  readonly #requests: Requests;
+  readonly #spec: TopicSpec;
+  readonly #options: RequestOptions;
+  /** Whether a change has taken effect, even if a later one has failed. */
+  hasChanged = false;
+
+  constructor(requests: Requests, spec: TopicSpec, options: RequestOptions) {
+    this.#requests = requests;
+    this.#spec = spec;
+    this.#options = options;
+  }
+
+  /** @returns the topic after the changes. */
+  async apply({ lowerRetention = false, addPartitions = false }: TopicUpdate): Promise<TopicInfo> {
+    const { name: topic, partitions = 0, replicas = 0, streams } = this.#spec;
+    const before = await this.#describe();
+    // Partitions come first, because streams fix their number.
+    await this.#growUnless(
+      before,
+      (info) => !addPartitions || info.partitions.length >= partitions,
+      () => this.#requests.run('setPartitions', { topic, partitions }, this.#options),
+    );
+    await this.#growUnless(
+      before,
+      (info) => info.partitions.some((partition) => partition.replicas.length >= replicas),
+      () => this.#requests.run('setReplicas', { topic, replicas }, this.#options),
+    );
+    if (streams === true && before.streams !== true) {
+      await this.#requests.run('enableStreams', { topic }, this.#options);
+      this.hasChanged = true;
+    }
+    await this.#applyRetention(before.retention, lowerRetention);
+    return this.hasChanged ? await this.#describe() : before;
+  }
+
+  async #growUnless(
+    before: TopicInfo,
+    isEnough: (topic: TopicInfo) => boolean,
+    grow: () => Promise<unknown>,
+  ): Promise<void> {
+    if (isEnough(before)) return;
+    try {
+      await grow();
+    } catch (error) {
+      // Another process may have asked for more meanwhile.
+      if (!LogError.is(error) || error.code !== 'INVALID' || !isEnough(await this.#describe())) throw error;
+    }
+    this.hasChanged = true;
+  }
+
+  async #applyRetention(current: RetentionSpec, mayLower: boolean): Promise<void> {
+    const changes = Object.entries(this.#spec.retention ?? {}).filter(([name, asked]) => {
+      if (asked === undefined || asked === null) return false;
+      const [before, after] = [amountKept(current[name as keyof RetentionSpec]), amountKept(asked)];
+      return mayLower ? after !== before : after > before;
+    });
+    if (changes.length === 0) return;
+    const fields = { topic: this.#spec.name, ...(mayLower ? current : { raiseOnly: true }) };
+    const changed = this.#requests.run('setRetention', { ...fields, ...Object.fromEntries(changes) }, this.#options);
+    await requiringNewFields(['raiseOnly'], changed);
+    this.hasChanged = true;
+  }
+
+  #describe(): Promise<TopicInfo> {
+    const described = this.#requests.run(
+      'describeTopic',
+      { topic: this.#spec.name, linearizable: true },
+      this.#options,
+    );
+    return requiringNewFields(['linearizable'], described);
+  }
+}
+
+/** Orders the values of one retention setting by how much they keep. */
+function amountKept(limit: number | boolean | undefined): number {
+  if (typeof limit === 'number') return limit;
+  return limit === true ? 0 : Number.POSITIVE_INFINITY;
+}
