@@ -477,7 +477,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     mustRaise(this.#parts, level);
     const call = { groupId: CATALOG_GROUP, command, ifVersion, topicId };
     const { head } = await this.#catalogRequests.send(CATALOG_GROUP, 'catalog', call, deadlineMs);
-    await Promise.all([this.#applied(head.index, deadlineMs), this.#parts.catalogPeers.announce(head.index)]);
+    const flushed = this.#applied(head.index, deadlineMs).then(() => this.#parts.catalogPeers.flushCommit(head.index));
+    await Promise.all([flushed, this.#parts.catalogPeers.announce(head.index)]);
     return head.outcome;
   }
 

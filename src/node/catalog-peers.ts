@@ -5,6 +5,8 @@
  * - A node without a link to the catalog's leader sends its calls through a peer that has one.
  * - A node that has changed the catalog announces the index to all others before it answers its client. From then on,
  *   they decide no request without that entry (catalog-lag.ts).
+ * - A node that has the entry flushes its commit index before it answers. A restart applies only the entries that are
+ *   known to be committed, so it would otherwise undo the change until the catalog has a leader.
  *
  * Nodes of 0.4.0 and older send no reports, and are asked for nothing.
  */
@@ -24,6 +26,7 @@ import {
 } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import type { NodeContext } from './context.ts';
+import { waitCommitFlushed } from './waits.ts';
 
 const ROWS = {
   // The bytes of the answer are a Raft message with the committed entries after that index.
@@ -62,6 +65,8 @@ const FETCH_MS = 5_000;
 const NEXT_PEER_MS = 200;
 /** Time limit of an announcement. A peer that has been silent for as long is not waited for. */
 const ANNOUNCE_MS = 1_000;
+/** How long a change waits for one node to flush it. A stalled disk must not block changes. */
+const FLUSH_MS = 500;
 /** How long the catalog's leader is missing before it counts as unreachable, and not as being elected. */
 const UNREACHABLE_MS = 1_000;
 
@@ -87,6 +92,8 @@ export class CatalogPeers implements CallSender {
       entries: ({ after }, _, from) => this.#supply(from, after),
       announce: async ({ index, also }) => {
         parts.lag.learn(index);
+        // A node that passes the index on has confirmed it before.
+        if (also.length === 0) await this.flushCommit(index);
         return { reached: await this.#announceTo(also, index, []) };
       },
       forward: async ({ leader, method, timeoutMs }, body) =>
@@ -168,6 +175,15 @@ export class CatalogPeers implements CallSender {
     const reached = await this.#announceTo(others, index, []);
     const missing = others.filter((id) => !reached.includes(id));
     if (missing.length > 0) await this.#announceTo(reached, index, missing);
+  }
+
+  /** Waits, for a limited time, until a restart of this node would apply the entry at `index`. */
+  async flushCommit(index: number): Promise<void> {
+    const { env, host } = this.#parts;
+    const catalog = host.get(CATALOG_GROUP);
+    // A majority has the entry, and a restarted node hears from one of those. A node that lags need not be waited for.
+    if (catalog === undefined || catalog.status.lastIndex < index) return;
+    await waitCommitFlushed(env.timers, catalog, index, FLUSH_MS);
   }
 
   /** @returns the nodes that have confirmed, and those of `also` that they have reached. */

@@ -1,6 +1,6 @@
 /** Waits with a time limit. */
 import type { Timers } from '../base/env.ts';
-import type { FeedWaiter, Replica } from '../partition/index.ts';
+import type { FeedWaiter, Partition, Replica } from '../partition/index.ts';
 
 /**
  * Resolves when the high watermark is above `offset`, after `waitMs`, when `signal` aborts, or when the partition
@@ -50,6 +50,17 @@ export async function waitForStream(
 export function waitApplied(timers: Timers, partition: Replica, index: number, waitMs: number): Promise<void> {
   if (partition.reads.appliedIndex >= index) return Promise.resolve();
   return wait(timers, waitMs, undefined, (wake) => partition.reads.watchApplied(index, wake));
+}
+
+/** Like waitApplied(), but also waits until the replica has flushed its commit index. */
+export function waitCommitFlushed(timers: Timers, partition: Partition, index: number, waitMs: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const timer = timers.after(waitMs, resolve);
+    waitApplied(timers, partition, index, waitMs)
+      .then(() => partition.flushCommit())
+      .finally(() => timer.cancel())
+      .then(resolve, reject);
+  });
 }
 
 function wait(

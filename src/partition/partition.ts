@@ -31,6 +31,7 @@ import { Replicator } from './replication/replicator.ts';
 import { Installing } from './snapshots/installing.ts';
 import { type SnapshotOutcome, Snapshots } from './snapshots/snapshots.ts';
 import { encodeControl } from './state/control.ts';
+import { isFatal, isStorageError } from './state/disk-failure.ts';
 import { PartitionState } from './state/partition-state.ts';
 import type { PendingEntries } from './state/pending-entries.ts';
 import type { ProducerVerdict } from './state/producer-table.ts';
@@ -401,6 +402,16 @@ export class Partition implements Replica {
     const index = this.#raft.commit;
     const term = isTermKnown(this.#log, index) ? this.#log.termAt(index) : undefined;
     return term === undefined ? undefined : { index, term };
+  }
+
+  /** Makes a restart apply what is applied now, even without a leader. A full or closed log stores nothing. */
+  async flushCommit(): Promise<void> {
+    if (this.#log.isFull || this.#installing.isRunning) return;
+    try {
+      await this.#log.flushCommitHint();
+    } catch (error) {
+      if (!isStorageError(error, 'CLOSED') && !isFatal(error)) this.#drive.stopFor(error);
+    }
   }
 
   /** See PartitionEvents.onTickRate. */

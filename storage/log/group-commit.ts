@@ -277,7 +277,7 @@ export class GroupCommit implements JournalMember {
     if (!this.#segments.active.isProven) await this.#segments.writeFrame([], this.storableHint);
   }
 
-  /** Like prove(), but also stores the latest commit hint. Used when a log is closed. */
+  /** Like prove(), but also stores the latest commit hint. */
   async proveWithHint(): Promise<void> {
     const { active } = this.#segments;
     const hint = Math.min(this.storableHint, active.last.index);

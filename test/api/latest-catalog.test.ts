@@ -1,6 +1,7 @@
 // @module-tag slow
 /** A node whose catalog is behind gives no final answer from it. */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
+import { Partition } from '../../src/partition/index.ts';
 import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
 import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
@@ -27,6 +28,8 @@ test('a topic, a partition, a queue and a user that another node has made are fo
   await cluster.createTopic('first');
   await cluster.wait(n1.run('createQueue', { topic: 'first', queue: 'first' }));
   await cluster.wait(n1.run('setUser', { user: 'first', admin: true }));
+  // A closed link makes n3 forget its leader after a random delay, and it then answers with NO_LEADER.
+  using _ = vi.spyOn(Partition.prototype, 'peerDown').mockReturnValue();
   await behind(
     cluster,
     () => n1.run('createTopic', { name: 'orders', replicas: 1 }),

@@ -71,6 +71,12 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
 
 export const TESTED_CATALOG_MUTANTS: readonly TestedMutant[] = [
   {
+    id: 'catalog-commit-not-flushed',
+    mistake: 'A change of the catalog returns before its commit is flushed, so a restart undoes it until an election.',
+    edits: [{ file: 'src/partition/partition.ts', from: 'await this.#log.flushCommitHint();', to: '' }],
+    test: 'test/broker/restarted-catalog.test.ts',
+  },
+  {
     id: 'stale-leader-places-keys',
     mistake: 'A leader checks the keys of a forwarded append with its own, older number of partitions.',
     edits: [{ file: 'src/broker/produce.ts', from: 'catalogIndex > lag.appliedIndex ?', to: 'false ?' }],
