@@ -20,7 +20,7 @@ import { PARTITION_MUTANTS } from './list/partition.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
 import { READ_MUTANTS } from './list/reads.ts';
-import { REGION_MUTANTS } from './list/regions.ts';
+import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
 import { STREAM_MUTANTS } from './list/streams.ts';
 import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
@@ -39,6 +39,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_LATER_MUTANTS,
   ...TESTED_NAME_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
+  ...TESTED_REGION_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */

@@ -48,7 +48,7 @@ The simulator found ${found} of ${MUTANTS.length}, after ${median} seeds in the 
 
 ${tableOf(MUTANTS)}
 
-No seed can show the following ones, because they are below the simulated disk or another rule prevents the harm. Each has
+The following ones are below the simulated disk, are made harmless by another rule, or show in too few seeds. Each has
 a test that fails with it.
 
 ${tableOf(TESTED_MUTANTS)}

@@ -33,7 +33,7 @@ const COMMAND_MS = 400;
 const OVERTAKING_MS = 4_000;
 const SWITCH_TIMEOUT_MS = 5_000;
 
-type Recovery = Pick<Fork, 'attempts' | 'isDemoted' | 'isRestore' | 'warnings'> & { readonly recoveryMs: number };
+type Recovery = Pick<Fork, 'attempts' | 'isDemoted' | 'isRestore' | 'recoveryMs' | 'warnings'>;
 
 export class Operator {
   readonly #world: World;
@@ -189,12 +189,17 @@ export class Operator {
     const recoveryMs = await mirror.recoveryPoint();
     mirror.leave();
     let attempts = 0;
+    const warnings: string[] = [];
+    const warn = (line: string): void => {
+      warnings.push(line);
+      this.#say(line);
+    };
     const run = (it: SimClient): Promise<unknown> => {
       attempts += 1;
-      return promote({ env: it.process.env, target: it.sdk, topics: ['*'], warn: (line) => this.#say(line) });
+      return promote({ env: it.process.env, target: it.sdk, topics: ['*'], warn });
     };
     await this.#world.command(this.#standby, 'promote', run, COMMAND_MS);
-    return { recoveryMs, attempts, warnings: [] };
+    return { recoveryMs, attempts, warnings };
   }
 
   async #switch(): Promise<Recovery> {
@@ -295,7 +300,7 @@ export class Operator {
     }
     world.journal.rewind(recoveryMs);
     this.#jobs.moved();
-    const fork: Fork = { ...recovery, stranded: this.#stranded, lost: (topic) => lost.get(topic)! };
+    const fork: Fork = { ...recovery, recoveryMs, stranded: this.#stranded, lost: (topic) => lost.get(topic)! };
     for (const application of this.#applications.values()) application.moved?.(fork);
     await this.#checkState();
     world.count('moved');

@@ -1,5 +1,5 @@
 /** Mistakes in backups, mirrors and promotions (P26). */
-import type { Mutant } from '../mutant.ts';
+import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const ADOPTION = 'bin/mirror/adoption.ts';
 const SWITCH = 'bin/mirror/switch.ts';
@@ -78,12 +78,6 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     regions: ['compaction', 'mirror-outage'],
   },
   {
-    id: 'gap-passed-early',
-    mistake: 'The recovery point passes a compaction gap before the newer records of its keys are copied.',
-    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'this.#noteGap(read.tail);', to: '' }],
-    regions: ['promote', 'compaction', 'slow-link'],
-  },
-  {
     id: 'steps-deleted-early',
     mistake: 'A mirror copies the deletion of steps before the completion of their job.',
     edits: [{ file: 'bin/mirror/topic-copy.ts', from: 'followed.releasedDeletions = 0', to: 'void 0' }],
@@ -136,5 +130,14 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     mistake: 'A promotion keeps the state of a schedule that a drill or an earlier life of the cluster has left.',
     edits: [{ file: 'bin/state/schedules.ts', from: 'lastRunOf(stored.bytes) > lastRunOf(bytes)', to: 'true' }],
     regions: ['schedules', 'drill'],
+  },
+];
+
+export const TESTED_REGION_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'gap-passed-early',
+    mistake: 'The recovery point passes a compaction gap before the newer records of its keys are copied.',
+    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'this.#noteGap(read.tail);', to: '' }],
+    test: 'test/bin/mirror/recovery-point.test.ts',
   },
 ];

@@ -17,6 +17,8 @@ export class Accounts implements Application {
   readonly #context: ApplicationContext;
   /** A backup has said that it may contain deleted keys. */
   #isWarned = false;
+  /** The keys whose tombstones a mirror missed after its recovery point, which the promotion has warned of. */
+  readonly #excused = new Set<string | undefined>();
   #oldest = 0;
   #made = 0;
 
@@ -38,8 +40,11 @@ export class Accounts implements Application {
     });
   }
 
-  moved({ warnings }: Fork): void {
+  moved({ warnings, recoveryMs }: Fork): void {
     this.#isWarned ||= warnings.some((line) => line.includes('tombstone retention'));
+    if (!warnings.some((line) => line.includes('may have missed tombstones'))) return;
+    for (const { key, value, atMs, isAbsent } of this.#context.lineage.recordsOf(TOPIC))
+      if (value === '' && isAbsent === true && atMs >= recoveryMs) this.#excused.add(key);
   }
 
   async check({ sdk }: SimClient): Promise<void> {
@@ -47,7 +52,7 @@ export class Accounts implements Application {
     const read = await listOf(sdk.topic(TOPIC, utf8).subscribe({ to: 'tail', level: 'linearizable' }));
     const expected = new Map(lineage.recordsOf(TOPIC).map(({ key, value }) => [key, value]));
     for (const [key, value] of new Map(read.map((record) => [record.key, record.value]))) {
-      if (value !== '' && expected.get(key) === '' && !this.#isWarned)
+      if (value !== '' && expected.get(key) === '' && !this.#isWarned && !this.#excused.has(key))
         world.anomalies.add('deleted-key', `${key} was deleted, and is in the copy`);
     }
   }

@@ -24,7 +24,9 @@ export interface Fork {
   /** The source was demoted before the last round, so nothing may be repeated. */
   readonly isDemoted?: boolean;
   readonly isRestore?: boolean;
+  /** The warnings of the backup and restore, or of the promotion. */
   readonly warnings: readonly string[];
+  readonly recoveryMs: number;
   readonly stranded: Stranded;
   /** The records that did not reach the new region. */
   lost(topic: string): readonly Committed[];
