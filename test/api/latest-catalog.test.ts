@@ -1,8 +1,8 @@
 // @module-tag slow
 /** A node whose catalog is behind gives no final answer from it. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { Partition } from '../../src/partition/index.ts';
 import { type BrokerApi, ReadScheduler } from '../../src/api/index.ts';
+import { Partition } from '../../src/partition/index.ts';
 import { takeJobs } from '../../src/server/http/take.ts';
 import { TakeLatencies } from '../../src/server/http/take-latencies.ts';
 import { append, failure, started, THREE } from '../broker/support/clients.ts';
