@@ -93,10 +93,11 @@ test('an embedded broker without a socket keeps its queues over a restart', asyn
   }
 });
 
-test.each([1] as const)('with %i nodes, ensureQueue() waits for no tick', async (nodes) => {
+test.each([1, 3] as const)('with %i nodes, ensureQueue() waits for no tick', async (nodes) => {
   await using broker = await testBroker({ nodes });
   const { admin } = broker.client();
   await admin.createTopic({ name: 'orders', partitions: 3 });
+  await admin.createTopic({ name: 'orders.dead' });
   const startMs = performance.now();
   for (const name of ['a', 'b', 'c', 'd']) await admin.ensureQueue({ topic: 'orders', name });
   expect(performance.now() - startMs).toBeLessThan(100);

@@ -346,8 +346,11 @@ export class PartitionLeader implements Leader {
   }
 
   /** Starts a new queue without waiting for the next tick. Resolves when it runs, or after START_MS. */
-  #startNow(name: string): Promise<void> {
-    return new Promise((resolve) => {
+  async #startNow(name: string): Promise<void> {
+    // This node has heard of the queue's entry, but may not have applied it yet.
+    await this.#context.lag.wait();
+    if (this.#isEnded || this.#queues.has(name)) return;
+    await new Promise<void>((resolve) => {
       const wake = (): void => {
         timer.cancel();
         this.#startWaiters.delete(wake);
