@@ -21,6 +21,8 @@ export interface EnvelopeKind {
   /** Exactly eight ASCII characters. */
   readonly magic: string;
   readonly version: number;
+  /** The oldest version that a reader accepts, if there are several. */
+  readonly oldestVersion?: number;
   /** Maximum length that a reader accepts. */
   readonly bodyBytesMax: number;
 }
@@ -86,7 +88,7 @@ export function isIntactEnvelope(kind: EnvelopeKind, start: Uint8Array, sum: num
   const view = new DataView(start.buffer, start.byteOffset, start.byteLength);
   if (sum !== view.getUint32(SUM_AT, true)) return false;
   const version = view.getUint32(8, true);
-  if (version !== kind.version) {
+  if (version > kind.version || version < (kind.oldestVersion ?? kind.version)) {
     throw new StorageError(
       'UNSUPPORTED',
       `${kind.magic.trim()} format version ${version} is not supported (this build reads version ${kind.version})`,

@@ -60,7 +60,7 @@ export class Journal {
     this.#files = new LiveFiles(home);
   }
 
-  /** Reads the files of the last process. The identity that lists them must be durable. */
+  /** Reads the files of the last process. */
   async load(listed: readonly ListedJournalFile[]): Promise<void> {
     this.#inherited = await readJournal(this.#home.disk, this.#home.path, listed);
     await this.#files.inherit(this.#inherited);

@@ -56,16 +56,22 @@ export class LiveFiles {
     this.#generation = scans.at(-1)?.listed.generation ?? 0;
     const found = (await disk.list(directory)).filter(({ name }) => generationOf(name) !== undefined);
     const paths = found.map(({ name }) => joinPath(directory, name));
+    // The last process may have left the list in the page cache, or different in the two copies.
+    if (paths.length > 0) await this.#tryStoreList();
     await this.#remove(paths.filter((path) => !scans.some((scan) => scan.path === path)));
   }
 
   /** Records how much of each inherited file is intact, so that the same damage raises no doubt at the next start. */
   async acceptDamage(scans: readonly JournalScan[]): Promise<void> {
     for (const [at, { listed, intactBytes }] of scans.entries()) this.#files[at]!.listed = { ...listed, intactBytes };
+    await this.#tryStoreList();
+  }
+
+  async #tryStoreList(): Promise<void> {
     try {
       await this.#storeList(this.#files);
     } catch (error) {
-      // The logs must open on a full disk, and a repeated doubt is safe.
+      // The logs must open on a disk that refuses writes. An outdated list can only raise a needless doubt.
       if (!isTransient(error)) throw error;
     }
   }

@@ -30,7 +30,7 @@ import type { GroupId, Offset } from '../types.ts';
 import type { FlushGuard } from './flush-guard.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
 import { HARD_STATE_NAME, readHardState } from './hard-state.ts';
-import { type Identity, loadIdentity, storeIdentity } from './identity.ts';
+import { type Identity, loadIdentity, overwriteIdentity, storeIdentity } from './identity.ts';
 import { Log } from './log.ts';
 import type { LogContext } from './log-context.ts';
 import { createLogFiles, openNewLog } from './new-log.ts';
@@ -480,7 +480,7 @@ export class DataDirectory {
       groups: () => groupsWithLog(this.#disk, this.#path),
       contextOf: (groupId) => this.#contextOf(groupId, this.clusterId ?? ''),
       // Nothing else changes the identity once it has a cluster id.
-      storeList: (journal) => storeIdentity(this.#disk, this.#path, { ...this.#identity, journal }),
+      storeList: (journal) => overwriteIdentity(this.#disk, this.#path, { ...this.#identity, journal }),
       onFatal: (error) => this.#options.onFatal(error),
     };
   }

@@ -15,15 +15,16 @@
  * does not confuse it with the old one.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
-import type { EnvelopeKind } from '../disk/envelope.ts';
-import { isStorageError, StorageError } from '../disk/errors.ts';
+import { decodeEnvelope, type EnvelopeKind } from '../disk/envelope.ts';
+import { StorageError } from '../disk/errors.ts';
 import { FieldReader, FieldWriter, fromHex, toHex } from '../disk/fields.ts';
+import { readOrNothing } from '../disk/file-window.ts';
 import { decodeTwoCopies, encodeTwoCopies, readWhole, replaceFile } from '../disk/small-file.ts';
 
 export const IDENTITY_NAME = 'identity';
 
-const KIND: EnvelopeKind = { magic: 'LDIDENT ', version: 1, bodyBytesMax: 1024 };
-const KIND_WITH_JOURNAL: EnvelopeKind = { ...KIND, version: 2 };
+const KIND: EnvelopeKind = { magic: 'LDIDENT ', version: 2, oldestVersion: 1, bodyBytesMax: 1024 };
+const KIND_WITHOUT_JOURNAL: EnvelopeKind = { ...KIND, version: 1 };
 
 export interface ListedJournalFile {
   readonly generation: number;
@@ -55,16 +56,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
     if (intactBytes === undefined) body.u8(0);
     else body.u8(1).u32(intactBytes);
   }
-  return encodeTwoCopies(journal.length > 0 ? KIND_WITH_JOURNAL : KIND, body.finish());
-}
-
-function decodeEitherVersion(bytes: Uint8Array, file: string): ReturnType<typeof decodeTwoCopies> {
-  try {
-    return decodeTwoCopies(KIND, bytes, file);
-  } catch (error) {
-    if (!isStorageError(error, 'UNSUPPORTED')) throw error;
-    return decodeTwoCopies(KIND_WITH_JOURNAL, bytes, file);
-  }
+  return encodeTwoCopies(journal.length > 0 ? KIND : KIND_WITHOUT_JOURNAL, body.finish());
 }
 
 /** The identity, and whether both copies are intact; undefined when neither is. */
@@ -72,7 +64,7 @@ export function decodeIdentity(
   bytes: Uint8Array,
   file: string,
 ): { readonly identity: Identity; readonly isWhole: boolean } | undefined {
-  const decoded = decodeEitherVersion(bytes, file);
+  const decoded = decodeTwoCopies(KIND, bytes, file);
   if (decoded === undefined) return undefined;
   const fields = new FieldReader(decoded.body);
   const nodeId = fields.text();
@@ -102,4 +94,22 @@ export async function loadIdentity(
 
 export async function storeIdentity(disk: Disk, directory: string, identity: Identity): Promise<void> {
   await replaceFile(disk, directory, IDENTITY_NAME, [encodeIdentity(identity)]);
+}
+
+/**
+ * Overwrites the two copies in turn, a damaged one first. A crash may leave one old and one new, so both must be valid.
+ * Unlike a replacement, this needs no free space, and a disk that drops flushes cannot leave an empty file.
+ */
+export async function overwriteIdentity(disk: Disk, directory: string, identity: Identity): Promise<void> {
+  const path = joinPath(directory, IDENTITY_NAME);
+  const bytes = encodeIdentity(identity);
+  if ((await disk.stat(path))?.bytes !== bytes.length) return storeIdentity(disk, directory, identity);
+  const copy = bytes.subarray(0, bytes.length / 2);
+  const file = await disk.open(path, 'write');
+  try {
+    const first = decodeEnvelope(KIND, await readOrNothing(file, 0, copy.length), path);
+    for (const at of first === undefined ? [0, copy.length] : [copy.length, 0]) await file.writeDurable(at, [copy]);
+  } finally {
+    await file.close();
+  }
 }

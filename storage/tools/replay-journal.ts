@@ -4,7 +4,7 @@ import { SpaceReserve } from '../disk/space-reserve.ts';
 import { Journal } from '../journal/journal.ts';
 import { groupName, groupsWithLog, logsPath } from '../log/data-directory.ts';
 import { FlushScheduler } from '../log/flush-scheduler.ts';
-import { loadIdentity, storeIdentity } from '../log/identity.ts';
+import { loadIdentity, overwriteIdentity } from '../log/identity.ts';
 import { segmentHandles } from '../log/open-segment.ts';
 
 /** Moves all journaled entries to their segments and removes the journal, as a start and a graceful shutdown would. */
@@ -23,7 +23,7 @@ export async function replayJournal(disk: Disk, path: string): Promise<void> {
       own: { clusterId, groupId, diskUuid },
       handles: segmentHandles(disk, 1),
     }),
-    storeList: (files) => storeIdentity(disk, path, { ...identity, journal: files }),
+    storeList: (files) => overwriteIdentity(disk, path, { ...identity, journal: files }),
     // close() throws the same error.
     onFatal: () => undefined,
   });

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { beforeAll, expect, test } from 'vitest';
 import { type Log, readJournal } from '../../../storage/index.ts';
-import { loadIdentity } from '../../../storage/log/identity.ts';
+import { decodeIdentity, loadIdentity } from '../../../storage/log/identity.ts';
 import { STRIDE } from '../../support/amount.ts';
 import { ModelDisk } from '../../support/model-disk.ts';
 import { HANG_MS } from '../../support/real-time.ts';
@@ -90,6 +90,19 @@ test.each(['lose', 'makeUnreadable'] as const)(
     await expectPrefixesInDoubt(disk);
   },
 );
+
+test.each([0, 4096])('a checkpoint overwrites the damaged copy of the identity at %i first', async (at) => {
+  const path = `${DATA_PATH}/identity`;
+  const versions: Uint8Array[] = [];
+  const disk: ModelDisk = new ModelDisk({
+    onBegun: (call) => call.kind === 'writeDurable' && call.path === path && versions.push(disk.peek(path)),
+  });
+  const { node } = await startPair(disk);
+  disk.damage(path, (bytes) => bytes.fill(0, at, at + 4096));
+  versions.length = 0;
+  await node.passTime();
+  expect(versions.map((bytes) => decodeIdentity(bytes, path)?.isWhole)).toEqual([true, true]);
+});
 
 test('a segment that lost the entries before the journaled ones is in doubt', async () => {
   const disk = unwitnessed.copy();
