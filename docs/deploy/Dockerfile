@@ -8,6 +8,7 @@ COPY bin bin
 COPY src src
 COPY storage storage
 COPY bench bench
+COPY docs/openapi.json docs/openapi.json
 # /package has the files that npm publishes, and what they need.
 RUN npm run build \
   && npm pack --ignore-scripts \

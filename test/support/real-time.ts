@@ -17,6 +17,7 @@ const REAL_TIME: readonly string[] = [
   'test/crash-lab/namespaces.test.ts',
   'test/deploy/',
   'test/house/api-docs.test.ts',
+  'test/house/openapi.test.ts',
   'test/processes/',
   'test/protocol/browser.test.ts',
   'test/releases/',

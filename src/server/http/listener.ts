@@ -32,6 +32,7 @@ import { type HealthDependencies, healthRoutes } from './health-routes.ts';
 import { hostHeaderProblem } from './host.ts';
 import { Http2Connections } from './http2.ts';
 import { LocalSocket } from './local-socket.ts';
+import { openApiRoute } from './openapi.ts';
 import { httpError, problemOf, rawAnswer } from './problem.ts';
 import { sendProblem } from './problem-response.ts';
 import { Router } from './router.ts';
@@ -175,7 +176,7 @@ export class HttpListener {
       socket.once('close', () => this.#halfSent.set(socket, 0));
       world.unknownCallers?.add(socket);
     });
-    const open = healthRoutes(world, (request, broker) => this.#login(request, broker));
+    const open = [...healthRoutes(world, (request, broker) => this.#login(request, broker)), openApiRoute()];
     for (const route of [...open, ...(options.hasConsole ? consoleRoutes() : [])]) this.#add('GET', route);
     const routes = new Routes({ ...world, ...options, halfSent, signalOf: this.#signalOf.bind(this) });
     for (const route of routes.table) this.#add(route.method, route);

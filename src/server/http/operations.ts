@@ -41,6 +41,10 @@ const OPTIONAL_BODY: ReadonlySet<OperationName> = new Set([
   'deleteGroup',
 ]);
 
+export function isBodyOptional(name: OperationName): boolean {
+  return WITHOUT_BODY.has(name) || OPTIONAL_BODY.has(name);
+}
+
 /** @returns JSON. */
 export async function runOperation(
   broker: BrokerApi,
@@ -111,7 +115,7 @@ function fieldsOf(name: OperationName, { params: path, query, body }: HttpReques
   const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
   const isEmpty =
     names.length === 0 ||
-    (bytes.byteLength === 0 && WITHOUT_BODY.has(name)) ||
+    (bytes.byteLength === 0 && isBodyOptional(name)) ||
     (OPTIONAL_BODY.has(name) && !names.some((field) => Buffer.from(bytes).includes(`"${field}"`)));
   return { ...(isEmpty ? {} : objectOf(parseJson(bytes), names, 'the body')), ...Object.fromEntries(inUrl) };
 }

@@ -1,0 +1,209 @@
+/**
+ * The types from which docs/openapi.json takes its schemas. Most are those of the source. The others describe JSON that
+ * the routes parse or write by hand, and test/server/openapi.test.ts compares them with a real node.
+ */
+import type { FieldTypes } from '../../../src/protocol/fields.ts';
+import type {
+  ClusterInfo,
+  ErrorCode,
+  ErrorDetails,
+  OperationName,
+  Outcome,
+  ResultOf,
+} from '../../../src/protocol/index.ts';
+import type { Appended } from '../../../src/server/http/append.ts';
+import type { EnqueuedJob } from '../../../src/server/http/enqueue.ts';
+import type { appendToStream } from '../../../src/server/http/key-stream.ts';
+import type { AcceptedLater } from '../../../src/server/http/later.ts';
+import type { ShownRecord } from '../../../src/server/http/read.ts';
+
+/** The results of the table of operations. Their routes send `undefined` as null. */
+export type Results = { [Name in OperationName]: Name extends keyof HttpResults ? HttpResults[Name] : ResultOf<Name> };
+
+/** The results that have other fields over HTTP than their types declare. */
+interface HttpResults {
+  cluster: Cluster;
+  answerJob: ResultOf<'answerJob'> & { topic: string; queue: string; job: string; name: string };
+  takeSnapshot: ResultOf<'takeSnapshot'> & { topic: string; partition: number };
+}
+
+export interface Responses {
+  appended: Appended;
+  delayed: AcceptedLater;
+  enqueued: EnqueuedJob;
+  page: RecordPage;
+  streamAppended: Awaited<ReturnType<typeof appendToStream>>;
+  streamPage: StreamPage;
+  taken: TakeResponse;
+  version: Version;
+  error: ErrorResponse;
+}
+
+export interface Requests extends Omit<FieldTypes, 'compaction' | 'retention'> {
+  compaction: { tombstoneRetentionMs?: number };
+  retention: NonNullable<FieldTypes['retention']>;
+  records: AppendRequest;
+  preparedRecords: PreparedRecord[];
+  take: TakeRequest;
+}
+
+interface Cluster extends Omit<ClusterInfo, 'nodeId' | 'nodes'> {
+  /** The responding node. */
+  node: string;
+  nodes: ClusterNode[];
+}
+
+interface ClusterNode extends Omit<ClusterInfo['nodes'][number], 'isUp'> {
+  up: boolean;
+}
+
+interface Value {
+  /** The value as text. Exactly one of `value` and `valueBase64` is present. */
+  value?: string;
+  /** The value in base64. Responses use it for bytes that are not UTF-8. */
+  valueBase64?: string;
+}
+
+interface RecordHeader extends Value {
+  key: string;
+}
+
+interface Content extends Value {
+  key?: string | null;
+  /** Replaces `key` for bytes that are not UTF-8. */
+  keyBase64?: string;
+  /** An object of strings, or a list for repeated keys and binary values. */
+  headers?: Record<string, string> | RecordHeader[];
+}
+
+interface NewRecord extends Content {
+  /** Milliseconds since the epoch. Default: the append time. */
+  timestamp?: number;
+}
+
+interface PreparedRecord extends NewRecord {
+  topic: string;
+  /** The name of the job. */
+  name?: string;
+  /** The delay of the job. */
+  afterMs?: number;
+}
+
+interface AppendRequest {
+  records: NewRecord[];
+}
+
+interface StoredRecord extends ShownRecord, Content {}
+
+interface RecordPage {
+  records: StoredRecord[];
+  /** The `offset` of the next request. */
+  nextOffset: number;
+  /** Offsets may have gaps. */
+  compacted: boolean;
+  /** The first stored offset. */
+  earliest: number;
+  /** The offset after the last committed record. */
+  tail: number;
+  level: string;
+  /** The node that read the records. */
+  node: string;
+  appliedOffset: number;
+  term: number;
+  /** The read token of the last record. */
+  token?: string;
+}
+
+interface StreamPage {
+  records: StoredRecord[];
+  /** The `after` of the next request, unless it is null. */
+  after: number | null;
+  isClosed: boolean;
+}
+
+interface JobLease {
+  partition: number;
+  offset: number;
+  /** Identifies this delivery of the job. */
+  grant: number;
+}
+
+interface HeldJob extends JobLease {
+  progress?: unknown;
+}
+
+interface SettledJob extends HeldJob {
+  /** Default: `ack`. `reject` dead-letters the job, and `return` gives back one that was not started. */
+  how?: 'ack' | 'retry' | 'reject' | 'return';
+  /** The delay of a retry, or of a returned job. */
+  afterMs?: number;
+  reason?: string;
+  /** A traceback, or an object with `name`, `message`, `stack` and `cause`. */
+  error?: unknown;
+  result?: unknown;
+  /** Replaces a result that the worker cannot send. */
+  resultOmitted?: 'too large' | 'not JSON';
+}
+
+interface TakeRequest {
+  /** A name that is unique to the worker. */
+  worker: string;
+  /** The number of jobs to take. Default: 1. Send 0 to only settle and renew. */
+  max?: number;
+  /** The time to wait for a job: at most 30,000, and a third of `holdMs`. */
+  waitMs?: number;
+  /** All jobs that the worker has. Send them every `holdMs` or sooner to renew their leases. */
+  held?: HeldJob[];
+  settle?: SettledJob[];
+  /** Takes jobs from one partition. Required if the topic has more than 64. */
+  partition?: number;
+  /** The `topicId` of the previous response, so that a recreated topic fails the request. */
+  topicId?: number;
+  /** Lists slow partitions in `unavailable` instead of failing. */
+  partial?: boolean;
+  /** Promises that the worker lists or settles every job that it has started, so that any other may be resent. */
+  resend?: boolean;
+  /** A positive number that increases with each request of the worker. */
+  sequence?: number;
+}
+
+interface TakenJob extends JobLease, Content {
+  id: string;
+  /** An id that is also unique across clusters. */
+  eventId: string;
+  deliveries: number;
+  timestamp: number;
+}
+
+interface TakeResponse {
+  jobs: TakenJob[];
+  /** The jobs in `held` and `settle` that the worker has lost. */
+  notHeld: JobLease[];
+  /** The partitions whose part of `held` and `settle` must be sent again. */
+  unavailable: number[];
+  /** The duration of a lease. */
+  holdMs: number;
+  topicId: number;
+  /** The queue stores results and progress. */
+  history?: boolean;
+}
+
+interface Version {
+  name: string;
+  node: string;
+  version: string;
+  node_js: string;
+}
+
+interface ErrorResponse extends ErrorDetails {
+  type: string;
+  title: string;
+  status: number;
+  code: ErrorCode;
+  detail: string;
+  /** `none`: the request had no effect. `unknown`: it may have had one. */
+  outcome: Outcome;
+  retriable: boolean;
+  /** The checks of a failed probe. */
+  checks?: { name: string; ok: boolean; detail: string }[];
+}

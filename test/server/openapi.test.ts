@@ -1,0 +1,278 @@
+// @module-tag slow
+/** docs/openapi.json against real nodes: every operation succeeds at least once, with the documented response. */
+import { generateKeyPairSync } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, expect, test } from 'vitest';
+import { createBroker } from '../../src/index.ts';
+import { Routes, type RoutesWorld } from '../../src/server/http/routes.ts';
+import { LiveCluster } from '../e2e/support/live-cluster.ts';
+import { eventually } from '../support/eventually.ts';
+import { freePorts } from '../support/free-ports.ts';
+import { closeAll, closeLater } from './support/closing.ts';
+import { CheckedClient, DOCUMENT_TEXT, ENDPOINTS } from './support/openapi.ts';
+import { openNode } from './support/real-node.ts';
+import type { Answer } from './support/test-http.ts';
+
+/** Sends a request that must succeed. */
+type Call = (...request: Parameters<CheckedClient['send']>) => Promise<Answer['json']>;
+
+const topic = 'orders';
+const ONE = [{ value: 'one' }];
+const RECORDS = [
+  { value: 'text', key: 'a', headers: { type: 'order' }, timestamp: 5 },
+  { valueBase64: '/w==', keyBase64: '/g==', headers: [{ key: 'binary', valueBase64: '/w==' }] },
+  { value: '', key: null },
+];
+const PRODUCER = { 'Producer-Id': 'p', 'Producer-Epoch': 0, 'Producer-Seq': 0 };
+
+afterEach(closeAll);
+
+test('the document has every route, except those of WebSockets and Durable Streams', () => {
+  const routes = new Routes({} as RoutesWorld).table
+    .filter(({ url }) => url !== '/v1/ws' && url !== '/v1/stream/*')
+    .map(({ method, url }) => `${method} ${url.replace(/:(\w+)/g, '{$1}')}`);
+  const documented = ENDPOINTS.filter(({ path }) => path.startsWith('/v1/'));
+  expect(documented.map(({ method, path }) => `${method} ${path}`).sort()).toEqual(routes.sort());
+});
+
+test('a node serves the document without checking a token', async () => {
+  const { httpUrl } = await openNode();
+  const headers = { authorization: 'Bearer wrong' };
+  const client = new CheckedClient(httpUrl!);
+  await client.send('setUser', { user: 'shop' });
+  expect((await client.send('listTopics', {}, headers)).status).toBe(401);
+  const response = await fetch(`${httpUrl}/openapi.json`, { headers });
+  expect(response.headers.get('content-type')).toBe('application/json; charset=utf-8');
+  expect(await response.text()).toBe(DOCUMENT_TEXT);
+});
+
+test('the document has exactly the query parameters that a node lists when it refuses an unknown one', async () => {
+  const { httpUrl } = await openNode();
+  for (const { method, path, parameters = [] } of ENDPOINTS.filter(({ path }) => path.startsWith('/v1/'))) {
+    const { detail } = await (await fetch(`${httpUrl}${path.replace(/{\w+}/g, '0')}?unknown=1`, { method })).json();
+    expect(detail).toContain('unknown parameter');
+    const known = /known are (.*)/.exec(detail)?.[1]?.split(', ') ?? [];
+    expect(parameters.flatMap((one) => (one.in === 'query' ? one.name : [])).sort(), path).toEqual(known.sort());
+  }
+});
+
+test('every operation responds as documented', async () => {
+  const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
+  closeLater(() => cluster.stop());
+  const client = new CheckedClient(cluster.httpUrl('n1'));
+  const call: Call = async (...request) => {
+    const unlessBusy = () => client.send(...request).then((answer) => answer.status !== 503 && answer);
+    const { status, json } = await eventually(unlessBusy, { what: request[0], timeoutMs: 60_000 });
+    expect.soft(status, `${request[0]}: ${json.detail}`).toBeLessThan(300);
+    return json;
+  };
+  for (const use of [useTopics, useQueues, useGroups, useStreams, useDelays, useCopies, useAccess, useNodes])
+    await use(call);
+  expect((await client.send('readRecords', { topic, offset: '999' })).json.code).toBe('OUT_OF_RANGE');
+  await call('deleteTopic', { topic });
+  const untested = ENDPOINTS.map(({ operationId }) => operationId).filter((name) => !client.succeeded.has(name));
+  expect(untested, 'add a request for each new operation').toEqual([]);
+});
+
+async function useTopics(call: Call): Promise<void> {
+  await call('createTopic', { name: topic, partitions: 2, retention: { maxAgeMs: 3_600_000 } });
+  await call('createTopic', { name: 'table', compaction: {} });
+  await call('setPartitions', { topic, partitions: 3 });
+  const { token } = await call('appendRecords', { topic, records: RECORDS, ...PRODUCER });
+  expect(await call('appendRecords', { topic, records: RECORDS, ...PRODUCER })).toMatchObject({ duplicate: true });
+  const spread = [...'abcdefgh'].map((key) => ({ key, value: key }));
+  expect(await call('appendRecords', { topic, records: spread })).toMatchObject({ partition: null });
+  expect((await call('readRecords', { topic, token, limit: 3 })).records).toMatchObject(RECORDS);
+  await call('readRecords', { topic, last: 1 }, { accept: 'application/x-ndjson' });
+  await call('readRecords', { topic, until: `${Date.now() + 500}` }, { accept: 'text/event-stream' });
+  await call('setRetention', { topic, maxBytes: null, maxRecords: 1_000 });
+  await call('holdRetention', { topic, holder: 1, leaseMs: 0 });
+  await call('trim', { topic, partition: 0, before: 1 });
+  await call('takeSnapshot', { topic, partition: 0 });
+  await call('transferLeader', { topic, partition: 0, to: 'n2' });
+  await call('describeTopic', { topic, linearizable: true });
+}
+
+async function useQueues(call: Call): Promise<void> {
+  const queue = { topic, queue: 'send' };
+  await call('createQueue', { ...queue, from: 'earliest', history: true, backoffMs: [60_000] });
+  await call('setQueue', { ...queue, ratePerSecond: null, holdMs: 60_000 });
+  const { id } = await call('enqueueJob', { topic, records: ONE });
+  await call('getJob', { ...queue, job: id });
+  const { jobs } = await call('takeJobs', { ...queue, worker: 'w', max: 4, waitMs: 5_000 });
+  const lease = (at: number): object => ({
+    partition: jobs[at].partition,
+    offset: jobs[at].offset,
+    grant: jobs[at].grant,
+  });
+  const settle = [
+    { ...lease(0), result: { sent: true } },
+    { ...lease(1), how: 'retry', error: { name: 'Error', message: 'down', cause: { message: 'refused' } } },
+    { ...lease(2), how: 'reject', reason: 'no address' },
+  ];
+  const held = [
+    { ...lease(3), progress: 0.5 },
+    { partition: 0, offset: 99, grant: 1 },
+  ];
+  expect((await call('takeJobs', { ...queue, worker: 'w', max: 0, settle, held })).notHeld).toHaveLength(1);
+  await call('answerJob', { ...queue, job: id, name: 'approval', value: null });
+  // The rates and charts get fractional values.
+  await sleep(21_234);
+  await call('overview', { points: 3 });
+  for (const state of ['waiting', 'running', 'postponed', 'dead', 'finished']) {
+    expect((await call('listJobs', { ...queue, state })).jobs, state).not.toEqual([]);
+  }
+  for (const job of [...jobs, { id }]) await call('getJob', { ...queue, job: job.id });
+  await call('jobResult', { ...queue, job: jobs[0].id });
+  await call('findJobs', { ...queue, key: 'b' });
+  for (const partition of [0, 1, 2]) await call('exportJobs', { ...queue, partition });
+  await call('describeQueue', { ...queue, partial: true });
+  await call('runJob', { ...queue, job: jobs[1].id });
+  await call('redriveQueue', queue);
+  await call('resolveDeadLetters', queue);
+  await call('dropJobs', { ...queue, state: 'waiting' });
+  await call('createQueue', { topic, queue: 'copy', paused: true, originalPartitions: 3, deadLetters: false });
+  await call('importJobs', { topic, queue: 'copy', partition: 0, dispatched: [{ first: 1, last: 1 }] });
+  await call('listQueues', { topic });
+  await call('deleteQueue', queue);
+}
+
+async function useGroups(call: Call): Promise<void> {
+  const [group, consumer] = ['billing', 'c1'];
+  await call('savePositions', { group, positions: [{ topic, partition: 0, next: 1, note: 'first', ifWas: null }] });
+  expect((await call('syncConsumer', { group, consumer, topics: [topic], waitMs: 10_000 })).partitions).toHaveLength(3);
+  await call('setGroup', { group, expiresAfterMs: null });
+  for (const owner of ['first', 'second']) await call('acquireLock', { lock: 'report', owner });
+  await call('describeGroup', { group });
+  await call('listGroups', { partial: true });
+  await call('releaseLock', { lock: 'report', owner: 'first' });
+  await call('removeConsumer', { group, consumer });
+  await call('deleteGroup', { group });
+}
+
+async function useStreams(call: Call): Promise<void> {
+  const chats = { topic: 'chats' };
+  const stream = { ...chats, stream: 'run/7' };
+  await call('createTopic', { name: 'chats' });
+  await call('enableStreams', chats);
+  const { version } = await call('appendToStream', { ...stream, records: ONE, 'If-None-Match': '*' });
+  await call('appendToStream', { ...stream, records: ONE, 'If-Match': `"${version}"`, idempotent: true, ...PRODUCER });
+  await call('readStream', { ...stream, after: version });
+  await call('trimStream', { ...stream, before: version + 1 });
+  await call('closeStream', stream);
+  await call('readStream', stream, { accept: 'text/event-stream' });
+  await call('describeStream', stream);
+  await call('listStreams', chats);
+  await call('deleteStream', stream);
+  await call('enqueueJob', { ...chats, name: 'welcome', afterMs: 1_000, replace: true, records: ONE });
+}
+
+async function useDelays(call: Call): Promise<void> {
+  const { id } = await call('appendRecords', { topic, records: ONE, deliverAfterMs: 600_000 });
+  await call('cancelLater', { topic, id });
+  await call('resolveLater', { topic });
+  const outbox = 'shop';
+  const prepared = await call('prepare', {
+    outbox,
+    ref: 'order-7',
+    records: [{ topic, value: 'paid' }],
+  });
+  await call('listPrepared', { outbox });
+  await call('findPrepared', { topic });
+  await call('takeChecks', { outbox });
+  await call('decide', { outbox, id: prepared.id, verdict: 'commit', waitMs: 1_000 });
+}
+
+async function useCopies(call: Call): Promise<void> {
+  const copy = { topic: 'copy' };
+  const mirror = { source: 'eu', clusterId: 'eu', topicId: 1, epoch: 1 };
+  const timelines = [{ clusterId: 'eu', number: 1, firstOffsets: [0] }];
+  const { id: topicId } = await call('createTopic', { name: 'copy', mirror, timelines });
+  await call('setMirror', { ...copy, mirror: { ...mirror, epoch: 2 } });
+  await call('promoteTopic', copy);
+  await call('appendRecords', { topic, records: ONE, deliverAtMs: new Date(Date.now() + 600_000).toISOString() });
+  const [{ id, dueMs, batch }] = (await call('listLater', { topic, batches: true })).later;
+  await call('importLater', { ...copy, partition: 0, later: [{ id, dueMs, batch }] });
+  await call('setDemotion', { ...copy, topicId, epoch: 1, reason: 'switch', clusterId: 'eu' });
+  await call('discardLater', { ...copy, later: [{ id, partition: 0, dueMs }] });
+  await call('listTopics');
+}
+
+async function useAccess(call: Call): Promise<void> {
+  const [user, issuer] = ['shop', 'login'];
+  const bearer = ({ token }: { token: string }): Record<string, string> => ({ authorization: `Bearer ${token}` });
+  await call('setUser', { user, read: [topic], monitor: true, quota: {} });
+  const token = await call('createToken', { user, expiresInMs: 3_600_000 });
+  await call('whoami');
+  await call('whoami', {}, bearer(token));
+  await call('endSession', {}, bearer(await call('createSession', {}, bearer(token))));
+  await call('listUsers', { uses: true });
+  await call('importUser', { user, tokens: (await call('exportUser', { user })).tokens });
+  await call('deleteToken', { user, token: token.id });
+  await call('deleteUser', { user });
+  const keys = [generateKeyPairSync('ed25519').publicKey.export({ format: 'jwk' })];
+  await call('setIssuer', {
+    issuer,
+    iss: 'login',
+    aud: 'logdrive',
+    keys,
+    grants: [{ when: { role: 'staff' }, read: [topic] }],
+  });
+  await call('revokeSubject', { issuer, subject: 'ann' });
+  await call('listIssuers');
+  await call('deleteIssuer', { issuer });
+}
+
+async function useNodes(call: Call): Promise<void> {
+  const moved = (): Promise<unknown> =>
+    eventually(async () => (await call('describeBalance')).isDone, {
+      what: 'the moves',
+      timeoutMs: 120_000,
+      pollMs: 200,
+    });
+  const untilMembers = (count: number): Promise<unknown> =>
+    eventually(
+      async () => {
+        const { nodes } = await call('cluster');
+        return nodes.length === count && !/joining|leaving/.test(JSON.stringify(nodes));
+      },
+      { what: `${count} members`, timeoutMs: 120_000, pollMs: 200 },
+    );
+  for (const name of ['livez', 'startupz', 'readyz', 'metrics', 'version', 'clusterTime', 'upgradeCluster'])
+    await call(name);
+  const [from] = (await call('createTopic', { name: 'single', replicas: 1 })).partitions[0].replicas;
+  await call('moveReplica', { topic: 'single', partition: 0, from, to: from === 'n1' ? 'n2' : 'n1' });
+  await moved();
+  await call('setReplicas', { topic: 'single', replicas: 2 });
+  await moved();
+  await call('reduceReplicas', { topic: 'single', replicas: 1, force: true });
+  await moved();
+  const members = (await call('cluster')).nodes.map(({ id, peerAddress }: Record<string, string>) => [id, peerAddress]);
+  const [fourth, fifth] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`) as [string, string];
+  for (const [nodeId, peerListen] of [
+    ['n4', fourth],
+    ['n5', fifth],
+  ] as const) {
+    const peers = { ...Object.fromEntries(members), [nodeId]: peerListen };
+    const node = await createBroker({
+      nodeId,
+      peerListen,
+      peers,
+      listen: '127.0.0.1:0',
+      storage: 'memory',
+      bootstrap: false,
+      log: { level: 'silent' },
+    });
+    closeLater(() => node.stop());
+  }
+  await call('addNode', { id: 'n4', peerAddress: fourth });
+  await untilMembers(4);
+  for (const name of ['planBalance', 'startBalance', 'stopBalance']) await call(name);
+  await moved();
+  await call('replaceNode', { node: 'n4', by: 'n5', peerAddress: fifth });
+  await untilMembers(4);
+  await call('drainNode', { node: 'n5' });
+  await call('emptyNode', { node: 'n5' });
+  await moved();
+  await call('removeNode', { node: 'n5' });
+}
