@@ -128,6 +128,17 @@ groups:
           summary: A job has been unsettled for an hour.
           description: Start workers, or look for a failing job. Raise the threshold for long jobs.
 
+      # Each node sees only the partitions that it leads. A worker or a success on any node rules out a stall.
+      - alert: LogdriveQueueStalled
+        expr: >-
+          max by (job, topic, queue, reason) (logdrive_queue_stalled_seconds) >= 600
+          and 600 <= min by (job, topic, queue, reason) (logdrive_queue_healthy_age_seconds)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: For ten minutes, a queue has had waiting jobs and no worker, or only failed attempts.
+          description: Start a worker, or read the errors with `logdrive queue jobs TOPIC QUEUE --state postponed`. Pause a queue that is meant to wait.
+
       - alert: LogdriveDeadLetters
         expr: sum by (job, topic, queue) (logdrive_queue_dead) > 0
         for: 15m

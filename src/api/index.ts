@@ -20,6 +20,7 @@ export { ONLY_DUPLICATES } from '../broker/stream-producer.ts';
 export type { TopicUsage } from '../broker/topic-usage.ts';
 export { isUsedUp, type PeerDescription, type PeerHandler, type PeerMethod, type Peers } from '../cluster/index.ts';
 export type { GroupLag } from '../features/groups/index.ts';
+export { mergeStalls, type QueueUse, STALL_REASONS, type Stall } from '../features/queues/index.ts';
 export { hidingMarker, isOver, noStream } from '../features/streams/index.ts';
 export type { BrokerDependencies, BrokerOptions, FetchKeySet, HealthCheck, MeasureNode } from '../node/index.ts';
 export type { Credential, Principal } from './access/principal.ts';

@@ -95,6 +95,8 @@ export type MetricName =
   | 'logdrive_queue_open'
   | 'logdrive_queue_lag_records'
   | 'logdrive_queue_oldest_seconds'
+  | 'logdrive_queue_stalled_seconds'
+  | 'logdrive_queue_healthy_age_seconds'
   | 'logdrive_queue_settled_total'
   | 'logdrive_queue_workers_lost_total'
   | 'logdrive_queue_trimmed_total'
@@ -209,6 +211,8 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_queue_open: { kind: 'gauge', help: 'Running and postponed jobs.', labels: ['topic', 'queue'] },
   logdrive_queue_lag_records: { kind: 'gauge', help: 'Jobs that were never delivered to a worker.', labels: ['topic', 'queue'] },
   logdrive_queue_oldest_seconds: { kind: 'gauge', help: 'Age of the oldest unsettled job, excluding those that wait for a time or an answer.', labels: ['topic', 'queue'] },
+  logdrive_queue_stalled_seconds: { kind: 'gauge', help: 'How long jobs have waited without a worker (`no-worker`), or all attempts have failed (`failing`), in the worst partition.', labels: ['topic', 'queue', 'reason'] },
+  logdrive_queue_healthy_age_seconds: { kind: 'gauge', help: 'Time since any partition had a worker (`no-worker`) or a successful attempt (`failing`), was paused, or changed its leader.', labels: ['topic', 'queue', 'reason'] },
   logdrive_queue_settled_total: { kind: 'counter', help: 'Jobs settled by workers.', labels: ['how'] },
   logdrive_audit_lost_total: { kind: 'counter', help: "Audit events that reached this node's log but not the topic .audit.", labels: [] },
   logdrive_queue_trimmed_total: { kind: 'counter', help: 'Jobs removed by retention or a trim before they were settled.', labels: [] },

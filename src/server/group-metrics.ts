@@ -1,6 +1,6 @@
 /** Consumer groups and work queues in a scrape. */
-import type { GroupLag } from '../api/index.ts';
-import type { QueueCount, QueueOverview } from '../protocol/index.ts';
+import { type GroupLag, mergeStalls, type QueueUse, STALL_REASONS, type Stall } from '../api/index.ts';
+import type { QueueCount } from '../protocol/index.ts';
 import { limitRows, OTHERS } from './limited-rows.ts';
 import type { PrometheusMetrics } from './prometheus.ts';
 
@@ -19,8 +19,8 @@ export function reportLags(metrics: Rows, lags: readonly GroupLag[], rowsMax: nu
   );
 }
 
-export function reportQueues(metrics: Rows, uses: readonly QueueOverview[], rowsMax: number): void {
-  const openIn = ({ running, postponed }: QueueOverview): number => running + postponed;
+export function reportQueues(metrics: Rows, uses: readonly QueueUse[], rowsMax: number): void {
+  const openIn = ({ running, postponed }: QueueUse): number => running + postponed;
   const rows = limitRows(
     uses,
     rowsMax,
@@ -36,10 +36,11 @@ export function reportQueues(metrics: Rows, uses: readonly QueueOverview[], rows
         dead: sum('dead'),
         donePerSecond: sum('donePerSecond'),
         oldestSeconds: Math.max(...others.map(({ oldestSeconds }) => oldestSeconds)),
+        stalls: others.map(({ stalls }) => stalls).reduce(mergeStalls),
       };
     },
   );
-  const set = (name: Parameters<Rows['setRows']>[0], value: (use: QueueOverview) => number): void =>
+  const set = (name: Parameters<Rows['setRows']>[0], value: (use: QueueUse) => number): void =>
     metrics.setRows(
       name,
       rows.map((use) => ({ labels: { topic: use.topic, queue: use.queue }, value: value(use) })),
@@ -48,6 +49,14 @@ export function reportQueues(metrics: Rows, uses: readonly QueueOverview[], rows
   set('logdrive_queue_open', openIn);
   set('logdrive_queue_lag_records', ({ waiting }) => waiting);
   set('logdrive_queue_oldest_seconds', ({ oldestSeconds }) => oldestSeconds);
+  const stallRows = (field: keyof Stall): Parameters<Rows['setRows']>[1] =>
+    rows.flatMap(({ topic, queue, stalls }) =>
+      stalls === undefined
+        ? []
+        : STALL_REASONS.map((reason) => ({ labels: { topic, queue, reason }, value: stalls[reason][field] })),
+    );
+  metrics.setRows('logdrive_queue_stalled_seconds', stallRows('seconds'));
+  metrics.setRows('logdrive_queue_healthy_age_seconds', stallRows('healthyAgeSeconds'));
 }
 
 function sumOf(values: readonly number[]): number {

@@ -30,6 +30,8 @@ tests:
       - { series: 'logdrive_group_lag_records{job="a", instance="n2", group="g", topic="t"}', values: '_x21 3000 90x45' }
       - { series: 'logdrive_queue_oldest_seconds{job="a", instance="n1", topic="t", queue="q"}', values: '5x21 stale _x45' }
       - { series: 'logdrive_queue_oldest_seconds{job="a", instance="n2", topic="t", queue="q"}', values: '_x21 130 5x45' }
+      - { series: 'logdrive_queue_stalled_seconds{job="a", instance="n2", topic="t", queue="q", reason="no-worker"}', values: '_x21 20 0x45' }
+      - { series: 'logdrive_queue_healthy_age_seconds{job="a", instance="n2", topic="t", queue="q", reason="no-worker"}', values: '_x21 20 0x45' }
       - { series: 'logdrive_queue_dead{job="a", instance="n2", topic="t", queue="q"}', values: '0x66' }
       - { series: 'logdrive_relay_stopped{job="a", instance="n2"}', values: '0x20 1 1 0x50' }
       - { series: 'logdrive_logins_refused_total{job="a", instance="n1"}', values: '500x21 stale _ 0x42' }
@@ -181,6 +183,29 @@ tests:
         exp_samples:
           - { labels: '{alertname="LogdriveScheduleFailing", schedule="payouts"}', value: 1 }
           - { labels: '{alertname="LogdriveScheduleOverdue", schedule="report"}', value: 1 }
+
+  - name: stalled queues, but not one that completes jobs on another node
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_queue_stalled_seconds{job="a", instance="n1", topic="t", queue="mails", reason="no-worker"}', values: '0+60x20' }
+      - { series: 'logdrive_queue_stalled_seconds{job="a", instance="n2", topic="t", queue="mails", reason="no-worker"}', values: '0x20' }
+      - { series: 'logdrive_queue_healthy_age_seconds{job="a", instance="n1", topic="t", queue="mails", reason="no-worker"}', values: '0+60x20' }
+      - { series: 'logdrive_queue_healthy_age_seconds{job="a", instance="n2", topic="t", queue="mails", reason="no-worker"}', values: '0+60x20' }
+      - { series: 'logdrive_queue_stalled_seconds{job="a", instance="n1", topic="t", queue="bills", reason="failing"}', values: '0+60x20' }
+      - { series: 'logdrive_queue_stalled_seconds{job="a", instance="n2", topic="t", queue="bills", reason="failing"}', values: '0x20' }
+      - { series: 'logdrive_queue_healthy_age_seconds{job="a", instance="n1", topic="t", queue="bills", reason="failing"}', values: '0+60x20' }
+      - { series: 'logdrive_queue_healthy_age_seconds{job="a", instance="n2", topic="t", queue="bills", reason="failing"}', values: '0+60x20' }
+      - { series: 'logdrive_queue_stalled_seconds{job="a", instance="n1", topic="t", queue="mixed", reason="failing"}', values: '0+60x20' }
+      - { series: 'logdrive_queue_stalled_seconds{job="a", instance="n2", topic="t", queue="mixed", reason="failing"}', values: '0x20' }
+      - { series: 'logdrive_queue_healthy_age_seconds{job="a", instance="n1", topic="t", queue="mixed", reason="failing"}', values: '0+60x20' }
+      - { series: 'logdrive_queue_healthy_age_seconds{job="a", instance="n2", topic="t", queue="mixed", reason="failing"}', values: '3x20' }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname, queue, reason) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{alertname="LogdriveQueueStalled", queue="mails", reason="no-worker"}', value: 1 }
+          - { labels: '{alertname="LogdriveQueueStalled", queue="bills", reason="failing"}', value: 1 }
 
   - name: jobs that wait, records that do not arrive, and logins that fail
     interval: 1m

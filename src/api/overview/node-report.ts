@@ -1,5 +1,6 @@
 import type { GroupLag } from '../../features/groups/index.ts';
-import type { NodeOverview, QueueOverview, TopicOverview } from '../../protocol/index.ts';
+import type { QueueUse } from '../../features/queues/index.ts';
+import type { NodeOverview, TopicOverview } from '../../protocol/index.ts';
 import type { ScheduleReport } from './schedule-health.ts';
 
 /** What a node reports about itself. */
@@ -11,7 +12,7 @@ export interface NodeReport extends NodeOverview {
   readonly topics: readonly TopicOverview[];
   /** The consumer groups with the highest lag. */
   readonly lags: readonly GroupLag[];
-  readonly queues: readonly QueueOverview[];
+  readonly queues: readonly QueueUse[];
   /** Only the leader of `.schedules` reports schedules, from version 0.4.0 on. */
   readonly schedules?: ScheduleReport | undefined;
 }

@@ -15,7 +15,7 @@ import {
   serveCalls,
 } from '../../cluster/index.ts';
 import type { Groups } from '../../features/groups/index.ts';
-import type { Queues } from '../../features/queues/index.ts';
+import { mergeStalls, type Queues, type QueueUse } from '../../features/queues/index.ts';
 import type { MeasureNode, NodeContext, Readiness } from '../../node/index.ts';
 import {
   type BalanceStatus,
@@ -26,7 +26,6 @@ import {
   type Overview,
   type Problem,
   type QueueCount,
-  type QueueOverview,
   SERIES_POINTS_MAX,
   type TopicOverview,
 } from '../../protocol/index.ts';
@@ -107,7 +106,7 @@ export class Overviews {
       problems: problemsOf({ cluster, reports, queues, leaderless, placement, nowMs: this.#parts.env.clock.nowMs() }),
       nodes: reports.map((report) => publicFields(report)),
       topics: await this.#topics(reports.flatMap((report) => report.topics)),
-      queues,
+      queues: queues.map(({ stalls: _, ...queue }) => queue),
     };
   }
 
@@ -240,8 +239,8 @@ function mergeTopics(rows: readonly TopicOverview[]): readonly TopicOverview[] {
 }
 
 /** Sums the rows of all nodes by queue. Each node counts the partitions that it leads. */
-function mergeQueues(reports: readonly NodeReport[]): readonly QueueOverview[] {
-  const merged = new Map<string, QueueOverview>();
+function mergeQueues(reports: readonly NodeReport[]): readonly QueueUse[] {
+  const merged = new Map<string, QueueUse>();
   for (const row of reports.flatMap(({ queues }) => queues)) {
     const { topic, queue, oldestSeconds } = row;
     const known = merged.get(`${topic} ${queue}`);
@@ -255,12 +254,13 @@ function mergeQueues(reports: readonly NodeReport[]): readonly QueueOverview[] {
       dead: sum('dead'),
       donePerSecond: sum('donePerSecond'),
       oldestSeconds: Math.max(oldestSeconds, known?.oldestSeconds ?? 0),
+      stalls: known === undefined ? row.stalls : mergeStalls(known.stalls, row.stalls),
     });
   }
   return mostJobs([...merged.values()]);
 }
 
-function mostJobs(queues: readonly QueueOverview[]): readonly QueueOverview[] {
-  const jobsIn = ({ waiting, running, postponed, dead }: QueueOverview): number => waiting + running + postponed + dead;
+function mostJobs(queues: readonly QueueUse[]): readonly QueueUse[] {
+  const jobsIn = ({ waiting, running, postponed, dead }: QueueUse): number => waiting + running + postponed + dead;
   return [...queues].sort((a, b) => jobsIn(b) - jobsIn(a)).slice(0, QUEUES_MAX);
 }

@@ -1,11 +1,12 @@
 /** Derives the problems of a cluster from the reports of its nodes, as sentences for operators. */
-import type { ClusterInfo, Problem, QueueOverview } from '../../protocol/index.ts';
+import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
+import type { ClusterInfo, Problem } from '../../protocol/index.ts';
 import type { NodeReport } from './node-report.ts';
 
 interface Facts {
   readonly cluster: ClusterInfo;
   readonly reports: readonly NodeReport[];
-  readonly queues: readonly QueueOverview[];
+  readonly queues: readonly QueueUse[];
   readonly leaderless: readonly { readonly topic: string; readonly partition: number }[];
   /** See placement-problems.ts. */
   readonly placement: readonly Problem[];
@@ -18,6 +19,8 @@ const URGENT_DAYS = 7;
 /** A smaller lag is normal: it is about what the consumers of a group have in flight. */
 const LAG_RECORDS = 10_000;
 const PROBLEMS_MAX = 50;
+/** Stalled queues have their own limit, so that they displace no other problem. */
+const STALLED_QUEUES_MAX = 10;
 const ORDER = { error: 0, warning: 1, note: 2 } as const;
 /** The readiness checks whose failures are reported once for the cluster, not for each node. */
 const CLUSTER_CHECKS = ['leaders', 'catalog'];
@@ -28,12 +31,15 @@ export function problemsOf(facts: Facts): readonly Problem[] {
     ...partitionProblems(facts),
     ...facts.reports.flatMap((report) => nodeProblems(report, facts)),
   ];
-  const sorted = [...all, ...facts.placement, ...consumerProblems(facts), ...scheduleProblems(facts)].sort(
-    (a, b) => ORDER[a.severity] - ORDER[b.severity],
-  );
-  if (sorted.length <= PROBLEMS_MAX) return sorted;
+  const sorted = [...all, ...facts.placement, ...consumerProblems(facts), ...scheduleProblems(facts)].sort(bySeverity);
+  const listed = [...sorted.slice(0, PROBLEMS_MAX), ...stallProblems(facts)].sort(bySeverity);
+  if (sorted.length <= PROBLEMS_MAX) return listed;
   const text = `${sorted.length - PROBLEMS_MAX} more problems are not listed.`;
-  return [...sorted.slice(0, PROBLEMS_MAX), { severity: 'note', kind: 'more', text }];
+  return [...listed, { severity: 'note', kind: 'more', text }];
+}
+
+function bySeverity(a: Problem, b: Problem): number {
+  return ORDER[a.severity] - ORDER[b.severity];
 }
 
 function memberProblems({ cluster: { nodes, catalogLeader }, reports }: Facts): readonly Problem[] {
@@ -121,6 +127,25 @@ function consumerProblems({ reports, queues }: Facts): readonly Problem[] {
       };
     });
   return [...deadJobs, ...lags];
+}
+
+/** The queues with the most jobs come first. */
+function stallProblems({ queues }: Facts): readonly Problem[] {
+  const problems = queues.flatMap(({ topic, queue, stalls }): readonly Problem[] => {
+    const reason =
+      stalls &&
+      STALL_REASONS.find((one) => Math.min(stalls[one].seconds, stalls[one].healthyAgeSeconds) >= STALL_SECONDS);
+    if (reason === undefined) return [];
+    const duration = `for at least ${STALL_SECONDS / 60} minutes`;
+    const text =
+      reason === 'no-worker'
+        ? `Queue ${queue} of ${topic} has had waiting jobs and no worker ${duration}: start a worker.`
+        : `Every attempt in queue ${queue} of ${topic} has failed ${duration}: see the errors of its jobs.`;
+    return [{ severity: 'warning', kind: `queue-${reason}`, text, topic, queue }];
+  });
+  if (problems.length <= STALLED_QUEUES_MAX) return problems;
+  const text = `Only ${STALLED_QUEUES_MAX} of ${counted(problems.length, 'stalled queue')} are listed.`;
+  return [...problems.slice(0, STALLED_QUEUES_MAX), { severity: 'note', kind: 'more-queues', text }];
 }
 
 function scheduleProblems({ reports }: Facts): readonly Problem[] {

@@ -1,2 +1,3 @@
 /** What the API uses of the queues feature. */
 export { Queues, type TakeResult } from './queues.ts';
+export { mergeStalls, type QueueUse, STALL_REASONS, STALL_SECONDS, type Stall } from './stalls.ts';

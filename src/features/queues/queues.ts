@@ -23,7 +23,6 @@ import {
   QUEUE_HEADER,
   QUEUE_OPERATIONS,
   type QueueInfo,
-  type QueueOverview,
   READ_BYTES_MAX,
   splitBatches,
   type TakeBody,
@@ -52,6 +51,7 @@ import { type MayCreate, QueueOperations } from './operations.ts';
 import { withoutEarlierRecords } from './queue-start.ts';
 import type { Slots } from './rate.ts';
 import { expectQueue, queueIn } from './settings.ts';
+import { mergeStalls, type QueueUse } from './stalls.ts';
 import { UnfinishedStreams } from './unfinished-streams.ts';
 import { queueVersionOf } from './versions.ts';
 
@@ -226,16 +226,18 @@ export class Queues implements Feature {
   }
 
   /** Job counts for each queue, summed over the partitions that this node leads. */
-  async uses(): Promise<readonly QueueOverview[]> {
+  async uses(): Promise<readonly QueueUse[]> {
     const { host, nextTick } = this.#context;
     let visits = 0;
-    const totals = new Map<string, { -readonly [Name in keyof QueueOverview]: QueueOverview[Name] }>();
+    const totals = new Map<string, { -readonly [Name in keyof QueueUse]: QueueUse[Name] }>();
     for (const { groupId, queues } of [...this.#leaders.values()]) {
       const topic = queues.size === 0 ? undefined : host.catalog.topicOfGroup(groupId)?.name;
       if (topic === undefined) continue;
       for (const [queue, leader] of queues) {
         const key = `${topic} ${queue}`;
-        const total = totals.get(key) ?? { topic, queue, ...NO_JOBS };
+        const { stalls } = leader.stallTimer;
+        const total = totals.get(key) ?? { topic, queue, stalls, ...NO_JOBS };
+        total.stalls = mergeStalls(total.stalls, stalls);
         const { held: running, waiting: postponed, leaving: rejected, dead = 0, lag } = leader.info();
         total.waiting += lag;
         total.running += running;

@@ -1,6 +1,7 @@
 // @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { connect } from '../../../src/client/index.ts';
+import { connect, utf8 } from '../../../src/client/index.ts';
 import { LiveCluster } from '../../e2e/support/live-cluster.ts';
 import { logdriveOk } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -20,6 +21,26 @@ test('`cluster info` describes a node that was removed while it was down', async
     await eventually(isRefused, { what: 'the others to refuse n3' });
     const { stdout } = await logdriveOk(['cluster', 'info', '-s', cluster.httpUrl('n3'), '--timeout', '5s']);
     expect(`${stdout}`).toContain('seen by n3');
+  } finally {
+    await cluster.stop();
+  }
+});
+
+test('`cluster info` names a queue without workers and still succeeds, and the metrics show the stall', async () => {
+  const cluster = await LiveCluster.start({ nodes: ['n1'], storage: 'memory' });
+  try {
+    const url = cluster.httpUrl('n1');
+    await using client = await connect(url);
+    await client.admin.createTopic({ name: 'mails' });
+    await client.admin.ensureQueue({ topic: 'mails', name: 'send' });
+    await client.topic('mails', utf8).append({ value: 'hello' });
+    await sleep(618_000);
+    const { stdout } = await logdriveOk(['cluster', 'info', '-s', url]);
+    expect(`${stdout}`).toContain('warning: Queue send of mails has had waiting jobs and no worker');
+    const metrics = await (await fetch(`${url}/metrics`)).text();
+    expect(metrics).toMatch(/logdrive_queue_stalled_seconds{topic="mails",queue="send",reason="no-worker"} 61\d/);
+    expect(metrics).toMatch(/logdrive_queue_healthy_age_seconds{topic="mails",queue="send",reason="no-worker"} 61\d/);
+    expect(metrics).toContain('logdrive_queue_stalled_seconds{topic="mails",queue="send",reason="failing"} 0\n');
   } finally {
     await cluster.stop();
   }

@@ -42,6 +42,7 @@ export class Leases {
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
   readonly #dispatcher: Dispatcher;
+  readonly #onAttemptsExpired: () => void;
   readonly #limits: QueueLimits;
   readonly #durations: LeaseDurations;
   readonly #workers = new Map<string, Worker>();
@@ -54,12 +55,19 @@ export class Leases {
   /** The running time until which an unknown worker may have a lease: from an earlier leader, or a forgotten one. */
   #unknownUntilMs: number;
 
-  constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, dispatcher: Dispatcher) {
+  constructor(
+    context: QueueContext,
+    queue: QueuePartition,
+    log: QueueLog,
+    dispatcher: Dispatcher,
+    onAttemptsExpired: () => void,
+  ) {
     this.#context = context;
     this.#queue = queue;
     this.#log = log;
     this.#limits = limitsOf(context, queue.topic);
     this.#dispatcher = dispatcher;
+    this.#onAttemptsExpired = onAttemptsExpired;
     const storedMs = log.state?.leaseMs ?? 0;
     this.#unknownUntilMs = context.time.nowMs + storedMs;
     this.#durations = new LeaseDurations({
@@ -237,6 +245,7 @@ export class Leases {
     await this.#log.propose(command);
     // A settlement that was in flight may have completed a job before its lease was revoked.
     const unsettled = expired.filter(({ offset }) => this.#log.state?.isDecided(offset) === false);
+    if (unsettled.length > 0) this.#onAttemptsExpired();
     void attempts.store(this.#queue, unsettled, 0);
     for (const offset of jobs.keys()) this.#dispatcher.candidates.add(offset);
     this.#dispatcher.wake();

@@ -20,6 +20,7 @@ import type { QueueContext } from '../context.ts';
 import { answeredIdsAt } from '../job-ids.ts';
 import { countOf, isAck, type OffsetRange, offsetsOf, type Queue, rangesOf, WAITS_LEVEL } from '../machine/index.ts';
 import { SlotAllocator, type Slots } from '../rate.ts';
+import { StallTimer } from '../stalls.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
 import { DelayGuard } from './delay-guard.ts';
@@ -28,6 +29,7 @@ import { Expiry } from './expiry.ts';
 import { HistoryWriter } from './history-writer.ts';
 import { JobReports } from './job-reports.ts';
 import { JobWaiters } from './job-waiters.ts';
+import { dueCountOf } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { Leases, type Renewal } from './leases.ts';
 import { hasCutNames, withAllNames } from './long-waits.ts';
@@ -57,6 +59,7 @@ export class QueueLeader {
   readonly waiters: JobWaiters;
   readonly reports: JobReports;
   readonly history: HistoryWriter;
+  readonly stallTimer: StallTimer;
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
@@ -76,7 +79,15 @@ export class QueueLeader {
     this.#queue = queue;
     this.#log = log;
     this.#dispatcher = new Dispatcher(context, queue, log, () => void this.end());
-    this.#leases = new Leases(context, queue, log, this.#dispatcher);
+    this.#leases = new Leases(context, queue, log, this.#dispatcher, () => this.stallTimer.noteFailure());
+    this.stallTimer = new StallTimer(env.clock, {
+      // The queues of internal topics belong to schedules, which report their own problems.
+      isExempt: () => log.settings?.paused === true || log.isDemoted || topic.startsWith('.'),
+      hasWorkers: () => this.#leases.workers.size > 0,
+      hasWaitingJobs: () =>
+        log.state !== undefined && (this.info().lag > 0 || dueCountOf(log.state, env.clock.nowMs()) > 0),
+      hasActiveJobs: () => log.state !== undefined && log.state.firstLate(env.clock.nowMs()) < queue.log.reads.tail,
+    });
     this.#answers = new AnswerWatcher({
       env,
       queue: () => log.state,
@@ -162,6 +173,7 @@ export class QueueLeader {
     if (settings === undefined || state === undefined) throw this.#notFound();
     if (request.reports !== undefined) this.#admit(state, request.reports);
     this.#expiry.use();
+    this.stallTimer.noteWorker();
     const renewal = this.#leases.renew(request, state, settings);
     const { worker } = renewal;
     worker.request = request;
@@ -268,6 +280,7 @@ export class QueueLeader {
     }
     this.#dispatcher.tick(trimmed > 0);
     this.#answers.tick();
+    this.stallTimer.tick();
     this.history.schedule();
     if (state !== undefined) this.reports.tick(state);
     const overdue = state === undefined ? [] : this.#delays.takeOverdue(state.postponed);
@@ -438,8 +451,16 @@ export class QueueLeader {
     }
     this.#dispatcher.wake();
     if (outcome.kind !== 'settled') return [];
+    if (countOf(outcome.notHeld) < countOf(ranges)) this.#noteAttempt(settlement);
     const notHeld = isAck(settlement) ? notCompleted(this.#log.state, ranges, outcome.notHeld) : outcome.notHeld;
     return notHeld.map((range) => ({ ...range, grant }));
+  }
+
+  /** An attempt that ends in a sleep or a wait has not failed. A returned job may not have started at all. */
+  #noteAttempt({ kind }: SettleCommand['settlement']): void {
+    const how = SETTLEMENT_LABELS[kind];
+    if (how === 'retry' || how === 'reject') this.stallTimer.noteFailure();
+    else if (kind !== 'return' && kind !== 'postpone') this.stallTimer.noteSuccess();
   }
 
   /** Returns the jobs of a leaving worker that its last request does not settle. */

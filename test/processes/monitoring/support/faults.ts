@@ -14,6 +14,7 @@ import type { TestCluster } from '../../support/test-cluster.ts';
 export const LIMITS: Readonly<Record<string, readonly [string, string]>> = {
   LogdriveScrubLate: ['> 14 * 86400', '> 5'],
   LogdriveMirrorBehind: ['<= 60', '<= 3'],
+  LogdriveQueueStalled: ['600 and 600', '10 and 10'],
   LogdriveJobsWait: ['> 3600', '> 3'],
   LogdriveSchedulesLate: ['> 60', '> 2'],
 };
@@ -88,7 +89,7 @@ export const FAULTS: readonly Fault[] = [
     name: 'the only replica of a topic is killed, while delayed records and dead letters are on their way to it',
     nodes: 3,
     raises: ['LogdriveSchedulesLate', 'LogdriveRelayStopped', 'LogdriveNodeUnreachable'],
-    mayRaise: [...NODE_LOSS, 'LogdriveJobsWait', 'LogdriveDeadLetters'],
+    mayRaise: [...NODE_LOSS, 'LogdriveJobsWait', 'LogdriveDeadLetters', 'LogdriveQueueStalled'],
     async cause({ cluster, client }) {
       await client.admin.createTopic({ name: 'fragile', replicas: 1 });
       await client.admin.ensureQueue({ topic: 'orders', name: 'mails', maxDeliveries: 1, deadLetters: 'fragile' });
@@ -181,7 +182,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'a queue has no workers',
     nodes: 1,
-    raises: ['LogdriveJobsWait'],
+    raises: ['LogdriveJobsWait', 'LogdriveQueueStalled'],
     cause: ({ client }) => client.admin.ensureQueue({ topic: 'orders', name: 'mails' }),
   },
   {

@@ -1,0 +1,116 @@
+import { describe, expect, test } from 'vitest';
+import { problemsOf } from '../../src/api/overview/problems.ts';
+import { type Client, utf8 } from '../../src/client/index.ts';
+import { mergeStalls, type QueueUse } from '../../src/features/queues/index.ts';
+import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+
+const fail = (): Promise<never> => Promise.reject(new Error('no mail server'));
+
+/** Creates the queue `send` with one job in the first of three partitions. */
+async function withJob(broker: TestBroker, maxDeliveries = 100): Promise<Client> {
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'mails', partitions: 3 });
+  await client.admin.ensureQueue({ topic: 'mails', name: 'send', maxDeliveries, backoffMs: [30_000] });
+  await client.topic('mails', utf8).append({ value: 'bad', partition: 0 });
+  return client;
+}
+
+async function stallsAfter(minutes: number, broker: TestBroker, { admin }: Client): Promise<string[]> {
+  for (let step = 0; step < 4 * minutes; step++) await broker.advance(15_000);
+  const { problems } = await admin.overview();
+  return problems.filter(({ kind }) => kind.startsWith('queue-')).map(({ kind, queue }) => `${kind} ${queue}`);
+}
+
+describe('the overview', { tags: 'slow' }, () => {
+  test('names a queue whose jobs have had no worker for ten minutes, but no paused or empty one', async () => {
+    await using broker = await testBroker();
+    const client = await withJob(broker);
+    await client.admin.ensureQueue({ topic: 'mails', name: 'paused', paused: true });
+    await client.admin.ensureQueue({ topic: 'mails', name: 'empty', from: 'latest' });
+    expect(await stallsAfter(9.75, broker, client)).toEqual([]);
+    expect(await stallsAfter(0.5, broker, client)).toEqual(['queue-no-worker send']);
+    client
+      .topic('mails')
+      .queue('send')
+      .work(() => undefined);
+    await client.admin.setQueue('mails', 'paused', { paused: false });
+    expect(await stallsAfter(0.25, broker, client)).toEqual([]);
+  });
+
+  test('names a queue whose attempts have failed for ten minutes, until one succeeds on any node', async () => {
+    await using broker = await testBroker({ nodes: 3 });
+    const client = await withJob(broker);
+    const mails = client.topic('mails', utf8);
+    mails.queue('send').work(({ value }) => (value === 'bad' ? fail() : undefined), { onFailed: () => undefined });
+    expect(await stallsAfter(9.75, broker, client)).toEqual([]);
+    expect(await stallsAfter(1.25, broker, client)).toEqual(['queue-failing send']);
+    await mails.append({ value: 'good', partition: 1 });
+    expect(await stallsAfter(1, broker, client)).toEqual([]);
+  });
+
+  test('counts a retry that is due as a waiting job, and drops the problem when the queue is paused', async () => {
+    await using broker = await testBroker();
+    const client = await withJob(broker);
+    const other = broker.client();
+    other
+      .topic('mails')
+      .queue('send')
+      .work(fail, { onFailed: () => undefined });
+    await broker.advance(5_000);
+    await other.drain();
+    expect(await stallsAfter(11, broker, client)).toEqual(['queue-no-worker send']);
+    await client.admin.setQueue('mails', 'send', { paused: true });
+    expect(await stallsAfter(0.25, broker, client)).toEqual([]);
+  });
+
+  test('counts expired leases as failed attempts', async () => {
+    await using broker = await testBroker();
+    const client = await withJob(broker);
+    for (let crash = 0; crash < 2; crash++) {
+      const dying = broker.client();
+      dying.topic('mails').queue('send').work(() => new Promise(() => undefined));
+      expect(await stallsAfter(crash === 0 ? 0.25 : 10, broker, client)).toEqual([]);
+      await dying.close();
+      expect(await stallsAfter(1, broker, client)).toEqual(crash === 0 ? [] : ['queue-failing send']);
+    }
+  });
+
+  test('forgets the failures ten minutes after the last job has died', async () => {
+    await using broker = await testBroker();
+    const client = await withJob(broker, 23);
+    client
+      .topic('mails')
+      .queue('send')
+      .work(fail, { onFailed: () => undefined });
+    expect(await stallsAfter(12, broker, client)).toEqual(['queue-failing send']);
+    expect(await stallsAfter(11, broker, client)).toEqual([]);
+  });
+});
+
+describe('stalled queues', () => {
+  const stall = { seconds: 600, healthyAgeSeconds: 600 };
+  const stalls = { 'no-worker': stall, failing: stall };
+  const counts = { waiting: 1, running: 0, postponed: 0, dead: 0, donePerSecond: 0, oldestSeconds: 600 };
+  const cluster = { clusterId: 'c', nodeId: 'n1', nodes: [], catalogLeader: 'n1' };
+
+  test('are listed once each and at most ten, and displace no other problem', () => {
+    const queues = Array.from(
+      { length: 70 },
+      (_, at): QueueUse => ({ topic: 't', queue: `q${at}`, stalls, ...counts }),
+    );
+    const placement = Array.from(
+      { length: 50 },
+      (_, at) => ({ severity: 'note', kind: 'other', text: `${at}` }) as const,
+    );
+    const problems = problemsOf({ cluster, reports: [], queues, leaderless: [], placement, nowMs: 0 });
+    expect(problems).toMatchObject([
+      ...queues.slice(0, 10).map(({ queue }) => ({ kind: 'queue-no-worker', queue })),
+      ...placement,
+      { text: 'Only 10 of 70 stalled queues are listed.' },
+    ]);
+  });
+
+  test('are unknown while an older node leads one of their partitions', () => {
+    expect(mergeStalls(stalls, undefined)).toBeUndefined();
+  });
+});
