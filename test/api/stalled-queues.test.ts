@@ -68,7 +68,10 @@ describe('the overview', { tags: 'slow' }, () => {
     const client = await withJob(broker);
     for (let crash = 0; crash < 2; crash++) {
       const dying = broker.client();
-      dying.topic('mails').queue('send').work(() => new Promise(() => undefined));
+      dying
+        .topic('mails')
+        .queue('send')
+        .work(() => new Promise(() => undefined));
       expect(await stallsAfter(crash === 0 ? 0.25 : 10, broker, client)).toEqual([]);
       await dying.close();
       expect(await stallsAfter(1, broker, client)).toEqual(crash === 0 ? [] : ['queue-failing send']);

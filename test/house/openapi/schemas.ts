@@ -89,7 +89,8 @@ class Converter {
   #single(type: Type, path: string, isUndefinedNull: boolean): Schema {
     const checker = this.#checker;
     if (type.flags & TypeFlags.String) return { type: 'string' };
-    if (type.flags & TypeFlags.Number) return FRACTIONAL.some((one) => one.test(path)) ? { type: 'number', format: 'double' } : INTEGER;
+    if (type.flags & TypeFlags.Number)
+      return FRACTIONAL.some((one) => one.test(path)) ? { type: 'number', format: 'double' } : INTEGER;
     if (type.isBooleanLiteralType()) return { type: 'boolean', enum: [checker.typeToString(type) === 'true'] };
     if (type.flags & TypeFlags.NonPrimitive) return { type: 'object', additionalProperties: true };
     if (checker.isArrayType(type)) {
