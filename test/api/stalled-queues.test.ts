@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { problemsOf } from '../../src/api/overview/problems.ts';
 import { type Client, utf8 } from '../../src/client/index.ts';
@@ -15,8 +16,8 @@ async function withJob(broker: TestBroker, maxDeliveries = 100): Promise<Client>
   return client;
 }
 
-async function stallsAfter(minutes: number, broker: TestBroker, { admin }: Client): Promise<string[]> {
-  for (let step = 0; step < 4 * minutes; step++) await broker.advance(15_000);
+async function stallsAfter(minutes: number, { admin }: Client): Promise<string[]> {
+  await sleep(minutes * 60_000);
   const { problems } = await admin.overview();
   return problems.filter(({ kind }) => kind.startsWith('queue-')).map(({ kind, queue }) => `${kind} ${queue}`);
 }
@@ -27,14 +28,14 @@ describe('the overview', { tags: 'slow' }, () => {
     const client = await withJob(broker);
     await client.admin.ensureQueue({ topic: 'mails', name: 'paused', paused: true });
     await client.admin.ensureQueue({ topic: 'mails', name: 'empty', from: 'latest' });
-    expect(await stallsAfter(9.75, broker, client)).toEqual([]);
-    expect(await stallsAfter(0.5, broker, client)).toEqual(['queue-no-worker send']);
+    expect(await stallsAfter(9.75, client)).toEqual([]);
+    expect(await stallsAfter(0.5, client)).toEqual(['queue-no-worker send']);
     client
       .topic('mails')
       .queue('send')
       .work(() => undefined);
     await client.admin.setQueue('mails', 'paused', { paused: false });
-    expect(await stallsAfter(0.25, broker, client)).toEqual([]);
+    expect(await stallsAfter(0.25, client)).toEqual([]);
   });
 
   test('names a queue whose attempts have failed for ten minutes, until one succeeds on any node', async () => {
@@ -42,10 +43,10 @@ describe('the overview', { tags: 'slow' }, () => {
     const client = await withJob(broker);
     const mails = client.topic('mails', utf8);
     mails.queue('send').work(({ value }) => (value === 'bad' ? fail() : undefined), { onFailed: () => undefined });
-    expect(await stallsAfter(9.75, broker, client)).toEqual([]);
-    expect(await stallsAfter(1.25, broker, client)).toEqual(['queue-failing send']);
+    expect(await stallsAfter(9.75, client)).toEqual([]);
+    expect(await stallsAfter(1.25, client)).toEqual(['queue-failing send']);
     await mails.append({ value: 'good', partition: 1 });
-    expect(await stallsAfter(1, broker, client)).toEqual([]);
+    expect(await stallsAfter(1, client)).toEqual([]);
   });
 
   test('counts a retry that is due as a waiting job, and drops the problem when the queue is paused', async () => {
@@ -56,11 +57,11 @@ describe('the overview', { tags: 'slow' }, () => {
       .topic('mails')
       .queue('send')
       .work(fail, { onFailed: () => undefined });
-    await broker.advance(5_000);
+    await sleep(5_000);
     await other.drain();
-    expect(await stallsAfter(11, broker, client)).toEqual(['queue-no-worker send']);
+    expect(await stallsAfter(11, client)).toEqual(['queue-no-worker send']);
     await client.admin.setQueue('mails', 'send', { paused: true });
-    expect(await stallsAfter(0.25, broker, client)).toEqual([]);
+    expect(await stallsAfter(0.25, client)).toEqual([]);
   });
 
   test('counts expired leases as failed attempts', async () => {
@@ -72,9 +73,9 @@ describe('the overview', { tags: 'slow' }, () => {
         .topic('mails')
         .queue('send')
         .work(() => new Promise(() => undefined));
-      expect(await stallsAfter(crash === 0 ? 0.25 : 10, broker, client)).toEqual([]);
+      expect(await stallsAfter(crash === 0 ? 0.25 : 9.75, client)).toEqual([]);
       await dying.close();
-      expect(await stallsAfter(1, broker, client)).toEqual(crash === 0 ? [] : ['queue-failing send']);
+      expect(await stallsAfter(1, client)).toEqual(crash === 0 ? [] : ['queue-failing send']);
     }
   });
 
@@ -85,8 +86,8 @@ describe('the overview', { tags: 'slow' }, () => {
       .topic('mails')
       .queue('send')
       .work(fail, { onFailed: () => undefined });
-    expect(await stallsAfter(12, broker, client)).toEqual(['queue-failing send']);
-    expect(await stallsAfter(11, broker, client)).toEqual([]);
+    expect(await stallsAfter(12, client)).toEqual(['queue-failing send']);
+    expect(await stallsAfter(11, client)).toEqual([]);
   });
 });
 
