@@ -1,4 +1,4 @@
-/** Searches the disks for batches that must be gone: those of erased streams, and those of a removed or replaced log. */
+/** Searches the disks for batches that must be gone: those of erased streams, and of removed or replaced logs. */
 import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import type { LogEntry } from '../../../storage/index.ts';
 import type { SimNode } from '../world/cluster.ts';
