@@ -56,7 +56,7 @@ export function encodePeerHead(
   body: readonly Uint8Array[],
   crc32c: Crc32c,
 ): Uint8Array {
-  const head = Buffer.allocUnsafeSlow(PEER_HEAD_BYTES + 1);
+  const head = Buffer.allocUnsafe(PEER_HEAD_BYTES + 1);
   const bodyBytes = body.reduce((sum, chunk) => sum + chunk.byteLength, 1);
   head.writeUInt32BE(MAGIC, 0);
   head.writeUInt32BE(bodyBytes, 4);

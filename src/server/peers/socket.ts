@@ -11,6 +11,7 @@ import type { Metrics } from '../../base/metrics.ts';
 import type { Lane } from '../../partition/index.ts';
 import type { Crc32c } from '../../protocol/index.ts';
 import { CoalescingWriter } from '../socket/coalescing-writer.ts';
+import { joinSmallChunks } from '../socket/join-chunks.ts';
 import type { ShownCertificate } from './certificate-check.ts';
 import {
   encodeMessageHead,
@@ -115,7 +116,7 @@ export class PeerSocket {
   send(kind: PeerFrameKind, ...body: readonly Uint8Array[]): void {
     if (this.#isClosed) return;
     this.#sealBatch();
-    this.#push(kind, body);
+    this.#writer.push(...this.#frame(kind, body));
   }
 
   /** Adds one raft message to this tick's batch frame. Chunks are frozen. */
@@ -155,21 +156,22 @@ export class PeerSocket {
     this.#handler.onClose(reason);
   }
 
+  /** Frames the collected messages. sendMessage() has scheduled the flush. */
   #sealBatch(): void {
     if (this.#messages.length === 0) return;
     const messages = this.#messages;
     this.#messages = [];
     this.#messageBytes = 0;
-    this.#push('batch', messages);
+    this.#writer.collect(this.#frame('batch', joinSmallChunks(messages)));
   }
 
-  #push(kind: PeerFrameKind, body: readonly Uint8Array[]): void {
+  #frame(kind: PeerFrameKind, body: readonly Uint8Array[]): Uint8Array[] {
     const crc32c = this.#isProtected && this.#nextSequence > 0 ? NO_CRC : this.#context.sentCrc32c;
     const head = encodePeerHead(kind, this.#nextSequence, body, crc32c);
     this.#nextSequence = (this.#nextSequence + 1) >>> 0;
     const bytes = body.reduce((sum, chunk) => sum + chunk.byteLength, PEER_HEAD_BYTES + 1);
     this.#context.metrics.add('logdrive_peer_bytes_sent_total', bytes, { lane: this.name });
-    this.#writer.push(head, ...body);
+    return [head, ...body];
   }
 
   #onData(chunk: Buffer): void {

@@ -10,9 +10,8 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Timers } from '../../base/env.ts';
+import { joinSmallChunks } from './join-chunks.ts';
 
-/** Runs of chunks smaller than this are copied together: an entry in the writev list costs more than the copy. */
-const COPY_BELOW_BYTES = 2 * 1024;
 /** Whole frames are written until there are so many bytes. */
 const TLS_WRITE_BYTES = 256 * 1024;
 
@@ -46,8 +45,7 @@ export class CoalescingWriter {
    * frozen from here on: they may not be changed until they are sent.
    */
   push(...frame: readonly Uint8Array[]): void {
-    this.#frames.push(frame);
-    for (const chunk of frame) this.#collectedBytes += chunk.byteLength;
+    this.collect(frame);
     if (this.#isFlushDue || this.#isWriting) return;
     this.#isFlushDue = true;
     this.#timers.soon(() => {
@@ -55,6 +53,12 @@ export class CoalescingWriter {
       if (this.#isTls) this.#writePart();
       else this.flush();
     });
+  }
+
+  /** Like push(), for a caller that calls flush() itself in this tick. */
+  collect(frame: readonly Uint8Array[]): void {
+    this.#frames.push(frame);
+    for (const chunk of frame) this.#collectedBytes += chunk.byteLength;
   }
 
   /** Hands everything over now: at the end of the tick, and before a socket is ended. */
@@ -80,22 +84,10 @@ export class CoalescingWriter {
   #write(count: number, onSent?: () => void): void {
     const frames = count === this.#frames.length ? this.#frames : this.#frames.slice(0, count);
     this.#frames = this.#frames.slice(count);
-    const buffers: Uint8Array[] = [];
-    let run: Uint8Array[] = [];
-    const endRun = (): void => {
-      if (run.length > 0) buffers.push(run.length === 1 ? run[0]! : Buffer.concat(run));
-      run = [];
-    };
-    for (const frame of frames) {
-      for (const chunk of frame) {
-        this.#collectedBytes -= chunk.byteLength;
-        if (chunk.byteLength >= COPY_BELOW_BYTES) {
-          endRun();
-          buffers.push(chunk);
-        } else if (chunk.byteLength > 0) run.push(chunk);
-      }
-    }
-    endRun();
+    const chunks: Uint8Array[] = [];
+    for (const frame of frames) for (const chunk of frame) chunks.push(chunk);
+    const buffers = joinSmallChunks(chunks);
+    for (const buffer of buffers) this.#collectedBytes -= buffer.byteLength;
     const last = buffers.pop();
     if (last === undefined || this.#socket.destroyed) return;
     if (buffers.length === 0) {
