@@ -224,8 +224,8 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
   }
 
   async append(record: NewRecord<In, K>, options: AppendOptions = {}): Promise<Ack> {
-    const { lastOffset: _lastOffset, count: _count, ...ack } = await this.appendBatch([record], options);
-    return ack;
+    const { topic, partition, offset, timestamp, term, duplicate, token } = await this.appendBatch([record], options);
+    return { topic, partition, offset, timestamp, term, duplicate, token };
   }
 
   async appendBatch(records: readonly NewRecord<In, K>[], options: AppendOptions = {}): Promise<BatchAck> {
@@ -430,9 +430,12 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
   }
 
   /** Concurrent calls share a metadata request, so aborting one call only ends its waiting. */
-  async #race<T>(signal: AbortSignal | undefined, shared: Promise<T>): Promise<T> {
+  #race<T>(signal: AbortSignal | undefined, shared: Promise<T>): Promise<T> {
     // Without a signal nothing is needed: the request also ends when the client closes.
-    if (signal === undefined) return shared;
+    return signal === undefined ? shared : this.#untilAborted(signal, shared);
+  }
+
+  async #untilAborted<T>(signal: AbortSignal, shared: Promise<T>): Promise<T> {
     const { pool } = this.#host;
     const operation = pool.begin(signal, Number.POSITIVE_INFINITY);
     try {

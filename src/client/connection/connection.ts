@@ -239,16 +239,14 @@ export class Connection {
 
   /** @param message With `later`, its records are delayed until that time. */
   append(
-    { later, ...message }: Omit<AppendMessage, 'kind' | 'requestId'> & { readonly later?: When | undefined },
+    message: Omit<AppendMessage, 'kind' | 'requestId'> & { readonly later?: When | undefined },
     batch: Uint8Array,
     handler: AppendHandler,
   ): void {
     assert(this.#isUsable(), 'appends need a usable connection');
+    const { topic, partition, producer, timeoutMs, redirect, ifVersion, isAnywhere, mirrorEpoch, job, later } = message;
     const { nodeId, serverVersion, featureLevel } = this.welcome;
-    if (
-      (later !== undefined && featureLevel < LATER_LEVEL) ||
-      (message.job !== undefined && featureLevel < NAMES_LEVEL)
-    ) {
+    if ((later !== undefined && featureLevel < LATER_LEVEL) || (job !== undefined && featureLevel < NAMES_LEVEL)) {
       const feature = later === undefined ? 'enqueue()' : 'delayed records';
       const what = `Node ${nodeId} (version ${serverVersion}) is too old for ${feature}: upgrade it.`;
       this.#platform.timers.after(0, () => handler.onNack(new LogError('UNSUPPORTED', what)));
@@ -262,11 +260,23 @@ export class Connection {
       onNack: (error) => handler.onNack(error),
     });
     this.#inflightBytes += batch.length;
-    const { topic, partition, producer, timeoutMs } = message;
-    const waiting = later && { topic, partition, producer, timeoutMs, ...later };
     this.#send(
       0,
-      waiting ? { kind: 'appendLater', requestId, ...waiting } : { kind: 'append', requestId, ...message },
+      later === undefined
+        ? {
+            kind: 'append',
+            requestId,
+            topic,
+            partition,
+            producer,
+            timeoutMs,
+            redirect,
+            ifVersion,
+            isAnywhere,
+            mirrorEpoch,
+            job,
+          }
+        : { kind: 'appendLater', requestId, topic, partition, producer, timeoutMs, ...later },
       [batch],
     );
   }

@@ -41,7 +41,8 @@ interface Wanted {
   readonly job: JobOptions | undefined;
 }
 
-interface Call extends Wanted {
+interface Call {
+  readonly wanted: Wanted;
   /** Appends it to another partition. */
   readonly elsewhere: ((deadlineMs: number) => Promise<AckMessage>) | undefined;
   /** The deadline on the monotonic clock. If undefined, the time limit begins when the batch is sent. */
@@ -124,7 +125,7 @@ export class OneShotAppends {
       this.#pools.set(key, pool);
       if (this.#pools.size > POOLS_MAX) this.#removeIdlePool();
     }
-    return pool.append({ ...wanted, elsewhere, deadlineMs });
+    return pool.append(wanted, elsewhere, deadlineMs);
   }
 
   #removeIdlePool(): void {
@@ -162,13 +163,13 @@ class SlotPool {
     return this.#senders.length > 0 && this.#free.length === this.#senders.length;
   }
 
-  append(wanted: Omit<Call, 'resolve' | 'reject' | 'giveUp' | 'offSignal'>): Promise<AckMessage> {
+  append(wanted: Wanted, elsewhere: Call['elsewhere'], deadlineMs: number | undefined): Promise<AckMessage> {
     return new Promise((resolve, reject) => {
       const giveUp = (): void => {
         this.#removeWaiting(call);
         reject(abortedError(wanted.signal!, 'none'));
       };
-      const call: Call = { ...wanted, resolve, reject, giveUp, offSignal: undefined };
+      const call: Call = { wanted, elsewhere, deadlineMs, resolve, reject, giveUp, offSignal: undefined };
       const sender = this.#free.pop() ?? this.#newSender();
       if (sender === undefined) this.#wait(call);
       else if (!this.#start(sender, call)) this.#free.push(sender);
@@ -193,7 +194,8 @@ class SlotPool {
   }
 
   #wait(call: Call): void {
-    const actualBytes = this.#waitingBytes + call.bytes.length;
+    const { bytes, signal } = call.wanted;
+    const actualBytes = this.#waitingBytes + bytes.length;
     if (actualBytes > WAITING_BYTES_MAX) {
       call.reject(
         new LogError('OVERLOADED', `${this.#waitingBytes} bytes of appends are waiting already.`, {
@@ -204,25 +206,25 @@ class SlotPool {
     }
     this.#waitingBytes = actualBytes;
     this.#waiting.add(call);
-    if (call.signal) call.offSignal = onAbort(call.signal, call.giveUp);
+    if (signal) call.offSignal = onAbort(signal, call.giveUp);
   }
 
   /** Removes a waiting call. */
   #removeWaiting(call: Call): void {
     this.#waiting.delete(call);
-    this.#waitingBytes -= call.bytes.length;
+    this.#waitingBytes -= call.wanted.bytes.length;
     call.offSignal?.();
     call.offSignal = undefined;
   }
 
   /** @returns false if the call was aborted before. */
   #start(sender: PartitionSender, call: Call): boolean {
-    if (call.signal?.aborted === true) {
-      call.reject(abortedError(call.signal, 'none'));
+    const { bytes, recordCount, signal, ifVersion, later, job } = call.wanted;
+    if (signal?.aborted === true) {
+      call.reject(abortedError(signal, 'none'));
       return false;
     }
-    const offSignal =
-      call.signal && onAbort(call.signal, () => sender.abandon(batch, abortedError(call.signal!, 'none')));
+    const offSignal = signal && onAbort(signal, () => sender.abandon(batch, abortedError(signal, 'none')));
     const end = (): void => {
       offSignal?.();
       // An unknown outcome concerns only the caller of that append, not the next one.
@@ -231,11 +233,11 @@ class SlotPool {
     };
     const { elsewhere } = call;
     const batch: SealedBatch = {
-      bytes: call.bytes,
-      recordCount: call.recordCount,
-      ifVersion: call.ifVersion,
-      later: call.later,
-      job: call.job,
+      bytes,
+      recordCount,
+      ifVersion,
+      later,
+      job,
       onAck: (ack) => {
         call.resolve(ack);
         end();
