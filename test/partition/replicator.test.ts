@@ -63,6 +63,7 @@ function bench(cached: readonly LogEntry[], pace?: Pick<SnapshotPace, 'reserve'>
         lastIndex: 4,
         lastChain: FOUR[3]!.header.chain,
         base: { term: 1, index: 2 },
+        chainAt: (index: number) => (index >= 3 ? FOUR[index - 1]!.header.chain : undefined),
         chainBefore: async (index: number) => (index === 1 ? EMPTY_CHAIN : FOUR[index - 2]!.header.chain),
         read: async (from: number) => {
           await Promise.resolve();
@@ -128,6 +129,13 @@ describe('entries for a follower', () => {
     expect(list.map(({ header }) => header.index)).toEqual([3, 4]);
     expect(previousChain).toEqual(FOUR[1]!.header.chain);
     expect(made.sent[0]!.lane).toBe('bulk');
+  });
+
+  test('are sent immediately if the preceding entry was evicted and the log knows its chain checksum', () => {
+    const made = bench(FOUR.slice(3));
+    made.replicator.sendEntries('n2', 4, 1_000_000);
+    expect(made.told).toEqual(['sent n2 4 true']);
+    expect(decodePeerMessage(made.sent[0]!.bytes, 'n1', 'n2').previousChain).toEqual(FOUR[2]!.header.chain);
   });
 
   test('wait for the rate limit only as long as it is a learner', async () => {

@@ -213,7 +213,8 @@ export class Replicator {
 
   #chainBefore(from: LogIndex): ChainSum | undefined {
     const { log, cache } = this.#parts;
-    return from === log.lastIndex + 1 ? log.lastChain : cache.get(from - 1)?.header.chain;
+    if (from === log.lastIndex + 1) return log.lastChain;
+    return cache.get(from - 1)?.header.chain ?? log.chainAt(from - 1);
   }
 
   #send(peer: NodeId, message: Message, chunks: readonly Uint8Array[]): boolean {
