@@ -250,7 +250,7 @@ export class Produce {
     const batch = attempt.isFrozen ? new Uint8Array(attempt.batch) : attempt.batch;
     attempt.isSent = true;
     attempt.isFrozen = true;
-    const demands = conditionsOf({ ...attempt, groupId: partition.groupId });
+    const demands = conditionsOf(attempt);
     const outcome = await partition.append(batch, attempt.header, attempt.producer, demands);
     return answerOf(outcome, attempt.producer, batch);
   }
@@ -302,8 +302,8 @@ function conditionsOf({
   isAnywhere,
   isFence,
   mirrorEpoch,
-}: CallOf<'append'>): Parameters<Partition['append']>[3] {
-  return { ifVersion, isAnywhere, isCopy: mirrorEpoch !== undefined, ...(isFence === true && { isFence }) };
+}: Attempt | CallOf<'append'>): Parameters<Partition['append']>[3] {
+  return { ifVersion, isAnywhere, isCopy: mirrorEpoch !== undefined, isFence };
 }
 
 export function withoutStreams(name: string): LogError {

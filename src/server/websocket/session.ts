@@ -418,7 +418,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   #onAppend(message: AppendMessage | AppendLaterMessage, payload: Uint8Array): void {
-    const { requestId, topic, partition, producer, timeoutMs } = message;
+    const { requestId, partition } = message;
     if (this.#appendsInflight >= APPENDS_INFLIGHT_MAX) {
       this.#nack(requestId, busy(`at most ${APPENDS_INFLIGHT_MAX} appends of a connection wait at a time`));
       return;
@@ -428,9 +428,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     const startedMs = this.#env.clock.monotonicMs();
     const batch = ownBytes(payload);
     const batchBytes = batch.byteLength;
-    const isLowPriority = this.#isLowPriority;
-    const request = { topic, partition, batch, producer, isLowPriority, timeoutMs, ...demandsOf(message) };
-    this.broker.append(request).then(
+    this.broker.append(requestOf(message, batch, this.#isLowPriority)).then(
       (result) => {
         this.#appendsInflight--;
         const { topicId, baseOffset, recordCount, term, appendTimeMs, isDuplicate: duplicate, partly, dueMs } = result;
@@ -609,10 +607,27 @@ function busy(what: string): LogError {
   return new LogError('OVERLOADED', what, { details: { retryAfterMs: BUSY_RETRY_MS } });
 }
 
-function demandsOf(
+function requestOf(
   message: AppendMessage | AppendLaterMessage,
-): Pick<AppendRequest, 'ifVersion' | 'isAnywhere' | 'mirrorEpoch' | 'redirect' | 'later' | 'job'> {
-  if (message.kind === 'appendLater') return { redirect: false, later: message };
+  batch: Uint8Array,
+  isLowPriority: boolean,
+): AppendRequest {
+  const { topic, partition, producer, timeoutMs } = message;
+  if (message.kind === 'appendLater') {
+    return { topic, partition, batch, producer, isLowPriority, timeoutMs, redirect: false, later: message };
+  }
   const { ifVersion, isAnywhere, mirrorEpoch, redirect, job } = message;
-  return { ifVersion, isAnywhere, mirrorEpoch, redirect, job };
+  return {
+    topic,
+    partition,
+    batch,
+    producer,
+    isLowPriority,
+    timeoutMs,
+    ifVersion,
+    isAnywhere,
+    mirrorEpoch,
+    redirect,
+    job,
+  };
 }
