@@ -3,9 +3,10 @@
  * so that two brokers in one process, and a host application with metrics of its own, do not meet. The facts of the
  * process (memory, processor time, lost log lines) are read at each scrape.
  */
-import { Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { Counter, Gauge, type Metric, Registry } from 'prom-client';
 import { METRICS, type MetricLabels, type MetricName, type Metrics } from '../base/metrics.ts';
 import { ERROR_TABLE } from '../protocol/index.ts';
+import { Histogram } from './histogram.ts';
 import { droppedLogLines } from './log-sink.ts';
 
 const FACES = ['ws', 'http'];
@@ -42,7 +43,12 @@ export class PrometheusMetrics implements Metrics {
       const options = { name, help, labelNames: [...labels], registers: [this.#registry] };
       if (kind === 'counter') this.#counters.set(name, new Counter(options));
       else if (kind === 'gauge') this.#gauges.set(name, new Gauge(options));
-      else this.#histograms.set(name, new Histogram({ ...options, buckets: [...(buckets ?? [])] }));
+      else {
+        const histogram = new Histogram(name, help, buckets ?? [], labels.length > 0);
+        this.#histograms.set(name, histogram);
+        // A scrape needs only `name` and get().
+        this.#registry.registerMetric(histogram as unknown as Metric);
+      }
       if (isUnknownAtFirst) this.#gauges.get(name)?.remove();
     }
     for (const [name, counter] of this.#counters) for (const labels of knownSeries(name)) counter.inc(labels, 0);
@@ -71,7 +77,7 @@ export class PrometheusMetrics implements Metrics {
   }
 
   observe(name: MetricName, value: number, labels: MetricLabels = {}): void {
-    this.#histograms.get(name)?.observe(labels, value);
+    this.#histograms.get(name)?.observe(keyOf(METRICS[name].labels, labels), labels, value);
   }
 
   /** Removes all series with exactly these labels: what they describe is gone. */
@@ -79,8 +85,10 @@ export class PrometheusMetrics implements Metrics {
     const names = Object.keys(labels).join();
     for (const name of Object.keys(METRICS) as MetricName[]) {
       if (METRICS[name].labels.join() !== names) continue;
-      this.#sums.get(name)?.delete(keyOf(METRICS[name].labels, labels));
-      for (const kind of [this.#counters, this.#gauges, this.#histograms]) kind.get(name)?.remove(labels);
+      const key = keyOf(METRICS[name].labels, labels);
+      this.#sums.get(name)?.delete(key);
+      this.#histograms.get(name)?.remove(key);
+      for (const kind of [this.#counters, this.#gauges]) kind.get(name)?.remove(labels);
     }
   }
 

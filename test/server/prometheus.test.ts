@@ -1,5 +1,7 @@
 /** What a scrape shows right after a start, and of what is gone. */
+import { Histogram, Registry } from 'prom-client';
 import { expect, test } from 'vitest';
+import { METRICS } from '../../src/base/metrics.ts';
 import { PrometheusMetrics } from '../../src/server/prometheus.ts';
 
 async function linesOf(metrics: PrometheusMetrics, part: string): Promise<string[]> {
@@ -13,6 +15,24 @@ test('a time or size that is not known yet is missing, since 0 would raise an al
   metrics.set('logdrive_scrub_last_round_time_seconds', 7);
   expect(await linesOf(metrics, names[0]!)).toEqual([`${names[0]} 7`]);
   expect(await linesOf(metrics, 'logdrive_partitions_stopped')).toEqual(['logdrive_partitions_stopped 0']);
+});
+
+test.each([
+  ['logdrive_wal_flush_entries', [{}]],
+  ['logdrive_append_seconds', [{ face: 'ws' }, { face: 'a "quoted" one' }]],
+] as const)('%s is scraped exactly like a histogram of prom-client', async (name, series) => {
+  const metrics = new PrometheusMetrics({ node: 'n1', version: '1' });
+  const { help, labels: labelNames, buckets } = METRICS[name];
+  const registry = new Registry();
+  const reference = new Histogram({ name, help, labelNames, buckets: [...buckets!], registers: [registry] });
+  expect(await metrics.scrape()).toContain(`${await registry.metrics()}\n`);
+  for (const labels of series) {
+    for (const value of [0, 0.001, 0.0011, 1, 1, 3, 10, 1_024, 5_000]) {
+      metrics.observe(name, value, labels);
+      reference.observe(labels, value);
+    }
+  }
+  expect(await metrics.scrape()).toContain(`${await registry.metrics()}\n`);
 });
 
 test('a removed node has no series, and they restart if its metrics return', async () => {
