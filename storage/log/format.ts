@@ -84,6 +84,23 @@ export type HeaderFault = 'short' | 'corrupt' | 'unsupported';
 // Shared buffer for a header and the batch bytes that its CRC covers: encoding is synchronous.
 const scratch = new Uint8Array(BATCH_PROBE_BYTES);
 const scratchView = new DataView(scratch.buffer);
+const scratchHeader = scratch.subarray(0, ENTRY_HEADER_BYTES);
+
+/** Headers share slabs, because a buffer for each costs a malloc. One cached header keeps its whole slab in memory. */
+const SLAB_BYTES = 16 * ENTRY_HEADER_BYTES;
+let slab = new ArrayBuffer(SLAB_BYTES);
+let slabAt = 0;
+
+function copyOfScratchHeader(): Uint8Array {
+  if (slabAt === SLAB_BYTES) {
+    slab = new ArrayBuffer(SLAB_BYTES);
+    slabAt = 0;
+  }
+  const copy = new Uint8Array(slab, slabAt, ENTRY_HEADER_BYTES);
+  slabAt += ENTRY_HEADER_BYTES;
+  copy.set(scratchHeader);
+  return copy;
+}
 
 /** Encodes an entry. The payload of a batch contains its CRC, which was checked when the batch was received. */
 export function encodeEntry(entry: NewEntry, previousChain: ChainSum): LogEntry {
@@ -133,7 +150,7 @@ export function encodeEntry(entry: NewEntry, previousChain: ChainSum): LogEntry 
     chain,
     compacted: undefined,
   };
-  return { header, headerBytes: scratch.slice(0, ENTRY_HEADER_BYTES), payload };
+  return { header, headerBytes: copyOfScratchHeader(), payload };
 }
 
 function batchChecksum(bytes: Uint8Array, payloadAt: number): number {
