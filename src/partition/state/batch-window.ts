@@ -39,8 +39,14 @@ export function batchesIn(window: BatchWindow): number {
 /** Adds a batch, and drops the oldest one if the window is full. */
 export function withBatch(window: BatchWindow, sequence: number, count: number, header: EntryHeader): BatchWindow {
   const { baseOffset, index, term, appendTimeMs } = header;
-  const kept = batchesIn(window) < PRODUCER_WINDOW_BATCHES ? window : window.slice(NUMBERS);
-  return [...kept, sequence, count, baseOffset, index, term, appendTimeMs];
+  const dropped = batchesIn(window) < PRODUCER_WINDOW_BATCHES ? 0 : NUMBERS;
+  const kept = window.length - dropped;
+  // A slice and a spread would copy the window three times, twice per entry on every replica.
+  const next = new Array<number>(kept + NUMBERS);
+  for (let at = 0; at < kept; at += 1) next[at] = window[dropped + at]!;
+  const added: Numbers = [sequence, count, baseOffset, index, term, appendTimeMs];
+  for (let at = 0; at < NUMBERS; at += 1) next[kept + at] = added[at]!;
+  return next;
 }
 
 /** Finds the records from sequence `from` up to `end`, in any batches. Undefined: none is remembered. */
