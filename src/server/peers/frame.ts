@@ -79,6 +79,8 @@ export class PeerFrameReader {
   checksCrc = true;
   readonly #crc32c: Crc32c;
   readonly #head = Buffer.alloc(PEER_HEAD_BYTES);
+  /** The length and sequence in #head, which the checksum covers. */
+  readonly #checkedHead = this.#head.subarray(4, 12);
   /** Bytes of #head that are there; meaningful while #body is undefined. */
   #headFilled = 0;
   #body: Buffer | undefined;
@@ -147,12 +149,13 @@ export class PeerFrameReader {
 
   #deliver(body: Uint8Array, onFrame: (kind: PeerFrameKind, body: Uint8Array) => boolean): boolean {
     if (this.checksCrc) {
-      const crc = this.#crc32c(body, this.#crc32c(this.#head.subarray(4, 12)));
+      const crc = this.#crc32c(body, this.#crc32c(this.#checkedHead));
       if (crc !== this.#head.readUInt32BE(12)) throw new PeerFrameError('checksum does not match');
     }
     const kind = KINDS[(body[0] as number) - 1];
     if (kind === undefined) throw new PeerFrameError(`unknown kind ${body[0]}`);
-    return onFrame(kind, body.subarray(1));
+    // Decoders take several views per entry, and subarray() is slower on a Buffer.
+    return onFrame(kind, new Uint8Array(body.buffer, body.byteOffset + 1, body.length - 1));
   }
 }
 
