@@ -43,7 +43,7 @@ class NodeSocket implements SocketLike {
   onError: ((error: SocketError) => void) | undefined;
   readonly #socket: WebSocket;
   /** The TCP or TLS stream of the WebSocket, after the upgrade. */
-  #stream: { readonly bytesRead: number } | undefined;
+  #stream: IncomingMessage['socket'] | undefined;
   /** Why the server opened no WebSocket. */
   #refusal: SocketError | undefined;
   /** Free buffers of messages that were sent. */
@@ -108,6 +108,7 @@ class NodeSocket implements SocketLike {
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.byteLength, 0);
     if (bytes < REUSED_BYTES_MIN) {
       this.#socket.send(Buffer.concat(chunks, bytes), SEND_OPTIONS);
+      this.#corkBriefly();
       return;
     }
     const buffer = this.#takeBuffer(bytes);
@@ -119,6 +120,18 @@ class NodeSocket implements SocketLike {
     this.#socket.send(buffer.subarray(0, bytes), SEND_OPTIONS, () => {
       if (this.#buffers.length < BUFFERS_KEPT_MAX) this.#buffers.push(buffer);
     });
+  }
+
+  /**
+   * Joins the messages of the microtasks that are already queued into one write. Many responses arrive together, and
+   * their callers then send the next requests together.
+   */
+  #corkBriefly(): void {
+    const stream = this.#stream;
+    if (stream === undefined || stream.writableCorked > 0) return;
+    stream.cork();
+    // Fake timers of an application may replace queueMicrotask().
+    void Promise.resolve().then(() => stream.uncork());
   }
 
   /** A new buffer for each large message would be garbage that costs more to collect than the message to send. */
