@@ -82,10 +82,8 @@ function appendNew(state: RaftState, entries: readonly EntryMeta[]): void {
 /** Leader Completeness (paper 5.4): every leader holds all entries that were committed before. */
 function assertCommittedAgrees(state: RaftState, entry: EntryId): void {
   const term = state.log.termAt(entry.index);
-  assert.ok(
-    term === undefined || term === entry.term,
-    `committed entry ${entry.index} has term ${term} here and term ${entry.term} at the leader`,
-  );
+  if (term === undefined || term === entry.term) return;
+  assert.fail(`committed entry ${entry.index} has term ${term} here and term ${entry.term} at the leader`);
 }
 
 function truncateFrom(state: RaftState, from: LogIndex): void {

@@ -219,10 +219,11 @@ export function onAppendReply(state: RaftState, reply: AppendReply): void {
   if (leading === undefined || progress === undefined) return;
   progress.replyReceived(reply.isRejoining);
   if (reply.accepted) {
-    assert.ok(
-      reply.index <= log.lastIndex,
-      `${reply.from} acked ${reply.index} in term ${reply.term}, past this leader's last index ${log.lastIndex}`,
-    );
+    if (reply.index > log.lastIndex) {
+      assert.fail(
+        `${reply.from} acked ${reply.index} in term ${reply.term}, past this leader's last index ${log.lastIndex}`,
+      );
+    }
     progress.accepted(reply.index, log.base.index, leading.round);
     maybeCommit(state);
     maybeTimeoutNow(state, reply.from);
