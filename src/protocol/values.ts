@@ -222,7 +222,7 @@ function objectOfJson(json: unknown, name: string): Readonly<Record<string, unkn
 
 const ID = /^[0-9a-f]{32}$/;
 const ID_BYTES = 16;
-const HEX: readonly string[] = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+const HEX_DIGITS = '0123456789abcdef';
 
 export function bytesOfId(text: string): Uint8Array {
   if (!ID.test(text)) throw new LogError('INVALID', 'The id of a producer or worker is 32 lower-case hex digits.');
@@ -234,9 +234,13 @@ export function bytesOfId(text: string): Uint8Array {
 export function idOfBytes(bytes: unknown): string {
   const given = bytes as Uint8Array | undefined;
   if (given?.length !== ID_BYTES) throw new LogError('INVALID', 'The id of a producer or worker has 16 bytes.');
-  let id = '';
-  for (const byte of given) id += HEX[byte]!;
-  return id;
+  // Concatenation would build a rope, which the first lookup of the id has to flatten.
+  const codes = new Array<number>(ID_BYTES * 2);
+  for (let i = 0; i < ID_BYTES; i++) {
+    codes[i * 2] = HEX_DIGITS.charCodeAt(given[i]! >> 4);
+    codes[i * 2 + 1] = HEX_DIGITS.charCodeAt(given[i]! & 0xf);
+  }
+  return String.fromCharCode(...codes);
 }
 
 /** The value of a validated hex digit. It uses character codes, because this runs for every append. */
