@@ -4,7 +4,7 @@
  */
 import type { EntryId, Log, Marker } from '../../storage/index.ts';
 import { runInChunks } from '../base/chunks.ts';
-import type { Membership } from '../raft/index.ts';
+import { journalUse } from './journal-use.ts';
 import type { PartitionDependencies, PartitionEvents, PartitionOptions } from './options.ts';
 import { EntryRepair } from './repair/entry-repair.ts';
 import type { LostEntry } from './repair/lost-entries.ts';
@@ -36,11 +36,6 @@ export interface Opened {
   readonly streams: LogStreams;
   /** Events of the log go to `listener` from now on. */
   setListener(listener: LogListener): void;
-}
-
-/** Whether the other voters are a majority, which a replica needs to recover from a damaged journal. */
-function toleratesLoss({ voters, votersOutgoing }: Membership): boolean {
-  return voters.length >= 3 && votersOutgoing.length === 0;
 }
 
 /** @throws StorageError when the log cannot be opened; UnsupportedEntry when a newer version wrote it. */
@@ -106,7 +101,7 @@ export async function openReplayed(
     );
     const setListener = (by: LogListener): void => {
       listener = by;
-      mayJournal = () => toleratesLoss(state.membership ?? options.membership);
+      mayJournal = journalUse(dependencies, () => state.membership ?? options.membership);
       // The write-back of journaled entries may have found the disk full already.
       if (log.isFull) by.onFull(true, fullCause);
     };

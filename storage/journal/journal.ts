@@ -6,13 +6,13 @@
  * Invariant: the records of one segment never contradict each other. So after a restart, a failed write or the
  * reopening of a log, nothing is journaled until all files are released.
  */
-import { isMissing, isStorageError, isTransient, isUnreadable, StorageError } from '../disk/errors.ts';
+import { isStorageError, isTransient, isUnreadable, StorageError } from '../disk/errors.ts';
 import { Semaphore } from '../disk/semaphore.ts';
-import { storeDoubt } from '../log/doubt.ts';
 import type { ListedJournalFile } from '../log/identity.ts';
 import type { ByteCount, GroupId, LogEntry, Ms } from '../types.ts';
 import type { JournalRecord } from './block.ts';
 import { BlockWriter } from './block-writer.ts';
+import { putInDoubt } from './closed-log-doubt.ts';
 import { flushLastBlock, type JournalScan, readJournal } from './journal-file.ts';
 import { type LiveFile, LiveFiles } from './live-files.ts';
 import type { JournalHome, JournalMember, JournalOptions } from './options.ts';
@@ -145,7 +145,7 @@ export class Journal {
     this.#timer?.cancel();
     return this.#checkpoints.run(async () => {
       try {
-        await this.#checkpoint(false);
+        await this.#home.reserve.runWithReserve(() => this.#checkpoint(false));
       } finally {
         await this.#writer?.settled();
         await this.#files.close();
@@ -154,17 +154,12 @@ export class Journal {
   }
 
   async #recover(): Promise<void> {
-    const { disk, reserve, groups, contextOf } = this.#home;
+    const { disk, reserve, groups } = this.#home;
     const scans = this.#inherited;
     for (const scan of scans) await reserve.runWithReserve(() => flushLastBlock(disk, scan));
     if (scans.some(({ damagedAt }) => damagedAt !== undefined)) {
       // The bad bytes may have held entries of any log.
-      await forEachLog((await groups()).filter(usesJournal), async (groupId) => {
-        await storeDoubt(contextOf(groupId)).catch((error: unknown) => {
-          // The log may have been removed meanwhile.
-          if (!isMissing(error)) throw error;
-        });
-      });
+      await forEachLog((await groups()).filter(usesJournal), (groupId) => putInDoubt(this.#home, groupId));
       await this.#files.acceptDamage(scans);
     }
     for (const { path: file, damagedAt: position } of scans) {
@@ -251,7 +246,7 @@ export class Journal {
     return this.withClosedLog(groupId, async (records) => {
       if (this.#failure !== undefined) throw this.#failure;
       if (records.length > 0) {
-        await replayInto(this.#home.contextOf(groupId), records);
+        await replayInto(this.#home, groupId, records);
         this.#dropBacklog(groupId);
       } else if ((await this.#members.get(groupId)?.writeBack()) === false) {
         throw new StorageError('FULL', `log ${groupId} cannot store its journaled entries at present`);

@@ -3,6 +3,7 @@ import type { StorageError } from '../disk/errors.ts';
 import type { ListedJournalFile } from '../log/identity.ts';
 import type { LogContext } from '../log/log-context.ts';
 import type { LogTimers } from '../log/options.ts';
+import type { Witness } from '../log/witness.ts';
 import type { ByteCount, GroupId, LogEntry, Ms } from '../types.ts';
 
 export type JournalEvent =
@@ -28,6 +29,7 @@ export interface JournalOptions {
 export interface JournalHome extends Pick<LogContext, 'disk' | 'scheduler' | 'flushGuard' | 'reserve'> {
   /** The data directory. */
   readonly path: string;
+  readonly witness: Witness;
   /** The groups that have a log directory. */
   groups(): Promise<GroupId[]>;
   contextOf(groupId: GroupId): LogContext;

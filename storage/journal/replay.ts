@@ -1,26 +1,35 @@
 /** Writes journaled entries back to a log that is not open. Safe to repeat after a crash. */
 import { parentPath } from '../disk/disk.ts';
-import { isStorageError, isUnreadable } from '../disk/errors.ts';
+import { isStorageError, isUnreadable, StorageError } from '../disk/errors.ts';
 import { ActiveSegment } from '../log/active-segment.ts';
-import { storeDoubt } from '../log/doubt.ts';
-import type { LogContext } from '../log/log-context.ts';
 import { type Recovered, recover } from '../log/recovery.ts';
+import type { GroupId } from '../types.ts';
 import type { JournalRecord } from './block.ts';
+import { putInDoubt } from './closed-log-doubt.ts';
 import { FILE_BYTES_MAX } from './journal-file.ts';
+import type { JournalHome } from './options.ts';
 
 /** Resolves when the log no longer needs `records`. */
-export async function replayInto(context: LogContext, records: readonly JournalRecord[]): Promise<void> {
+export async function replayInto(
+  home: JournalHome,
+  groupId: GroupId,
+  records: readonly JournalRecord[],
+): Promise<void> {
+  const context = home.contextOf(groupId);
   const { disk, directory } = context;
-  // A removed log must not return after a power cut without its entries.
-  if ((await disk.stat(directory)) === undefined) return disk.syncDirectory(parentPath(directory));
-  let recovered: Recovered;
+  let recovered: Recovered | undefined;
   try {
-    recovered = await recover(context, undefined, records);
-  } catch (error) {
-    if (!isStorageError(error, 'CORRUPT') && !isStorageError(error, 'FOREIGN') && !isUnreadable(error)) throw error;
+    if ((await disk.stat(directory)) !== undefined) recovered = await recover(context, undefined, records);
+  } catch (cause) {
+    // A defect that one log triggers fails the checkpoint, but does not end the process.
+    if (!isStorageError(cause))
+      throw new StorageError('IO', `recovery failed: ${String(cause)}`, { file: directory, cause });
+    if (cause.code !== 'CORRUPT' && cause.code !== 'FOREIGN' && !isUnreadable(cause)) throw cause;
     // A lost log must not block the journal. If it ever opens again, its end is missing.
-    return storeDoubt(context);
+    return putInDoubt(home, groupId);
   }
+  // A removed log must not return after a power cut without its entries.
+  if (recovered === undefined) return disk.syncDirectory(parentPath(directory));
   const { segments, hardState, journaled } = recovered;
   try {
     for (const rest = [...journaled.entries]; rest.length > 0 || !segments.active.isProven; ) {

@@ -477,6 +477,7 @@ export class DataDirectory {
       scheduler: this.#scheduler,
       flushGuard: this.#options.flushGuard,
       reserve: this.#reserve,
+      witness: this.#witness,
       groups: () => groupsWithLog(this.#disk, this.#path),
       contextOf: (groupId) => this.#contextOf(groupId, this.clusterId ?? ''),
       // Nothing else changes the identity once it has a cluster id.

@@ -98,7 +98,7 @@ export class Witness {
     const slots = await readSlots(disk, joinPath(directory, WITNESS_NAME));
     const witness = new Witness(disk, directory, slots);
     const lost = slots.isDamaged ? groups.filter((groupId) => !slots.logs.has(groupId)) : [];
-    for (const groupId of lost) witness.note(groupId, UNKNOWN_END);
+    for (const groupId of lost) witness.noteUnknown(groupId);
     return witness;
   }
 
@@ -118,6 +118,11 @@ export class Witness {
     const encoded = encodeEnvelope(KIND, new FieldWriter().u32(groupId).u64(segmentId).u64(index).finish());
     this.#logs.set(groupId, { slot, end: { segmentId, index }, encoded });
     this.#isChanged = true;
+  }
+
+  /** Makes the next recovery of a closed log put it in doubt. */
+  noteUnknown(groupId: GroupId): void {
+    this.note(groupId, UNKNOWN_END);
   }
 
   forget(groupId: GroupId): void {

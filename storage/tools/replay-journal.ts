@@ -2,7 +2,7 @@
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { SpaceReserve } from '../disk/space-reserve.ts';
 import { Journal } from '../journal/journal.ts';
-import { groupName, groupsWithLog, logsPath } from '../log/data-directory.ts';
+import { groupName, groupsWithLog, loadWitness, logsPath } from '../log/data-directory.ts';
 import { FlushScheduler } from '../log/flush-scheduler.ts';
 import { loadIdentity, overwriteIdentity } from '../log/identity.ts';
 import { segmentHandles } from '../log/open-segment.ts';
@@ -16,6 +16,7 @@ export async function replayJournal(disk: Disk, path: string): Promise<void> {
   const journal = new Journal({
     ...shared,
     path,
+    witness: await loadWitness(disk, path),
     groups: () => groupsWithLog(disk, path),
     contextOf: (groupId) => ({
       ...shared,
@@ -29,5 +30,5 @@ export async function replayJournal(disk: Disk, path: string): Promise<void> {
   });
   await disk.syncDirectory(path);
   await journal.load(identity.journal ?? []);
-  await shared.reserve.runWithReserve(() => journal.close());
+  await journal.close();
 }

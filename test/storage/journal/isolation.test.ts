@@ -1,0 +1,42 @@
+/** The trouble of one log, or a full disk, does not spread through the journal. */
+// @module-tag slow
+import { describe, expect, test } from 'vitest';
+import { type Call, ModelDisk } from '../../support/model-disk.ts';
+import { DATA_PATH } from '../../support/storage-fixture.ts';
+import { appendTo, identityVersion, journalFiles, startNode, startPair } from './fixture.ts';
+
+describe('after a crash, a log whose directory cannot be read', () => {
+  async function crashed(): Promise<ModelDisk> {
+    const disk = new ModelDisk();
+    const { a, b } = await startPair(disk);
+    await appendTo([a, b]);
+    const onCall = ({ path }: Call) => (path.startsWith(`${DATA_PATH}/logs/0000000001/`) ? 'EIO' : undefined);
+    return disk.afterKill({ onCall });
+  }
+
+  test('does not keep the others from opening with a torn journal', async () => {
+    const disk = await crashed();
+    disk.damage(`${DATA_PATH}/journal-1`, (bytes) => bytes.fill(1, 2048, 2049));
+    const { log } = await (await startNode(disk)).open(2);
+    expect([log.lastIndex, log.isEndInDoubt]).toEqual([2, true]);
+  });
+
+  test('neither ends the process nor delays the erasing of others', async () => {
+    const disk = await crashed();
+    const node = await startNode(disk);
+    const { log } = await node.open(2);
+    await node.passTime();
+    expect(node.fatal).toEqual([]);
+    await log.purgeJournal();
+    expect((await (await startNode(disk.flushedCopy())).open(1)).log.isEndInDoubt).toBe(true);
+  });
+});
+
+test.each([20, 9_000])('a graceful shutdown on a full disk removes the journal (%i bytes)', async (bytes) => {
+  const disk = new ModelDisk();
+  const { node, a } = await startPair(disk);
+  await appendTo([a], bytes);
+  disk.capacityBytes = disk.usedBytes();
+  await node.directory.close();
+  expect([identityVersion(disk), journalFiles(disk)]).toEqual([1, []]);
+});
