@@ -190,7 +190,7 @@ export class PartitionJobs implements JobHolder {
 
   /** Settles a job. Resolves when the cluster has acknowledged that. @throws LogError NOT_HELD */
   settle(job: HeldJob, how: HowSettled): Promise<void> {
-    const settlement = { ...rangeOf(job), ...sendable(how, this.#host.platform) };
+    const settlement = Object.assign(rangeOf(job), sendable(how, this.#host.platform));
     // The application's late result replaces the report that the job was given up.
     if (job.isLost) this.#pending = this.#pending.filter((pending) => pending.job !== job);
     job.settled = new Promise((resolve, reject) => {
@@ -283,8 +283,9 @@ export class PartitionJobs implements JobHolder {
       const answer = await this.#take({
         held: rangesOf(held),
         settle,
-        ...reports,
-        ...demand,
+        reports,
+        recordsMax: demand.recordsMax,
+        ahead: demand.ahead,
         waitMs: mayDefer ? DEFER_MS : waitMs,
         isLeaving: false,
         mayDefer: mayDefer || undefined,
@@ -353,7 +354,7 @@ export class PartitionJobs implements JobHolder {
     options: {
       readonly held: readonly JobRange[];
       readonly settle: readonly JobSettlement[];
-      readonly reports?: readonly JobReport[];
+      readonly reports?: readonly JobReport[] | undefined;
       readonly recordsMax: number;
       readonly ahead: number;
       readonly waitMs: number;
@@ -368,10 +369,20 @@ export class PartitionJobs implements JobHolder {
   }> {
     const { requests, directory, platform } = this.#host;
     const { topic, topicId, partition } = this.ref;
-    const worker = { worker: this.#worker, workerName: platform.processName, sequence: this.#lastRequest };
-    const where = { topic: { id: topicId }, partition, queue: this.#queue, ...worker } as const;
     const { body, payload } = await requests.send(
-      { kind: 'take', ...where, ...options, settle: packed(options.settle), bytesMax: BYTES_MAX, mayResend: true },
+      {
+        kind: 'take',
+        topic: { id: topicId },
+        partition,
+        queue: this.#queue,
+        worker: this.#worker,
+        workerName: platform.processName,
+        sequence: this.#lastRequest,
+        bytesMax: BYTES_MAX,
+        mayResend: true,
+        ...options,
+        settle: packed(options.settle),
+      },
       'taken',
       { prefer: { node: directory.known(topic)?.partitions[partition]?.leader }, extraMs: options.waitMs, timeoutMs },
     );
@@ -381,16 +392,17 @@ export class PartitionJobs implements JobHolder {
     const source = { topicId, partition, timelines };
     const receivedMs = platform.clock.monotonicMs();
     const clockOffsetMs = nowMs - receivedMs;
-    const jobs = splitBatches(payload).flatMap((batch) => {
+    const jobs: HeldJob[] = [];
+    for (const batch of splitBatches(payload)) {
       verifyBatch(batch, platform.crc32c);
       const { records, problem } = recordsOfJobs(batch);
-      return records.flatMap((record): HeldJob[] => {
+      for (const record of records) {
         const range = taken.find(({ first, last }) => first <= record.offset && record.offset <= last);
-        if (range === undefined) return [];
+        if (range === undefined) continue;
         const { grant, deliveries } = range;
-        return [new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem })];
-      });
-    });
+        jobs.push(new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem }));
+      }
+    }
     return { notHeld, holdMs, jobs };
   }
 
@@ -483,17 +495,14 @@ function splitForRequest(all: readonly Pending[]): [Pending[], Pending[]] {
 }
 
 /** Every request repeats the progress, because a new leader does not know it. */
-function reportsOf(
-  held: readonly HeldJob[],
-  settling: readonly Pending[],
-): { readonly reports?: readonly JobReport[] } {
+function reportsOf(held: readonly HeldJob[], settling: readonly Pending[]): readonly JobReport[] | undefined {
   const reports: JobReport[] = [];
   const add = ({ record: { offset }, grant, progress }: HeldJob, result?: string): void => {
     if ((progress ?? result) !== undefined) reports.push({ offset, grant, progress, result });
   };
   for (const job of held) add(job);
   for (const { job } of settling) add(job, job.result);
-  return reports.length === 0 ? {} : { reports };
+  return reports.length === 0 ? undefined : reports;
 }
 
 function rangeOf({ record, grant }: HeldJob): JobRange {
@@ -505,7 +514,9 @@ function isIn({ record, grant }: HeldJob, range: JobRange): boolean {
 }
 
 function rangesOf(jobs: readonly HeldJob[]): JobRange[] {
-  return merged(jobs.map((job) => ({ ...rangeOf(job), how: 'ack' as const }))).map(({ first, last, grant }) => {
-    return { first, last, grant };
-  });
+  return merged(jobs.map((job) => Object.assign(rangeOf(job), { how: 'ack' as const }))).map(
+    ({ first, last, grant }) => {
+      return { first, last, grant };
+    },
+  );
 }

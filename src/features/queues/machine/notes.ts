@@ -17,6 +17,11 @@ export class Notes {
   #notes = new Map<number, Note>();
   /** The map is shared with a snapshot, and must be copied before the next change. */
   #isShared = false;
+  /**
+   * The position of the oldest note during a run of evictions, because a new iterator would skip all evicted slots
+   * again. Other changes discard it, since an idle iterator retains the outgrown tables of its map.
+   */
+  #oldest: Iterator<number> | undefined;
 
   get size(): number {
     return this.#notes.size;
@@ -34,13 +39,15 @@ export class Notes {
     this.#own();
     this.#notes.delete(offset);
     this.#notes.set(offset, note);
-    if (this.#notes.size > NOTES_MAX) this.#notes.delete(this.#notes.keys().next().value!);
+    this.#oldest = this.#notes.size > NOTES_MAX ? (this.#oldest ?? this.#notes.keys()) : undefined;
+    if (this.#oldest !== undefined) this.#notes.delete(this.#oldest.next().value);
   }
 
   delete(offset: number): void {
     if (!this.#notes.has(offset)) return;
     this.#own();
     this.#notes.delete(offset);
+    this.#oldest = undefined;
   }
 
   copy(): Notes {
@@ -69,7 +76,9 @@ export class Notes {
   }
 
   #own(): void {
-    if (this.#isShared) this.#notes = new Map(this.#notes);
+    if (!this.#isShared) return;
+    this.#notes = new Map(this.#notes);
+    this.#oldest = undefined;
     this.#isShared = false;
   }
 }

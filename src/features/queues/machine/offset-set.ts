@@ -11,7 +11,9 @@ export interface OffsetRange {
 }
 
 export function offsetsOf(ranges: readonly OffsetRange[]): number[] {
-  return ranges.flatMap(({ first, last }) => Array.from({ length: last - first + 1 }, (_, at) => first + at));
+  const offsets: number[] = [];
+  for (const { first, last } of ranges) for (let offset = first; offset <= last; offset += 1) offsets.push(offset);
+  return offsets;
 }
 
 export function countOf(ranges: readonly OffsetRange[]): number {
