@@ -18,6 +18,10 @@ const MARK_CHARS = '[…  characters cut …]'.length;
 const TRUNCATED_CHARS = ',"truncated":true'.length;
 const ERROR_FIELDS: readonly string[] = ['name', 'message', 'code', 'stack', 'cause', 'errors', 'truncated'];
 const SECRET_FIELD = /authorization|cookie|password|secret|token|api.?key/i;
+/** What JSON needs at most for one error without its strings. */
+const FRAME_BYTES = '{"name":"","message":"","code":"","stack":"","cause":,"errors":[],"truncated":true},'.length;
+/** Matches all characters that take more than three bytes in JSON, or may have to be replaced. */
+const UNUSUAL = /[^\t\n\r -\ud7ff]/;
 const ENCODER = new TextEncoder();
 
 /**
@@ -27,6 +31,7 @@ const ENCODER = new TextEncoder();
 export function captureError(thrown: unknown, bytesMax: number = ERROR_BYTES_MAX): ErrorInfo {
   let errors = ERRORS_MAX;
   let whole = treeOf(thrown, new Set(), { left: errors });
+  if (lengthBoundOf(whole) <= bytesMax) return whole;
   // Serializing is slow, so it waits until an estimate fits. A miss corrects the estimate for escapes and UTF-8.
   let bytesPerChar = 1;
   for (let chars = bytesMax; ; ) {
@@ -147,6 +152,17 @@ function outlineOf(value: unknown, levels: number): unknown {
       .map(([name, field]) => [name, SECRET_FIELD.test(name) ? '(hidden)' : outlineOf(field, levels - 1)]),
     ...more(fields.length).map((mark) => [mark, mark]),
   ]);
+}
+
+/** An upper bound of the size as UTF-8 JSON, or Infinity if that takes serializing. */
+function lengthBoundOf({ name, message, code = '', stack = '', cause, errors = [] }: ErrorInfo): number {
+  let bytes = FRAME_BYTES + (cause === undefined ? 0 : lengthBoundOf(cause));
+  for (const member of errors) bytes += lengthBoundOf(member);
+  for (const text of [name, message, code, stack]) {
+    if (text.length > ERROR_BYTES_MAX || UNUSUAL.test(text)) return Number.POSITIVE_INFINITY;
+    bytes += 3 * text.length;
+  }
+  return bytes;
 }
 
 /** A close lower bound of the length of shortened() as JSON. */

@@ -62,5 +62,6 @@ function whatFailed(failure: Failure): string {
 
 /** The JSON in which a captured error is sent to the cluster. */
 export function errorJsonOf(error: ErrorInfo, { omitsStacks }: Pick<Platform, 'omitsStacks'>): string {
-  return JSON.stringify(error, (name, value) => (omitsStacks === true && name === 'stack' ? undefined : value));
+  if (omitsStacks !== true) return JSON.stringify(error);
+  return JSON.stringify(error, (name, value) => (name === 'stack' ? undefined : value));
 }

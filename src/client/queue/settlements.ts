@@ -25,6 +25,7 @@ const FIELDS_BYTES = 12;
 const ENCODER = new TextEncoder();
 
 export function sendable(settled: HowSettled, platform: Pick<Platform, 'omitsStacks'>): SentSettlement {
+  if (isBare(settled)) return settled;
   const { reason: given, error: thrown, ...how } = settled;
   if (given === undefined) return how;
   const whole = String(given);
@@ -34,6 +35,10 @@ export function sendable(settled: HowSettled, platform: Pick<Platform, 'omitsSta
   // Errors quote truncated strings, which may end in the middle of a character.
   const reason = cut.replaceAll(/\p{Surrogate}/gu, '\ufffd');
   return { ...how, reason, ...(error && { error: errorJsonOf(error, platform) }) };
+}
+
+function isBare(settled: HowSettled): settled is HowSettled & { readonly error?: never } {
+  return settled.reason === undefined && settled.error === undefined;
 }
 
 /** Splits settlements into those that packed() fits into one request, and those that must wait for the next one. */
@@ -75,7 +80,7 @@ function sharedTail(error: string, base = ''): number {
   // The engine compares whole strings far faster than a loop compares their characters, so this is a binary search.
   for (let most = Math.min(error.length - 1, base.length); count < most; ) {
     const middle = Math.ceil((count + most) / 2);
-    if (error.slice(-middle) === base.slice(-middle)) count = middle;
+    if (error.slice(-middle, error.length - count) === base.slice(-middle, base.length - count)) count = middle;
     else most = middle - 1;
   }
   // The cut must not split a surrogate pair.

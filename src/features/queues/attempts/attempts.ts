@@ -26,8 +26,7 @@ import {
 import type { JobPosition } from '../job-ids.ts';
 import { ATTEMPT_CALLS, type AttemptCalls } from './calls.ts';
 import { serveAttemptCalls } from './leader.ts';
-import { ATTEMPTS_TOPIC, addressOf, recordOf } from './records.ts';
-import type { JobAttempt } from './reported.ts';
+import { ATTEMPTS_TOPIC, addressOf, type JobAttempt, recordOf, recordsOf } from './records.ts';
 import { AttemptWriter } from './writer.ts';
 
 /** One partition of a queue. */
@@ -63,7 +62,7 @@ export class Attempts {
     this.#writer = new AttemptWriter({
       env,
       append: (records) => this.#append(records),
-      onDropped: (records, error) => this.#reportDropped(records, error),
+      onDropped: (attempts, error) => this.#reportDropped(attempts, error),
     });
   }
 
@@ -89,12 +88,8 @@ export class Attempts {
     const topic = catalog.topicById(topicId);
     const isSupported = catalog.level >= level || (mayRaiseLevel && canRaise(this.#context, level));
     if (topic === undefined || !isSupported) return undefined;
-    function* records(ofTopic: CatalogTopic): Generator<NewRecord> {
-      for (const { offset, ...attempt } of attempts) {
-        yield recordOf(addressOf(ofTopic, name, { partition, offset }), attempt);
-      }
-    }
-    return this.#writer.write(records(topic), Math.min(WAIT_MS_MAX, leaseMs * WAIT_SHARE));
+    const records = recordsOf(attempts, (offset) => addressOf(topic, name, { partition, offset }), catalog.level);
+    return this.#writer.write(records, Math.min(WAIT_MS_MAX, leaseMs * WAIT_SHARE));
   }
 
   /** Stores the attempts that jobs had in another cluster. Repeating the call adds none. */

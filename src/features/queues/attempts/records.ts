@@ -1,10 +1,14 @@
 /**
- * How failed attempts are stored: one record each, in the internal topic `.attempts`. Neighboring jobs share a stream,
- * because a stream per job would cost each node about 40 bytes of memory per failed job.
+ * How failed attempts are stored in the internal topic `.attempts`. Neighboring jobs share a stream, because a stream
+ * per job would cost each node about 40 bytes of memory per failed job.
+ *
+ * A record has a header with the job's id for each of its attempts. Its value is either one attempt as a JSON object,
+ * or packed: a JSON array of attempts, a line feed, and the end that their errors share.
  */
 import type { CatalogTopic } from '../../../machines/index.ts';
 import type { DecodedRecord, FailedAttempt, NewRecord } from '../../../protocol/index.ts';
 import { type JobPosition, jobIdAt } from '../job-ids.ts';
+import { type PackedError, unpack } from './packed-error.ts';
 
 export const ATTEMPTS_TOPIC = { name: '.attempts', partitions: 1, level: 10, streams: true } as const;
 
@@ -13,6 +17,13 @@ export interface StoredAttempt extends FailedAttempt {
   readonly report?: string | undefined;
 }
 
+export interface JobAttempt extends Omit<StoredAttempt, 'error'> {
+  readonly offset: number;
+  readonly error: PackedError;
+}
+
+type PackedAttempt = Omit<StoredAttempt, 'error'> & Omit<PackedError, 'base'>;
+
 /** Where the attempts of a job are stored. */
 export interface JobAddress {
   readonly stream: string;
@@ -20,6 +31,8 @@ export interface JobAddress {
   readonly job: string;
 }
 
+/** The feature level from which all nodes read packed records. */
+const PACKED_LEVEL = 11;
 const JOBS_PER_STREAM = 8;
 const JOB_HEADER = 'job';
 const DECODER = new TextDecoder();
@@ -34,9 +47,59 @@ export function recordOf({ stream, job }: JobAddress, attempt: StoredAttempt): N
   return { key: Buffer.from(stream), value: Buffer.from(JSON.stringify(attempt)), headers };
 }
 
-/** @returns undefined if the record belongs to another job. */
+/** The records for the attempts of one partition of a queue, in a form that the cluster's feature level allows. */
+export function* recordsOf(
+  attempts: readonly JobAttempt[],
+  addressAt: (offset: number) => JobAddress,
+  level: number,
+): Generator<NewRecord> {
+  if (level < PACKED_LEVEL) {
+    for (const { offset, error, ...rest } of attempts)
+      yield recordOf(addressAt(offset), { ...rest, error: unpack(error) });
+    return;
+  }
+  let group: JobAttempt[] = [];
+  for (const [at, attempt] of attempts.entries()) {
+    const next = attempts[at + 1];
+    group.push(attempt);
+    if (next !== undefined && mayShareRecord(attempt, next)) continue;
+    yield packedRecordOf(group, addressAt);
+    group = [];
+  }
+}
+
+/** Offsets ascend within a record, so it has at most one attempt of each job of its stream. */
+function mayShareRecord({ offset, error }: JobAttempt, next: JobAttempt): boolean {
+  const streamEnd = offset - (offset % JOBS_PER_STREAM) + JOBS_PER_STREAM;
+  return offset < next.offset && next.offset < streamEnd && error.base === next.error.base;
+}
+
+function packedRecordOf(attempts: readonly JobAttempt[], addressAt: (offset: number) => JobAddress): NewRecord {
+  const addresses = attempts.map(({ offset }) => addressAt(offset));
+  const rows = attempts.map(({ report, worker, timeMs, delivery, error: { head, tailChars } }): PackedAttempt => {
+    return { report, worker, timeMs, delivery, head, tailChars };
+  });
+  const shared = attempts[0]!.error.base.slice(-Math.max(...rows.map(({ tailChars }) => tailChars)));
+  return {
+    key: Buffer.from(addresses[0]!.stream),
+    value: Buffer.from(`${JSON.stringify(rows)}\n${shared}`),
+    headers: addresses.map(({ job }) => ({ key: JOB_HEADER, value: Buffer.from(job) })),
+  };
+}
+
+/** @returns undefined if the record has no attempt of this job. */
 export function attemptIn({ headers, value }: DecodedRecord, job: string): StoredAttempt | undefined {
-  return DECODER.decode(headers[0]?.value) === job ? JSON.parse(DECODER.decode(value)) : undefined;
+  const at = headers.findIndex((header) => DECODER.decode(header.value) === job);
+  if (at < 0) return undefined;
+  const text = DECODER.decode(value);
+  if (!text.startsWith('[')) return JSON.parse(text);
+  const end = text.indexOf('\n');
+  const { head, tailChars, ...attempt }: PackedAttempt = JSON.parse(text.slice(0, end))[at];
+  return { ...attempt, error: unpack({ head, base: text.slice(end + 1), tailChars }) };
+}
+
+export function countAttempts(records: readonly NewRecord[]): number {
+  return records.reduce((count, { headers }) => count + (headers?.length ?? 1), 0);
 }
 
 /** Removes repeated reports, and imported copies of attempts that are there already. The order is kept. */

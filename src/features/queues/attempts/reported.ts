@@ -1,12 +1,9 @@
 /** Turns what a queue's leader learns into failed attempts: the settlements of workers, and expired leases. */
 import { captureError } from '../../../base/error-info.ts';
-import { type ErrorInfo, type JobSettlement, LEASE_EXPIRED_REASON } from '../../../protocol/index.ts';
+import { type JobSettlement, LEASE_EXPIRED_REASON } from '../../../protocol/index.ts';
 import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
-import type { StoredAttempt } from './records.ts';
-
-export interface JobAttempt extends StoredAttempt {
-  readonly offset: number;
-}
+import { bounded, type PackedError, pack } from './packed-error.ts';
+import type { JobAttempt } from './records.ts';
 
 export interface Reporter {
   /** The worker's name, or its id if it has none. */
@@ -14,10 +11,10 @@ export interface Reporter {
   readonly timeMs: number;
 }
 
-const LEASE_EXPIRED: ErrorInfo = {
+const LEASE_EXPIRED: PackedError = pack({
   name: 'LeaseExpired',
   message: 'The worker was silent for longer than holdMs: it crashed, was blocked or lost its connection.',
-};
+});
 
 /** The attempts that these settlements end as failures. A settlement that will have no effect reports none. */
 export function reportedAttempts(
@@ -58,16 +55,7 @@ export function expiredAttempts(
 }
 
 /** Workers before 0.4.0, and calls of retry() and reject(), send only a reason. */
-function errorOf({ how, reason, error, errorTail }: JobSettlement, base: string): ErrorInfo {
-  if (error !== undefined) return captureError(parsed(errorTail ? error + base.slice(-errorTail) : error));
-  return captureError({ name: how === 'reject' ? 'Reject' : 'Error', message: reason || 'no reason was given' });
-}
-
-/** Malformed JSON is kept as the message, because refusing it would fail the other settlements of its request. */
-function parsed(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch {
-    return json;
-  }
+function errorOf({ how, reason, error, errorTail = 0 }: JobSettlement, base: string): PackedError {
+  if (error !== undefined) return bounded({ head: error, base, tailChars: errorTail });
+  return pack(captureError({ name: how === 'reject' ? 'Reject' : 'Error', message: reason || 'no reason was given' }));
 }

@@ -6,12 +6,13 @@ import { onLogError } from '../../../base/background.ts';
 import type { Env } from '../../../base/env.ts';
 import { Fifo } from '../../../base/fifo.ts';
 import { type LogError, type NewRecord, recordBytes } from '../../../protocol/index.ts';
+import { countAttempts } from './records.ts';
 
 export interface WriterParts {
   readonly env: Pick<Env, 'clock' | 'timers'>;
   append(records: readonly NewRecord[]): Promise<void>;
-  /** Reports records that will never be stored. */
-  onDropped(records: number, error: LogError | undefined): void;
+  /** Reports attempts that will never be stored. */
+  onDropped(attempts: number, error: LogError | undefined): void;
 }
 
 interface Pending {
@@ -48,7 +49,7 @@ export class AttemptWriter {
     let last: Pending | undefined;
     let dropped = 0;
     for (const record of records) {
-      if (this.#bytes >= PENDING_BYTES_MAX) dropped += 1;
+      if (this.#bytes >= PENDING_BYTES_MAX) dropped += countAttempts([record]);
       else {
         last = { record, sinceMs };
         this.#pending.push(last);
@@ -80,14 +81,15 @@ export class AttemptWriter {
     while (this.#bytes > 0) {
       if (this.#batch.length === 0) this.#batch = this.#nextBatch();
       const batch = this.#batch;
-      this.#failure = await append(batch.map(({ record }) => record)).then(
+      const records = batch.map(({ record }) => record);
+      this.#failure = await append(records).then(
         () => undefined,
         onLogError((error) => error),
       );
       for (const { done } of batch) done?.();
       if (this.#failure !== undefined) {
         if (env.clock.monotonicMs() - batch[0]!.sinceMs < PENDING_MS_MAX) break;
-        onDropped(batch.length, this.#failure);
+        onDropped(countAttempts(records), this.#failure);
       }
       for (const { record } of batch) this.#bytes -= recordBytes(record);
       this.#batch = [];

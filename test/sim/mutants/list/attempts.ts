@@ -7,6 +7,6 @@ export const ATTEMPT_MUTANTS: readonly Mutant[] = [
   {
     id: 'attempts-of-neighbors',
     mistake: 'A job shows the failed attempts of all jobs that share its stream.',
-    edits: [{ file: RECORDS, from: 'DECODER.decode(headers[0]?.value) === job', to: 'headers !== job' }],
+    edits: [{ file: RECORDS, from: 'DECODER.decode(header.value) === job', to: 'header !== job' }],
   },
 ];
