@@ -10,7 +10,7 @@ export function reportLogEvent(
   if (event.kind === 'flush') {
     metrics.add('logdrive_wal_flushes_total');
     metrics.add('logdrive_wal_flush_bytes_total', event.bytes);
-    metrics.observe('logdrive_wal_flush_entries', event.entries);
+    if (event.entries > 0) metrics.observe('logdrive_wal_flush_entries', event.entries);
     return;
   }
   const fields = { group: groupId, ...event };

@@ -53,6 +53,7 @@ export interface GroupCommitEvents {
   locateCut(last: LogPoint): Promise<CutPosition>;
   /** The log ends at `last` on disk too. Files are shortened or removed after this call. */
   onCut(last: LogPoint): void;
+  /** A frame is flushed. `entries` omits those that the journal had made durable. */
   onFrame(entries: number, bytes: ByteCount): void;
   /** Everything up to `at` is in a segment or in the journal. */
   onDurable(at: EntryId): void;
@@ -429,7 +430,7 @@ export class GroupCommit implements JournalMember {
       assert.fail(`flushed ${last.index}, waited for ${flushed.at(-1)?.header.index}`);
     for (const entry of flushed) this.#waitingBytes -= entryBytes(entry);
     this.#flushed = { term: last.term, index: last.index };
-    this.#events.onFrame(kept.length, bytes);
+    this.#events.onFrame(Math.max(0, last.index - this.#durable.index), bytes);
     this.#reportDurable(this.#flushed);
   }
 
