@@ -30,7 +30,7 @@ export const NAMED_JOBS: Workload = {
       leaderMs: () => leaderTime.latestMs,
       wasRead: (timeMs, sinceMs) => (readAtMs.get(timeMs) ?? 0) >= sinceMs,
     };
-    const applied: Invariant['applied'] = ({ id }, { index, term }) => {
+    const applied: Invariant['applied'] = ({ id }, { index, term }, { logStart }) => {
       if (index <= (appliedIndexes.get(id) ?? 0)) return;
       appliedIndexes.set(id, index);
       const added = logged.of(id, index, term);
@@ -40,7 +40,8 @@ export const NAMED_JOBS: Workload = {
           .catalog.topic(TOPIC)
           ?.partitions.find(({ groupId }) => groupId === id) ?? {};
       if (partition === undefined) return;
-      for (const record of added) records.push({ ...record, partition, atMs: nowMs(), producerEpoch: undefined });
+      for (const record of added)
+        records.push({ ...record, partition, atMs: nowMs(), producerEpoch: undefined, logStart });
     };
     const report = (kind: string, text: string): void => fail(new Violation(`${kind} in named-jobs: ${text}`));
     const notices = new Notices(
