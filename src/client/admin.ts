@@ -173,7 +173,7 @@ export interface RedriveOptions extends JobFilter, AdminCallOptions {
 interface Replaced {
   /**
    * The version from listUsers() or listIssuers(), or `'new'` to require an unused name. On a mismatch, the call fails
-   * with VERSION_CONFLICT; 0.2.0 nodes do not check. Spreading a listed object does not copy the version, so write
+   * with VERSION_CONFLICT. Spreading a listed object does not copy the version, so write
    * `{ ...listed, version: listed.version }`.
    */
   readonly version?: string | undefined;
@@ -203,9 +203,9 @@ export interface TrimOptions extends AdminCallOptions {
 export interface SetMirrorOptions extends AdminCallOptions {
   /** Allows a promoted topic to become a copy again. */
   readonly again?: boolean;
-  /** The history of the source. Needs feature level 10. */
+  /** The history of the source. */
   readonly timelines?: readonly Timeline[] | undefined;
-  /** The id that the topic must have. Needs feature level 10. */
+  /** The id that the topic must have. */
   readonly topicId?: number | undefined;
 }
 
@@ -290,7 +290,7 @@ export interface Admin {
   setMirror(topic: string, mirror: MirrorMark, options?: SetMirrorOptions): Promise<void>;
   /**
    * Stops mirroring a copy, starts a new timeline at its tails, and makes it writable. The call is idempotent, and has
-   * no effect on other topics. It needs feature level 10.
+   * no effect on other topics.
    */
   promoteTopic(topic: string, options?: PromoteOptions): Promise<TopicInfo>;
   /**

@@ -41,7 +41,7 @@ export interface TopicSpec {
   readonly streamsFrom?: readonly number[];
   /** For tools that copy topics: the topic is a copy from the start, as after setMirror(). Needs `timelines`. */
   readonly mirror?: MirrorMark;
-  /** The history of the source. Needs `mirror`, and feature level 10. */
+  /** The history of the source. Needs `mirror`. */
   readonly timelines?: readonly Timeline[];
 }
 

@@ -141,9 +141,7 @@ const schema = group({
       Type.Integer({
         minimum: 0,
         maximum: 365 * 86_400_000,
-        description:
-          'Compress a sealed segment once its last record is this old. Default: never. Releases before 0.4.0 need ' +
-          '`logdrive wal unpack` to open packed segments.',
+        description: 'Compress a sealed segment once its last record is this old. Default: never.',
       }),
     ),
   }),

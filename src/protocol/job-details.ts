@@ -23,7 +23,7 @@ export interface JobDetails extends ListedJob, JobOutput {
   readonly record?: JobRecord | undefined;
   /** Present for waiting and postponed jobs. */
   readonly waitsFor?: JobWait | undefined;
-  /** The latest failed attempts, oldest first. They are stored from feature level 10 on. */
+  /** The latest failed attempts, oldest first. */
   readonly attempts?: readonly FailedAttempt[] | undefined;
   /** The list of attempts has reached its limit, so earlier ones may be missing. */
   readonly hasEarlierAttempts?: true | undefined;

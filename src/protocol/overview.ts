@@ -60,7 +60,7 @@ export interface TopicOverview {
   readonly bytesPerSecond: number;
   /** Size of all replicas together, before packing. */
   readonly storedBytes: number;
-  /** The size of all replicas on disk. Absent if the responding node is older than 0.4.0. */
+  /** The size of all replicas on disk. */
   readonly diskBytes?: number;
   /** The consumer group that has the most left to read. */
   readonly furthest?: { readonly group: string; readonly records: number } | undefined;

@@ -68,7 +68,7 @@ export interface DeadLetter {
 
 export interface QueuePartitionInfo {
   readonly partition: number;
-  /** The number of jobs in each state, as listJobs() lists them. Absent from a node of 0.3.0. */
+  /** The number of jobs in each state, as listJobs() lists them. */
   readonly jobs?: JobCounts | undefined;
   /** The number of running jobs. */
   readonly held: number;
@@ -78,13 +78,13 @@ export interface QueuePartitionInfo {
   readonly leaving: number;
   /** Why dead letters cannot reach their topic, if they are stalled. */
   readonly stopped?: string | undefined;
-  /** The number of dead jobs that were neither redriven nor dropped. Absent if the leader runs 0.2.0. */
+  /** The number of dead jobs that were neither redriven nor dropped. */
   readonly dead?: number | undefined;
   /** The number of jobs that were never delivered. */
   readonly lag: number;
-  /** The age of the oldest unsettled job, or 0 if there is none. Absent if the leader runs 0.2.0. */
+  /** The age of the oldest unsettled job, or 0 if there is none. */
   readonly oldestSeconds?: number | undefined;
-  /** Jobs completed per second. Absent if the leader runs 0.2.0. */
+  /** Jobs completed per second. */
   readonly donePerSecond?: number | undefined;
   /** All records before this offset are settled. */
   readonly firstOpen: number;
@@ -329,10 +329,7 @@ export interface WaitEvent {
 }
 
 export interface Answered {
-  /**
-   * Whether the job was postponed and waiting for this name. If not, the answer is kept for a later waitFor().
-   * Undefined if a node of 0.3.0 handled the call.
-   */
+  /** Whether the job was postponed and waiting for this name. If not, the answer is kept for a later waitFor(). */
   readonly wasWaiting: boolean | undefined;
 }
 

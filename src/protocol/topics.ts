@@ -32,11 +32,11 @@ export interface PartitionInfo {
   readonly state: 'ok' | 'damaged' | 'unknown';
   /** The offset at which the topic was switched to streams. Earlier records cannot close or delete a stream. */
   readonly streamsFrom?: number;
-  /** False if `streamsFrom` is only a lower bound, or the switch is unfinished. Absent before 0.4.0. */
+  /** False if `streamsFrom` is only a lower bound, or the switch is unfinished. */
   readonly isStreamsFromFinal?: boolean;
   /** Size of the leader's replica before packing, as retention counts it. Only describeTopic() reports it. */
   readonly storedBytes?: number;
-  /** Size of that replica on disk. Both are absent when no leader answered, or one before 0.4.0. */
+  /** Size of that replica on disk. Both sizes are absent if no leader answered. */
   readonly diskBytes?: number;
 }
 
@@ -90,7 +90,7 @@ export interface TopicInfo {
 }
 
 export interface MemberInfo extends NodeInfo {
-  /** The node's availability zone. Like `machine`, it is known from feature level 10 on. */
+  /** The node's availability zone. */
   readonly zone?: string | undefined;
   readonly machine?: string | undefined;
   /** The node is drained, and its replicas move away too. */
@@ -103,7 +103,7 @@ export interface ClusterInfo {
   readonly nodeId: string;
   readonly nodes: readonly MemberInfo[];
   readonly catalogLeader: string | undefined;
-  /** The current feature level. It is undefined if a 0.1.0 node responded. */
+  /** The current feature level. */
   readonly featureLevel?: number | undefined;
   /** Set if every member is up and supports a higher level. `heldBy` lists those whose `featureLevelMax` forbids it. */
   readonly upgrade?: { readonly level: number; readonly heldBy: readonly string[] } | undefined;

@@ -23,7 +23,7 @@ export interface ReceivedBatch {
   readonly nextOffset: number;
   /** Term of the leader that appended it. */
   readonly term: number;
-  /** The append time in ms since the epoch; undefined from a node of version 0.1.0. */
+  /** The append time in ms since the epoch. */
   readonly appendTime: number | undefined;
 }
 

@@ -26,7 +26,7 @@ export interface PriorityOptions<V = unknown, K = unknown> extends WorkOptions<V
   readonly strict?: boolean;
 }
 
-/** The result of `answer()`. It is also assignable to `void`, as in 0.3.0. */
+/** The result of `answer()`. It is also assignable to `void`. */
 // biome-ignore lint/suspicious/noConfusingVoidType: an intersection with void is assignable to void.
 type AnswerResult = Answered & void;
 

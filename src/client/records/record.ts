@@ -35,7 +35,7 @@ export interface LogRecord<V, K = Uint8Array> {
   readonly offset: number;
   /** The producer's timestamp, in ms since the epoch. */
   readonly timestamp: number;
-  /** When the leader appended it, in ms since the epoch; undefined from a node of version 0.1.0. */
+  /** When the leader appended it, in ms since the epoch. */
   readonly appendTime?: number | undefined;
   readonly key: Received<K> | undefined;
   readonly value: Received<V>;

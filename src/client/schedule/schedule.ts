@@ -68,7 +68,7 @@ export interface ScheduleInfo extends Times, Pick<ScheduleState, 'runs' | 'lastM
   readonly nextMs: number;
   /** The status by the cluster's clock. */
   readonly status: ScheduleStatus;
-  /** The whole error behind `failure`. A process of version 0.3.0 stores none. */
+  /** The whole error behind `failure`. */
   readonly error?: ErrorInfo;
   /** When the attempt with `error` failed. */
   readonly failedAtMs?: number;

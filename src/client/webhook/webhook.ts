@@ -30,7 +30,7 @@ export interface WebhookOptions {
   readonly timeoutMs?: number;
   /** After a 410 response, dead-letters all later jobs for this URL without sending them. Default: false. */
   readonly stopOnGone?: boolean;
-  /** The field of the job that is sent as `webhook-id`. Default: 'eventId'. Version 0.2.0 sent 'id'. */
+  /** The field of the job that is sent as `webhook-id`. Default: 'eventId'. */
   readonly idFrom?: 'eventId' | 'id';
 }
 
