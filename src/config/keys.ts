@@ -136,7 +136,7 @@ const schema = group({
   wal: group({
     segmentBytes: integer(64 * MiB, 64 * KiB, 1024 * MiB, 'Size at which a segment file is sealed.'),
     inlineFlush: flag(true, 'Flushes small writes on the main thread while the disk is fast and otherwise idle.'),
-    journal: flag(false, 'Shares one flush among the small appends of all partitions with three or more replicas.'),
+    journal: flag(true, 'Shares one flush among the small appends of all partitions with three or more replicas.'),
     packAfterMs: Type.Optional(
       Type.Integer({
         minimum: 0,

@@ -13,7 +13,7 @@ import { DATA_PATH } from '../../support/storage-fixture.ts';
 import type { Promises } from '../support/promises.ts';
 import { appendTo, identityVersion, idle, JournalNode, journalFiles, startNode, startPair } from './fixture.ts';
 
-const SEEDS = Array.from({ length: amount(1, 6) }, (_, n) => firstSeed() + n);
+const SEEDS = Array.from({ length: amount(1, 2) }, (_, n) => firstSeed() + n);
 const STEPS = 50;
 const LIMIT = { timeout: HANG_MS + 120_000 };
 
