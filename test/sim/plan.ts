@@ -49,7 +49,7 @@ export const KINDS: readonly string[] = [
   ...[...OPERATIONS, 'create-topics', ...LATER_OPERATIONS, ...NEW_OPERATIONS],
   ...FEATURES,
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
-  ...['scrub', 'compaction', 'packing', 'interrupted-change', 'single-founder', 'small-buckets'],
+  ...['scrub', 'compaction', 'packing', 'erasing', 'interrupted-change', 'single-founder', 'small-buckets'],
   ...COORDINATED,
   ...LEVEL_KINDS,
   ...JOURNAL_KINDS,
@@ -166,6 +166,7 @@ export class Plan {
       .filter((name) => !without.includes(name))
       // Owners of a lock and workers measure their silence themselves.
       .filter((name) => name === 'groups' || name === 'streams' || !hasDrift);
+    const isErasing = new Prng(seed * 64 + 54).chance(0.5) && !without.includes('erasing');
     const chaosMs = Math.max(random.pick([1_500, 3_000, 6_000]), ...shapes.map((each) => each?.chaosMsMin ?? 0));
     this.chaosMs = options.chaosMs ?? chaosMs;
     this.paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
@@ -186,7 +187,7 @@ export class Plan {
         ...featureOptions(features, later),
         ...(isScrubbed && SCRUB),
         ...(!without.includes('packing') && packingOptions(namedStream(seed, 'packing'))),
-        ...(this.coordinated.includes('streams') && new Prng(seed * 64 + 54).chance(0.5) && ERASING),
+        ...(this.coordinated.includes('streams') && isErasing && ERASING),
         ...(!without.includes('small-buckets') && bucketOptions(namedStream(seed, 'small-buckets'))),
         ...compaction?.options,
         ...Object.assign({}, ...this.workloads.map(({ workload, random }) => workload.options?.(random))),
@@ -206,7 +207,8 @@ export class Plan {
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
     const features = [...this.features, ...this.levels.kinds, ...(this.growth === undefined ? [] : ['single-founder'])];
     const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];
-    const storage = [...compaction, ...packing, ...buckets, ...this.cluster.journal.kinds];
+    const erasing = this.coordinated.includes('streams') && this.cluster.broker.eraseMs ? ['erasing'] : [];
+    const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];
     return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];
   }
 }

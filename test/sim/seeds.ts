@@ -202,6 +202,7 @@ const EFFECTS = [
   'journal-damage',
   'crash-at-checkpoint',
   'offline-repair',
+  'crash-after-cut',
   'disk searched after erasing',
   'disk searched after a removal',
   'call to deposed leader',

@@ -108,6 +108,25 @@ const WAYS: Readonly<Record<'silent' | 'noticed' | 'late-answers' | 'transfer' |
   },
 };
 
+/** A deposed leader crashes while it replaces the entries that only it has flushed, or just afterward. */
+export const CRASH_AFTER_CUT: Fault = {
+  name: 'crash-after-cut',
+  everyMs: 1_000,
+  strike(world, random) {
+    const { cluster, later } = world;
+    const known = leaders(world);
+    if (known.length === 0) return false;
+    const leader = random.pick(known);
+    const { node, partition } = leader;
+    const { term } = partition;
+    cutOff(world, leader, 'both', 450);
+    const crash = (): void => void cluster.restart(node.id, random.pick(['kill', 'power']), 10);
+    const isDeposed = (): boolean => partition.term > term;
+    once(world, 5, isDeposed, () => later(random.below(150), crash));
+    return true;
+  },
+};
+
 export const LEADER_FAULTS: readonly Fault[] = [
   {
     name: 'leader-cut-off',
