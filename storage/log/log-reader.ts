@@ -45,6 +45,18 @@ function holding(offset: Offset): Sought {
   return { field: 'nextOffset', least: offset + 1 };
 }
 
+/** Adds the journaled entries that follow and fit, so that a page does not end where the write-back has got to. */
+function continuedBy(journaled: readonly LogEntry[], entries: LogEntry[], bytesMax: ByteCount): LogEntry[] {
+  if (journaled[0]?.header.index !== entries.at(-1)!.header.index + 1) return entries;
+  let bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
+  for (const entry of journaled) {
+    bytes += entryBytes(entry);
+    if (bytes > bytesMax) break;
+    entries.push(entry);
+  }
+  return entries;
+}
+
 /** The log changed during a read. */
 const CHANGED = Symbol('changed');
 
@@ -94,9 +106,11 @@ export class LogReader {
           locations?.set(entry, { path: segment.path, position });
         };
         const wanted = { from: holding(offset), upTo: commit.flushed.index, bytesMax, onEntry };
+        // A write-back during the read would remove these entries from the queue.
+        const journaled = segment.isSealed ? [] : commit.waiting.slice(0, commit.durable.index - commit.flushed.index);
         const entries = await this.#attempt(segment, segment.before.index + 1, () => files.read(segment, wanted));
         if (entries === CHANGED) continue;
-        if (entries.length > 0) return entries;
+        if (entries.length > 0) return continuedBy(journaled, entries, bytesMax);
       }
       const first = commit.waiting.find(({ header }) => header.baseOffset + header.recordCount > offset);
       if (first !== undefined) return this.#fromMemory(first.header.index, bytesMax);

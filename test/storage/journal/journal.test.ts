@@ -36,6 +36,18 @@ describe('appends', () => {
     ]);
   });
 
+  test('are read in one page with the entries of the segment, within its size', async () => {
+    const { a } = await startPair(new ModelDisk());
+    a.append([SECRET]);
+    await a.log.flush();
+    await idle();
+    a.append([SECRET, SECRET]);
+    await idle();
+    expect(a.log.waitingBytes).toBe(2 * 196);
+    expect(await a.log.readFrom(0, 3 * 196)).toHaveLength(3);
+    expect(await a.log.readFrom(0, 3 * 196 - 1)).toHaveLength(2);
+  });
+
   test('that are large, of the catalog or of an only replica create no journal', async () => {
     const disk = new ModelDisk();
     const node = await startNode(disk);
