@@ -131,7 +131,9 @@ describe('npm install gives a working package', { timeout: INSTALL_MS_MAX }, () 
     const project = projectWith('from-tarball', pack(sources));
     await expectFirstSteps(project);
     const files = readdirSync(join(project, 'node_modules/logdrive'), { recursive: true, encoding: 'utf8' });
-    expect(files).toEqual(expect.arrayContaining(['dist/browser/client.js', 'dist/console/app.js']));
+    expect(files).toEqual(
+      expect.arrayContaining(['dist/browser/client.js', 'dist/console/app.js', 'docs/openapi.json']),
+    );
     expect(files.filter((file) => file.endsWith('.map'))).toEqual([]);
     expectMainJob(project);
   });

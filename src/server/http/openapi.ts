@@ -2,8 +2,11 @@
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { checkNames } from '../../protocol/index.ts';
+import { checkNames, LogError } from '../../protocol/index.ts';
 import type { OpenRoute } from './exchange.ts';
+
+/** The errors of a program that was bundled without the package. A CommonJS bundle has no `import.meta.url`. */
+const MISSING_CODES: ReadonlySet<unknown> = new Set(['MODULE_NOT_FOUND', 'ENOENT', 'ERR_INVALID_ARG_VALUE']);
 
 export function openApiRoute(): OpenRoute {
   let document: Promise<Buffer> | undefined;
@@ -12,7 +15,9 @@ export function openApiRoute(): OpenRoute {
     document ??= readDocument().catch((error: unknown) => {
       // The next request tries again.
       document = undefined;
-      throw error;
+      if (!MISSING_CODES.has((error as NodeJS.ErrnoException).code)) throw error;
+      const what = 'This node lacks docs/openapi.json of the logdrive package: keep the package out of your bundle.';
+      throw new LogError('NOT_FOUND', what, { cause: error });
     });
     const content = await document;
     return reply.type('application/json; charset=utf-8').send(content);
@@ -20,7 +25,7 @@ export function openApiRoute(): OpenRoute {
   return { url: '/openapi.json', show };
 }
 
-function readDocument(): Promise<Buffer> {
+async function readDocument(): Promise<Buffer> {
   const manifest = createRequire(import.meta.url).resolve('logdrive/package.json');
-  return readFile(join(manifest, '../docs/openapi.json'));
+  return await readFile(join(manifest, '../docs/openapi.json'));
 }
