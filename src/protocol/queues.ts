@@ -333,6 +333,9 @@ export interface Answered {
   readonly wasWaiting: boolean | undefined;
 }
 
+/** The start of the reason with which a worker postpones a job whose step lacks a permission. */
+export const REFUSED_STEP_PREFIX = 'step refused: ';
+
 /** The reason with which a worker postpones a job that waits for an answer to any of these names. */
 export function waitingReasonOf(names: readonly string[]): string {
   return `waits for ${names.map((name) => JSON.stringify(name)).join(', ')}`;

@@ -1,5 +1,5 @@
 /** A worker that lacks a permission on TOPIC.steps postpones its jobs, because the jobs are not at fault. */
-import { LogError, mayDescribeTopic, stepsTopicOf, streamPatterns } from '../../protocol/index.ts';
+import { LogError, mayDescribeTopic, REFUSED_STEP_PREFIX, stepsTopicOf, streamPatterns } from '../../protocol/index.ts';
 import type { Requests } from '../connection/requests.ts';
 import type { HowSettled } from './settlements.ts';
 
@@ -11,7 +11,7 @@ const POSTPONING = new WeakSet<LogError>();
 /** The settlement that replaces a retry after this error of a step or wait, if any. */
 export function postponementAfter(error: unknown): HowSettled | undefined {
   if (!LogError.is(error) || !POSTPONING.has(error)) return undefined;
-  return { how: 'return', delayMs: POSTPONED_MS, reason: error.message };
+  return { how: 'return', delayMs: POSTPONED_MS, reason: REFUSED_STEP_PREFIX + error.message };
 }
 
 /** Turns a FORBIDDEN or TOPIC_NOT_FOUND from the steps topic into the error for the handler. */

@@ -23,7 +23,7 @@ async function scene(rights: Rights, settings: Partial<QueueSpec> = {}) {
     await broker.advance(100_000, { stepwise: true });
     return await admin.getJob('orders', 'ship', `${id}-0-0`);
   };
-  return { admin, client, spec, later, queue: client.topic('orders').queue('ship') };
+  return { broker, admin, client, spec, later, queue: client.topic('orders').queue('ship') };
 }
 
 test.each([{}, { read: ['orders.steps'] }])('with %j, a job waits for the permission', async (rights) => {
@@ -40,6 +40,13 @@ test('retry() after a refused sleep uses no delivery either', async () => {
   const { queue, later } = await scene({});
   queue.work((job) => job.sleep('pause', 1).catch(() => job.retry()));
   expect(await later()).toMatchObject({ state: 'postponed' });
+});
+
+test('a queue whose steps are all refused needs attention', async () => {
+  const { broker, admin, queue } = await scene({});
+  queue.work((job) => job.step('pack', () => 1));
+  await broker.advance(11 * 60_000, { stepwise: true });
+  expect((await admin.overview()).problems.map(({ kind }) => kind)).toContain('queue-failing');
 });
 
 test('an at-most-once job does not start again', async () => {

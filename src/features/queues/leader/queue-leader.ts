@@ -11,6 +11,7 @@ import {
   type JobSettlement,
   LogError,
   type QueuePartitionInfo,
+  REFUSED_STEP_PREFIX,
   stepsTopicOf,
   WORKER_JOBS_MAX,
 } from '../../../protocol/index.ts';
@@ -457,9 +458,11 @@ export class QueueLeader {
   }
 
   /** An attempt that ends in a sleep or a wait has not failed. A returned job may not have started at all. */
-  #noteAttempt({ kind }: SettleCommand['settlement']): void {
+  #noteAttempt(settlement: SettleCommand['settlement']): void {
+    const { kind } = settlement;
+    const isRefused = settlement.kind === 'wait' && settlement.error.startsWith(REFUSED_STEP_PREFIX);
     const how = SETTLEMENT_LABELS[kind];
-    if (how === 'retry' || how === 'reject') this.stallTimer.noteFailure();
+    if (how === 'retry' || how === 'reject' || isRefused) this.stallTimer.noteFailure();
     else if (kind !== 'return' && kind !== 'postpone') this.stallTimer.noteSuccess();
   }
 
