@@ -21,6 +21,14 @@ test('processes that start at once leave the highest retention and number of par
   expect([retention.maxRecords, partitions.length]).toEqual([9, 9]);
 });
 
+test('a raise that arrives after a higher one lowers nothing', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders', retention: { maxRecords: 1 } });
+  for (const maxRecords of [9, 5]) await admin.run('setRetention', { topic: 'orders', maxRecords, raiseOnly: true });
+  expect((await admin.describeTopic('orders')).retention).toEqual({ maxRecords: 9 });
+});
+
 test('irreversible changes are reported until they are allowed, and omitted limits stay', async () => {
   await using broker = await testBroker();
   const { admin } = broker.client();

@@ -42,17 +42,6 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
     edits: [{ file: CHANGES, from: '(this.#last.get(name) ?? Promise.resolve())', to: 'Promise.resolve()' }],
   },
   {
-    id: 'raised-retention-lowered',
-    mistake: 'Two processes raise a retention limit at once, and the later one wins although its limit is lower.',
-    edits: [
-      {
-        file: 'src/machines/catalog/state.ts',
-        from: 'Math.max(current[name], given[name] ?? 0)',
-        to: '(given[name] ?? current[name])',
-      },
-    ],
-  },
-  {
     id: 'topic-id-ignored',
     mistake: 'A change applies to a topic that has replaced the one for which it was checked.',
     edits: [{ file: CHANGES, from: 'topicId !== undefined && topic?.id !== topicId', to: 'false' }],
@@ -70,6 +59,18 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
 ];
 
 export const TESTED_CATALOG_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'raised-retention-lowered',
+    mistake: 'Two processes raise a retention limit at once, and the later one wins although its limit is lower.',
+    test: 'test/client/ensure-update.test.ts',
+    edits: [
+      {
+        file: 'src/machines/catalog/state.ts',
+        from: 'Math.max(current[name], given[name] ?? 0)',
+        to: '(given[name] ?? current[name])',
+      },
+    ],
+  },
   {
     id: 'catalog-commit-not-flushed',
     mistake: 'A change of the catalog returns before its commit is flushed, so a restart undoes it until an election.',
