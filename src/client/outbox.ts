@@ -22,7 +22,7 @@ import {
 import { requiringNewFields } from './connection/new-fields.ts';
 import { resentAfter } from './connection/operation.ts';
 import { checkOptions, integer, type Settings } from './connection/options.ts';
-import type { Platform } from './connection/platform.ts';
+import type { Platform, WallTimers } from './connection/platform.ts';
 import type { Requests } from './connection/requests.ts';
 import { jobOptionsOf } from './enqueue.ts';
 import type { Failures } from './failures.ts';
@@ -217,14 +217,17 @@ export class ClientOutbox implements Outbox {
 
   #pollLater(): void {
     if (this.#isStopped) return;
-    const { timers, wallTimers = timers } = this.#host.platform;
+    const { platform } = this.#host;
+    const timers: WallTimers = platform.wallTimers ?? platform.timers;
     const delayMs = Math.min(Math.max(this.#checkAfterMs / POLLS_PER_DELAY, POLL_MS_MIN), POLL_MS_MAX);
-    this.#timer = wallTimers.after(delayMs, async () => {
+    const poll = async (): Promise<void> => {
       const checks = this.#takeChecks();
       this.#checks.add(checks);
       await checks;
       this.#checks.delete(checks);
-    });
+    };
+    const dueMs = platform.clock.nowMs() + delayMs;
+    this.#timer = timers.after(delayMs, poll, { kind: 'outbox', name: this.name, dueMs });
   }
 
   async #takeChecks(): Promise<void> {

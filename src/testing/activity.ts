@@ -1,34 +1,33 @@
-/** Observes queues, delayed records and schedules, to tell when a test broker is idle and what is due next. */
+/**
+ * Observes queues, delayed records, schedules and outboxes, to tell when a test broker is idle and what is due next.
+ * Only their state decides, never the time without progress, so a slow machine gets the same answer.
+ */
 import { type Client, LogError, nodePlatform } from '../client/index.ts';
-import type { JobState, QueueInfo } from '../protocol/index.ts';
+import type { JobInfo, JobState, QueueInfo } from '../protocol/index.ts';
+import type { ClientTasks } from './client-tasks.ts';
 
-/** The pause between two observations grows while nothing changes. Only pauses count, so a stall shortens no wait. */
+/** The pause between two observations grows while nothing changes. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 25;
-/** An observation is not atomic, so a job that causes another one could hide from a single one. */
-const QUIET_MS = 2 * PAUSE_MS_MIN;
-/** Waiting jobs without a worker get this long, because a worker may be connecting. */
-const CONNECTING_MS = 50;
-/** Waiting jobs that may be blocked by an earlier job of their key get more than a tick of nodes and workers. */
-const BLOCKED_MS = 300;
-/** Other waiting jobs get more than the interval of the lowest rate limit. After that, their workers take no jobs. */
-const WAITING_MS = 2_000;
+/** The interval between stops until the process of a schedule has polled for a requested run. */
+const REQUESTED_MS = 1_000;
 
 /** The state of one source of work. */
 interface Observation {
   /** A description that changes whenever the work makes progress. */
   readonly state: string;
-  /** The time without a change after which it is idle. Infinity while work is in progress. */
-  readonly quietMs: number;
+  /** Whether work is in progress, or is about to start. */
+  readonly isBusy: boolean;
   readonly nextDueMs: number;
 }
 
 export interface ActivityParts {
   /** A client with all permissions. */
   readonly client: Client;
+  readonly tasks: ClientTasks;
+  /** Whether there may be workers that `tasks` does not know. */
+  readonly isListening: boolean;
   nowMs(): number;
-  /** Whether a scheduled run or an outbox check is in progress. */
-  hasScheduledWork(): boolean;
 }
 
 /**
@@ -39,37 +38,28 @@ export interface ActivityParts {
 export async function untilIdle(parts: ActivityParts, timeoutMs: number): Promise<number> {
   const { clock, timers } = nodePlatform;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  let [last, unchangedMs, pauseMs] = ['', 0, 0];
-  for (;;) {
-    // Work that ends during the observation may have added a job to a queue that was already observed.
-    const hadScheduledWork = parts.hasScheduledWork();
+  let last: { readonly states: string; readonly isIdle: boolean } | undefined;
+  for (let pauseMs = PAUSE_MS_MIN; ; ) {
     const observations = await observe(parts);
-    const current = JSON.stringify(observations);
-    unchangedMs = current === last ? unchangedMs + pauseMs : 0;
-    last = current;
-    const busy = observations.filter(({ quietMs }) => quietMs > unchangedMs).map(({ state }) => state);
-    if (hadScheduledWork || parts.hasScheduledWork()) busy.push('a scheduled run or an outbox check is in progress');
-    if (busy.length === 0 && unchangedMs >= QUIET_MS) return Math.min(...observations.map((one) => one.nextDueMs));
-    if (clock.monotonicMs() >= deadlineMs && (busy.length > 0 || unchangedMs === 0)) {
+    const states = observations.map(({ state }) => state).join('\n');
+    const busy = observations.filter(({ isBusy }) => isBusy).map(({ state }) => state);
+    const [wasIdle, isIdle, isSame] = [last?.isIdle === true, busy.length === 0, last?.states === states];
+    // An observation is not atomic, so a job that causes another one could hide from a single one.
+    if (wasIdle && isIdle && isSame) return Math.min(...observations.map(({ nextDueMs }) => nextDueMs));
+    if (clock.monotonicMs() >= deadlineMs && (wasIdle || !isIdle)) {
       const what = busy.join('; ') || 'new work keeps arriving';
       throw new LogError('TIMEOUT', `The test broker is not idle after ${timeoutMs} ms: ${what}.`);
     }
-    pauseMs = Math.min(Math.max(unchangedMs, PAUSE_MS_MIN), PAUSE_MS_MAX);
+    last = { states, isIdle };
+    pauseMs = isSame ? Math.min(2 * pauseMs, PAUSE_MS_MAX) : PAUSE_MS_MIN;
     await new Promise<void>((resolve) => timers.after(pauseMs, resolve));
   }
 }
 
 async function observe(parts: ActivityParts): Promise<readonly Observation[]> {
-  const { client, nowMs } = parts;
-  const { topics } = await client.admin.run('listTopics', {});
+  const { topics } = await parts.client.admin.run('listTopics', {});
   const ofTopics = await Promise.all(topics.map(({ name }) => observeTopic(parts, name).catch(unlessDeleted)));
-  const observations = ofTopics.flat();
-  for await (const { name, nextMs, runs } of client.schedules()) {
-    // An overdue schedule is running, is failing, or has no process.
-    const nextDueMs = nextMs > nowMs() ? nextMs : Infinity;
-    observations.push({ state: `schedule "${name}" has run ${runs} times`, quietMs: 0, nextDueMs });
-  }
-  return observations;
+  return [...ofTopics.flat(), ...(await observeTasks(parts))];
 }
 
 function unlessDeleted(error: unknown): never[] {
@@ -77,45 +67,84 @@ function unlessDeleted(error: unknown): never[] {
   throw error;
 }
 
-async function observeTopic({ client, nowMs }: ActivityParts, topic: string): Promise<readonly Observation[]> {
-  const observations: Observation[] = [];
-  for await (const { id, dueMs, trouble } of client.admin.listLater(topic)) {
-    if (trouble !== undefined) continue;
-    const state = `delayed record ${id} has not reached topic "${topic}"`;
-    observations.push({ state, quietMs: dueMs > nowMs() ? 0 : Infinity, nextDueMs: dueMs });
-    break;
-  }
-  for await (const { name } of client.admin.listQueues(topic)) {
-    observations.push(await observeQueue(client, await client.admin.describeQueue(topic, name)));
+function dueAt({ nowMs }: ActivityParts, state: string, nextDueMs: number): Observation {
+  return { state, isBusy: nextDueMs <= nowMs(), nextDueMs };
+}
+
+async function observeTasks(parts: ActivityParts): Promise<readonly Observation[]> {
+  const { client, tasks, nowMs } = parts;
+  const schedules = await collect(client.schedules());
+  const prepared = await client.admin.listPrepared();
+  // Nothing is awaited from here on, so each task either runs or has its timer.
+  if (tasks.isRunning) return [dueAt(parts, 'a scheduled run or an outbox check is in progress', 0)];
+  const observations = schedules.map(({ name, nextMs, runs, requestedMs }) => {
+    const dueMs = tasks.nextDueMs('schedule', name);
+    const isRequested = requestedMs !== undefined && dueMs < Infinity;
+    // The stored time is the earlier one if another process has changed the schedule.
+    const storedMs = nextMs > nowMs() ? nextMs : Infinity;
+    const state = `schedule "${name}" has run ${runs} times, and is due at ${dueMs}`;
+    return dueAt(parts, state, Math.min(dueMs, storedMs, isRequested ? nowMs() + REQUESTED_MS : Infinity));
+  });
+  // Only the oldest attempt of a transaction is checked.
+  const oldest = new Map(prepared.toReversed().map((one) => [`${one.outbox} ${one.ref}`, one]));
+  for (const { outbox, id, checkMs, checks } of oldest.values()) {
+    const state = `transaction ${id} of outbox "${outbox}" was checked ${checks} times`;
+    observations.push(dueAt(parts, state, Math.max(checkMs, tasks.nextDueMs('outbox', outbox))));
   }
   return observations;
 }
 
-async function observeQueue({ admin }: Client, queue: QueueInfo): Promise<Observation> {
-  const { topic, name, partitions } = queue;
-  let nextDueMs = Infinity;
-  if (countOf(queue, 'postponed') > 0) {
-    for await (const { dueMs = Infinity } of admin.listJobs(topic, name, { state: 'postponed' })) {
-      nextDueMs = Math.min(nextDueMs, dueMs);
-    }
+async function observeTopic(parts: ActivityParts, topic: string): Promise<readonly Observation[]> {
+  const { admin } = parts.client;
+  const observations: Observation[] = [];
+  for await (const { id, dueMs, trouble } of admin.listLater(topic)) {
+    if (trouble !== undefined) continue;
+    observations.push(dueAt(parts, `delayed record ${id} has not reached topic "${topic}"`, dueMs));
+    break;
   }
+  for await (const { name } of admin.listQueues(topic)) {
+    observations.push(await observeQueue(parts, await admin.describeQueue(topic, name)));
+  }
+  return observations;
+}
+
+async function observeQueue({ client, tasks, isListening }: ActivityParts, queue: QueueInfo): Promise<Observation> {
+  const { topic, name, partitions, paused, workers } = queue;
   const jobs = `${countOf(queue, 'running')} running and ${countOf(queue, 'waiting')} waiting jobs`;
   const offsets = partitions.map(({ firstOpen }) => firstOpen).join(', ');
   const state = `queue "${name}" of topic "${topic}" has ${jobs}, from offset ${offsets}`;
-  return { state, quietMs: quietMsOf(queue), nextDueMs };
+  const busy = { state, isBusy: true, nextDueMs: 0 };
+  if (partitions.some(({ held, leaving, stopped }) => held > 0 || (leaving > 0 && stopped === undefined))) return busy;
+  const postponed =
+    countOf(queue, 'postponed') === 0 ? [] : await collect(client.admin.listJobs(topic, name, { state: 'postponed' }));
+  // The cluster does not know a worker that is still connecting, and counts a closed one until its lease expires.
+  const hasWorker = tasks.hasWorker(topic, name) ?? (isListening && workers > 0);
+  if (hasWorker && paused !== true && (await hasUnblockedJob(client, queue, postponed))) return busy;
+  const nextDueMs = postponed.reduce((first, { dueMs = Infinity }) => Math.min(first, dueMs), Infinity);
+  return { state: `${state}, and ${postponed.length} postponed until ${nextDueMs}`, isBusy: false, nextDueMs };
 }
 
-function quietMsOf(queue: QueueInfo): number {
-  const { partitions, paused, workers, ratePerSecond, ratePerKey, order } = queue;
-  if (partitions.some(({ held, leaving, stopped }) => held > 0 || (leaving > 0 && stopped === undefined))) {
-    return Infinity;
+/** Whether a job waits that is not behind a postponed job of its key. */
+async function hasUnblockedJob({ admin }: Client, queue: QueueInfo, postponed: readonly JobInfo[]): Promise<boolean> {
+  const waiting = countOf(queue, 'waiting');
+  if (waiting === 0 || queue.order !== 'key' || postponed.length === 0) return waiting > 0;
+  const firstByKey = new Map(postponed.toReversed().map((job) => [job.key, job]));
+  let blocked = 0;
+  for await (const { key, partition, offset } of admin.listJobs(queue.topic, queue.name, { state: 'waiting' })) {
+    const first = key === undefined ? undefined : firstByKey.get(key);
+    if (first === undefined || (first.partition === partition && first.offset >= offset)) return true;
+    blocked += 1;
   }
-  if (paused === true || countOf(queue, 'waiting') === 0) return 0;
-  if (workers === 0) return CONNECTING_MS;
-  const mayBeBlocked = order === 'key' && countOf(queue, 'postponed') > 0;
-  return mayBeBlocked && (ratePerSecond ?? ratePerKey) === undefined ? BLOCKED_MS : WAITING_MS;
+  // A job that has started since the count is missing from the list.
+  return blocked < waiting;
 }
 
 function countOf({ partitions }: QueueInfo, state: JobState): number {
   return partitions.reduce((sum, { jobs }) => sum + (jobs?.[state] ?? 0), 0);
+}
+
+async function collect<T>(items: AsyncIterable<T>): Promise<readonly T[]> {
+  const all: T[] = [];
+  for await (const item of items) all.push(item);
+  return all;
 }

@@ -1,7 +1,6 @@
 /** A broker for tests: a cluster within this process, in memory, whose clock the test can advance. */
 
 import type { BrokerApi } from '../api/index.ts';
-import type { TimerHandle } from '../base/env.ts';
 import {
   type Client,
   type ConnectOptions,
@@ -12,17 +11,13 @@ import {
 } from '../client/index.ts';
 import { createLogger } from '../server/index.ts';
 import { untilIdle } from './activity.ts';
+import { ClientTasks } from './client-tasks.ts';
 import { LiveTime } from './live-time.ts';
 import { SimNetwork } from './sim-network.ts';
 import { TestNode } from './test-node.ts';
 
 /** Clients retry at once: while a test advances time, days pass in the real time of a usual delay. */
 const RECONNECT = { minDelayMs: 1, maxDelayMs: 20 } as const;
-/**
- * How long advance() waits, in real time, for scheduled runs and outbox checks. They call the application, which may
- * hang.
- */
-const SCHEDULED_MS = 2_000;
 const IDLE_TIMEOUT_MS = 30_000;
 
 export interface IdleOptions {
@@ -32,8 +27,8 @@ export interface IdleOptions {
 
 export interface AdvanceOptions extends IdleOptions {
   /**
-   * Stops at each scheduled run, delayed record and postponed job that becomes due, and waits there as idle() does.
-   * Default: false.
+   * Stops at each scheduled run, outbox check, delayed record, postponed job and retry that becomes due, and waits
+   * there as idle() does. Default: false.
    */
   readonly stepwise?: boolean;
 }
@@ -105,8 +100,7 @@ class Cluster implements TestBroker {
   readonly #isListening: boolean;
   readonly #platform: Platform;
   readonly #clients = new Set<Client>();
-  /** The scheduled work of clients that is running now. */
-  readonly #scheduled = new Set<Promise<void>>();
+  readonly #tasks = new ClientTasks(this.#time);
   /** The client through which idle() observes the cluster. */
   #observer: Client | undefined;
   #stopping: Promise<void> | undefined;
@@ -122,13 +116,8 @@ class Cluster implements TestBroker {
     this.#platform = {
       ...nodePlatform,
       clock: { nowMs: () => Math.floor(time.nowMs), monotonicMs: nodePlatform.clock.monotonicMs },
-      wallTimers: {
-        after: (delayMs, fn) =>
-          time.add(delayMs, undefined, () => {
-            const work = fn().finally(() => this.#scheduled.delete(work));
-            this.#scheduled.add(work);
-          }),
-      },
+      wallTimers: this.#tasks,
+      trackWorker: (topic, queue) => this.#tasks.trackWorker(topic, queue),
       openSocket: (url) => this.#nodes.find((node) => node.url === url)?.openSocket() ?? nodePlatform.openSocket(url),
     };
   }
@@ -171,7 +160,7 @@ class Cluster implements TestBroker {
     if (stepwise) return await this.#advanceStepwise(ms, timeoutMs);
     if (timeoutMs !== undefined) throw new LogError('INVALID', 'timeoutMs of advance() needs stepwise: true.');
     await this.#time.advance(ms);
-    await this.#scheduledWork();
+    await this.#tasks.waitBriefly();
   }
 
   async #advanceStepwise(ms: number, timeoutMs: number | undefined): Promise<void> {
@@ -194,26 +183,9 @@ class Cluster implements TestBroker {
     if (!(timeoutMs > 0)) throw new LogError('INVALID', `timeoutMs is a positive number, not ${timeoutMs}.`);
     this.#observer ??= this.client({ auth: { token: '' } });
     return untilIdle(
-      { client: this.#observer, nowMs: () => this.#time.nowMs, hasScheduledWork: () => this.#scheduled.size > 0 },
+      { client: this.#observer, nowMs: () => this.#time.nowMs, tasks: this.#tasks, isListening: this.#isListening },
       timeoutMs,
     );
-  }
-
-  /** Waits for scheduled work, whose appends and handlers need real time. Work that hangs is waited for only once. */
-  async #scheduledWork(): Promise<void> {
-    const works = [...this.#scheduled];
-    let timer: TimerHandle | undefined;
-    const late = new Promise<void>((resolve) => {
-      timer = nodePlatform.timers.after(SCHEDULED_MS, () => {
-        for (const work of works) this.#scheduled.delete(work);
-        resolve();
-      });
-    });
-    try {
-      await Promise.race([Promise.all(works), late]);
-    } finally {
-      timer?.cancel();
-    }
   }
 
   async kill(which: string, topic?: string): Promise<string> {

@@ -72,9 +72,68 @@ describe.each([1, 3] as const)('with %i nodes', (nodes) => {
 
   test('idle() names the work that does not end', async () => {
     const { broker, orders, queue } = await scene();
-    queue.work(() => new Promise(() => undefined));
     await orders.append({ value: 'a' });
+    await new Promise((started) => queue.work(() => new Promise(started)));
     await expect(broker.idle({ timeoutMs: 200 })).rejects.toThrow('queue "mails" of topic "orders" has 1 running');
+  });
+
+  test('idle() waits for a worker however long it takes to connect, but not for a closed one', async () => {
+    const { broker, orders, seen } = await scene();
+    await orders.append({ value: 'a' });
+    const slow = broker.client({ auth: { token: () => sleep(600, 'ignored') } });
+    slow
+      .topic('orders', utf8)
+      .queue('mails')
+      .work(({ value }) => seen.push(value));
+    await broker.idle();
+    expect(seen).toEqual(['a']);
+    await slow.close();
+    await broker.advance(100);
+    await orders.append({ value: 'b' });
+    await broker.idle();
+    expect(seen).toEqual(['a']);
+  });
+
+  test('idle() tells the jobs behind a retry from those that a slow worker has yet to take', async () => {
+    const { broker, orders, queue, seen } = await scene({ order: 'key', backoffMs: [DAY_MS] });
+    for (const value of ['bad', 'blocked']) await orders.append({ key: 'k', value });
+    const first = queue.work((job) => job.retry());
+    await broker.idle();
+    await first.drain();
+    await orders.append({ key: 'other', value: 'free' });
+    const slow = broker.client({ auth: { token: () => sleep(600, 'ignored') } });
+    slow
+      .topic('orders', utf8)
+      .queue('mails')
+      .work(({ value }) => seen.push(value));
+    await broker.idle();
+    expect(seen).toEqual(['free']);
+  });
+
+  test('advance() stops at the retries of a scheduled run, and at a requested run', async () => {
+    const { broker, client } = await scene();
+    const attempts = new Map<number, number>();
+    await client.schedule('nightly', { cron: `0 ${(new Date().getUTCHours() + 12) % 24} * * *` }, ({ dueMs }) => {
+      attempts.set(dueMs, (attempts.get(dueMs) ?? 0) + 1);
+      if (attempts.get(dueMs)! < 3) throw new Error('the database is down');
+    });
+    await broker.idle();
+    await client.runSchedule('nightly');
+    await broker.advance(2 * DAY_MS, { stepwise: true });
+    expect([...attempts.values()]).toEqual([3, 3, 3]);
+  });
+
+  test('advance() stops at each check of an outbox', async () => {
+    const { broker, client, orders, queue, seen } = await scene();
+    const check = (): 'commit' => {
+      if (seen.push('check') < 3) throw new Error('the database is down');
+      return 'commit';
+    };
+    await client.outbox('shop', { check }).prepare({ topic: 'orders', value: 'committed' });
+    await orders.appendLater({ value: 'later' }, { afterMs: DAY_MS });
+    queue.work(({ value }) => seen.push(value));
+    await broker.advance(2 * DAY_MS, { stepwise: true });
+    expect(seen).toEqual(['check', 'check', 'check', 'committed', 'later']);
   });
 
   test('seven days run seven nightly jobs, in order with delayed records and sleeps', async () => {

@@ -9,10 +9,18 @@ import type { SocketLike } from './socket.ts';
 /** CA certificates in the runtime's own representation. */
 export type Trust = object;
 
+/** The work that a timer leads to, so that a test clock can stop for it. */
+export interface TimerTask {
+  readonly kind: 'schedule' | 'outbox';
+  readonly name: string;
+  /** When the schedule next attempts a run, or the outbox polls for checks, in ms since the epoch. */
+  readonly dueMs: number;
+}
+
 /** Timers that follow the wall clock. */
 export interface WallTimers {
   /** Calls `fn` after a delay. A test clock awaits its result before advancing further. */
-  after(delayMs: number, fn: () => Promise<void>): TimerHandle;
+  after(delayMs: number, fn: () => Promise<void>, task?: TimerTask): TimerHandle;
 }
 
 /** The runtime services that a client uses: time, randomness, checksums and sockets. */
@@ -22,6 +30,8 @@ export interface Platform {
   readonly timers: Timers;
   /** Wall-clock timers, for tests that advance that clock separately. */
   readonly wallTimers?: WallTimers;
+  /** Tells a test broker that a worker takes the jobs of a queue, until the returned function is called. */
+  trackWorker?(topic: string, queue: string): () => void;
   readonly random: Random;
   readonly crc32c: Crc32c;
   /**

@@ -73,6 +73,7 @@ export class TakenJobs<V, K> {
   readonly #changes: Changes;
   readonly #backoff: Backoff;
   readonly #stopWatching: () => void;
+  readonly #stopTracking: (() => void) | undefined;
   readonly #ticks: TimerHandle;
   #worker = '';
   #topicId: number | undefined;
@@ -106,6 +107,7 @@ export class TakenJobs<V, K> {
     const { random, timers } = host.platform;
     this.#backoff = new Backoff(random, host.settings.backoff);
     this.#stopWatching = host.directory.watch(ref.topic, (topic) => this.#onTopic(topic));
+    this.#stopTracking = host.platform.trackWorker?.(ref.topic, ref.queue);
     this.#ticks = timers.every(TICK_MS, () => this.#tick());
     void this.#open();
   }
@@ -182,6 +184,7 @@ export class TakenJobs<V, K> {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#stopWatching();
+    this.#stopTracking?.();
     this.#openTimer?.cancel();
     for (const partition of this.#partitions) partition.hurry();
     this.#handBack(this.#waiting.splice(0));

@@ -23,6 +23,7 @@ import {
   settledUntil,
 } from '../../protocol/schedule/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
+import type { TimerTask, WallTimers } from '../connection/platform.ts';
 import { asLogError } from '../connection/requests.ts';
 import { errorJsonOf } from '../failures.ts';
 import { acquireLock, type Lock, type LockHost } from '../lock.ts';
@@ -128,19 +129,22 @@ export class Runner {
     return this.#clock.nowMs;
   }
 
-  #after(delayMs: number, fn: () => Promise<void>): TimerHandle {
-    const { timers, wallTimers = timers } = this.#host.platform;
-    return wallTimers.after(delayMs, fn);
+  #after(delayMs: number, fn: () => Promise<void>, task?: TimerTask): TimerHandle {
+    const { platform } = this.#host;
+    const timers: WallTimers = platform.wallTimers ?? platform.timers;
+    return timers.after(delayMs, fn, task);
   }
 
   /** @param dueMs While the clock is before this time, the runner sleeps on without a request. */
   #wakeIn(delayMs: number, dueMs = 0): void {
     if (this.#paused.signal.aborted) return;
     this.#timer?.cancel();
-    this.#timer = this.#after(Math.max(1, Math.min(delayMs, SLEEP_MS_MAX)), async () => {
+    const wake = async (): Promise<void> => {
       if (this.#nowMs < dueMs && !this.#clock.hasJumped) this.#wakeIn(dueMs - this.#nowMs, dueMs);
       else await this.#enqueue(() => this.#wake(false));
-    });
+    };
+    const task = { kind: 'schedule', name: this.#task.name, dueMs: dueMs || this.#nowMs + delayMs } as const;
+    this.#timer = this.#after(Math.max(1, Math.min(delayMs, SLEEP_MS_MAX)), wake, task);
   }
 
   #enqueue(work: () => Promise<void>): Promise<void> {
