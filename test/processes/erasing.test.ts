@@ -61,6 +61,8 @@ async function bytesLeave(): Promise<void> {
   try {
     await client.admin.createTopic({ name: 'chats', streams: true });
     await fill(client);
+    // Only a small append goes through the journal.
+    await client.topic('chats', utf8).stream('ann').append(SECRET);
     for (const id of ['n1', 'n2', 'n3']) expect(await filesWith(SECRET, join(cluster.dir, id))).not.toEqual([]);
     await client.topic('chats', utf8).stream('ann').delete();
     // The passes have begun by then. Any state of them is good for this test.

@@ -15,6 +15,9 @@ test.runIf(hasReleased)(
   async () => {
     const { executable } = await Released.build('0.4.0');
     await using cluster = await TestCluster.create({ released: { n3: '0.4.0' } });
+    // The cluster stays at the level of 0.4.0, but uses the journal only once all replicas are upgraded.
+    await cluster.node('n3').drain();
+    await cluster.start();
     await using client = await connect(cluster.node('n3').address, { discover: false });
     await client.admin.createTopic({ name: 'orders' });
     const node = cluster.node('n1');
