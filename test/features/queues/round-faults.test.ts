@@ -1,6 +1,7 @@
 // @module-tag slow
 /** Faults between a shared replication round and the leases or acknowledgments that depend on it. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { Reads } from '../../../src/partition/reads.ts';
 import { TailCache } from '../../../src/partition/state/tail-cache.ts';
 import { Raft } from '../../../src/raft/raft.ts';
 import { append, THREE } from '../../broker/support/clients.ts';
@@ -9,10 +10,10 @@ import { A, acked, B, changeLeader, leaderOf, take, withQueue, withSlowCommit } 
 afterEach(() => vi.restoreAllMocks());
 
 describe('a lease in the round of its job', () => {
-  async function withPoll() {
+  async function withPoll(mayResend = true) {
     const cluster = await withQueue(0, { maxDeliveries: 1 });
     const on = await leaderOf(cluster);
-    const poll = take(cluster, A, { on, waitMs: 1_500 });
+    const poll = take(cluster, A, { on, waitMs: 1_500, mayResend });
     await cluster.time.advance(50);
     return { cluster, on, poll };
   }
@@ -36,6 +37,18 @@ describe('a lease in the round of its job', () => {
     vi.spyOn(TailCache.prototype, 'indexOfOffset').mockReturnValue(undefined);
     await cluster.wait(append(cluster, 'mails', ['a', 'b'], { on }));
     expect((await cluster.wait(poll)).values).toEqual(['a', 'b']);
+  });
+
+  test.each([true, false])('delivers an at-most-once job after a failed read; mayResend: %s', async (mayResend) => {
+    const { cluster, on, poll } = await withPoll(mayResend);
+    const read = vi
+      .spyOn(Reads.prototype, 'read')
+      .mockResolvedValueOnce({ kind: 'busy', file: 'segment', position: 0 });
+    await cluster.wait(append(cluster, 'mails', ['a'], { on }));
+    const { values, taken } = await cluster.wait(poll);
+    expect(read).toHaveBeenCalled();
+    const next = await cluster.wait(take(cluster, A, { on, held: values.length > 0 ? taken : [], mayResend }));
+    expect([...values, ...next.values]).toEqual(['a']);
   });
 });
 

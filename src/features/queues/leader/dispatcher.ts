@@ -333,8 +333,10 @@ export class Dispatcher {
   /** Leases the records of a round to the long polls, unless other jobs come first. */
   #joinRound({ first, tail, bytes }: ProposedRecords): void {
     if (this.#polls.size === 0 || !this.#isPlainAndEmpty(first)) return;
-    for (const [wake, { capacity }] of this.#polls) {
+    for (const [wake, { worker, capacity }] of this.#polls) {
       if (this.candidates.countNew(tail) === 0) break;
+      // The read after the lease may fail, and an at-most-once job is never resent to such a worker.
+      if (worker.request?.mayResend !== true && this.#log.settings?.maxDeliveries === 1) return;
       if (bytes > capacity.bytesMax || this.#allowed() <= 0) return;
       wake(tail);
     }
