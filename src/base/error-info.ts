@@ -16,7 +16,7 @@ const LEVELS_MAX = 3;
 const FIELD_CHARS = '"name":"",'.length;
 const MARK_CHARS = '[…  characters cut …]'.length;
 const TRUNCATED_CHARS = ',"truncated":true'.length;
-const ERROR_FIELDS: readonly string[] = ['name', 'message', 'code', 'stack', 'cause', 'errors', 'truncated'];
+export const ERROR_FIELDS: readonly string[] = ['name', 'message', 'code', 'stack', 'cause', 'errors', 'truncated'];
 const SECRET_FIELD = /authorization|cookie|password|secret|token|api.?key/i;
 /** What JSON needs at most for one error without its strings. */
 const FRAME_BYTES = '{"name":"","message":"","code":"","stack":"","cause":,"errors":[],"truncated":true},'.length;

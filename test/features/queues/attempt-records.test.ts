@@ -1,5 +1,5 @@
 /** The stored form of failed attempts. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { ERROR_BYTES_MAX } from '../../../src/base/error-info.ts';
 import { bounded, type PackedError } from '../../../src/features/queues/attempts/packed-error.ts';
 import { attemptIn, countAttempts, recordsOf } from '../../../src/features/queues/attempts/records.ts';
@@ -39,6 +39,30 @@ test('below feature level 11, each attempt is a JSON record of its own', () => {
   const attempts = [0, 1].map((offset) => ({ ...COMMON, error: errorOf(offset) }));
   expect(records.map(({ value }) => JSON.parse(Buffer.from(value).toString()))).toEqual(attempts);
   expect(attemptIn(records[1]!, '1')).toEqual(attempts[1]);
+});
+
+test('below feature level 11, the error of a range of jobs is parsed once', () => {
+  const error = sentError(0);
+  const parse = vi.spyOn(JSON, 'parse');
+  onTestFinished(() => parse.mockRestore());
+  stored([0, 1, 2], 10, () => error);
+  expect(parse).toHaveBeenCalledTimes(1);
+});
+
+test.each([
+  '{"message":"refused","password" : "hunter2"}',
+  '{"message":"refused","stack":"at send","cause":{"message":"","stack":"at post","request":"hunter2"}}',
+])('the secret in %s is not stored, wherever the shared end begins', (base) => {
+  for (let at = 0; at < base.length; at += 1) {
+    const [record] = stored([0], 11, () => ({ head: base.slice(0, at), base, tailChars: base.length - at }));
+    expect(Buffer.from(record!.value).toString()).not.toContain('hunter2');
+    expect(attemptIn(record!, '0')?.error.message).toContain('refused');
+  }
+});
+
+test('an error whose message quotes JSON still shares its stack', () => {
+  const error = { ...sentError(0), head: `{"message":${JSON.stringify('{"status":503}')},"stack":` };
+  expect(bounded(error)).toBe(error);
 });
 
 test('a repeated job, or an error with another base, begins a new record', () => {

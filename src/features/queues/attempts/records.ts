@@ -6,7 +6,7 @@
  * or packed: a JSON array of attempts, a line feed, and the end that their errors share.
  */
 import type { CatalogTopic } from '../../../machines/index.ts';
-import type { DecodedRecord, FailedAttempt, NewRecord } from '../../../protocol/index.ts';
+import type { DecodedRecord, ErrorInfo, FailedAttempt, NewRecord } from '../../../protocol/index.ts';
 import { type JobPosition, jobIdAt } from '../job-ids.ts';
 import { type PackedError, unpack } from './packed-error.ts';
 
@@ -54,8 +54,12 @@ export function* recordsOf(
   level: number,
 ): Generator<NewRecord> {
   if (level < PACKED_LEVEL) {
-    for (const { offset, error, ...rest } of attempts)
-      yield recordOf(addressAt(offset), { ...rest, error: unpack(error) });
+    // The jobs of a settlement are adjacent, and share its error.
+    let last: { readonly packed: PackedError; readonly error: ErrorInfo } | undefined;
+    for (const { offset, error: packed, ...rest } of attempts) {
+      if (last === undefined || last.packed !== packed) last = { packed, error: unpack(packed) };
+      yield recordOf(addressAt(offset), { ...rest, error: last.error });
+    }
     return;
   }
   let group: JobAttempt[] = [];
