@@ -3,9 +3,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type QueueSpec, utf8 } from '../../src/client/index.ts';
-import { testBroker } from '../../src/testing/index.ts';
+import { type TestBroker, testBroker } from '../../src/testing/index.ts';
 
 const DAY_MS = 86_400_000;
+
+/** Starts a worker that connects late, and returns the values that it has handled when the broker is idle. */
+async function workSlowly(broker: TestBroker): Promise<readonly string[]> {
+  const seen: string[] = [];
+  const orders = broker.client({ auth: { token: () => sleep(600, 'ignored') } }).topic('orders');
+  orders.queue('mails').work(({ value }) => seen.push(Buffer.from(value).toString()));
+  await broker.idle();
+  return seen;
+}
 
 describe.each([1, 3] as const)('with %i nodes', (nodes) => {
   async function scene(settings: Partial<QueueSpec> = {}) {
@@ -108,6 +117,36 @@ describe.each([1, 3] as const)('with %i nodes', (nodes) => {
       .work(({ value }) => seen.push(value));
     await broker.idle();
     expect(seen).toEqual(['free']);
+  });
+
+  test.each([
+    ['binary', Uint8Array.of(0xfe), Uint8Array.of(0xff)],
+    ['long', Buffer.from(`${'k'.repeat(300)}1`), Buffer.from(`${'k'.repeat(300)}2`)],
+  ])('idle() distinguishes %s keys that a list shows alike', async (_, key, other) => {
+    const { broker, client } = await scene({ order: 'key', backoffMs: [DAY_MS] });
+    const orders = client.topic('orders');
+    for (const value of ['bad', 'blocked']) await orders.append({ key, value: Buffer.from(value) });
+    const first = orders.queue('mails').work((job) => job.retry());
+    await broker.idle();
+    await first.drain();
+    await orders.append({ key: other, value: Buffer.from('free') });
+    expect(await workSlowly(broker)).toEqual(['free']);
+  });
+
+  test.each(['redriven', 'new'])('idle() knows that a redriven job is unordered: the %s job fails', async (failing) => {
+    const { broker, client, orders, queue } = await scene({ order: 'key', backoffMs: [DAY_MS] });
+    await orders.append({ key: 'k', value: 'redriven' });
+    const rejecting = queue.work((job) => job.reject('broken'));
+    await broker.idle();
+    await rejecting.drain();
+    const redrive = () => client.admin.redriveQueue('orders', 'mails');
+    const append = () => orders.append({ key: 'k', value: 'new' });
+    await (failing === 'new' ? append() : redrive());
+    const retrying = queue.work((job) => job.retry());
+    await broker.idle();
+    await retrying.drain();
+    await (failing === 'new' ? redrive() : append());
+    expect(await workSlowly(broker)).toEqual([failing === 'new' ? 'redriven' : 'new']);
   });
 
   test('advance() stops at the retries of a scheduled run, and at a requested run', async () => {
