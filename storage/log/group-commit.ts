@@ -196,6 +196,8 @@ export class GroupCommit implements JournalMember {
   writeBack(): Promise<boolean> {
     const written = this.#journaled.requestWriteBack();
     if (this.#isFull || this.#failure !== undefined) this.#journaled.failRequests();
+    // Only later entries depend on a pending hard state, whose save may wait for space indefinitely.
+    this.#endWait();
     this.#schedule();
     return written;
   }
@@ -410,12 +412,12 @@ export class GroupCommit implements JournalMember {
     this.#afterFlush(entries, await this.#segments.writeFrame(entries, this.storableHint));
   }
 
-  /** Waits for a hard state to be saved, or for the next step that frees space, since the save may need that space. */
+  /** Waits for a hard state to be saved, a write-back request, or a step that frees space, which the save may need. */
   async #waitFor(pending: Promise<void>): Promise<void> {
-    const freeing = new Promise<void>((resolve) => {
+    const ended = new Promise<void>((resolve) => {
       this.#endWait = resolve;
     });
-    await Promise.race([pending, freeing]);
+    await Promise.race([pending, ended]);
   }
 
   /** Only entries that were not cut during the flush count as flushed. */

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { type Call, ModelDisk } from '../../support/model-disk.ts';
 import { DATA_PATH } from '../../support/storage-fixture.ts';
-import { appendTo, identityVersion, journalFiles, startNode, startPair } from './fixture.ts';
+import { appendTo, identityVersion, idle, journalFiles, startNode, startPair } from './fixture.ts';
 
 describe('after a crash, a log whose directory cannot be read', () => {
   async function crashed(): Promise<ModelDisk> {
@@ -39,4 +39,26 @@ test.each([20, 9_000])('a graceful shutdown on a full disk removes the journal (
   disk.capacityBytes = disk.usedBytes();
   await node.directory.close();
   expect([identityVersion(disk), journalFiles(disk)]).toEqual([1, []]);
+});
+
+test('a vote that waits for space does not block the removal of another log', async () => {
+  let isFull = false;
+  const disk = new ModelDisk({
+    onCall: ({ kind, path }) =>
+      isFull && kind === 'writeDurable' && path.endsWith('hard-state') ? 'ENOSPC' : undefined,
+  });
+  const { node, a, b } = await startPair(disk);
+  await appendTo([a, b]);
+  isFull = true;
+  void a.vote({ term: 2, votedFor: 'n2' });
+  a.append([{ term: 2 }]);
+  await idle();
+  await b.log.close();
+  expect(await Promise.race([node.directory.removeLog(2).then(() => 'removed'), idle()])).toBe('removed');
+  expect(journalFiles(disk)).toEqual([`${DATA_PATH}/journal-2`]);
+  // The entry of the new term still waits for the vote.
+  expect((await (await startNode(disk.flushedCopy())).open(1)).log.lastIndex).toBe(2);
+  isFull = false;
+  await node.passTime();
+  expect(a.log.flushed).toEqual({ term: 2, index: 3 });
 });
