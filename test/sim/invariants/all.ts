@@ -9,6 +9,7 @@ import { coordinatorsKeepTheirRules, coordinatorsStayEqual } from './coordinator
 import { coreInvariants } from './core-invariants.ts';
 import { cutBatchesAreForgotten } from './cut-batches-are-forgotten.ts';
 import { cutsOnlyOnConflict } from './cuts-only-on-conflict.ts';
+import { cutsStartASegment } from './cuts-start-a-segment.ts';
 import { damagedReplicasAreSilent } from './damaged-replicas-are-silent.ts';
 import { doubtsAreReported, doubtsDelayNoSafeElection, growthIsSealed } from './doubts-are-weighed.ts';
 import { hardStateNeverGoesBack } from './hard-state-never-goes-back.ts';
@@ -56,6 +57,7 @@ export function allInvariants(): readonly Invariant[] {
     votesGoToLongerLogs(),
     leaderCommitsOwnTerm(),
     cutsOnlyOnConflict(),
+    cutsStartASegment(),
     snapshotsHoldTheirIndex(),
     snapshotBeforeTrim(),
     damagedReplicasAreSilent(),

@@ -76,6 +76,9 @@ export function erasedBytesVanish({ logged, hasStreams, node, count }: ErasingPa
       if (before === undefined && lastIndex === 0 && hardState.term === 0)
         expectGone(replica.node, batchesOf(id), 'a creation');
     },
-    removed: (id, group) => expectGone(id, batchesOf(group), 'a removal'),
+    removed(id, group) {
+      // A removal must work on a full disk, so it leaves the journal to the next checkpoint then.
+      if (!node(id).isCheckpointFailing) expectGone(id, batchesOf(group), 'a removal');
+    },
   };
 }

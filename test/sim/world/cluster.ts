@@ -51,6 +51,8 @@ export interface SimNode {
   sessions: Set<Session>;
   /** Its process is shutting down. */
   isStopping: boolean;
+  /** The last checkpoint of its journal has failed. */
+  isCheckpointFailing: boolean;
   /** It is not started again until the faults end. */
   isKeptDown: boolean;
   /** Ends the process after this many disk calls; `kind` and `path` restrict the calls that count. */
@@ -160,6 +162,7 @@ export class SimCluster {
       partitions: new Map(),
       sessions: new Set(),
       isStopping: false,
+      isCheckpointFailing: false,
       isKeptDown: false,
       crashIn: undefined,
       crashes: [],
@@ -235,7 +238,7 @@ export class SimCluster {
       journal: {
         ...this.#settings.journal.next(),
         timers: env.timers,
-        observe: (event) => this.#observe(process, event),
+        observe: (event) => this.#observe(node, process, event),
       },
       onFatal: (error) => this.#endedByItself(node, process, error),
     });
@@ -253,7 +256,8 @@ export class SimCluster {
     if (!process.isOver) node.broker = broker;
   }
 
-  #observe({ env }: SimProcess, { kind, ...fields }: JournalEvent): void {
+  #observe(node: SimNode, { env }: SimProcess, { kind, ...fields }: JournalEvent): void {
+    if (kind === 'checkpoint' || kind === 'checkpoint-failed') node.isCheckpointFailing = kind !== 'checkpoint';
     const name = `journal ${kind}`;
     this.journalEvents[name] = (this.journalEvents[name] ?? 0) + 1;
     if (kind !== 'block') env.logger.info(fields, name);
