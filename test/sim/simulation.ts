@@ -26,6 +26,7 @@ import { isPlaced } from './end/is-placed.ts';
 import { catalogIsWitnessed } from './end/is-witnessed.ts';
 import type { Fault } from './faults/fault.ts';
 import { Harm } from './faults/harm.ts';
+import { groupFiles } from './faults/log-files.ts';
 import { TOPIC as CONSUMED_TOPIC, GROUP, useGroup } from './groups/consumers.ts';
 import { GroupOracle } from './groups/group-oracle.ts';
 import { useLock } from './groups/locks.ts';
@@ -170,6 +171,8 @@ class Simulation {
         kinds: plan.kinds,
         view: () => this.view,
         isIntact: (group) => this.#isIntact(group),
+        hasLog: (node, group) =>
+          this.#harm.hasReplica(node, group) && groupFiles(this.#cluster.node(node), [group]).length > 0,
         newClient: (name, change) => this.#newClient(name, random, change),
         fail: (error) => this.#failed(error),
       }),

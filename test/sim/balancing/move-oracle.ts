@@ -24,6 +24,7 @@ export class MoveOracle {
     'third replica dropped': 0,
   };
   readonly #view: () => View;
+  readonly #hasLog: (node: string, group: number) => boolean;
   readonly #requested = new Set<string>();
   /** The replicas that have left, as "group/node". */
   readonly #left = new Set<string>();
@@ -45,7 +46,8 @@ export class MoveOracle {
     },
   };
 
-  constructor(view: () => View) {
+  constructor(view: () => View, hasLog: (node: string, group: number) => boolean) {
+    this.#hasLog = hasLog;
     this.#view = view;
   }
 
@@ -72,7 +74,7 @@ export class MoveOracle {
   #began(catalog: Catalog, earlier: CatalogPartition, placed: CatalogPartition, { from, to }: CatalogMove): void {
     const { groupId, replicas, formerTargets = [] } = placed;
     const what = `group ${groupId}: a move from ${from} to ${to} begins`;
-    if (to !== undefined && !isPlacedOn(earlier, to) && this.#view().groups.get(groupId)?.replicas.has(to)) {
+    if (to !== undefined && !isPlacedOn(earlier, to) && this.#hasLog(to, groupId)) {
       throw new Violation(`${what}, and ${to} still has an old log`);
     }
     if (formerTargets.includes(from!)) {

@@ -25,8 +25,8 @@ export const BALANCING: Workload = {
   excludes: ['direct-changes'],
   settleMs: 2 * SETTLE_MS,
   shape: (random) => ({ nodesMin: 4, zones: random.pick([0, 0, 2, 3]), chaosMsMin: 6_000 }),
-  create({ random, kinds, view, isIntact }) {
-    const oracle = new MoveOracle(view);
+  create({ random, kinds, view, isIntact, hasLog }) {
+    const oracle = new MoveOracle(view, hasLog);
     const run = async (it: SimClient): Promise<void> => {
       const operator = new Operator(it, oracle, view(), kinds.includes('member-changes'), isIntact);
       // Without an operator, zones and a raised feature level must move nothing.

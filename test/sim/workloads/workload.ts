@@ -44,6 +44,8 @@ export interface WorkloadContext {
   view(): View;
   /** Whether no replica of this group has unrepaired damage. */
   isIntact(group: number): boolean;
+  /** Whether a node has a log of this group. The view also lists one that was lost while its node was down. */
+  hasLog(node: string, group: number): boolean;
   /** Starts another client process, which the workload has to close or end. */
   newClient(name: string, change?: PlatformChange): SimClient;
   /** Ends the run with this error. For callbacks whose errors the client library would catch. */
