@@ -116,10 +116,12 @@ export const CRASH_AFTER_CUT: Fault = {
     const { cluster, later } = world;
     const known = leaders(world);
     if (known.length === 0) return false;
-    const leader = random.pick(known);
-    const { node, partition } = leader;
+    // The busiest partition is the likeliest to accept entries meanwhile.
+    const leader = known.reduce((a, b) => (a.partition.reads.appliedIndex < b.partition.reads.appliedIndex ? b : a));
+    const { node, partition, others } = leader;
     const { term } = partition;
-    cutOff(world, leader, 'both', 450);
+    cutOff(world, leader, 'both', 300);
+    for (const other of others) cluster.peers.disconnect(node.id, other);
     const crash = (): void => void cluster.restart(node.id, random.pick(['kill', 'power']), 10);
     const isDeposed = (): boolean => partition.term > term;
     once(world, 5, isDeposed, () => later(random.below(150), crash));
