@@ -171,8 +171,7 @@ class Simulation {
         kinds: plan.kinds,
         view: () => this.view,
         isIntact: (group) => this.#isIntact(group),
-        hasLog: (node, group) =>
-          this.#harm.hasReplica(node, group) && groupFiles(this.#cluster.node(node), [group]).length > 0,
+        hasLog: (node, group) => groupFiles(this.#cluster.node(node), [group]).length > 0,
         newClient: (name, change) => this.#newClient(name, random, change),
         fail: (error) => this.#failed(error),
       }),

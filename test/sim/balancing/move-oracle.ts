@@ -74,8 +74,11 @@ export class MoveOracle {
   #began(catalog: Catalog, earlier: CatalogPartition, placed: CatalogPartition, { from, to }: CatalogMove): void {
     const { groupId, replicas, formerTargets = [] } = placed;
     const what = `group ${groupId}: a move from ${from} to ${to} begins`;
-    if (to !== undefined && !isPlacedOn(earlier, to) && this.#hasLog(to, groupId)) {
-      throw new Violation(`${what}, and ${to} still has an old log`);
+    if (to !== undefined && !isPlacedOn(earlier, to) && this.#view().groups.get(groupId)?.replicas.has(to)) {
+      if (this.#hasLog(to, groupId)) throw new Violation(`${what}, and ${to} still has an old log`);
+      // The node never reopened its lost replica. Like a removed one, that may return only with a marker.
+      this.#view().lose(to, groupId);
+      this.#view().removed(to, groupId);
     }
     if (formerTargets.includes(from!)) {
       this.effects['move canceled'] += 1;
