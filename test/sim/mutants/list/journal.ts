@@ -22,28 +22,6 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
     edits: [{ file: JOURNAL, from: '(await this.#members.get(groupId)?.writeBack()) === false', to: 'false' }],
   },
   {
-    id: 'journal-cut-in-memory',
-    mistake: 'Entries that only the journal has are truncated without starting a new segment.',
-    edits: [
-      {
-        file: 'storage/log/group-commit.ts',
-        from: '    if (this.#mustWriteBack) return',
-        to: '    if (this.#pendingCut !== undefined) this.#journaled.dropAfter(this.#pendingCut.index);\n    if (this.#mustWriteBack) return',
-      },
-      {
-        file: 'storage/journal/journaled-entries.ts',
-        from: '  push(entry: LogEntry): void {',
-        to: `  dropAfter(index: LogIndex): void {
-    while (this.#entries.at(-1)?.header.index > index) this.#bytes -= entryBytes(this.#entries.pop());
-    this.#durable = Math.min(this.#durable, this.#entries.length);
-    this.#requested = Math.min(this.#requested, this.#entries.length);
-    if (this.#requested === 0) for (const resolve of this.#requests.splice(0)) resolve(true);
-  }
-  push(entry: LogEntry): void {`,
-      },
-    ],
-  },
-  {
     id: 'journal-outlives-log',
     mistake: 'A log is recreated while the journal holds records of its predecessor, which a replay would add to it.',
     edits: [
@@ -74,6 +52,30 @@ export const TESTED_JOURNAL_MUTANTS: readonly TestedMutant[] = [
     test: 'test/storage/journal/damage.test.ts',
     edits: [
       { file: 'storage/journal/continuation.ts', from: '!isChained(headerBytes, header, last.chain)', to: 'false' },
+    ],
+  },
+  {
+    // In the simulator, entries are nearly always written back before they are truncated.
+    id: 'journal-cut-in-memory',
+    mistake: 'Entries that only the journal has are truncated without starting a new segment.',
+    test: 'test/storage/journal/journal.test.ts',
+    edits: [
+      {
+        file: 'storage/log/group-commit.ts',
+        from: '    if (this.#mustWriteBack) return',
+        to: '    if (this.#pendingCut !== undefined) this.#journaled.dropAfter(this.#pendingCut.index);\n    if (this.#mustWriteBack) return',
+      },
+      {
+        file: 'storage/journal/journaled-entries.ts',
+        from: '  push(entry: LogEntry): void {',
+        to: `  dropAfter(index: LogIndex): void {
+    while (this.#entries.at(-1)?.header.index > index) this.#bytes -= entryBytes(this.#entries.pop());
+    this.#durable = Math.min(this.#durable, this.#entries.length);
+    this.#requested = Math.min(this.#requested, this.#entries.length);
+    if (this.#requested === 0) for (const resolve of this.#requests.splice(0)) resolve(true);
+  }
+  push(entry: LogEntry): void {`,
+      },
     ],
   },
 ];
