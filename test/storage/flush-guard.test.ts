@@ -45,6 +45,18 @@ class Guarded {
     }
     return threads;
   }
+
+  /** Runs one block of the journal for each duration, and returns their threads. */
+  async blocks(durationsMs: readonly number[], { bytes = 300, isAlone = true } = {}): Promise<WriteThread[]> {
+    const threads: WriteThread[] = [];
+    for (const ms of durationsMs) {
+      await this.guard.runBlock(bytes, isAlone, async (thread) => {
+        threads.push(thread);
+        this.nowMs += ms;
+      });
+    }
+    return threads;
+  }
 }
 
 async function onFastDisk(): Promise<Guarded> {
@@ -104,6 +116,41 @@ describe('the flush guard', () => {
     guarded.soon.pop()!();
     await expect(flushed).rejects.toBe(error);
     expect(guarded.stalls).toEqual([500]);
+  });
+});
+
+describe('a block of the journal', () => {
+  test('is flushed inline after one fast block, until the disk is slow', async () => {
+    const threads = await new Guarded().blocks([FAST_MS, 10, 10, 10, FAST_MS, FAST_MS]);
+    expect(threads).toEqual(['pool', 'main', 'main', 'pool', 'pool', 'main']);
+  });
+
+  test('uses the pool on a slow disk, and when inline flushes are turned off', async () => {
+    expect(await new Guarded().blocks([2.5, 2.5, 2.5])).not.toContain('main');
+    expect(await new Guarded(false).blocks([FAST_MS, FAST_MS])).not.toContain('main');
+  });
+
+  test('uses the pool if it is large, or another flush is running', async () => {
+    const guarded = new Guarded();
+    expect(await guarded.blocks([FAST_MS, FAST_MS], { bytes: 16_384 })).toEqual(['pool', 'main']);
+    expect(await guarded.blocks([FAST_MS], { bytes: 16_385 })).toEqual(['pool']);
+    expect(await guarded.blocks([FAST_MS], { isAlone: false })).toEqual(['pool']);
+  });
+
+  test('that stalls and fails sends blocks and frames to the pool for five minutes', async () => {
+    const guarded = await onFastDisk();
+    await guarded.blocks([FAST_MS]);
+    const error = new Error('no space');
+    const write = async (): Promise<void> => {
+      guarded.nowMs += 150;
+      throw error;
+    };
+    await expect(guarded.guard.runBlock(300, true, write)).rejects.toBe(error);
+    guarded.nowMs += 299_000;
+    expect(await guarded.blocks([FAST_MS, FAST_MS])).toEqual(['pool', 'pool']);
+    expect(await guarded.flush(FAST_MS)).toEqual(['pool']);
+    guarded.nowMs += 1_000;
+    expect([await guarded.blocks([FAST_MS]), guarded.stalls]).toEqual([['main'], [150]]);
   });
 });
 
