@@ -4,7 +4,7 @@
  */
 import type { WriteThread } from '../disk/disk.ts';
 import { isTransient } from '../disk/errors.ts';
-import type { ByteCount, GroupId, LogEntry } from '../types.ts';
+import type { ByteCount, GroupId, LogEntry, LogIndex } from '../types.ts';
 import { type JournalRecord, RecordBuffer } from './block.ts';
 import type { JournalFile } from './journal-file.ts';
 import type { JournalHome, JournalMember, JournalOptions } from './options.ts';
@@ -15,8 +15,8 @@ const OVERFLOW_FACTOR = 1.25;
 export interface WriteTarget {
   readonly file: JournalFile;
   readonly fileBytes: ByteCount;
-  /** The logs that may have records in the file. */
-  readonly groups: Set<GroupId>;
+  /** See LiveFile. */
+  readonly groups: Map<GroupId, LogIndex>;
 }
 
 export interface BlockWriterEvents {
@@ -28,6 +28,7 @@ export interface BlockWriterEvents {
 interface Queued {
   readonly member: JournalMember;
   readonly entries: readonly LogEntry[];
+  readonly commitHint: LogIndex;
 }
 
 export class BlockWriter {
@@ -60,7 +61,7 @@ export class BlockWriter {
     if (end >= fileBytes) this.#events.onCheckpointDue();
     if (end >= fileBytes * OVERFLOW_FACTOR) return undefined;
     const entries = this.#buffer.add(record, bytes);
-    this.#queued.push({ member, entries });
+    this.#queued.push({ member, entries, commitHint: record.commitHint });
     this.#writing ??= this.#writeBlock();
     return entries;
   }
@@ -106,7 +107,10 @@ export class BlockWriter {
   #takeQueued({ groups }: WriteTarget): Queued[] {
     const queued = this.#queued;
     this.#queued = [];
-    for (const { entries } of queued) groups.add(entries[0]!.header.groupId);
+    for (const { entries, commitHint } of queued) {
+      const { groupId, index } = entries[0]!.header;
+      if (!groups.has(groupId)) groups.set(groupId, Math.min(commitHint, index - 1));
+    }
     return queued;
   }
 

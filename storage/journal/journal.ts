@@ -9,7 +9,7 @@
 import { isStorageError, isTransient, isUnreadable, StorageError } from '../disk/errors.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import type { ListedJournalFile } from '../log/identity.ts';
-import type { ByteCount, GroupId, LogEntry, Ms } from '../types.ts';
+import type { ByteCount, GroupId, LogEntry, LogIndex, Ms } from '../types.ts';
 import type { JournalRecord } from './block.ts';
 import { BlockWriter } from './block-writer.ts';
 import { putInDoubt } from './closed-log-doubt.ts';
@@ -118,13 +118,19 @@ export class Journal {
     return this.#options !== undefined && this.#options.isEnabled !== false && !this.#isClosed;
   }
 
+  /** Whether a file may contain entries of a log that do not follow the committed entry `upTo`. */
+  holds(groupId: GroupId, upTo: LogIndex): boolean {
+    return this.#files.holding(groupId, upTo).length > 0;
+  }
+
   /**
-   * Removes all records that a log has added so far from the disk.
+   * Removes the records that a log has added so far from the disk.
+   * @param upTo A committed entry. Records that follow it may stay, which often saves the checkpoint.
    * @throws StorageError FULL if a log cannot be written back now. The checkpoint is then retried in the background.
    */
-  async purge(groupId: GroupId): Promise<void> {
+  async purge(groupId: GroupId, upTo?: LogIndex): Promise<void> {
     if (this.#members.has(groupId)) await this.#writer?.settled();
-    const holding = this.#files.holding(groupId);
+    const holding = this.#files.holding(groupId, upTo);
     if (holding.length === 0) return;
     await this.#checkpoints.run(async () => {
       if (this.#isClosed) throw new StorageError('CLOSED', 'the data directory is closed');
@@ -236,7 +242,8 @@ export class Journal {
 
   async #release(old: readonly LiveFile[]): Promise<void> {
     if (old.length === 0) return;
-    await forEachLog([...new Set(old.flatMap(({ groups }) => [...groups]))], (groupId) => this.#writeBack(groupId));
+    const groupIds = new Set(old.flatMap(({ groups }) => [...groups.keys()]));
+    await forEachLog([...groupIds], (groupId) => this.#writeBack(groupId));
     if (this.#failure !== undefined) throw this.#failure;
     await this.#files.release(old);
     this.#options?.observe?.({ kind: 'checkpoint' });

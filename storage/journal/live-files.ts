@@ -6,7 +6,7 @@
 import { joinPath } from '../disk/disk.ts';
 import { isTransient } from '../disk/errors.ts';
 import type { ListedJournalFile } from '../log/identity.ts';
-import type { ByteCount, GroupId } from '../types.ts';
+import type { ByteCount, GroupId, LogIndex } from '../types.ts';
 import type { WriteTarget } from './block-writer.ts';
 import { FILE_BYTES_MAX, generationOf, JournalFile, type JournalScan, journalName } from './journal-file.ts';
 import type { JournalHome } from './options.ts';
@@ -18,8 +18,8 @@ const FREE_FILES_MIN = 8;
 
 export interface LiveFile {
   readonly path: string;
-  /** The logs that may have records in the file. */
-  readonly groups: Set<GroupId>;
+  /** The logs that may have records in the file, each with a committed entry that all these records follow, or 0. */
+  readonly groups: Map<GroupId, LogIndex>;
   /** The file has bad bytes, which may belong to any log. */
   readonly isDamaged?: boolean;
   listed: ListedJournalFile;
@@ -41,16 +41,18 @@ export class LiveFiles {
     return this.#files;
   }
 
-  /** The files that may contain bytes of a log. */
-  holding(groupId: GroupId): LiveFile[] {
-    return this.#files.filter(({ groups, isDamaged }) => isDamaged || groups.has(groupId));
+  /** The files that may contain bytes of a log, except for entries that follow the committed entry `upTo`. */
+  holding(groupId: GroupId, upTo: LogIndex = Number.POSITIVE_INFINITY): LiveFile[] {
+    return this.#files.filter(({ groups, isDamaged }) => isDamaged || (groups.get(groupId) ?? upTo) < upTo);
   }
 
   /** Takes over the listed files of the last process, and removes its leftovers. */
   async inherit(scans: readonly JournalScan[]): Promise<void> {
     const { disk, path: directory } = this.#home;
     this.#files = scans.map(({ path, listed, blocks, damagedAt }) => {
-      const groups = new Set(blocks.flatMap(({ records }) => records.map(({ groupId }) => groupId)));
+      const groups = new Map(
+        blocks.flatMap(({ records }) => records.map(({ groupId }): [GroupId, LogIndex] => [groupId, 0])),
+      );
       return { path, listed, groups, isDamaged: damagedAt !== undefined || listed.intactBytes !== undefined };
     });
     this.#generation = scans.at(-1)?.listed.generation ?? 0;
@@ -87,7 +89,7 @@ export class LiveFiles {
     const path = joinPath(directory, journalName(generation));
     try {
       const file = new JournalFile(await disk.open(path, 'create', 'durable-writes'), seed);
-      const groups = new Set<GroupId>();
+      const groups = new Map<GroupId, LogIndex>();
       this.#files = [...this.#files, { path, listed: { generation, seed }, groups, file }];
       await file.append([], 'pool');
       await disk.syncDirectory(directory);

@@ -16,6 +16,8 @@
  *     its own copy.
  *   - Below that recorded offset no replica has such a record, so none can supply one. Above it, an entry that a peer
  *     supplied may hold one: reset() makes the next pass begin there.
+ *   - A pass also purges the node's journal. Retention and installed snapshots remove deletions without a pass, so
+ *     `cleanOffset` waits until the journal has none of the entries that they removed.
  *   - Snapshots hold no records, and a backup reads what readers see.
  */
 import { crc32c, type Log, type LogEntry, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
@@ -79,7 +81,7 @@ export class Eraser {
     const { log, state, streams } = this.#parts;
     // An index that is not complete may lack deletions. A repair that is due, or running, may bring back such records.
     if (streams.whole === undefined || log.damage.length > 0) return 0;
-    return this.#next ?? state.highWatermark;
+    return this.#isPurgeDue ? this.#done : (this.#next ?? state.highWatermark);
   }
 
   /** Whether this replica has erased past `compactedByAll`. */
@@ -101,7 +103,17 @@ export class Eraser {
     return next !== undefined && next < state.highWatermark ? next : undefined;
   }
 
-  async isDue({ eraseMs }: ErasePolicy, nowMs: number): Promise<boolean> {
+  /** Whether the journal may hold records whose deletion has left the log before a pass reached it. */
+  get #isPurgeDue(): boolean {
+    const { log } = this.#parts;
+    return this.#done < log.firstOffset && log.hasTrimmedInJournal;
+  }
+
+  isDue(policy: ErasePolicy, nowMs: number): Promise<boolean> {
+    return this.#isPurgeDue ? Promise.resolve(true) : this.#isPassDue(policy, nowMs);
+  }
+
+  async #isPassDue({ eraseMs }: ErasePolicy, nowMs: number): Promise<boolean> {
     const offset = this.#next;
     if (offset === undefined) return false;
     if (this.#oldest?.offset !== offset) {
@@ -113,14 +125,24 @@ export class Eraser {
     return this.#oldest.appendTimeMs + eraseMs * DUE_SHARE <= nowMs;
   }
 
-  /** Runs one pass. Passes must not overlap. */
-  async run(run: PassRun): Promise<CompactionOutcome> {
+  /** Runs one pass, or only purges the journal if nothing else is due. Runs must not overlap. */
+  async run(run: PassRun & { readonly policy: ErasePolicy; readonly nowMs: number }): Promise<CompactionOutcome> {
     try {
+      if (this.#isPurgeDue && !(await this.#isPassDue(run.policy, run.nowMs))) return await this.#purgeTrimmed();
       return await this.#pass(run);
     } catch (error) {
       whenReadable(error);
       return { kind: 'given-up', why: (error as Error).message };
     }
+  }
+
+  async #purgeTrimmed(): Promise<CompactionOutcome> {
+    const { log, state } = this.#parts;
+    const { base, firstOffset } = log;
+    await log.purgeJournal(base.index);
+    this.#done = Math.min(firstOffset, state.highWatermark);
+    const isComplete = this.#next === undefined;
+    return { kind: 'done', reclaimedBytes: 0, segmentsRewritten: 0, opaqueBatches: 0, isComplete };
   }
 
   async #pass({ map, pace }: PassRun): Promise<CompactionOutcome> {
@@ -129,7 +151,7 @@ export class Eraser {
     const index = streams.whole;
     const waiting = index?.deletions(this.#done, state.highWatermark) ?? [];
     if (index === undefined || waiting.length === 0) return { kind: 'nothing' };
-    const end = await this.#noteNames(waiting, map, pace);
+    const { end, endIndex } = await this.#noteNames(waiting, map, pace);
     if (log.segments().at(-1)!.firstOffset < end) {
       const sealed = await seal();
       if (sealed.kind !== 'taken')
@@ -162,7 +184,7 @@ export class Eraser {
     };
     const thinned = await thinSegments({ log, segments, segmentBytes, keep, pace });
     if (thinned === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
-    await log.purgeJournal();
+    await log.purgeJournal(endIndex);
     if (this.#resets !== resets) return { kind: 'given-up', why: 'entries were restored from peers during the pass' };
     // Followers get entries from the cache, so it must not keep the erased records.
     cache.dropUpTo(segments.at(-1)?.lastIndex ?? 0);
@@ -171,11 +193,19 @@ export class Eraser {
     return { kind: 'done', ...thinned, opaqueBatches, isComplete };
   }
 
-  /** Adds the names of deleted streams to the map while they fit. @returns the offset after the last deletion added. */
-  async #noteNames(deletions: readonly Offset[], map: KeyMap, pace: PassRun['pace']): Promise<Offset> {
-    let [noted, isFull] = [0, false];
+  /**
+   * Adds the names of deleted streams to the map while they fit.
+   * @returns the offset after the last deletion added, and the index of the last entry read.
+   */
+  async #noteNames(
+    deletions: readonly Offset[],
+    map: KeyMap,
+    pace: PassRun['pace'],
+  ): Promise<{ end: Offset; endIndex: LogIndex }> {
+    let [noted, endIndex, isFull] = [0, 0, false];
     while (noted < deletions.length) {
       const { header, payload } = await this.#entryAt(deletions[noted]!);
+      endIndex = header.index;
       // Later deletions of the same streams may have removed some of them.
       const skipTo = (offset: Offset): void => {
         while (deletions[noted]! < offset) noted += 1;
@@ -190,7 +220,7 @@ export class Eraser {
       skipTo(header.baseOffset + header.recordCount);
       await pace(payload.length);
     }
-    return noted === 0 ? this.#done : deletions[noted - 1]! + 1;
+    return { end: noted === 0 ? this.#done : deletions[noted - 1]! + 1, endIndex };
   }
 
   async #entryAt(offset: Offset): Promise<LogEntry> {

@@ -96,7 +96,32 @@ describe('appends', () => {
   });
 });
 
+test.each(['append', 'checkpoint', 'request'])('the commit of an append is stored by the next %s', async (by) => {
+  const disk = new ModelDisk();
+  const { node, a } = await startPair(disk);
+  await appendTo([a]);
+  a.log.setCommitHint(2);
+  if (by === 'append') await appendTo([a]);
+  else await (by === 'checkpoint' ? node.passTime() : a.log.flushCommitHint());
+  expect((await (await startNode(disk.flushedCopy())).open(1)).log.commitHint).toBe(2);
+});
+
 describe('the files', () => {
+  test('keep no truncated entry after a purge up to a lower index', async () => {
+    const disk = new ModelDisk();
+    const { a } = await startPair(disk);
+    await appendTo([a], 17_000);
+    a.append([SECRET]);
+    await idle();
+    a.truncate(2);
+    a.append([{ term: 2, payloadBytes: 17_000 }]);
+    a.log.setCommitHint(2);
+    await idle();
+    expect(filesWith(disk, SECRET_BYTES)).toEqual(['/data/journal-1']);
+    await a.log.purgeJournal(2);
+    expect(filesWith(disk, SECRET_BYTES)).toEqual([]);
+  });
+
   test('disappear from an idle node, which then has no timer', async () => {
     const disk = new ModelDisk();
     const { node, a } = await startPair(disk);

@@ -35,7 +35,7 @@ export const JOURNAL_MUTANTS: readonly Mutant[] = [
   {
     id: 'journal-keeps-erased',
     mistake: 'Erasing leaves the records of a deleted stream in the journal.',
-    edits: [{ file: 'src/partition/streams/eraser.ts', from: 'await log.purgeJournal();', to: '' }],
+    edits: [{ file: 'src/partition/streams/eraser.ts', from: 'await log.purgeJournal(endIndex);', to: '' }],
   },
   {
     id: 'journal-damage-ignored',
