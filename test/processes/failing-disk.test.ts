@@ -26,8 +26,9 @@ describe('a write that fails although the disk has space', () => {
     expect(words).toContain('storage failed; the process exits, and recovers at its next start');
     expect(words).toMatch(/EIO \(the disk failed\)/);
     expect(words).toContain(leader.dataDir);
-    // Not retried: one failure for each log that was writing, the catalog and the topic.
-    expect(words.match(/failing a write/g)!.length).toBeLessThanOrEqual(2);
+    // No file is written again after a failure, except the witness, for which no acknowledgment waits.
+    const failures = words.match(/failing a write to inode \d+/g);
+    expect(failures).toEqual([...new Set(failures)]);
     leader.start();
     await leader.ready();
     const records = await eventually(() => readAll(leader, TOPIC, 'linearizable'), { what: 'a linearizable read' });

@@ -10,14 +10,15 @@ let isFailing = false;
 process.on('SIGUSR2', () => {
   const code = process.env.FAIL_WRITES_WITH;
   isFailing = !isFailing;
-  const failure = () => {
-    process.stderr.write(`failing a write with ${code}\n`);
+  const failure = (fd, [chunk]) => {
+const file = Buffer.from(chunk).includes('LDWITNS') ? 'the witness' : `inode ${fs.fstatSync(fd).ino}`;
+    process.stderr.write(`failing a write to ${file} with ${code}\n`);
     return Object.assign(new Error(code), { code });
   };
-  fs.writev = !isFailing ? writev : (_fd, _chunks, _position, done) => setImmediate(done, failure(), 0);
+  fs.writev = !isFailing ? writev : (fd, chunks, _position, done) => setImmediate(done, failure(fd, chunks), 0);
   fs.writevSync = !isFailing
     ? writevSync
-    : () => {
-        throw failure();
+    : (fd, chunks) => {
+        throw failure(fd, chunks);
       };
 });
