@@ -42,6 +42,8 @@ test.each([
   await cluster.time.advance(500);
   await cluster.wait(api.run('deleteTopic', { topic }));
   await create();
+  // The new queue's first entries are flushed in the background, and change the size of the topic.
+  await cluster.time.advance(300);
   const before = await describe();
   held[0]!();
   expect(await cluster.wait(refusal)).toMatchObject({ code: 'TOPIC_NOT_FOUND' });

@@ -1,5 +1,6 @@
 /** Logs that are not on the disk of a node that starts (R18, decision 0015). */
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
+import { CatalogPeers } from '../../src/node/index.ts';
 import { type Disk, MemoryDisk } from '../../storage/index.ts';
 import { crashAll, endLater } from '../broker/support/endings.ts';
 import { SimCluster } from '../broker/support/sim-cluster.ts';
@@ -7,6 +8,7 @@ import { ModelDisk } from '../support/model-disk.ts';
 
 const THREE = ['n1', 'n2', 'n3'] as const;
 afterEach(crashAll);
+afterEach(() => vi.restoreAllMocks());
 
 async function started(disk: Disk = new MemoryDisk()): Promise<SimCluster> {
   const cluster = new SimCluster(THREE);
@@ -33,6 +35,8 @@ test('a node that starts without its peers makes no log that it removed, though 
   const cluster = await started(disk);
   await cluster.createTopic('kept');
   await cluster.createTopic('gone');
+  // The crash comes after the log is removed, but before the commit index is flushed.
+  vi.spyOn(CatalogPeers.prototype, 'flushCommit').mockResolvedValue();
   await cluster.wait(cluster.broker('n1').run('deleteTopic', { topic: 'gone' }));
   expect(await groups(cluster, 'n1')).toEqual([0, 1]);
   for (const id of THREE) cluster.kill(id);
