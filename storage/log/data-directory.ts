@@ -290,7 +290,8 @@ export class DataDirectory {
         file: context.directory,
       });
     }
-    // Segment ids restart in a new log, so it would take the records of an earlier one for its own.
+    // Segment ids restart in a new log, so it would take the witnessed end and records of an earlier one for its own.
+    if (standing !== undefined) await this.#witness.reset(groupId).catch(leaveToRetry);
     await this.#journal.purge(groupId);
     return this.#creations.run(async () => {
       return this.#start(context, await this.#createLog(context, options.firstOffset), options, standing);
@@ -333,7 +334,7 @@ export class DataDirectory {
     // which tell the next open that the log was removed.
     await removeStanding(this.#disk, this.#path, groupId);
     for (const path of removed) await removeTree(this.#disk, path);
-    await this.#journal.purge(groupId).catch(leaveToNextCheckpoint);
+    await this.#journal.purge(groupId).catch(leaveToRetry);
   }
 
   /** Makes these names disappear, durably. @returns the new paths. */
@@ -458,7 +459,7 @@ export class DataDirectory {
     this.#isClosed = true;
     // If a log cannot be opened, the caller of openLog() has received the error.
     for (const opening of [...this.#logs.values()]) await (await opening.catch(() => undefined))?.close();
-    await this.#journal.close().catch(leaveToNextCheckpoint);
+    await this.#journal.close().catch(leaveToRetry);
     await this.#handles.closeAll();
     await this.#reserve.settled();
     await this.#witness.settled();
@@ -518,8 +519,8 @@ export class DataDirectory {
   }
 }
 
-/** The journal has reported the failure of its checkpoint, and keeps its files for the next one. */
-function leaveToNextCheckpoint(error: unknown): void {
+/** The next checkpoint, or the next save of the witness, repeats the failed work and reports a lasting failure. */
+function leaveToRetry(error: unknown): void {
   if (!isStorageError(error)) throw error;
 }
 

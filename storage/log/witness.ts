@@ -5,11 +5,11 @@
  *   one slot of 64 bytes per log: envelope 'LDWITNS ', body: u32 group id, u64 segment id, u64 index; empty if free
  *
  * A log keeps its slot, and no slot crosses a sector, so an interrupted write leaves each slot old or new. An outdated
- * slot can at worst raise a needless doubt (doubt.ts), so nothing waits for this file. A damaged slot may have belonged
- * to any log that has no intact one, so all of those are in doubt.
+ * slot can at worst raise a needless doubt (doubt.ts), so no append waits for this file. A damaged slot may have
+ * belonged to any log that has no intact one, so all of those are in doubt.
  *
  * A log gets its slot after its standing is durable, so the slot also reveals the loss of both. A crash can leave the
- * slot of a removed log, which is harmless: a replica that returns to a node is marked before its log is created.
+ * slot of a removed log, so a replica that returns to a node is marked, and the slot reset, before its log is created.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envelope.ts';
@@ -26,6 +26,8 @@ const SLOT_BYTES = 64;
 const FREE_SLOT = encodeEnvelope(KIND, new Uint8Array(0));
 /** Replaces a lost slot until its log is opened. Every log ends before it. */
 const UNKNOWN_END: LogEnd = { segmentId: Number.MAX_SAFE_INTEGER, index: 0 };
+/** No log ends before this. */
+const EMPTY_END: LogEnd = { segmentId: 0, index: 0 };
 
 /** The active segment and its last flushed entry. A truncation starts a new segment, so this never moves backward. */
 export interface LogEnd {
@@ -123,6 +125,12 @@ export class Witness {
   /** Makes the next recovery of a closed log put it in doubt. */
   noteUnknown(groupId: GroupId): void {
     this.note(groupId, UNKNOWN_END);
+  }
+
+  /** Durably discards the end of a group's earlier log. The file may still have a slot that forget() has freed. */
+  reset(groupId: GroupId): Promise<void> {
+    if (this.#logs.has(groupId)) this.note(groupId, EMPTY_END);
+    return this.save();
   }
 
   forget(groupId: GroupId): void {

@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { StorageError } from '../../storage/index.ts';
 import { Witness } from '../../storage/log/witness.ts';
 import { ModelDisk } from '../support/model-disk.ts';
+import { startNode, startPair } from './journal/fixture.ts';
 
 async function saved(groups: readonly number[]): Promise<{ disk: ModelDisk; witness: Witness }> {
   const disk = new ModelDisk();
@@ -63,4 +64,18 @@ test('a save that found the disk full is repeated without a further change', asy
   disk.capacityBytes = Number.MAX_SAFE_INTEGER;
   await witness.save();
   expect(await indexesOn(disk)).toEqual([10, undefined, undefined, undefined]);
+});
+
+test.each(['removed', 'set aside'])('a log does not inherit the witnessed end of one that was %s', async (how) => {
+  const disk = new ModelDisk();
+  const { node, a } = await startPair(disk);
+  const { directory } = node;
+  await a.log.close();
+  await directory.saveWitness();
+  if (how === 'removed') await directory.removeLog(1);
+  await directory.mark(1, { id: '0'.repeat(32), reason: how });
+  if (how === 'set aside') await directory.setAside(1);
+  await node.create(1);
+  const { log } = await (await startNode(disk.afterCrash(1))).open(1);
+  expect(log.isEndInDoubt).toBe(false);
 });
