@@ -280,7 +280,7 @@ export class Partition implements Replica {
         this.diskChanged();
         // A follower does not know what the entries of the leader are for. New voters wait for a seal.
         if (!isFull || (this.#freeing === 0 && raft.role === 'leader' && !isGrowing(raft.membership))) return;
-        log.useReserve().catch((error: unknown) => onError('the reserved disk space cannot be released', error));
+        void this.#useReserve();
       },
       onDamage: () => this.damage.changed(),
       onRestored: () => this.cleaner.reset(),
@@ -491,11 +491,17 @@ export class Partition implements Replica {
   async #withReserve(propose: () => Promise<AppendOutcome>): Promise<AppendOutcome> {
     this.#freeing += 1;
     try {
-      if (this.#log.isFull) await this.#log.useReserve();
+      if (this.#log.isFull) await this.#useReserve();
       return await propose();
     } finally {
       this.#freeing -= 1;
     }
+  }
+
+  /** A failure is only reported: the log stays full, and refuses proposals until it finds space. */
+  #useReserve(): Promise<void> {
+    const what = 'the reserved disk space cannot be released';
+    return this.#log.useReserve().catch((error: unknown) => this.#events.onError(what, error));
   }
 
   #proposeControl(payload: Uint8Array, isFreeing: boolean): Promise<AppendOutcome> {

@@ -2,7 +2,8 @@
  * A leader with a full disk must not append, because that would be fatal. It refuses batches, control entries and
  * membership changes. The second entry of a membership change, which the core creates, waits for space.
  */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { StorageError } from '../../storage/index.ts';
 import { FaultyDisk } from '../broker/support/faulty-disk.ts';
 import { Replica } from './support/replica.ts';
 
@@ -57,6 +58,15 @@ describe('a leader whose log is full', () => {
     replica.ack('n2');
     await replica.settle(5);
     expect(waiting).toMatchObject([{ kind: 'appended', baseOffset: 0 }]);
+  });
+
+  test('refuses a trim, and reports the error, if the reserve cannot be released', async () => {
+    const made = await leader();
+    const { replica, disk } = made;
+    await fill(made, () => replica.append(['a']));
+    vi.spyOn(disk, 'syncDirectory').mockRejectedValueOnce(new StorageError('IO', 'write failed: EIO'));
+    expect(await replica.wait(replica.partition.proposeTrim(0))).toEqual({ kind: 'full' });
+    expect(replica.troubles).toContain('the reserved disk space cannot be released');
   });
 
   test('completes a committed membership change only when there is space', async () => {
