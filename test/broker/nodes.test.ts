@@ -1,4 +1,5 @@
 /** Adding, removing and replacing nodes during appends and crashes, with complete brokers on simulated time. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import type { LogError } from '../../src/protocol/index.ts';
 import { MemoryDisk } from '../../storage/index.ts';
@@ -107,9 +108,7 @@ async function codeOf(cluster: SimCluster, verb: Promise<unknown>): Promise<stri
 }
 
 describe('a node that was down while another was added', () => {
-  test("learns the new node's address from its peers, even if only the new node can update it", {
-    tags: 'slow',
-  }, async () => {
+  test("learns the new node's address from its peers, even if only the new node can update it", async () => {
     const cluster = await born();
     await cluster.crash('n1');
     await newcomer(cluster, 'n4');
@@ -128,7 +127,7 @@ describe('a node that was down while another was added', () => {
 
 describe('a node whose --peers names some of the members', () => {
   // If the unknown founder were refused, it could never hand over its partitions and leave.
-  test('discovers the omitted founders, and replaces one', { tags: 'slow' }, async () => {
+  test('discovers the omitted founders, and replaces one', async () => {
     const cluster = await born();
     cluster.network.ids.splice(cluster.network.ids.indexOf('n3'), 1);
     await newcomer(cluster, 'n4');
@@ -144,7 +143,7 @@ describe('a node whose --peers names some of the members', () => {
 
 describe('a node whose --peers names only nodes that have left', () => {
   // Otherwise it would stay unready forever, and keep requesting entries from nodes that have left.
-  test('repairs its damaged catalog from a member listed in the intact part', { tags: 'slow' }, async () => {
+  test('repairs its damaged catalog from a member listed in the intact part', async () => {
     const cluster = await born();
     await newcomer(cluster, 'n4');
     await cluster.wait(cluster.broker('n2').run('addNode', { id: 'n4', peerAddress: 'n4:1' }));
@@ -171,7 +170,7 @@ describe('a node whose --peers names only nodes that have left', () => {
 });
 
 describe('a node that is added', () => {
-  test('follows, catches up and votes; a cluster grows from three to five', { tags: 'slow' }, async () => {
+  test('follows, catches up and votes; a cluster grows from three to five', async () => {
     const cluster = await born();
     const load = new Load(cluster);
     await load.append('n1', 8);
@@ -191,7 +190,7 @@ describe('a node that is added', () => {
     expect(cluster.broker('n5').cluster().clusterId).toBe(cluster.broker('n3').cluster().clusterId);
   });
 
-  test('must be reachable, new and empty, and be added one at a time', { tags: 'slow' }, async () => {
+  test('must be reachable, new and empty, and be added one at a time', async () => {
     const cluster = await born();
     const { broker } = { broker: cluster.broker('n1') };
     expect(await codeOf(cluster, broker.run('addNode', { id: 'n4', peerAddress: 'n4:1' }))).toBe('NODE_DOWN');
@@ -209,7 +208,7 @@ describe('a node that is added', () => {
     await settledAs(cluster, 'n1', [...THREE, 'n4']);
   });
 
-  test('of another cluster is refused, and told why', { tags: 'slow' }, async () => {
+  test('of another cluster is refused, and told why', async () => {
     const cluster = await born();
     cluster.addMachine('n4');
     const { ids } = cluster.network;
@@ -224,9 +223,7 @@ describe('a node that is added', () => {
 });
 
 describe('a node that is removed', () => {
-  test('hands its replicas to the others; a cluster shrinks from five to three', {
-    tags: 'slow',
-  }, async () => {
+  test('hands its replicas to the others; a cluster shrinks from five to three', async () => {
     const cluster = await born(['n1', 'n2', 'n3', 'n4', 'n5']);
     const load = new Load(cluster);
     await load.append('n1', 12);
@@ -300,9 +297,7 @@ describe('a node that is removed', () => {
     expect(codes).toEqual({ append: elsewhere, deleteTopic: elsewhere, removeNode: elsewhere });
   });
 
-  test('and another one that is added later: every partition has its three replicas again', {
-    tags: 'slow',
-  }, async () => {
+  test('and another one that is added later: every partition has its three replicas again', async () => {
     const cluster = await born();
     const load = new Load(cluster);
     await load.append('n1', 8);
@@ -361,9 +356,7 @@ describe('a node that is removed', () => {
 });
 
 describe('a node whose disk was lost', () => {
-  test('is refused under its old id, bootstraps no cluster, and is replaced by a new node', {
-    tags: 'slow',
-  }, async () => {
+  test('is refused under its old id, bootstraps no cluster, and is replaced by a new node', async () => {
     const cluster = await born();
     const load = new Load(cluster);
     await load.append('n1', 12);
@@ -417,7 +410,7 @@ describe('a node whose disk was lost', () => {
 });
 
 describe('a replacement', () => {
-  test('survives a crash of any node at any step', { tags: 'slow' }, async () => {
+  test('survives a crash of any node at any step', async () => {
     for (let step = 1; step <= 8; step += 1) {
       const cluster = await born();
       const load = new Load(cluster);
@@ -464,7 +457,7 @@ describe('a topic of one replica', () => {
 });
 
 describe('a node that is drained', () => {
-  test('gets no leaderships or new replicas until the drain ends', { tags: 'slow' }, async () => {
+  test('gets no leaderships or new replicas until the drain ends', async () => {
     const cluster = await born();
     const led = (id: string): number =>
       cluster
@@ -494,9 +487,7 @@ describe('a node that is drained', () => {
   });
 });
 
-test('a replacement that is refused after it has added the new node has an unknown outcome', {
-  tags: 'slow',
-}, async () => {
+test('a replacement that is refused after it has added the new node has an unknown outcome', async () => {
   const cluster = await born();
   await cluster.createTopic('single', { partitions: 3, replicas: 1 });
   await cluster.crash('n3');

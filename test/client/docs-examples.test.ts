@@ -1,4 +1,5 @@
 /** Runs the examples of the client's guide and options against a broker. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { continueTrace } from '../../src/client/index.ts';

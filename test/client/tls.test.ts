@@ -1,4 +1,5 @@
 /** The client of Node.js with nodes that have certificates and users. */
+// @module-tag slow
 import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
 import type { AddressInfo } from 'node:net';

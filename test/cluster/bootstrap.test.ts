@@ -1,4 +1,5 @@
 /** A cluster is bootstrapped once, also after crashes and when several nodes count as the first. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { MemoryDisk } from '../../storage/index.ts';
 import { endLater, killAll } from '../broker/support/endings.ts';
@@ -44,9 +45,7 @@ async function callsOf(id: string): Promise<{ readonly before: number; readonly 
   return { before, born: disk.calls };
 }
 
-test('a node that is stopped at any disk call of the bootstrap no longer uses its directory', {
-  tags: 'slow',
-}, async () => {
+test('a node that is stopped at any disk call of the bootstrap no longer uses its directory', async () => {
   const { before, born } = await callsOf('n1');
   for (let stopAt = before + 1; stopAt <= born; stopAt += 1) {
     const cluster = made();
@@ -73,7 +72,7 @@ describe('a power cut at any disk call of the bootstrap', () => {
   test.each([
     ['of the founder', 'n1'],
     ['of a member that is told', 'n2'],
-  ])('%s leaves one cluster in the end', { tags: 'slow' }, async (_, id) => {
+  ])('%s leaves one cluster in the end', async (_, id) => {
     const { before, born } = await callsOf(id);
     expect(born - before).toBeGreaterThan(10);
     for (let stopAt = before + 1; stopAt <= born + 1; stopAt += STRIDE) {

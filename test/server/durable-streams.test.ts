@@ -1,4 +1,5 @@
 /** Durable Streams where logdrive decides: what the public conformance tests leave open is tested here. */
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { closeAll } from './support/closing.ts';
 import { call, node, startNode } from './support/real-node.ts';
@@ -116,7 +117,7 @@ test('many clients with one Stream-Seq each append in order, and lose nothing th
   expect(await (await stream.read()).text()).toBe(accepted.join(''));
 });
 
-test('the first Stream-Seq is not forgotten by appends without one at the same time', { tags: 'slow' }, async () => {
+test('the first Stream-Seq is not forgotten by appends without one at the same time', async () => {
   for (let round = 0; round < 10; round += 1) {
     const stream = await Stream.made();
     const others = ['b', 'c', 'd'].map((body) => stream.append(body));

@@ -1,4 +1,5 @@
 /** Rules of RFC 9110 and 9112 that only raw sockets can check. */
+// @module-tag slow
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -92,7 +93,7 @@ describe('a client that closes its sending side', () => {
     expect(await values()).toEqual([]);
   });
 
-  test('gets them over TLS too', { tags: 'slow' }, async () => {
+  test('gets them over TLS too', async () => {
     const certificates = await testCertificates({ n1: '127.0.0.1' });
     closeLater(() => certificates[Symbol.asyncDispose]() as Promise<void>);
     const { httpUrl } = await openNode({ tls: { dir: certificates.dirOf('n1') }, insecure: true });

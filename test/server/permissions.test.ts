@@ -2,6 +2,7 @@
  * Every operation, over every protocol, for users with one right each. What an operation needs is read from the tables
  * of src/protocol/operations.ts; who has it is written here.
  */
+// @module-tag slow
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';
 import {

@@ -1,4 +1,5 @@
 /** Records for later and schedules, as applications test them: time continues when the test says so. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { type Client, json, LogError, type ScheduledRun, utf8 } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
@@ -23,7 +24,7 @@ async function valuesOf(client: Client, topic = 'orders'): Promise<readonly stri
 }
 
 describe('records for later', () => {
-  test('come with key, headers and time, alone and as a batch', { tags: 'slow' }, async () => {
+  test('come with key, headers and time, alone and as a batch', async () => {
     const { broker, client } = await started();
     const orders = client.topic('orders', utf8);
     const later = await orders.appendLater(
@@ -59,9 +60,7 @@ describe('records for later', () => {
     expect(await valuesOf(client)).toEqual([]);
   });
 
-  test('are jobs of a queue when they are due, and records of a stream unless it is closed', {
-    tags: 'slow',
-  }, async () => {
+  test('are jobs of a queue when they are due, and records of a stream unless it is closed', async () => {
     const { broker, client } = await started();
     await client.admin.createTopic({ name: 'chats', streams: true });
     await client.admin.ensureQueue({ topic: 'orders', name: 'mails' });
@@ -90,7 +89,7 @@ describe('records for later', () => {
     expect([await valuesOf(client), (await orders.tail()).offset]).toEqual([['b'], 2]);
   });
 
-  test('wait for days, while the log forgets what was sent', { tags: 'slow' }, async () => {
+  test('wait for days, while the log forgets what was sent', async () => {
     const { broker, client } = await started();
     const orders = client.topic('orders', utf8);
     const [kept, early, late] = [
@@ -230,7 +229,7 @@ describe('a schedule', () => {
     expect([attempts, (await last()).runs, (await last()).failure]).toEqual([2, 1, undefined]);
   });
 
-  test("runs a handler that fails for long until it succeeds, also with missed: 'none'", { tags: 'slow' }, async () => {
+  test("runs a handler that fails for long until it succeeds, also with missed: 'none'", async () => {
     const { broker, client } = await started();
     let isDown = true;
     const runs: number[] = [];

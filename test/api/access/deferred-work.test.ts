@@ -1,4 +1,5 @@
 /** Outbox verdicts and scheduled runs when several users share a name. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Client, json, utf8 } from '../../../src/client/index.ts';
 import { isSharedId, type ScheduleState } from '../../../src/protocol/schedule/index.ts';

@@ -2,6 +2,7 @@
  * Saves a partition while records are appended and compacted. The backup must contain the latest value of each key and
  * no deleted key.
  */
+// @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
 /** `logdrive cert`: the folders that it writes, and its answers to wrong input. */
+// @module-tag slow
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

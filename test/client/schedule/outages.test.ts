@@ -1,4 +1,5 @@
 /** Schedules whose handler fails for a long time, and schedules that could never run. */
+// @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { createBroker } from '../../../src/index.ts';
@@ -85,7 +86,7 @@ test('a change of times that leaves no room for a run is refused, and the stored
 test.each([
   [{ sessionMs: 2_000 }, true],
   [{}, false],
-])('with %j, five seconds without the cluster abort a run: %s', { tags: 'slow' }, async (options, isAborted) => {
+])('with %j, five seconds without the cluster abort a run: %s', async (options, isAborted) => {
   const { broker, client } = await start();
   const signals: AbortSignal[] = [];
   await client.schedule('report', { everyMs: MINUTE_MS, ...options }, ({ signal }) => {

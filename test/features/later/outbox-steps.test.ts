@@ -1,4 +1,5 @@
 /** Transactions of an outbox when processes end and answers are lost, at each step. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch, LogError, type Verdict } from '../../../src/protocol/index.ts';
@@ -116,7 +117,7 @@ describe('the records of a transaction come all or none, each once', () => {
     for (const id of ['a', 'c']) if (all.prepared.has(id)) expect(logs.valuesOf(1)).toContain(id);
   });
 
-  test('in random runs', { tags: 'slow' }, async () => {
+  test('in random runs', async () => {
     const first = firstSeed();
     for (let seed = first; seed < first + amount(10, 300); seed += 1) await random(seed);
   });
@@ -207,7 +208,6 @@ test('an attempt that was committed with another one of its ref can still be com
 
 test.each([HOUR_MS, -HOUR_MS, 365 * 24 * HOUR_MS, -365 * 24 * HOUR_MS])(
   'no transaction that runs is checked when the clock leaps by %d ms',
-  { tags: 'slow' },
   async (leapMs) => {
     const all = new Transactions();
     const { logs } = all;
@@ -281,7 +281,7 @@ test('the log keeps the first transaction that it gets', async () => {
   expect(logs.valuesOf(1)).toEqual(['later', 'a']);
 });
 
-test('a transaction that nobody decides stays, and the log is trimmed behind it', { tags: 'slow' }, async () => {
+test('a transaction that nobody decides stays, and the log is trimmed behind it', async () => {
   const all = new Transactions();
   const { logs } = all;
   await logs.time.advance(100);

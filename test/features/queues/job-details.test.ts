@@ -1,4 +1,5 @@
 /** One job as on-call sees it: getJob(), findJobs(), runJob(), and the keys and counts of lists. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Admin, type Client, type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { JOB_STATES, type JobDetails, type Rights } from '../../../src/protocol/index.ts';

@@ -1,4 +1,5 @@
 /** Attempts, postponed jobs, and how operators list, redrive and drop jobs, on simulated nodes. */
+// @module-tag slow
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LeaderRequests } from '../../../src/broker/leader-requests.ts';
 import { changeJobs } from '../../../src/features/queues/leader/job-changes.ts';
@@ -27,7 +28,7 @@ const takeNow = (cluster: SimCluster, worker: string, options: Parameters<typeof
   cluster.wait(take(cluster, worker, options));
 
 describe('an attempt', () => {
-  test('is a job that a lost worker had a handler for, not one that it had taken ahead', { tags: 'slow' }, async () => {
+  test('is a job that a lost worker had a handler for, not one that it had taken ahead', async () => {
     const cluster = await withQueue(4, { maxDeliveries: 8 });
     await list(cluster, 'dead');
     expect((await takeNow(cluster, A, { max: 4, ahead: 3 })).taken).toMatchObject([{ first: 0, last: 3 }]);
@@ -43,7 +44,7 @@ describe('an attempt', () => {
     expect((await takeNow(cluster, A, { max: 4, ahead: 3 })).values).toEqual(['m0']);
   });
 
-  test('is none when the job is postponed, also across an election', { tags: 'slow' }, async () => {
+  test('is none when the job is postponed, also across an election', async () => {
     const cluster = await withQueue(1, { maxDeliveries: 2 });
     await list(cluster, 'dead');
     for (let times = 0; times < 4; times += 1) {
@@ -63,7 +64,7 @@ describe('an attempt', () => {
     expect((await takeNow(cluster, A)).taken).toHaveLength(1);
   });
 
-  test('comes for a new job while more than 20,000 others are postponed', { tags: 'slow' }, async () => {
+  test('comes for a new job while more than 20,000 others are postponed', async () => {
     const cluster = await withQueue(21_000);
     await list(cluster, 'dead');
     for (let settle: JobSettlement[] = []; ; ) {
@@ -77,7 +78,7 @@ describe('an attempt', () => {
     expect(info.partitions).toMatchObject([{ waiting: 21_000, held: 1 }]);
   });
 
-  test('of a job that kills its workers makes no dead letters of the others', { tags: 'slow' }, async () => {
+  test('of a job that kills its workers makes no dead letters of the others', async () => {
     const cluster = await withQueue(13, { maxDeliveries: 2 });
     await list(cluster, 'dead');
     const done: string[] = [];
@@ -124,9 +125,7 @@ describe('people', () => {
     expect(second.next).toBeUndefined();
   });
 
-  test('see the last error of a job that is postponed, or given up because fewer deliveries are permitted', {
-    tags: 'slow',
-  }, async () => {
+  test('see the last error of a job that is postponed, or given up because fewer deliveries are permitted', async () => {
     const cluster = await withQueue(1, { backoffMs: [1_000] });
     await list(cluster, 'dead');
     const end = async (how: Omit<JobSettlement, 'first' | 'last' | 'grant'>): Promise<void> => {
@@ -144,7 +143,7 @@ describe('people', () => {
     expect((await list(cluster, 'dead')).jobs).toMatchObject([{ error: 'given up after 2 deliveries: no answer' }]);
   });
 
-  test('cancel a job in any state: its worker gets to know, and no other has it', { tags: 'slow' }, async () => {
+  test('cancel a job in any state: its worker gets to know, and no other has it', async () => {
     const cluster = await withQueue(4);
     const { taken } = await takeNow(cluster, A, { max: 1 });
     const [running] = (await list(cluster, 'running')).jobs;
@@ -285,9 +284,7 @@ describe('people', () => {
   });
 });
 
-test('a queue that expires ends when nobody has worked on it for so long, and not before', {
-  tags: 'slow',
-}, async () => {
+test('a queue that expires ends when nobody has worked on it for so long, and not before', async () => {
   const cluster = await withQueue(1, { expiresAfterMs: 20_000 });
   const isThere = async (): Promise<boolean> =>
     (await cluster.wait(cluster.broker('n1').run('listQueues', { topic: 'mails' }))).queues.length > 0;

@@ -1,4 +1,5 @@
 /** Leases and budgets, as the requests of workers see them on a simulated cluster. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import { countOf } from '../../../src/features/queues/machine/index.ts';
@@ -112,7 +113,7 @@ describe('the budget of a worker', () => {
   });
 });
 
-test('a leader forgets idle workers beyond its limit, but none that has a job', { tags: 'slow' }, async () => {
+test('a leader forgets idle workers beyond its limit, but none that has a job', async () => {
   const cluster = await withQueue(1, { holdMs: 3_600_000 });
   const on = await leaderOf(cluster);
   const { taken: held } = await cluster.wait(take(cluster, A));

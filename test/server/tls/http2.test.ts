@@ -1,4 +1,5 @@
 /** HTTP/2 on the client port: as many event streams as a page likes over one connection, with the rules of HTTP/1.1. */
+// @module-tag slow
 import { once } from 'node:events';
 import {
   type ClientHttp2Session,
@@ -86,7 +87,7 @@ test('eight event streams and a request share a connection', async () => {
   expect(streams.some(({ isOver }) => isOver)).toBe(false);
 });
 
-test('requests have the answers and limits of HTTP/1.1', { tags: 'slow' }, async () => {
+test('requests have the answers and limits of HTTP/1.1', async () => {
   const session = dial(await open());
   await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');
   const value = 'é'.repeat(300_000);
@@ -112,7 +113,7 @@ test('a client may send a megabyte of a request in one round trip', async () => 
   expect(session.state.remoteWindowSize).toBeGreaterThanOrEqual(4 * 2 ** 20);
 });
 
-test('large pages that are read slowly do not block other requests of the connection', { tags: 'slow' }, async () => {
+test('large pages that are read slowly do not block other requests of the connection', async () => {
   const session = dial(await open());
   await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');
   // JSON spells each of these bytes in six, so a page has 6 MB.
@@ -158,7 +159,7 @@ test('a body of unknown length belongs to its request, whatever the method', asy
   expect(statusOf(await call(session, 'DELETE /v1/topics/orders', JSON_BODY, '{}'))).toBe(204);
 });
 
-test('aborted requests leak nothing', { tags: 'slow' }, async () => {
+test('aborted requests leak nothing', async () => {
   const node = await openNode({ tls: { dir: made.dirOf('n1') }, insecure: true, limits: { connectionsMax: 64 } });
   const watching = dial(node);
   const count = () => connectionsOf(watching);
@@ -207,16 +208,14 @@ test.each(['request', 'connection'])(
   },
 );
 
-test('a caller without a token is refused, and its connection ends after seconds of silence', {
-  tags: 'slow',
-}, async () => {
+test('a caller without a token is refused, and its connection ends after seconds of silence', async () => {
   const node = await openNode({ tls: { dir: made.dirOf('n1') } });
   const session = dial(node);
   expect(statusOf(await call(session, 'GET /v1/topics'))).toBe(401);
   await once(session, 'close');
 });
 
-test('a draining node answers requests in flight, and sends its clients elsewhere', { tags: 'slow' }, async () => {
+test('a draining node answers requests in flight, and sends its clients elsewhere', async () => {
   const node = await open();
   const session = dial(node);
   await call(session, 'POST /v1/topics', JSON_BODY, '{"name":"orders"}');

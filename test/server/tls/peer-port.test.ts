@@ -1,4 +1,5 @@
 /** Links between nodes with TLS: which certificates may speak for a node, and nodes with and without TLS together. */
+// @module-tag slow
 import { once } from 'node:events';
 import { copyFile, writeFile } from 'node:fs/promises';
 import { type AddressInfo, connect } from 'node:net';
@@ -59,9 +60,7 @@ describe('two nodes with certificates of one authority', () => {
     expect([plainOnes(second), reasons(first), reasons(second)]).toEqual([0, [], []]);
   });
 
-  test('keep their link while a new authority replaces the old one, and find each other at every step', {
-    tags: 'slow',
-  }, async () => {
+  test('keep their link while a new authority replaces the old one, and find each other at every step', async () => {
     const next = await testCertificates({ n1: HERE, n2: HERE });
     closeLater(async () => next[Symbol.asyncDispose]());
     const dirs = [await made.addNode('moving-1', [HERE]), await made.addNode('moving-2', [HERE])] as const;

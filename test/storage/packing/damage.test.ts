@@ -1,4 +1,5 @@
 /** Damaged and hostile packed files. */
+// @module-tag slow
 import { brotliCompressSync, constants } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { isUnreadable } from '../../../storage/disk/errors.ts';
@@ -94,7 +95,7 @@ async function repairFromPeer(log: Log): Promise<void> {
 }
 
 describe('a damaged packed file', () => {
-  test('every changed byte is noticed, never returned, and repaired', { tags: 'slow' }, async () => {
+  test('every changed byte is noticed, never returned, and repaired', async () => {
     for (let position = 0; position < original.length; position += STRIDE) {
       // The short suite skips most of the padding of the first page, which is all alike.
       if (!IS_LONG && position > 256 && position < 4096 && position % 64 !== 0) continue;
@@ -114,7 +115,7 @@ describe('a damaged packed file', () => {
     }
   });
 
-  test('every byte of a small one is covered by a check', { tags: 'slow' }, async () => {
+  test('every byte of a small one is covered by a check', async () => {
     const disk = packed.copy();
     const small = packed.peek(SECOND);
     const intact = await readSegment(disk, SECOND);
@@ -298,7 +299,7 @@ describe('a hostile packed file, with correct checksums', () => {
     expect(isSameBytes(forgeFile(forgeBlock(body)), original)).toBe(true);
   });
 
-  test('does not expand a block beyond its size', { tags: 'slow' }, () => {
+  test('does not expand a block beyond its size', () => {
     const bomb = forgeBlock(zeros(64 * 1024 * 1024));
     const before = process.memoryUsage().arrayBuffers;
     expect(decodeBlock(bomb, 0, header, seed)).toBeUndefined();

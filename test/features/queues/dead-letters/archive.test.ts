@@ -1,4 +1,5 @@
 /** Dead letters of a queue that was deleted and created again, on simulated nodes. */
+// @module-tag slow
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { DeadJobArchive, type DeadJobArchiveParts } from '../../../../src/features/queues/dead-letters/archive.ts';
 import { ARCHIVE_PREFIX, encodeQueueCommand, Queues } from '../../../../src/features/queues/machine/index.ts';
@@ -72,7 +73,7 @@ test('a redrive does not repeat a job that a queue with firstOffsets has deliver
   expect(await work(cluster)).toEqual(['m0']);
 });
 
-test('all are kept when the leader crashes during the deletion', { tags: 'slow' }, async () => {
+test('all are kept when the leader crashes during the deletion', async () => {
   const cluster = await withDeadJobs(2_500);
   const leader = await leaderOf(cluster);
   const archive = vi.spyOn(DeadJobArchive.prototype, 'archive');
@@ -101,9 +102,7 @@ test('each letter is sent once, with a warning, if the queue was deleted without
   expect(warningsOf(cluster)).toHaveLength(1);
 });
 
-test('a queue that is recreated twice adopts the letters of the jobs that it does not deliver itself', {
-  tags: 'slow',
-}, async () => {
+test('a queue that is recreated twice adopts the letters of the jobs that it does not deliver itself', async () => {
   const cluster = await withDeadJobs(2);
   const archive = vi.spyOn(DeadJobArchive.prototype, 'archive').mockResolvedValue();
   onTestFinished(() => archive.mockRestore());
@@ -142,9 +141,7 @@ async function rejectNext(cluster: SimCluster): Promise<void> {
   await cluster.time.advance(2_000);
 }
 
-test('a scan of the dead-letter topic does not bring back a job that the new queue has delivered itself', {
-  tags: 'slow',
-}, async () => {
+test('a scan of the dead-letter topic does not bring back a job that the new queue has delivered itself', async () => {
   const cluster = await withLateQueue();
   await recreate(cluster, 'earliest');
   expect(await work(cluster)).toEqual(['m0', 'm1']);

@@ -1,4 +1,5 @@
 /** Topics of dead letters that are full, gone or without a leader, and nodes that end, in a simulated cluster. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DeadLetterLeader } from '../../../../src/features/queues/dead-letters/leader.ts';
 import { started, THREE } from '../../../broker/support/clients.ts';
@@ -77,9 +78,7 @@ describe('rejected records wait', () => {
     expect((await recordsOf(cluster, 'lost')).map(textOf)).toEqual(['m0', 'm1', 'm2', 'm3']);
   });
 
-  test('until a topic that was deleted is created again, with those that were on their way', {
-    tags: 'slow',
-  }, async () => {
+  test('until a topic that was deleted is created again, with those that were on their way', async () => {
     await cluster.crash('n2');
     await rejectAll(cluster);
     await cluster.time.advance(2_000);
@@ -116,7 +115,7 @@ describe('rejected records wait', () => {
   });
 });
 
-test('dead letters exist once when both leaders end at any time', { tags: 'slow' }, async () => {
+test('dead letters exist once when both leaders end at any time', async () => {
   const cluster = await started(THREE);
   await createQueue(cluster);
   const leaderOf = async (topic: string) => {
