@@ -8,12 +8,13 @@
  * With TEST_SCALE, which `npm run test:long` sets, the long suite runs instead: the files `*.long.test.ts`, and the
  * files that use test/support/amount.ts, which then try more. Files `*.whole.test.ts` cannot be scaled down.
  */
-import { HANG_MS, needsRealTime } from './test/support/real-time.ts';
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { IS_LONG, IS_WHOLE } from './test/support/amount.ts';
 import { COMPILED, importCompiled } from './test/support/compiled.ts';
+import { HANG_MS, needsRealTime } from './test/support/real-time.ts';
 import { SlowestFirst } from './test/support/slowest-first.ts';
 import { isSlowFile, SUITE } from './test/support/suite.ts';
 
@@ -44,8 +45,8 @@ function project(name: string, include: string[], options: TestProjectInlineConf
       include,
       testTimeout: HANG_MS,
       hookTimeout: HANG_MS,
-// A poll ends before its test does, so that it can print the last value.
-expect: { poll: { timeout: HANG_MS / 2 } },
+      // A poll ends before its test does, so that it can print the last value.
+      expect: { poll: { timeout: HANG_MS / 2 } },
       // The files of a worker share their modules, because loading all of them takes seconds.
       isolate: false,
       setupFiles,
@@ -63,10 +64,17 @@ function usualProjects() {
   const usual = files.filter((path) => !/\.(long|whole)\.test\.ts$/.test(path));
   const chosen = usual.filter((path) => SUITE !== 'fast' || !isSlowFile(path));
   return [
-project('virtual', chosen.filter(isVirtual), onVirtualTime),
-project('real', chosen.filter((path) => needsRealTime(path) && !usesProcesses(path)), onRealTime),
-project('sim', chosen.filter((path) => isSimulator(path) && !runsSeeds(path))),
-project('seeds', chosen.filter(runsSeeds), { execArgv, isolate: true }),
+    project('virtual', chosen.filter(isVirtual), onVirtualTime),
+    project(
+      'real',
+      chosen.filter((path) => needsRealTime(path) && !usesProcesses(path)),
+      onRealTime,
+    ),
+    project(
+      'sim',
+      chosen.filter((path) => isSimulator(path) && !runsSeeds(path)),
+    ),
+    project('seeds', chosen.filter(runsSeeds), { execArgv, isolate: true }),
     project('cluster', chosen.filter(usesProcesses), onRealTime),
   ];
 }
@@ -81,7 +89,7 @@ function longProjects() {
   const others = long.filter((path) => !isVirtual(path) && !usesProcesses(path) && !runsAlone(path));
   return [
     project('long-virtual', long.filter(isVirtual), { ...onVirtualTime, execArgv }),
-project('long', others, { execArgv }),
+    project('long', others, { execArgv }),
     project('long-cluster', long.filter(usesProcesses)),
     project('long-alone', long.filter(runsAlone), { sequence: { groupOrder: 2 } }),
   ];

@@ -2,6 +2,7 @@
  * A permission check that depends on a setting of a topic does not pass because this node's catalog lags, or because
  * the setting changes while a record is deferred. Nor does such a node defer records for a topic that is gone.
  */
+// @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { AppendResult, BrokerApi } from '../../src/api/index.ts';
 import { ReadLevels } from '../../src/node/read-levels.ts';

@@ -1,4 +1,5 @@
 /** The comparison with other systems. None of them has to be installed. */
+// @module-tag slow
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -79,7 +80,7 @@ describe('a system that fails', () => {
     return tools.path;
   }
 
-  test('is reported with its output, and leaves no processes or files', { tags: 'slow' }, async () => {
+  test('is reported with its output, and leaves no processes or files', async () => {
     const cleanup = new Cleanup();
     const lines: string[] = [];
     const tools = await brokenTools();
@@ -160,7 +161,7 @@ describe('ProcessGroup', () => {
   const server = (cleanup: Cleanup, program: string): ProcessGroup =>
     new ProcessGroup(cleanup, { name: 'a server', program: process.execPath, args: ['-e', program], cwd: dir });
 
-  test('kills its child processes, and does not start again during the cleanup', { tags: 'slow' }, async () => {
+  test('kills its child processes, and does not start again during the cleanup', async () => {
     const cleanup = new Cleanup();
     const child = server(cleanup, NEVER_READY);
     let pids: number[] = [];
@@ -180,7 +181,7 @@ describe('ProcessGroup', () => {
     expect(() => child.start()).toThrow(/cannot start a server/);
   });
 
-  test('includes child processes in its resources', { tags: 'slow' }, async () => {
+  test('includes child processes in its resources', async () => {
     const cleanup = new Cleanup();
     const child = server(cleanup, NEVER_READY);
     const isReady = () => async (): Promise<boolean> => child.log.includes('pids');

@@ -1,5 +1,6 @@
 /** A copy stores what its source has committed, and has gaps where the source has lost records. */
 
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, type TopicSpec, utf8 } from '../../src/client/index.ts';
 import { gapBatch } from '../../src/protocol/copied-batch.ts';
@@ -44,7 +45,7 @@ async function contents(name: string): Promise<readonly string[]> {
   return records.map(({ offset, value }) => `${offset}${value}`);
 }
 
-test('consumers get the records at their offsets and nothing else, from every replica', { tags: 'slow' }, async () => {
+test('consumers get the records at their offsets and nothing else, from every replica', async () => {
   await copyOf({ name: 'gaps' }, [stored(2, 'a.b.'), stored(BILLION, '.c'), 6 * BILLION]);
   const expected = ['2a', '4b', `${BILLION + 1}c`];
   expect(await contents('gaps')).toEqual(expected);
@@ -117,7 +118,7 @@ test('a stream that the source has closed, lost to retention and started again i
   expect((await stream.fold((all: string, value) => `${all} ${value}`, '')).state).toBe(' s more');
 });
 
-test.each([false, true])('a queue passes gaps of billions at once (streams: %s)', { tags: 'slow' }, async (streams) => {
+test.each([false, true])('a queue passes gaps of billions at once (streams: %s)', async (streams) => {
   const name = `jobs-${streams}`;
   await copyOf({ name, streams }, [stored(1, 'a.b'), stored(BILLION, 'c'), 2 * BILLION]);
   await client.admin.promoteTopic(name);
@@ -135,7 +136,7 @@ test.each([false, true])('a queue passes gaps of billions at once (streams: %s)'
   expect(values.sort()).toEqual(['a', 'b', 'c']);
 });
 
-test('compaction passes a gap with more offsets than it has room for keys', { tags: 'slow' }, async () => {
+test('compaction passes a gap with more offsets than it has room for keys', async () => {
   await copyOf({ name: 'compacted', compaction: {} }, [stored(0, 'ab'), stored(BILLION, 'a')]);
   await client.admin.promoteTopic('compacted');
   await client.admin.snapshot('compacted', 0);
@@ -147,7 +148,7 @@ test('compaction passes a gap with more offsets than it has room for keys', { ta
   expect(await contents('compacted')).toEqual(['1b', `${BILLION}a`]);
 });
 
-test('a Durable Stream with a time to live can be read in a copy, and is not prolonged', { tags: 'slow' }, async () => {
+test('a Durable Stream with a time to live can be read in a copy, and is not prolonged', async () => {
   await using eu = await testBroker({ listen: true });
   await using us = await testBroker({ listen: true });
   const urlIn = ({ url }: TestBroker): string => `${new URL(url!.replace(/^ws/, 'http')).origin}/v1/stream/answer`;

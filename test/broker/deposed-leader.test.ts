@@ -1,4 +1,5 @@
 /** A leader that has been replaced gives no answer from its stale state that a caller would act on. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { A, leaderOf as queueLeaderOf, take, withQueue } from '../features/queues/workers.ts';
 import { append, failure, leaderOf, PRODUCER, started, THREE } from './support/clients.ts';

@@ -1,4 +1,5 @@
 /** The feature level of new and upgraded clusters, on simulated nodes. */
+// @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { FEATURE_LEVEL } from '../../src/protocol/index.ts';
 import { failure, started, THREE } from './support/clients.ts';

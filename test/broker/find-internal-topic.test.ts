@@ -1,4 +1,5 @@
 /** A node that has not learned of an internal topic yet does not answer that there is nothing in it. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { laterId } from '../../src/protocol/index.ts';
 import { started, THREE } from './support/clients.ts';
@@ -6,7 +7,7 @@ import { crashAll } from './support/endings.ts';
 
 afterEach(crashAll);
 
-test('an isolated node answers NO_LEADER until it is reconnected', { tags: 'slow' }, async () => {
+test('an isolated node answers NO_LEADER until it is reconnected', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];

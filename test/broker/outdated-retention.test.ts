@@ -1,4 +1,5 @@
 /** A leader removes nothing by a retention that has been extended or is held. */
+// @module-tag slow
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Streams } from '../../src/features/streams/streams.ts';
 import { stepsTopicOf } from '../../src/protocol/index.ts';
@@ -14,7 +15,7 @@ const DAY_MS = 86_400_000;
 test.each([
   ['maxAgeMs', 10_000, 15_000],
   ['streamIdleMs', 60_000, 125_000],
-])('a leader removes nothing by an outdated %s', { tags: 'slow' }, async (limit, shortMs, cutOffMs) => {
+])('a leader removes nothing by an outdated %s', async (limit, shortMs, cutOffMs) => {
   const cluster = await started(THREE);
   const catalogLeader = cluster.broker('n1').cluster().catalogLeader!;
   const [current, lagging] = THREE.filter((id) => id !== catalogLeader) as [string, string];
@@ -35,7 +36,7 @@ describe.each(['chats', stepsTopicOf('jobs')])('a running pass over the idle str
   test.each([
     ['holdRetention', { holder: 1, leaseMs: 70_000 }],
     ['setRetention', { streamIdleMs: 170_000 }],
-  ])('obeys %s, and a later pass deletes the rest', { tags: 'slow' }, async (change, fields) => {
+  ])('obeys %s, and a later pass deletes the rest', async (change, fields) => {
     const cluster = await started(['n1']);
     const api = cluster.broker('n1');
     const left = async () => (await cluster.wait(api.run('listStreams', { topic }))).streams.length;

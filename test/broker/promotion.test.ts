@@ -1,4 +1,5 @@
 /** A promotion starts its timeline exactly where the copy ends, whatever is in progress or fails. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import {
   crc32cPortable,
@@ -59,7 +60,7 @@ test.each(THREE)('a mirror that never pauses appends nothing after the fork, wit
   expect(mirror).toEqual({ ...MARK, isPromoted: true });
 });
 
-test('after an interrupted promotion nobody writes, and the next call completes it', { tags: 'slow' }, async () => {
+test('after an interrupted promotion nobody writes, and the next call completes it', async () => {
   const cluster = await withCopy({ replicas: 1 });
   const holder = (await describeOn(cluster, 'n1')).partitions[0]!.replicas[0]!;
   const other = THREE.find((node) => node !== holder)!;

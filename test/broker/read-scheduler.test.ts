@@ -1,4 +1,5 @@
 /** The share of an event-loop tick that reads may use, and the order of clients. Each read takes 5 ms. */
+// @module-tag slow
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Env } from '../../src/base/env.ts';
 import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
@@ -48,7 +49,7 @@ describe('reads in one event-loop tick', () => {
     expect(served.indexOf('modest')).toBeLessThan(5);
   });
 
-  test('yield to incoming connections, which are accepted one per tick', { tags: 'slow' }, async () => {
+  test('yield to incoming connections, which are accepted one per tick', async () => {
     const [CONNECTIONS, ACCEPT_MS] = [500, 0.2];
     let accepted = 0;
     let acceptedAtMs = 0;

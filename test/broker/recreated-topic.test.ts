@@ -1,4 +1,5 @@
 /** A change that was checked against one topic never lands in another topic of the same name. */
+// @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { CatalogPeers } from '../../src/node/index.ts';
 import { failure, started, THREE } from './support/clients.ts';
@@ -18,7 +19,7 @@ test.each([
   ['createQueue', { queue: 'other', deadLetters: false }],
   ['setQueue', { queue: 'mails', paused: true }],
   ['deleteQueue', { queue: 'mails' }],
-])('%s of a copy fails if the topic is recreated while the command travels', { tags: 'slow' }, async (name, fields) => {
+])('%s of a copy fails if the topic is recreated while the command travels', async (name, fields) => {
   const cluster = await started(THREE);
   const leader = cluster.broker('n1').cluster().catalogLeader!;
   const api = cluster.broker(leader);

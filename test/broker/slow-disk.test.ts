@@ -1,4 +1,5 @@
 /** Slow and hanging disks: their effect on leadership and on producers (F40, F41). */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { SlowDiskDetector } from '../../src/node/slow-disk.ts';
 import type { LogError } from '../../src/protocol/index.ts';
@@ -63,31 +64,27 @@ async function appendFor(cluster: SimCluster, on: string, ms: number): Promise<(
 }
 
 describe('a slow disk', () => {
-  test.each([300, 1_000, 10_000])(
-    'flushes of %i ms on the leader move it to a fast node within 10 s',
-    { tags: 'slow' },
-    async (ms) => {
-      const { cluster, flushMs } = await slowCluster();
-      const leader = (await leaderAsSeenBy(cluster, 'n1'))!;
-      const other = IDS.find((id) => id !== leader)!;
-      flushMs.set(leader, ms);
-      await appendFor(cluster, other, 10_000);
-      const successor = await leaderAsSeenBy(cluster, other);
-      expect(successor).toBeDefined();
-      expect(successor).not.toBe(leader);
-      // Leadership does not return while that disk is slow.
-      await appendFor(cluster, other, 10_000);
-      expect(await leaderAsSeenBy(cluster, other)).not.toBe(leader);
-      const slow = cluster.node(leader);
-      expect(slow.lines.filter(({ message }) => message.startsWith('the disk is slow'))).toHaveLength(1);
-      const check = slow.broker!.api.readiness().find(({ name }) => name === 'flushes')!;
-      // A slow disk is reported, but only a hanging flush takes the node out of service.
-      expect(check.detail).toMatch(/are slow|running for/);
-      expect(check.isOk).toBe(!check.detail.includes('running'));
-    },
-  );
+  test.each([300, 1_000, 10_000])('flushes of %i ms on the leader move it to a fast node within 10 s', async (ms) => {
+    const { cluster, flushMs } = await slowCluster();
+    const leader = (await leaderAsSeenBy(cluster, 'n1'))!;
+    const other = IDS.find((id) => id !== leader)!;
+    flushMs.set(leader, ms);
+    await appendFor(cluster, other, 10_000);
+    const successor = await leaderAsSeenBy(cluster, other);
+    expect(successor).toBeDefined();
+    expect(successor).not.toBe(leader);
+    // Leadership does not return while that disk is slow.
+    await appendFor(cluster, other, 10_000);
+    expect(await leaderAsSeenBy(cluster, other)).not.toBe(leader);
+    const slow = cluster.node(leader);
+    expect(slow.lines.filter(({ message }) => message.startsWith('the disk is slow'))).toHaveLength(1);
+    const check = slow.broker!.api.readiness().find(({ name }) => name === 'flushes')!;
+    // A slow disk is reported, but only a hanging flush takes the node out of service.
+    expect(check.detail).toMatch(/are slow|running for/);
+    expect(check.isOk).toBe(!check.detail.includes('running'));
+  });
 
-  test('a slow follower has no visible effect', { tags: 'slow' }, async () => {
+  test('a slow follower has no visible effect', async () => {
     const { cluster, flushMs } = await slowCluster();
     const leader = (await leaderAsSeenBy(cluster, 'n1'))!;
     flushMs.set(IDS.find((id) => id !== leader)!, 2_000);

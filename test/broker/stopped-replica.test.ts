@@ -1,4 +1,5 @@
 /** A broken invariant stops the leader of one partition, while its node keeps running. */
+// @module-tag slow
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { crashAll } from './support/endings.ts';

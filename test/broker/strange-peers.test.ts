@@ -2,6 +2,7 @@
  * A peer of another version sends unexpected input. It is refused on arrival, so it neither enters a log, where it
  * would stop every replica, nor crashes a process.
  */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import type { PeerMethod } from '../../src/api/index.ts';
 import { encodeCall } from '../../src/cluster/index.ts';
@@ -65,25 +66,21 @@ test.each([
   ['another shape', encodeCall({ leads: [null], mayLead: 1, groups: 7, index: 'x', outcome: 5 })],
   ['no JSON', [Buffer.from([0, 0, 0, 1]), Buffer.from('{')]],
   ['nothing', []],
-] as const)(
-  'a response that is %s fails the call, and the caller keeps running',
-  { tags: 'slow' },
-  async (_what, answer) => {
-    const cluster = await withTopic();
-    const leader = (await leaderOf(cluster, 't'))!;
-    const other = THREE.find((id) => id !== leader)!;
-    const { handler } = cluster.network.node(leader)!;
-    const sound = handler.onCall;
-    handler.onCall = async () => answer;
-    // Appends are forwarded, and all nodes query each other's leaderships.
-    const refused = failure(append(cluster, 't', ['a'], { on: other }));
-    await cluster.time.advance(11_000);
-    expect(await refused).toMatchObject({ code: 'INTERNAL', outcome: 'unknown' });
-    const told = cluster
-      .node(other)
-      .lines.filter(({ level, message }) => level === 'warn' && message.includes('partitions it leads'));
-    expect(told).toHaveLength(1);
-    handler.onCall = sound;
-    await cluster.wait(append(cluster, 't', ['b'], { on: other }));
-  },
-);
+] as const)('a response that is %s fails the call, and the caller keeps running', async (_what, answer) => {
+  const cluster = await withTopic();
+  const leader = (await leaderOf(cluster, 't'))!;
+  const other = THREE.find((id) => id !== leader)!;
+  const { handler } = cluster.network.node(leader)!;
+  const sound = handler.onCall;
+  handler.onCall = async () => answer;
+  // Appends are forwarded, and all nodes query each other's leaderships.
+  const refused = failure(append(cluster, 't', ['a'], { on: other }));
+  await cluster.time.advance(11_000);
+  expect(await refused).toMatchObject({ code: 'INTERNAL', outcome: 'unknown' });
+  const told = cluster
+    .node(other)
+    .lines.filter(({ level, message }) => level === 'warn' && message.includes('partitions it leads'));
+  expect(told).toHaveLength(1);
+  handler.onCall = sound;
+  await cluster.wait(append(cluster, 't', ['b'], { on: other }));
+});

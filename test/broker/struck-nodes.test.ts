@@ -3,6 +3,7 @@
  * Afterward, every node recovers by itself and holds all acknowledged records, once and in order. Faults with other
  * outcomes, such as full disks, are tested elsewhere (docs/guarantees.md, "What survives which fault").
  */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { LogError } from '../../src/protocol/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';
@@ -182,38 +183,26 @@ const withFailingFlushes: Harm = (struck, ids) => {
   };
 };
 
-test.each(COUNTS)(
-  '%i of three nodes killed: nothing acknowledged is lost, only a majority acknowledges',
-  { tags: 'slow' },
-  (count) => expectKept(count, killed, 'a majority acks'),
+test.each(COUNTS)('%i of three nodes killed: nothing acknowledged is lost, only a majority acknowledges', (count) =>
+  expectKept(count, killed, 'a majority acks'),
 );
 
-test.each(COUNTS)(
-  '%i of three nodes paused: nothing acknowledged is lost, only a majority acknowledges',
-  { tags: 'slow' },
-  (count) => expectKept(count, paused, 'a majority acks'),
+test.each(COUNTS)('%i of three nodes paused: nothing acknowledged is lost, only a majority acknowledges', (count) =>
+  expectKept(count, paused, 'a majority acks'),
 );
 
-test.each(COUNTS)(
-  '%i of three nodes lose power: nothing acknowledged is lost, only a majority acknowledges',
-  { tags: 'slow' },
-  (count) => expectKept(count, withoutPower, 'a majority acks'),
+test.each(COUNTS)('%i of three nodes lose power: nothing acknowledged is lost, only a majority acknowledges', (count) =>
+  expectKept(count, withoutPower, 'a majority acks'),
 );
 
-test.each(COUNTS)(
-  '%i of three nodes cut off: nothing acknowledged is lost, only a majority acknowledges',
-  { tags: 'slow' },
-  (count) => expectKept(count, cutOff, 'a majority acks'),
+test.each(COUNTS)('%i of three nodes cut off: nothing acknowledged is lost, only a majority acknowledges', (count) =>
+  expectKept(count, cutOff, 'a majority acks'),
 );
 
-test.each(COUNTS)(
-  '%i of three nodes on links that break and come back: nothing is lost, appends go on',
-  { tags: 'slow' },
-  (count) => expectKept(count, onBreakingLinks, 'all ack'),
+test.each(COUNTS)('%i of three nodes on links that break and come back: nothing is lost, appends go on', (count) =>
+  expectKept(count, onBreakingLinks, 'all ack'),
 );
 
-test.each(COUNTS)(
-  '%i of three nodes whose flushes fail: they end, nothing acknowledged is lost',
-  { tags: 'slow' },
-  (count) => expectKept(count, withFailingFlushes, 'a majority acks'),
+test.each(COUNTS)('%i of three nodes whose flushes fail: they end, nothing acknowledged is lost', (count) =>
+  expectKept(count, withFailingFlushes, 'a majority acks'),
 );

@@ -1,4 +1,5 @@
 /** The option `breaker`: appends to a topic that keep failing fail at once, and the first success ends it. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { utf8 } from '../../src/client/records/codec.ts';
 import { LogError } from '../../src/protocol/index.ts';
@@ -60,7 +61,7 @@ describe.each(WAYS)('with a breaker, %s', (_, way) => {
     expect(topic.partitions[0]!.values()).toEqual(['a', 'a', 'a']);
   });
 
-  test('counts only failures in a row', { tags: 'slow' }, async () => {
+  test('counts only failures in a row', async () => {
     const it = await withoutLeader(true);
     const { world, topic } = it;
     const append = way(it);

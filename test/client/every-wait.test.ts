@@ -2,6 +2,7 @@
  * No promise or iterator of the client waits forever. Only subscriptions retry as long as they are open, and report why
  * they wait.
  */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import type { Producer } from '../../src/client/producer/producer.ts';
 import { utf8 } from '../../src/client/records/codec.ts';

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { CLOCK_HOLD_MS, ClusterClock } from '../../src/cluster/cluster-clock.ts';
 import { append, leaderOf, started, THREE, valuesOn } from '../broker/support/clients.ts';

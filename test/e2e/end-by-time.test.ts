@@ -1,5 +1,6 @@
 /** Reads and subscriptions that end at a time, through the client and over HTTP, against a real broker. */
 
+// @module-tag slow
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Broker, type Client, createBroker, type Topic, utf8 } from '../../src/index.ts';
@@ -156,7 +157,7 @@ describe('a time in the future', () => {
 
   test('excludes records appended then or later, also in a busy topic', () => expectEndInBusyTopic('busy'));
 
-  test('ends at the same record in whichever tick the process stalls past it', { tags: 'slow' }, async () => {
+  test('ends at the same record in whichever tick the process stalls past it', async () => {
     for (let ticks = 0; ticks < 40; ticks++) {
       await expectEndInBusyTopic(`stalled-${ticks}`, async () => {
         for (let tick = 0; tick < ticks; tick++) await setImmediate();

@@ -29,7 +29,9 @@ describe('under load', () => {
     await expectKept(cluster, load);
   });
 
-  test('after a kill of all three nodes, every acknowledged record is there and appends continue', async () => {
+  test('after a kill of all three nodes, every acknowledged record is there and appends continue', {
+    tags: 'slow',
+  }, async () => {
     const load = await underLoad(cluster, 'all');
     await Promise.all(cluster.nodes.map((node) => node.kill()));
     await cluster.start();
@@ -40,7 +42,9 @@ describe('under load', () => {
   });
 });
 
-test('without a majority no append is acknowledged and the node reports it; with one, appends continue', async () => {
+test('without a majority no append is acknowledged and the node reports it; with one, appends continue', {
+  tags: 'slow',
+}, async () => {
   const load = await underLoad(cluster, 'majority');
   const [survivor, ...others] = cluster.nodes;
   await Promise.all(others.map((node) => node.kill()));

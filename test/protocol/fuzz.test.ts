@@ -1,6 +1,7 @@
 /**
  * Whatever arrives: a decoder returns or throws a LogError whose outcome is 'none', and leaves the process as it was.
  */
+// @module-tag slow
 import { afterAll, describe, expect, test } from 'vitest';
 import {
   checkProducedBatch,
@@ -56,7 +57,7 @@ describe('frames', () => {
     for (let length = 0; length < bytes.length; length++) tryFrame(bytes.subarray(0, length), `cut at ${length}`);
   });
 
-  test.each(FRAMES)('$name survives every single flipped bit', { tags: 'slow' }, ({ bytes, batchBytes }) => {
+  test.each(FRAMES)('$name survives every single flipped bit', ({ bytes, batchBytes }) => {
     // One byte stands in for the batch that follows, since nothing here parses it.
     const end = bytes.length - Math.max(0, batchBytes - 1);
     for (const { flipped, at } of singleBitFlips(bytes)) if (at < end) tryFrame(flipped, `flipped in byte ${at}`);

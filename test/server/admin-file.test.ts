@@ -1,4 +1,5 @@
 /** `admin.json`: a real node writes it, and accepts its token until it stops. */
+// @module-tag slow
 import { chmod, copyFile, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -45,7 +46,7 @@ async function callerOf(local: LocalNode): Promise<string> {
   }
 }
 
-test('its token has all rights until the node stops', { tags: 'slow' }, async () => {
+test('its token has all rights until the node stops', async () => {
   const node = await startNode();
   const local = await readNode();
   expect(local).toEqual({ node: 'n1', url: node.httpUrl, token: expect.stringMatching(/^ld_/) });
@@ -74,7 +75,7 @@ test('a node that stores nothing writes none', async () => {
   await expect(readNode()).rejects.toThrow('ENOENT');
 });
 
-test('with TLS it has the fingerprint of the certificate, and follows a new one', { tags: 'slow' }, async () => {
+test('with TLS it has the fingerprint of the certificate, and follows a new one', async () => {
   await using certificates = await testCertificates({ old: 'node.example', new: 'node.example' });
   const dir = join(dataDir, 'tls');
   await mkdir(dir);

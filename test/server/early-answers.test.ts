@@ -1,5 +1,6 @@
 /** Refusals that leave while the body still arrives: the client gets them, whether it reads at once or at the
  *  end. */
+// @module-tag slow
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -62,24 +63,20 @@ describe('a refusal while the body arrives', () => {
     },
   ];
 
-  test.each(cases)(
-    'reaches a client that reads it only when all is sent: $what',
-    { tags: 'slow' },
-    async ({ headers, status }) => {
-      const { socket } = post(headers);
-      socket.pause();
-      socket.write('Transfer-Encoding: chunked\r\n\r\nb\r\nno record\n\n\r\n');
-      for (let sent = 0; sent < 20; sent++) {
-        if (!socket.write(chunkOf(MiB))) await drained(socket);
-      }
-      socket.write('0\r\n\r\n');
-      const chunks: Buffer[] = [];
-      socket.on('data', (chunk: Buffer) => chunks.push(chunk));
-      socket.resume();
-      await until('the end', () => socket.readableEnded || socket.destroyed);
-      expect(Buffer.concat(chunks).toString()).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
-    },
-  );
+  test.each(cases)('reaches a client that reads it only when all is sent: $what', async ({ headers, status }) => {
+    const { socket } = post(headers);
+    socket.pause();
+    socket.write('Transfer-Encoding: chunked\r\n\r\nb\r\nno record\n\n\r\n');
+    for (let sent = 0; sent < 20; sent++) {
+      if (!socket.write(chunkOf(MiB))) await drained(socket);
+    }
+    socket.write('0\r\n\r\n');
+    const chunks: Buffer[] = [];
+    socket.on('data', (chunk: Buffer) => chunks.push(chunk));
+    socket.resume();
+    await until('the end', () => socket.readableEnded || socket.destroyed);
+    expect(Buffer.concat(chunks).toString()).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
+  });
 
   test('closes the connection after the rest of the body, and ignores pipelined requests', {
     tags: 'slow',
@@ -96,7 +93,7 @@ describe('a refusal while the body arrives', () => {
     expect((await call('GET', '/v1/topics/orders')).status).toBe(200);
   });
 
-  test('is not followed by reading without end', { tags: 'slow' }, async () => {
+  test('is not followed by reading without end', async () => {
     const sender = post(FOREIGN);
     sender.socket.write('Transfer-Encoding: chunked\r\n\r\n');
     let sentBytes = 0;

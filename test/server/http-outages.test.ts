@@ -1,4 +1,5 @@
 /** HTTP workers and readers while a part of a simulated cluster is unreachable. */
+// @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { ReadScheduler } from '../../src/api/index.ts';
 import { sleep } from '../../src/base/sleep.ts';
@@ -80,7 +81,7 @@ test('a partial take gets the jobs of other partitions, and says which settlemen
   expect(await take({ partition })).toMatchObject({ jobs: [] });
 });
 
-test('many leaderless partitions delay a take by two seconds in all', { tags: 'slow' }, async () => {
+test('many leaderless partitions delay a take by two seconds in all', async () => {
   const { cluster, take, appendTo, startAppend } = await unreplicatedQueue(18);
   await isolate(cluster, 'n3');
   await appendTo('n2', 'first');
@@ -95,7 +96,7 @@ test('many leaderless partitions delay a take by two seconds in all', { tags: 's
   expect(clock.monotonicMs() - dueMs).toBeLessThan(500);
 });
 
-test('leaderless partitions cost no short lease of another partition', { tags: 'slow' }, async () => {
+test('leaderless partitions cost no short lease of another partition', async () => {
   const { cluster, take, appendTo } = await unreplicatedQueue(9, 1_000);
   const { clock } = dependenciesOf(cluster).env;
   const refOf = ({ partition, offset, grant }: Record<string, number>) => ({ partition, offset, grant });
@@ -116,7 +117,7 @@ test('leaderless partitions cost no short lease of another partition', { tags: '
   }
 });
 
-test.each([1, 9])('%i slow partitions of 9 renew and settle a short lease', { tags: 'slow' }, async (slowCount) => {
+test.each([1, 9])('%i slow partitions of 9 renew and settle a short lease', async (slowCount) => {
   const { cluster, dependencies, take, appendTo } = await unreplicatedQueue(9, 1_000);
   const { env } = dependencies;
   await appendTo('n3', 'slow');
@@ -139,7 +140,7 @@ test.each([1, 9])('%i slow partitions of 9 renew and settle a short lease', { ta
   expect(await take({ ...options, settle: jobs })).toMatchObject(confirmed);
 });
 
-test('an idle take of many slow partitions leaves time to renew its job', { tags: 'slow' }, async () => {
+test('an idle take of many slow partitions leaves time to renew its job', async () => {
   const { dependencies, take, appendTo, startAppend } = await unreplicatedQueue(18, 1_000);
   const { clock, timers } = dependencies.env;
   await take({ waitMs: 0 });
@@ -168,7 +169,7 @@ test('an idle take of many slow partitions leaves time to renew its job', { tags
 test.each([
   [1_500, 30_000],
   [3_500, 600_000],
-])('a partition that takes %i ms serves a lease of %i ms', { tags: 'slow' }, async (delayMs, holdMs) => {
+])('a partition that takes %i ms serves a lease of %i ms', async (delayMs, holdMs) => {
   const { cluster, dependencies, take, appendTo } = await unreplicatedQueue(3, holdMs);
   const { clock } = dependencies.env;
   await appendTo('n3', 'first');

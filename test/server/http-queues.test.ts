@@ -1,4 +1,5 @@
 /** Work queues over HTTP, on a real node: everything that a program without the client library needs. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { eventually } from '../support/eventually.ts';
 import { closeAll } from './support/closing.ts';
@@ -34,7 +35,7 @@ beforeEach(async () => {
 afterEach(closeAll);
 
 describe('a worker', () => {
-  test('gets jobs of all partitions, settles them, and gets the next', { tags: 'slow' }, async () => {
+  test('gets jobs of all partitions, settles them, and gets the next', async () => {
     await append(0, 'a0', 'a1');
     await append(2, 'c0');
     const first = await take('w1', { max: 2 });
@@ -59,13 +60,13 @@ describe('a worker', () => {
     expect(await openJobs()).toEqual([0, 0, 0]);
   });
 
-  test('that has no job and wants none is answered as any other', { tags: 'slow' }, async () => {
+  test('that has no job and wants none is answered as any other', async () => {
     await append(0, 'a0');
     const answer = await take('w1', { max: 0, held: [] });
     expect(answer).toMatchObject({ status: 200, json: { jobs: [], notHeld: [], holdMs: 1_500 } });
   });
 
-  test('waits for the first record in any partition', { tags: 'slow' }, async () => {
+  test('waits for the first record in any partition', async () => {
     for (const partition of [0, 1, 2]) {
       const waiting = take('w1', { waitMs: 10_000 });
       // An answer without a job ends a wait after a third of the hold.
@@ -78,7 +79,7 @@ describe('a worker', () => {
     expect((await take('w1', { waitMs: 100 })).json.jobs).toEqual([]);
   });
 
-  test('gets no more jobs than it wants when all partitions have some at once', { tags: 'slow' }, async () => {
+  test('gets no more jobs than it wants when all partitions have some at once', async () => {
     const waiting = take('w1', { waitMs: 10_000 });
     await new Promise((resolve) => setTimeout(resolve, 50));
     await Promise.all([append(0, 'a'), append(1, 'b'), append(2, 'c')]);
@@ -89,7 +90,7 @@ describe('a worker', () => {
     expect(others.json.jobs.map((job: Job) => job.deliveries)).toEqual([1, 1]);
   });
 
-  test('gets a job again that it does not name, and keeps one that it names', { tags: 'slow' }, async () => {
+  test('gets a job again that it does not name, and keeps one that it names', async () => {
     await append(1, 'a');
     const lost = await take('w1');
     const again = await take('w1');
@@ -113,7 +114,7 @@ describe('a worker', () => {
     expect((await take('w1', { settle: held, max: 0 })).json.notHeld).toEqual(held);
   });
 
-  test('decides how a job ends', { tags: 'slow' }, async () => {
+  test('decides how a job ends', async () => {
     await append(0, 'retry', 'reject', 'return');
     const { jobs } = (await take('w1', { max: 3 })).json;
     const settle = jobs.map((job: Job) => ({ ...placeOf(job), how: job.value, reason: 'as its value says' }));
@@ -123,7 +124,7 @@ describe('a worker', () => {
     expect((await take('w1', { held, waitMs: 450 })).json.jobs).toMatchObject([{ value: 'retry', deliveries: 2 }]);
   });
 
-  test('gets a dead letter again under its first id, and none of another queue', { tags: 'slow' }, async () => {
+  test('gets a dead letter again under its first id, and none of another queue', async () => {
     await call('POST /v1/topics/orders/queues', { queue: 'other' });
     await append(0, 'a');
     const first = await take('w1');
@@ -140,7 +141,7 @@ describe('a worker', () => {
     expect(partitions[0]).toMatchObject({ held: 0, lag: 0 });
   });
 
-  test('that hangs up while it waits leaves later records to others', { tags: 'slow' }, async () => {
+  test('that hangs up while it waits leaves later records to others', async () => {
     const client = new AbortController();
     const waiting = take('w1', { waitMs: 10_000 }, client.signal).catch((error) => error.name);
     await new Promise((resolve) => setTimeout(resolve, 100));
@@ -161,7 +162,7 @@ async function waitForJob(worker: string): Promise<{ readonly jobs: readonly Job
 
 const job = { partition: 0, offset: 0, grant: 1 };
 
-test('requests that do not fit are refused', { tags: 'slow' }, async () => {
+test('requests that do not fit are refused', async () => {
   const refused: readonly [code: string, body: object][] = [
     ['INVALID', {}],
     ['INVALID', { worker: 7 }],
@@ -180,14 +181,14 @@ test('requests that do not fit are refused', { tags: 'slow' }, async () => {
   }
 });
 
-test('an unknown queue or topic is refused', { tags: 'slow' }, async () => {
+test('an unknown queue or topic is refused', async () => {
   const unknown = await call('POST /v1/topics/orders/queues/none/take', { worker: 'w1' });
   expect([unknown.status, unknown.json.code]).toEqual([404, 'QUEUE_NOT_FOUND']);
   const missing = await call('POST /v1/topics/none/queues/mails/take', { worker: 'w1' });
   expect([missing.status, missing.json.code]).toEqual([404, 'TOPIC_NOT_FOUND']);
 });
 
-test('a worker reports a whole error as an object, as a traceback, or as a long reason', { tags: 'slow' }, async () => {
+test('a worker reports a whole error as an object, as a traceback, or as a long reason', async () => {
   await call('POST /v1/topics/orders/queues/mails/settings', { holdMs: 600_000 });
   await append(0, 'a', 'b', 'c');
   const jobs: Job[] = [];

@@ -1,4 +1,5 @@
 /** Rights that end while a client uses them. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';
 import { CLOSE_CODES, type Rights } from '../../src/protocol/index.ts';
@@ -52,7 +53,7 @@ describe('a live subscription', () => {
     await until('the record', () => valuesOf(client, 1).length === 1);
   }
 
-  test('ends with its connection when the token is deleted', { tags: 'slow' }, async () => {
+  test('ends with its connection when the token is deleted', async () => {
     const token = await addUser(rights);
     const client = await connected(token);
     await reading(client);
@@ -62,13 +63,13 @@ describe('a live subscription', () => {
     expect(client.of('error')[0]?.failure.code).toBe('UNAUTHENTICATED');
   });
 
-  test('ends with its connection when the token expires', { tags: 'slow' }, async () => {
+  test('ends with its connection when the token expires', async () => {
     const client = await connected(await addUser(rights, 700));
     await reading(client);
     expect(await client.closed()).toBe(CLOSE_CODES.unauthenticated);
   });
 
-  test('ends alone when only the right to read is taken', { tags: 'slow' }, async () => {
+  test('ends alone when only the right to read is taken', async () => {
     const client = await connected(await addUser(rights));
     await reading(client);
     await expectEnd(() => node.broker!.run('setUser', { user: 'shop', append: ['orders'] }), client.got('end'));
@@ -81,7 +82,7 @@ describe('a live subscription', () => {
     expect(valuesOf(client, 1)).toEqual(['a']);
   });
 
-  test('ends over HTTP too', { tags: 'slow' }, async () => {
+  test('ends over HTTP too', async () => {
     const headers = { authorization: `Bearer ${await addUser(rights)}`, accept: 'text/event-stream' };
     const response = await fetch(`${node.httpUrl}/v1/topics/orders/records`, { headers });
     await expectEnd(
@@ -91,7 +92,7 @@ describe('a live subscription', () => {
   });
 });
 
-test('a read and a request for work that wait end with the right', { tags: 'slow' }, async () => {
+test('a read and a request for work that wait end with the right', async () => {
   const client = await connected(await addUser({ append: ['orders'], read: ['orders'], work: ['orders'] }));
   const take = { worker: 'ab'.repeat(16), held: [], settle: [], recordsMax: 1, isLeaving: false };
   client.send({
@@ -109,7 +110,7 @@ test('a read and a request for work that wait end with the right', { tags: 'slow
   expect(Object.fromEntries(failures)).toEqual({ 1: ['FORBIDDEN', 'none'], 2: ['FORBIDDEN', 'unknown'] });
 });
 
-test('an open HTTP connection is refused with its next request', { tags: 'slow' }, async () => {
+test('an open HTTP connection is refused with its next request', async () => {
   const token = await addUser({ read: ['orders'] });
   const request = (): Promise<Response> =>
     fetch(`${node.httpUrl}/v1/topics/orders`, { headers: { authorization: `Bearer ${token}` } });

@@ -2,6 +2,7 @@
  * A follower truncates its log, appends the leader's entries and learns that they are committed, all before the files
  * are truncated. Until then the files hold other entries at those indexes, which a stored commit hint must not cover.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import type { Log } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';

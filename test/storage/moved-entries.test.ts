@@ -1,4 +1,5 @@
 /** A repair in place of several lost frames moves entries, including those to which the sparse index points. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import type { Log, LogEntry } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';

@@ -2,6 +2,7 @@
  * File systems that copy on write need space to remove a file, and may refuse it (ZFS at its quota, btrfs when full).
  * Unlisted files are not needed by then, and listed ones are the only copy.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { type LogEntry, StorageError } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';

@@ -1,4 +1,5 @@
 /** Outboxes, as applications use them. */
+// @module-tag slow
 import { runInNewContext } from 'node:vm';
 import { afterEach, expect, test } from 'vitest';
 import { type Client, type ClientEvent, LogError, type Outbox, utf8 } from '../../src/client/index.ts';
@@ -53,7 +54,7 @@ test('records of several topics come when they are committed, and never after a 
   expect(await client.admin.listPrepared({ outbox: 'checkout' })).toEqual([]);
 });
 
-test('another process is asked about those of a dead one, until it can say', { tags: 'slow' }, async () => {
+test('another process is asked about those of a dead one, until it can say', async () => {
   const { broker, client } = await started();
   const dead = broker.client();
   const checkAfterMs = 3_600_000;
@@ -83,7 +84,7 @@ test('another process is asked about those of a dead one, until it can say', { t
   await outbox.stop();
 });
 
-test('a check that hangs does not hold up the others', { tags: 'slow' }, async () => {
+test('a check that hangs does not hold up the others', async () => {
   const { client } = await started();
   const outbox = client.outbox('checkout', {
     checkAfterMs: 1,
@@ -97,7 +98,7 @@ test('a check that hangs does not hold up the others', { tags: 'slow' }, async (
   expect(await valuesOf(client, 'orders')).toEqual(['b']);
 });
 
-test('time can be advanced while a check hangs', { tags: 'slow' }, async () => {
+test('time can be advanced while a check hangs', async () => {
   const { broker, client } = await started();
   let checks = 0;
   const check = (): Promise<never> => {
@@ -112,7 +113,7 @@ test('time can be advanced while a check hangs', { tags: 'slow' }, async () => {
   expect(await valuesOf(client, 'orders')).toEqual(['later']);
 });
 
-test('what is wrong is refused before anything is prepared', { tags: 'slow' }, async () => {
+test('what is wrong is refused before anything is prepared', async () => {
   const { client } = await started();
   const check = () => 'commit' as const;
   expect(() => client.outbox('a b', { check })).toThrow('outbox name');
@@ -153,7 +154,7 @@ test('a check that hangs is reported and called again, and does not keep stop() 
   await outbox.stop();
 });
 
-test('the list of prepared records fails while their partition has no leader', { tags: 'slow' }, async () => {
+test('the list of prepared records fails while their partition has no leader', async () => {
   broker = await testBroker({ nodes: 3 });
   const client = broker.client();
   await client.admin.createTopic({ name: 'orders' });
@@ -243,7 +244,7 @@ test.each([
   await expect(outbox.prepare({ topic: 'orders', ...record })).rejects.toMatchObject({ code: 'INVALID' });
 });
 
-test('commit() compiles as in 0.3.0, where it had no result, and as in 0.4.0', { tags: 'slow' }, async () => {
+test('commit() compiles as in 0.3.0, where it had no result, and as in 0.4.0', async () => {
   const { client } = await started();
   const prepared = await prepareBoth(client.outbox('shop', { check: () => 'rollback' }), 'a');
   const hook = (): Promise<void> => prepared.commit();

@@ -1,4 +1,5 @@
 /** Certificates as TLS of Node.js accepts and refuses them. */
+// @module-tag slow
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync, statSync } from 'node:fs';

@@ -1,4 +1,5 @@
 /** `logdrive group`: lists, describes, resets and deletes consumer groups. */
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { closeAll } from '../../server/support/closing.ts';
 import { call, node, startNode } from '../../server/support/real-node.ts';
@@ -108,7 +109,7 @@ test('reset creates a group only with --create', async () => {
   expect(await refusalOf(...named)).toEqual({ exitCode: 2, code: 'INVALID' });
 });
 
-test('a group with consumers is neither reset nor deleted', { tags: 'slow' }, async () => {
+test('a group with consumers is neither reset nor deleted', async () => {
   await save('busy', [40]);
   await send('POST /v1/groups/busy/consumers/c1', { topics: [TOPIC], waitMs: 5_000 });
   expect(await resultOf('info', 'busy')).toMatchObject({

@@ -1,4 +1,5 @@
 /** `logdrive later` and `logdrive schedule`, the same over HTTP, who may do it, and backups of what waits. */
+// @module-tag slow
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -34,7 +35,7 @@ async function run(...words: readonly string[]): Promise<string> {
 const listed = async (): Promise<readonly { readonly id: string }[]> =>
   JSON.parse(await run('later', 'ls', 'orders', '--output', 'json'));
 
-test('records are listed and cancelled by their ids', { tags: 'slow' }, async () => {
+test('records are listed and cancelled by their ids', async () => {
   const orders = client.topic('orders', utf8);
   const { id } = await orders.appendLater({ key: 'a\nb', value: 'x' }, { afterMs: 2 * HOUR_MS });
   await orders.appendLater([{ value: 'y' }, { value: 'z' }], { afterMs: HOUR_MS });
@@ -120,7 +121,7 @@ test('schedules are listed and deleted', async () => {
   expect(JSON.parse(await run('schedule', 'ls', '--output', 'json'))).toEqual([]);
 });
 
-test('a schedule is run on request, and its whole error is shown', { tags: 'slow' }, async () => {
+test('a schedule is run on request, and its whole error is shown', async () => {
   await using own = await connect(node.httpUrl!);
   await own.schedule('payouts', { everyMs: 1_000 * HOUR_MS }, function payOut() {
     throw new Error('fetch failed', { cause: new Error('\u001b[2Jrefused') });
@@ -138,7 +139,7 @@ test('a schedule is run on request, and its whole error is shown', { tags: 'slow
     await expect(run('schedule', command, 'payouts')).rejects.toThrow('no schedule');
 });
 
-test('a backup has what waits, and a restore lets it wait again', { tags: 'slow' }, async () => {
+test('a backup has what waits, and a restore lets it wait again', async () => {
   const file = join(dir, 'backup');
   const before = await listed();
   expect(before.length).toBeGreaterThan(0);

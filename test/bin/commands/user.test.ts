@@ -1,4 +1,5 @@
 /** `logdrive user` and `logdrive access`. */
+// @module-tag slow
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

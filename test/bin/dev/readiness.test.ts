@@ -1,3 +1,4 @@
+// @module-tag slow
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -5,7 +6,7 @@ import { expect, test } from 'vitest';
 import { whyNotReady } from '../../../bin/dev/readiness.ts';
 import { createBroker } from '../../../src/index.ts';
 
-test('a ready node is not reported as unresponsive, and a stopped one is', { tags: 'slow' }, async (context) => {
+test('a ready node is not reported as unresponsive, and a stopped one is', async (context) => {
   const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-readiness-'));
   context.onTestFinished(() => rm(dataDir, { recursive: true }));
   const broker = await createBroker({ dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } });

@@ -1,4 +1,5 @@
 /** A node whose catalog lags must fail an export, instead of leaving out the state that it does not know of. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { Lookups } from '../../../bin/copy/lookups.ts';
 import type { Client } from '../../../src/client/index.ts';
@@ -7,7 +8,7 @@ import { crashAll } from '../../broker/support/endings.ts';
 
 afterEach(crashAll);
 
-test('the lookups of an export are refused by a node that is cut off', { tags: 'slow' }, async () => {
+test('the lookups of an export are refused by a node that is cut off', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const [n1, n3] = [cluster.broker('n1'), cluster.broker('n3')];

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { sleep } from '../../../src/base/sleep.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';

@@ -1,4 +1,5 @@
 /** How an attempt with steps and answers ends, on a real broker in memory. */
+// @module-tag slow
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Job, type JobInfo, type JobState, utf8, type WorkOptions } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
@@ -71,7 +72,7 @@ function slowBesideFailing(slowly: () => Promise<void>) {
 describe('the next attempt begins after the running steps', () => {
   const ONCE = ['parcel', 'mail', 'parcel ordered', 'mail'];
 
-  test('when the handler throws', { tags: 'slow' }, async () => {
+  test('when the handler throws', async () => {
     const { work, slowly, isDone, failures } = await scene();
     const { runs, steps } = slowBesideFailing(slowly);
     work(steps);
@@ -79,7 +80,7 @@ describe('the next attempt begins after the running steps', () => {
     expect([runs, failures]).toEqual([ONCE, ['no mail']]);
   });
 
-  test('when the handler calls retry()', { tags: 'slow' }, async () => {
+  test('when the handler calls retry()', async () => {
     const { work, slowly, isDone } = await scene();
     const { runs, steps } = slowBesideFailing(slowly);
     work((job) => steps(job).catch(() => job.retry()));
@@ -87,7 +88,7 @@ describe('the next attempt begins after the running steps', () => {
     expect(runs).toEqual(ONCE);
   });
 
-  test('when a loop calls retry()', { tags: 'slow' }, async () => {
+  test('when a loop calls retry()', async () => {
     const { queue, slowly } = await scene();
     const { runs, steps } = slowBesideFailing(slowly);
     for await (const job of queue.jobs()) {
@@ -100,7 +101,7 @@ describe('the next attempt begins after the running steps', () => {
     expect(runs).toEqual(ONCE);
   });
 
-  test('when a step postpones its own job, and waits for that', { tags: 'slow' }, async () => {
+  test('when a step postpones its own job, and waits for that', async () => {
     const { work, isDone } = await scene();
     let runs = 0;
     work((job) =>
@@ -113,7 +114,7 @@ describe('the next attempt begins after the running steps', () => {
     expect(runs).toBe(1);
   });
 
-  test('unless one of them hangs for timeoutMs', { tags: 'slow' }, async () => {
+  test('unless one of them hangs for timeoutMs', async () => {
     const { work, isDone, failures } = await scene();
     const hang = (job: Order) => job.step('hang', () => job.deliveries > 1 || new Promise(() => undefined));
     work((job) => Promise.all([hang(job), job.deliveries === 1 && Promise.reject(new Error('no mail'))]), {
@@ -125,25 +126,21 @@ describe('the next attempt begins after the running steps', () => {
 });
 
 describe('waitFor()', () => {
-  test.each(['any', 'race'] as const)(
-    'in Promise.%s() continues with either answer',
-    { tags: 'slow' },
-    async (kind) => {
-      const { work, queue, id, waitsFor, isDone, failures } = await scene();
-      const mails: unknown[] = [];
-      work(async (job) => {
-        const answers = [job.waitFor('approved'), job.waitFor('canceled')];
-        const verdict = await (kind === 'any' ? Promise.any(answers) : Promise.race(answers));
-        await job.step('mail', () => mails.push(verdict));
-      });
-      await waitsFor('"approved", "canceled"');
-      await queue.answer(id, 'canceled', 'no');
-      await isDone();
-      expect([mails, failures]).toEqual([['no'], []]);
-    },
-  );
+  test.each(['any', 'race'] as const)('in Promise.%s() continues with either answer', async (kind) => {
+    const { work, queue, id, waitsFor, isDone, failures } = await scene();
+    const mails: unknown[] = [];
+    work(async (job) => {
+      const answers = [job.waitFor('approved'), job.waitFor('canceled')];
+      const verdict = await (kind === 'any' ? Promise.any(answers) : Promise.race(answers));
+      await job.step('mail', () => mails.push(verdict));
+    });
+    await waitsFor('"approved", "canceled"');
+    await queue.answer(id, 'canceled', 'no');
+    await isDone();
+    expect([mails, failures]).toEqual([['no'], []]);
+  });
 
-  test('in Promise.all() continues with both answers', { tags: 'slow' }, async () => {
+  test('in Promise.all() continues with both answers', async () => {
     const { work, queue, id, waitsFor, isDone, failures } = await scene();
     const results: unknown[] = [];
     work(async (job) => results.push(await Promise.all([job.waitFor('ann'), job.waitFor('bob')])));
@@ -161,7 +158,7 @@ describe('waitFor()', () => {
     ['one callback for both', (job) => Promise.all(['ann', 'bob'].map((name) => job.waitFor(name).then(same)))],
     ['Promise.allSettled()', (job) => Promise.allSettled([job.waitFor('ann'), job.waitFor('bob')])],
     ['one after the other', (job) => job.waitFor('ann').catch(() => job.waitFor('bob'))],
-  ])('keeps a partly answered job whose handler catches everything: %s', { tags: 'slow' }, async (_, both) => {
+  ])('keeps a partly answered job whose handler catches everything: %s', async (_, both) => {
     const { work, queue, id, waitsFor, isDone } = await scene();
     await queue.answer(id, 'bob', 2);
     work((job) => both(job).catch(() => undefined));
@@ -185,7 +182,7 @@ describe('waitFor()', () => {
     expect(verdicts).toEqual(['canceled']);
   });
 
-  test('holds the job back even if the handler catches its error', { tags: 'slow' }, async () => {
+  test('holds the job back even if the handler catches its error', async () => {
     const { work, waitsFor, failures } = await scene();
     const codes: unknown[] = [];
     const caught = ({ code }: { code: string }): unknown => codes.push(code);
@@ -198,7 +195,7 @@ describe('waitFor()', () => {
     expect([codes, failures]).toEqual([['NOT_HELD', 'NOT_HELD', 'INVALID'], []]);
   });
 
-  test('beside a step that fails later is a failure, so that the step is tried again', { tags: 'slow' }, async () => {
+  test('beside a step that fails later is a failure, so that the step is tried again', async () => {
     const { work, slowly, waitsFor, failures } = await scene();
     let asked = 0;
     work((job) => {
@@ -244,7 +241,7 @@ describe('waitFor()', () => {
     expect(failures).toEqual([]);
   });
 
-  test('in a loop ends the attempt', { tags: 'slow' }, async () => {
+  test('in a loop ends the attempt', async () => {
     const { queue, jobs } = await scene();
     for await (const job of queue.jobs()) {
       await expect(job.waitFor('approval')).rejects.toMatchObject({ code: 'NOT_HELD' });
@@ -253,7 +250,7 @@ describe('waitFor()', () => {
     expect(await jobs('postponed')).toMatchObject([{ error: 'waits for "approval"' }]);
   });
 
-  test('in a loop does not wait if drain() interrupts the step that asks', { tags: 'slow' }, async () => {
+  test('in a loop does not wait if drain() interrupts the step that asks', async () => {
     const { broker, client, jobs } = await scene();
     const worker = broker.client();
     for await (const job of worker.topic('orders', utf8).queue('ship').jobs()) {
@@ -268,7 +265,7 @@ describe('waitFor()', () => {
     }
   });
 
-  test('finds the answer within an hour if the job has the id of its origin', { tags: 'slow' }, async () => {
+  test('finds the answer within an hour if the job has the id of its origin', async () => {
     const { broker, client, work, queue, id, waitsFor } = await scene();
     const answers: unknown[] = [];
     await client.topic('orders', utf8).append({ value: 'copy', headers: { 'logdrive-origin': id } });

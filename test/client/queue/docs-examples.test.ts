@@ -1,4 +1,5 @@
 /** Runs the examples of docs/work-queues.md and docs/webhooks.md against a broker. */
+// @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { json, nodePlatform, Reject, type Topic, utf8 } from '../../../src/client/index.ts';
 import { Breakers } from '../../../src/client/webhook/breaker.ts';
@@ -45,7 +46,7 @@ async function example(at: number, scope: Readonly<Record<string, unknown>>, ids
 }
 
 describe('docs/work-queues.md', () => {
-  test('begins with a worker that runs until a signal', { tags: 'slow' }, async () => {
+  test('begins with a worker that runs until a signal', async () => {
     let stop = (): void => undefined;
     const process = {
       once: (_: string, listener: () => void): void => {
@@ -59,7 +60,7 @@ describe('docs/work-queues.md', () => {
     await running;
   });
 
-  test('shows how to treat the records of each key apart', { tags: 'slow' }, async () => {
+  test('shows how to treat the records of each key apart', async () => {
     const client = broker.client();
     await runExample(EXAMPLES[1]!.code, { client });
     for (const id of [1, 2, 3]) await orders.append({ key: 'a', value: { id } });
@@ -75,13 +76,13 @@ describe('docs/work-queues.md', () => {
     await worker.drain();
   });
 
-  test('shows how to reject a job', { tags: 'slow' }, async () => {
+  test('shows how to reject a job', async () => {
     await example(2, { Reject }, [0, 1, 2, 4, 5]);
     const letters = broker.client().topic('orders.dead', utf8);
     await eventually(async () => (await letters.tail()).offset === 1, { what: 'the dead letter' });
   });
 
-  test('shows a loop of your own', { tags: 'slow' }, async () => {
+  test('shows a loop of your own', async () => {
     const end = new AbortController();
     const acked = async (): Promise<boolean> => {
       const { partitions } = await broker.client().admin.describeQueue('orders', 'mails');
@@ -93,7 +94,7 @@ describe('docs/work-queues.md', () => {
     await running;
   });
 
-  test('shows one worker for two priorities', { tags: 'slow' }, async () => {
+  test('shows one worker for two priorities', async () => {
     const client = broker.client();
     const topics: Record<string, Topic<Order, string>> = {};
     for (const [id, name] of ['urgent', 'bulk'].entries()) {
@@ -106,7 +107,7 @@ describe('docs/work-queues.md', () => {
     await example(4, { client, handler, ...topics }, [0, 1]);
   });
 
-  test('shows how to have the effect of a record once', { tags: 'slow' }, async () => {
+  test('shows how to have the effect of a record once', async () => {
     const tables: Record<string, unknown[]> = { handled: [], mails: [] };
     const insert = (table: string, row: unknown): void => void tables[table]!.push(row);
     const insertIfAbsent = (table: string, row: unknown): boolean => {
@@ -119,7 +120,7 @@ describe('docs/work-queues.md', () => {
     await eventually(() => tables.mails!.length === 6, { what: 'all mails' });
   });
 
-  test('shows a webhook', { tags: 'slow' }, async () => {
+  test('shows a webhook', async () => {
     const dialled = new Set<string>();
     const network = {
       resolve: async () => ['1.1.1.1'],
@@ -134,7 +135,7 @@ describe('docs/work-queues.md', () => {
     await eventually(() => dialled.has('crm.example'), { what: 'a request' });
   });
 
-  test('has no other examples', { tags: 'slow' }, () => {
+  test('has no other examples', () => {
     expect(EXAMPLES).toHaveLength(7);
   });
 });

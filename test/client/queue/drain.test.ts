@@ -1,4 +1,5 @@
 /** The ways in which programs call drain() while they have jobs. */
+// @module-tag slow
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -49,7 +50,7 @@ async function countsOf(admin: Client['admin'], topic: string): Promise<object> 
   return { held, waiting };
 }
 
-test('after a break, it hands back the job that nobody settles', { tags: 'slow' }, async () => {
+test('after a break, it hands back the job that nobody settles', async () => {
   const elapse = watchTimers();
   const { client, queue } = await queueOf('break');
   for await (const _ of queue.jobs()) break;
@@ -57,7 +58,7 @@ test('after a break, it hands back the job that nobody settles', { tags: 'slow' 
   expect(await countsOf(connect().admin, 'break')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('after a break, it waits for jobs that run in the background', { tags: 'slow' }, async () => {
+test('after a break, it waits for jobs that run in the background', async () => {
   const elapse = watchTimers();
   const { client, queue } = await queueOf('background');
   await client.topic('background', utf8).append({ value: 'pen' });
@@ -69,7 +70,7 @@ test('after a break, it waits for jobs that run in the background', { tags: 'slo
   expect(await countsOf(connect().admin, 'background')).toEqual({ held: 0, waiting: 0 });
 });
 
-test('awaited inside the loop, it ends after timeoutMs', { tags: 'slow' }, async () => {
+test('awaited inside the loop, it ends after timeoutMs', async () => {
   const { client, queue } = await queueOf('inside');
   for await (const job of queue.jobs()) {
     await client.drain({ timeoutMs: 100 });
@@ -78,7 +79,7 @@ test('awaited inside the loop, it ends after timeoutMs', { tags: 'slow' }, async
   expect(await countsOf(connect().admin, 'inside')).toEqual({ held: 0, waiting: 1 });
 });
 
-test('it waits for a job that the loop is working on', { tags: 'slow' }, async () => {
+test('it waits for a job that the loop is working on', async () => {
   const elapse = watchTimers();
   const { client, queue } = await queueOf('working');
   let drained: Promise<void> | undefined;
@@ -98,7 +99,7 @@ test.each([
   ['event', new Event('abort')],
   ['error', new Error('failed')],
   ['null', null],
-])('as a listener, it ignores its argument: %s', { tags: 'slow' }, async (topic, argument) => {
+])('as a listener, it ignores its argument: %s', async (topic, argument) => {
   const { client, queue } = await queueOf(topic);
   let handled = 0;
   const worker = queue.work(() => (handled += 1));

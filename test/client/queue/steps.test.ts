@@ -1,4 +1,5 @@
 /** Steps of a job that are remembered, on a real broker in memory. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { type Job, type JobInfo, json, LogError, Reject, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -65,7 +66,7 @@ test('a job that fails goes on at the step that failed, with the results of thos
   await eventually(async () => (await streamsOf(topic)).length === 0, { what: 'the steps of the job are deleted' });
 });
 
-test('steps run side by side, and a name that is used twice is refused', { tags: 'slow' }, async () => {
+test('steps run side by side, and a name that is used twice is refused', async () => {
   const topic = await queueWith(['book']);
   const [results] = await work(topic, 1, async (job) => {
     const names = Array.from({ length: 20 }, (_, at) => `part ${at}`);
@@ -76,7 +77,7 @@ test('steps run side by side, and a name that is used twice is refused', { tags:
   expect(results).toContain('step "part 3" before');
 });
 
-test('a worker that another one has replaced can add no result, and begins no step', { tags: 'slow' }, async () => {
+test('a worker that another one has replaced can add no result, and begins no step', async () => {
   const topic = await queueWith(['book']);
   const first = connect();
   let [isShipping, isReplaced] = [false, false];
@@ -134,7 +135,7 @@ test('a result that cannot be kept ends the job at once, and a redrive goes on a
   expect(runs).toEqual(['charge', 'report', 'report']);
 });
 
-test('a queue without steps says what is missing', { tags: 'slow' }, async () => {
+test('a queue without steps says what is missing', async () => {
   const topic = await queueWith(['book'], { steps: false });
   const [error] = await work(topic, 1, (job) => job.step('charge', () => 1).catch((caught: unknown) => caught));
   expect(error).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
@@ -147,7 +148,7 @@ async function jobsOf(topic: string): Promise<JobInfo[]> {
   return jobs;
 }
 
-test('a job waits for an answer without a worker, says for what, and continues with it', { tags: 'slow' }, async () => {
+test('a job waits for an answer without a worker, says for what, and continues with it', async () => {
   const topic = await queueWith(['refund', 'next']);
   const queue = connect().topic(topic, utf8).queue('ship');
   const [runs, results, failures]: [string[], unknown[], unknown[]] = [[], [], []];
@@ -169,7 +170,7 @@ test('a job waits for an answer without a worker, says for what, and continues w
   await eventually(async () => (await streamsOf(topic)).length === 0, { what: 'the answer is deleted' });
 });
 
-test('a job that may be begun once can wait for an answer, too', { tags: 'slow' }, async () => {
+test('a job that may be begun once can wait for an answer, too', async () => {
   const topic = await queueWith(['refund'], { maxDeliveries: 1 });
   const queue = connect().topic(topic, utf8).queue('ship');
   const answered = eventually(async () => (await jobsOf(topic))[0]?.state === 'postponed', { what: 'the job waits' });
@@ -178,7 +179,7 @@ test('a job that may be begun once can wait for an answer, too', { tags: 'slow' 
   await answering;
 });
 
-test('an answer that comes before the wait counts, and a second one is refused', { tags: 'slow' }, async () => {
+test('an answer that comes before the wait counts, and a second one is refused', async () => {
   const topic = await queueWith(['refund'], { paused: true });
   const client = connect();
   const queue = client.topic(topic, utf8).queue('ship');
@@ -190,7 +191,7 @@ test('an answer that comes before the wait counts, and a second one is refused',
   expect(await work(topic, 1, (each) => each.waitFor('approval'))).toEqual(['ann']);
 });
 
-test('an answer is found at whatever moment it comes', { tags: 'slow' }, async () => {
+test('an answer is found at whatever moment it comes', async () => {
   const values = Array.from({ length: 12 }, (_, at) => String(at));
   const topic = await queueWith(values);
   const queue = connect().topic(topic, utf8).queue('ship');

@@ -1,4 +1,5 @@
 /** Sleeps and timeouts of jobs, on a real broker in memory. */
+// @module-tag slow
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, type JobInfo, type JobState, utf8 } from '../../../src/client/index.ts';
 import { Streams } from '../../../src/features/streams/index.ts';

@@ -1,4 +1,5 @@
 /** Workers at the ends of their settings, under rate limits, and with handlers that fail in unusual ways. */
+// @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Client, utf8 } from '../../../src/client/index.ts';
@@ -38,7 +39,7 @@ test.each([
   { settings: { ratePerSecond: 2 }, partitions: 1, concurrency: 1, bulkMs: 220, least: 16 },
   { settings: { ratePerSecond: 2 }, partitions: 1, concurrency: 1, bulkMs: 1_400, least: 7 },
   { settings: { ratePerKey: 2 }, partitions: 1, concurrency: 4, bulkMs: 30, least: 17 },
-])('a queue gets its rate beside a busy queue of lower priority: %j', { tags: 'slow' }, async (scene) => {
+])('a queue gets its rate beside a busy queue of lower priority: %j', async (scene) => {
   const { settings, partitions, concurrency, bulkMs, least } = scene;
   await using broker = await testBroker();
   const client = broker.client();

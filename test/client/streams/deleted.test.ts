@@ -1,4 +1,5 @@
 /** Deleted is deleted: for every interface, in lists, after a trim, for sources of forks, and when the time is over. */
+// @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
@@ -67,7 +68,7 @@ test('a source whose time is over is read by its forks alone', async () => {
   expect(await (await fetch(`${url}/stream/fork`)).text()).toBe('private');
 });
 
-test('thousands of streams whose time is over end together', { tags: 'slow' }, async () => {
+test('thousands of streams whose time is over end together', async () => {
   const topic = client.topic('streams', utf8);
   // As PUT begins them.
   const headers = { 'logdrive.stream': 'create', 'content-type': 'text/plain', 'stream-ttl': '60' };
@@ -96,32 +97,28 @@ test.each([{ 'stream-ttl': '90' }, { 'stream-expires-at': 'soon' }])(
   },
 );
 
-test.each(['sse', 'long-poll'])(
-  'a stream with a short life stays while a reader waits by %s',
-  { tags: 'slow' },
-  async (live) => {
-    expect(await send('PUT', 'short', { 'stream-ttl': '8' }, 'here')).toBe(201);
-    const end = async (): Promise<string | null> =>
-      (await fetch(`${url}/stream/short`, { method: 'HEAD' })).headers.get('stream-next-offset');
-    const offset = await end();
-    await broker.advance(2_000);
-    const reading = new AbortController();
-    fetch(`${url}/stream/short?live=${live}&offset=${offset}`, { signal: reading.signal }).catch(() => undefined);
-    await eventually(async () => (await end()) !== offset, { what: 'the reader has prolonged the life of the stream' });
-    for (let seconds = 0; seconds < 16; seconds += 1) {
-      await broker.advance(1_000);
-      // What the node does over HTTP takes real time.
-      expect(await send('HEAD', 'short')).toBe(200);
-    }
-    reading.abort();
-    // The node notices in real time that the reader is gone.
-    const isOver = async (): Promise<boolean> => {
-      await broker.advance(4 * MINUTE);
-      return (await send('HEAD', 'short')) === 404;
-    };
-    await eventually(isOver, { what: 'the stream to end without its reader' });
-  },
-);
+test.each(['sse', 'long-poll'])('a stream with a short life stays while a reader waits by %s', async (live) => {
+  expect(await send('PUT', 'short', { 'stream-ttl': '8' }, 'here')).toBe(201);
+  const end = async (): Promise<string | null> =>
+    (await fetch(`${url}/stream/short`, { method: 'HEAD' })).headers.get('stream-next-offset');
+  const offset = await end();
+  await broker.advance(2_000);
+  const reading = new AbortController();
+  fetch(`${url}/stream/short?live=${live}&offset=${offset}`, { signal: reading.signal }).catch(() => undefined);
+  await eventually(async () => (await end()) !== offset, { what: 'the reader has prolonged the life of the stream' });
+  for (let seconds = 0; seconds < 16; seconds += 1) {
+    await broker.advance(1_000);
+    // What the node does over HTTP takes real time.
+    expect(await send('HEAD', 'short')).toBe(200);
+  }
+  reading.abort();
+  // The node notices in real time that the reader is gone.
+  const isOver = async (): Promise<boolean> => {
+    await broker.advance(4 * MINUTE);
+    return (await send('HEAD', 'short')) === 404;
+  };
+  await eventually(isOver, { what: 'the stream to end without its reader' });
+});
 
 test.each([false, true])('a path is free again after a trim of the topic; closed before: %s', async (isClosed) => {
   await send('PUT', 'report', isClosed ? { 'stream-closed': 'true' } : {}, 'old');
@@ -151,7 +148,7 @@ test('a reader that is behind gets the end of the deleted stream, and nothing of
   expect(await traces('chat')).toContain('new');
 });
 
-test('a list has each stream once, also those that are written to meanwhile', { tags: 'slow' }, async () => {
+test('a list has each stream once, also those that are written to meanwhile', async () => {
   const topic = client.topic('streams', utf8);
   const names = Array.from({ length: 2_500 }, (_, at) => `chat-${at}`);
   await Promise.all(names.map((key) => topic.append({ key, value: 'hello' })));

@@ -1,4 +1,5 @@
 /** A client whose cached id of a topic is stale, because a failback or a restore has created the topic again. */
+// @module-tag slow
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';

@@ -1,4 +1,5 @@
 /** What was accepted for later arrives, whatever changes meanwhile and whoever else appends. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import type { AppendResult, BrokerApi } from '../../../src/api/index.ts';
 import { clusterProducerId } from '../../../src/broker/cluster-producers.ts';
@@ -76,7 +77,7 @@ test('a batch arrives although the limits were lowered after it was accepted', a
 test.each([
   ['all nodes up', false],
   ['one node down', true],
-])('the sequences of a producer count for each topic, with %s', { tags: 'slow' }, async (_, isDown) => {
+])('the sequences of a producer count for each topic, with %s', async (_, isDown) => {
   const cluster = await started(THREE);
   for (const topic of [...TOPICS, 'orders']) await cluster.createTopic(topic);
   await cluster.wait(later(cluster, ['creates .later'], { delayMs: 0 }));
@@ -172,7 +173,7 @@ test('limits.delayedBytesMax refuses a topic until records are canceled or due, 
   await expectFull();
 });
 
-test('the id of a deleted topic cancels no record of the next topic with its name', { tags: 'slow' }, async () => {
+test('the id of a deleted topic cancels no record of the next topic with its name', async () => {
   const cluster = await started(['n1']);
   const api = cluster.broker('n1');
   const atMs = cluster.time.nowMs + 120_000;

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { BUCKET_MS, bucketAt } from '../../../src/features/later/machine/index.ts';
 import { LaterLogs } from './support/later-logs.ts';

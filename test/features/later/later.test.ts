@@ -1,4 +1,5 @@
 /** Delayed records on whole nodes: they come when they are due, once, and in order. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
@@ -9,7 +10,7 @@ afterEach(crashAll);
 
 const HOUR_MS = 3_600_000;
 
-test('records come when they are due, in that order', { tags: 'slow' }, async () => {
+test('records come when they are due, in that order', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const beganMs = cluster.time.nowMs;
@@ -27,7 +28,7 @@ test('records come when they are due, in that order', { tags: 'slow' }, async ()
   expect(await valuesIn(cluster)).toEqual(['now', 'a', 'b', 'c1', 'c2']);
 });
 
-test('a cancelled record never comes, and one that came cannot be cancelled', { tags: 'slow' }, async () => {
+test('a cancelled record never comes, and one that came cannot be cancelled', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const [first, second] = [
@@ -43,7 +44,7 @@ test('a cancelled record never comes, and one that came cannot be cancelled', { 
   expect(await valuesIn(cluster)).toEqual(['a']);
 });
 
-test('canceled records leave every disk within two days, and the others arrive', { tags: 'slow' }, async () => {
+test('canceled records leave every disk within two days, and the others arrive', async () => {
   const cluster = await started(THREE, { clockHoldMs: 0 });
   await cluster.createTopic('orders');
   const pass = async (hours: number): Promise<void> => {

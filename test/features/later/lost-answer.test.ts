@@ -1,4 +1,5 @@
 /** A node that repeats a request, or sends it to several leaders, does not wrongly claim that it had no effect. */
+// @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { LATER_TOPIC } from '../../../src/features/later/later-topic.ts';
 import { LaterLeader } from '../../../src/features/later/leader.ts';

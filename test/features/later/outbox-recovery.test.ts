@@ -1,4 +1,5 @@
 /** A node that has not recovered its catalog must not report a prepared transaction as missing. */
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';

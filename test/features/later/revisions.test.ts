@@ -1,4 +1,5 @@
 /** Due batches that are moved, refused or dead, while leaders fail at each step. */
+// @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
 import type { Accepted } from '../../../src/features/later/leader.ts';
 import { bucketAt } from '../../../src/features/later/machine/index.ts';

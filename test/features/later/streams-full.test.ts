@@ -1,4 +1,5 @@
 /** Records that are refused for lack of memory for their stream block only their own keys. */
+// @module-tag slow
 import { expect, test, vi } from 'vitest';
 import { bucketAt } from '../../../src/features/later/machine/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
@@ -26,31 +27,27 @@ const fates: readonly Fate[] = ['done', 'killed before', 'killed after', 'failed
 const steps: readonly Step[] = ['accept', 'begin-batch', 'append', 'delivered', 'other'];
 const cases = steps.flatMap((step) => fates.flatMap((fate) => [1, 2].map((nth) => [step, fate, nth] as const)));
 
-test.each(cases)(
-  'other keys pass, each once and in order, when "%s" is %s at time %i',
-  { tags: 'slow' },
-  async (step, fate, nth) => {
-    const logs = await full();
-    const lists = [['ann 1'], ['new 1'], ['bob 1'], ['new 2', 'ann 2'], ['ann 3', 'cem 1'], ['cem 2'], ['bob 2']];
-    const atMs = logs.nowMs + 2_000;
-    for (const list of lists) await settled(logs, logs.acceptKeyed(list, atMs - logs.nowMs));
-    await settled(logs, logs.acceptKeyed(['bob 3'], 62_000));
-    let count = 0;
-    logs.fateOf = (current) => (current === step && ++count === nth ? fate : 'done');
-    await logs.time.advance(4_000);
-    logs.fateOf = () => 'done';
-    logs.elect();
-    await logs.time.advance(62_000);
-    const passed = ['ann 1', 'bob 1', 'bob 2', 'bob 3'];
-    expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([passed, 1]);
-    expect(logs.leader.overdueMs).toBeGreaterThan(60_000);
-    logs.targets.get(1)!.refusalOf = undefined;
-    await logs.arriveLate();
-    await logs.time.advance(7_000);
-    expect(logs.valuesOf(1)).toEqual([...passed, 'new 1', 'new 2', 'ann 2', 'ann 3', 'cem 1', 'cem 2']);
-    expect([logs.leader.stalled, logs.leader.overdueMs]).toEqual([0, 0]);
-  },
-);
+test.each(cases)('other keys pass, each once and in order, when "%s" is %s at time %i', async (step, fate, nth) => {
+  const logs = await full();
+  const lists = [['ann 1'], ['new 1'], ['bob 1'], ['new 2', 'ann 2'], ['ann 3', 'cem 1'], ['cem 2'], ['bob 2']];
+  const atMs = logs.nowMs + 2_000;
+  for (const list of lists) await settled(logs, logs.acceptKeyed(list, atMs - logs.nowMs));
+  await settled(logs, logs.acceptKeyed(['bob 3'], 62_000));
+  let count = 0;
+  logs.fateOf = (current) => (current === step && ++count === nth ? fate : 'done');
+  await logs.time.advance(4_000);
+  logs.fateOf = () => 'done';
+  logs.elect();
+  await logs.time.advance(62_000);
+  const passed = ['ann 1', 'bob 1', 'bob 2', 'bob 3'];
+  expect([logs.valuesOf(1), logs.leader.stalled]).toEqual([passed, 1]);
+  expect(logs.leader.overdueMs).toBeGreaterThan(60_000);
+  logs.targets.get(1)!.refusalOf = undefined;
+  await logs.arriveLate();
+  await logs.time.advance(7_000);
+  expect(logs.valuesOf(1)).toEqual([...passed, 'new 1', 'new 2', 'ann 2', 'ann 3', 'cem 1', 'cem 2']);
+  expect([logs.leader.stalled, logs.leader.overdueMs]).toEqual([0, 0]);
+});
 
 test.each(['done', 'killed after'] as const)(
   'a batch that has overtaken is not canceled by a leader whose clock is behind, when its append is %s',

@@ -1,9 +1,10 @@
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { exportPage } from '../../../src/features/queues/leader/job-export.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import { RESPONSE_HEADER_BYTES_MAX } from '../../../src/protocol/index.ts';
 
-test('each page of an export fits into a response if every other waiting job is replaced', { tags: 'slow' }, () => {
+test('each page of an export fits into a response if every other waiting job is replaced', () => {
   const start = 1_000_000;
   const ranges = Array.from({ length: 100_000 }, (_, at) => ({ first: start + 2 * at + 1, last: start + 2 * at + 1 }));
   const queue = new Queue('send', 1, start);

@@ -1,4 +1,5 @@
 /** A node takes over a partition while its catalog lacks recent changes of the partition's queues. */
+// @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { withoutCatalogReports } from '../../broker/support/catalog-reports.ts';
@@ -47,7 +48,7 @@ async function scenario() {
   };
 }
 
-test('it keeps a queue that it does not know yet', { tags: 'slow' }, async () => {
+test('it keeps a queue that it does not know yet', async () => {
   const { run, settleFirst, cutOff, takeOver, heal, jobs } = await scenario();
   cutOff();
   await run('createQueue', { deadLetters: false });
@@ -57,7 +58,7 @@ test('it keeps a queue that it does not know yet', { tags: 'slow' }, async () =>
   expect(await jobs()).toEqual(['m1', 'm2']);
 });
 
-test('it does not start a deleted queue again', { tags: 'slow' }, async () => {
+test('it does not start a deleted queue again', async () => {
   const { cluster, run, settleFirst, cutOff, takeOver, jobs } = await scenario();
   await run('createQueue', { deadLetters: false });
   await settleFirst('ack');
@@ -68,7 +69,7 @@ test('it does not start a deleted queue again', { tags: 'slow' }, async () => {
   await expect(jobs()).rejects.toMatchObject({ retriable: true });
 });
 
-test('it keeps the rejected jobs of a queue that it does not know yet', { tags: 'slow' }, async () => {
+test('it keeps the rejected jobs of a queue that it does not know yet', async () => {
   const { cluster, current, run, settleFirst, cutOff, takeOver, heal } = await scenario();
   cutOff();
   await run('createQueue');
@@ -102,7 +103,7 @@ test('it keeps a redriven job whose record is only in a topic that it does not k
   expect(await jobs()).toEqual(['m0']);
 });
 
-test('it keeps a rejected job of a queue that has got a dead-letter topic', { tags: 'slow' }, async () => {
+test('it keeps a rejected job of a queue that has got a dead-letter topic', async () => {
   const { cluster, run, settleFirst, cutOff, takeOver, heal } = await scenario();
   await run('createQueue', { deadLetters: false });
   await cluster.createTopic('letters');
@@ -116,7 +117,7 @@ test('it keeps a rejected job of a queue that has got a dead-letter topic', { ta
   expect((await recordsOf(cluster, 'letters')).map(textOf)).toEqual(['m0']);
 });
 
-test('it finds the dead letters of a restored queue that it does not know yet', { tags: 'slow' }, async () => {
+test('it finds the dead letters of a restored queue that it does not know yet', async () => {
   const { cluster, current, lagging, run, settleFirst, cutOff, heal } = await scenario();
   const change = (name: string, fields: Record<string, unknown>) =>
     cluster.wait(cluster.broker(current).run(name, fields));

@@ -1,4 +1,5 @@
 /** The opening and closing of queues while slow work of the partition's leader is in progress, on simulated nodes. */
+// @module-tag slow
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { DeadJobArchive, DeadLetters } from '../../../src/features/queues/dead-letters/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
@@ -8,7 +9,7 @@ import { A, acked, leaderOf, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);
 
-test('a deletion from an earlier term does not close the next queue of that name', { tags: 'slow' }, async () => {
+test('a deletion from an earlier term does not close the next queue of that name', async () => {
   const cluster = await withQueue(2);
   const run = (name: string, fields: object): Promise<object> =>
     cluster.wait(cluster.broker('n1').run(name, { topic: 'mails', ...fields }));

@@ -1,4 +1,5 @@
 /** What a leader does, and reports, when it cannot deliver a job. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { decodeRecords } from '../../../src/protocol/index.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';

@@ -1,4 +1,5 @@
 /** Topics that get streams when they have records already. */
+// @module-tag slow
 import { afterEach, describe, expect, test } from 'vitest';
 import { encodeCall, readAnswer } from '../../../src/cluster/index.ts';
 import { STREAM_CALLS } from '../../../src/features/streams/calls.ts';
@@ -70,7 +71,7 @@ function enable(cluster: SimCluster, on = 'n2'): Promise<object> {
 }
 
 describe('a topic that is switched to streams', () => {
-  test('has its old and its new records in them, on every node, also after restarts', { tags: 'slow' }, async () => {
+  test('has its old and its new records in them, on every node, also after restarts', async () => {
     const cluster = await started(THREE, { streamSpan: SPAN });
     await cluster.createTopic(TOPIC);
     const expected = new Map<string, string[]>();
@@ -104,7 +105,7 @@ describe('a topic that is switched to streams', () => {
     await check();
   });
 
-  test('takes no marker from before for one', { tags: 'slow' }, async () => {
+  test('takes no marker from before for one', async () => {
     const cluster = await started(THREE, { streamSpan: SPAN });
     await cluster.createTopic(TOPIC);
     const looks = [
@@ -156,7 +157,7 @@ describe('a topic that is switched to streams', () => {
     expect(partitions).toMatchObject([{ streamsFrom: 6 }]);
   });
 
-  test('begins no earlier than the tail of a damaged replica that missed the switch', { tags: 'slow' }, async () => {
+  test('begins no earlier than the tail of a damaged replica that missed the switch', async () => {
     const cluster = await started(THREE, { segmentBytes: 65_536, cacheBytesMax: 1 });
     await cluster.createTopic(TOPIC);
     // The first topic with streams needs every node.
@@ -258,25 +259,21 @@ describe('while the keys of a topic are checked', () => {
   test.each([
     ['their log', false],
     ['a snapshot', true],
-  ])(
-    'replicas that restart learn of the check from %s, and forget it after a minute',
-    { tags: 'slow' },
-    async (_, hasSnapshot) => {
-      const { cluster, check } = await madeTopic();
-      await cluster.wait(check());
-      if (hasSnapshot) {
-        await cluster.time.advance(100);
-        for (const id of THREE)
-          await cluster.wait(cluster.broker(id).run('takeSnapshot', { topic: TOPIC, partition: 0 }));
-      }
-      for (const id of THREE) await cluster.crash(id);
-      for (const id of THREE) await cluster.start(id);
-      await cluster.ready();
-      expect(await failure(append(cluster, [{ stream: misplaced }]))).toMatchObject({ code: 'INVALID' });
-      await cluster.time.advance(61_000);
-      expect(await append(cluster, [{ stream: misplaced }])).toMatchObject({ baseOffset: 0 });
-    },
-  );
+  ])('replicas that restart learn of the check from %s, and forget it after a minute', async (_, hasSnapshot) => {
+    const { cluster, check } = await madeTopic();
+    await cluster.wait(check());
+    if (hasSnapshot) {
+      await cluster.time.advance(100);
+      for (const id of THREE)
+        await cluster.wait(cluster.broker(id).run('takeSnapshot', { topic: TOPIC, partition: 0 }));
+    }
+    for (const id of THREE) await cluster.crash(id);
+    for (const id of THREE) await cluster.start(id);
+    await cluster.ready();
+    expect(await failure(append(cluster, [{ stream: misplaced }]))).toMatchObject({ code: 'INVALID' });
+    await cluster.time.advance(61_000);
+    expect(await append(cluster, [{ stream: misplaced }])).toMatchObject({ baseOffset: 0 });
+  });
 
   test('a node that is down keeps the feature level where it is, and the topic is switched', async () => {
     foundClustersAt(0);

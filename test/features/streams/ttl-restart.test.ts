@@ -1,4 +1,5 @@
 /** A Durable Stream survives the time in which nothing could renew its TTL. */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { copyTopic } from '../../support/copies.ts';
@@ -21,7 +22,7 @@ async function expectOneMoreTtl(broker: TestBroker): Promise<void> {
   expect(await broker.client().topic(topic).stream('answer').info()).toMatchObject({ isDeleted: true });
 }
 
-test('a demotion suspends the TTL, and a reinstatement restarts it', { tags: 'slow' }, async () => {
+test('a demotion suspends the TTL, and a reinstatement restarts it', async () => {
   await using eu = await testBroker({ listen: true });
   expect(await send(eu, 'PUT')).toBe(201);
   const { admin } = eu.client();
@@ -33,7 +34,7 @@ test('a demotion suspends the TTL, and a reinstatement restarts it', { tags: 'sl
   await expectOneMoreTtl(eu);
 });
 
-test('a promotion restarts the TTL', { tags: 'slow' }, async () => {
+test('a promotion restarts the TTL', async () => {
   await using eu = await testBroker({ listen: true });
   await using us = await testBroker({ listen: true });
   expect(await send(eu, 'PUT')).toBe(201);

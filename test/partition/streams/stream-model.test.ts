@@ -2,6 +2,7 @@
  * One replica against a model of its streams, through truncations, trims, erasing, merges, damage, repairs and
  * restarts. Every answer equals the model's or is a refusal, and no refusal remains once the damage is repaired.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import { KeyMap, type Supply } from '../../../src/partition/index.ts';
 import { encodeControl } from '../../../src/partition/state/control.ts';
@@ -337,7 +338,6 @@ function refusalOf(error: unknown): typeof REFUSED {
 
 test.each(Array.from({ length: amount(SEEDS, 500) }, (_, at) => firstSeed(0, SEEDS) + at))(
   'the streams of a replica agree with the model, seed %i',
-  { tags: 'slow' },
   async (seed) => {
     const world = new World(seed);
     await world.open();

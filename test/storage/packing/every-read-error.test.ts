@@ -1,4 +1,5 @@
 /** A read error at each disk call of a start, a read, a scrub, a repair and the offline tools, on a packed log. */
+// @module-tag slow
 import { describe, expect, test } from 'vitest';
 import { isStorageError, type Log } from '../../../storage/index.ts';
 import { decodePackedHeader } from '../../../storage/log/packed-format.ts';
@@ -99,7 +100,7 @@ describe.each([
     return failing !== undefined;
   }
 
-  test.each(Object.keys(SCENARIOS))('%s overwrites and loses nothing', { tags: 'slow' }, async (scenario) => {
+  test.each(Object.keys(SCENARIOS))('%s overwrites and loses nothing', async (scenario) => {
     for (const count of [1, 2, Number.POSITIVE_INFINITY]) {
       let from = 0;
       while (await run(scenario, from, count)) from++;

@@ -2,6 +2,7 @@
  * Replicas apply random commands. They and a replica that begins with a snapshot in the middle hold the same bytes, and
  * the state keeps its rules after each entry.
  */
+// @module-tag slow
 import { expect, test } from 'vitest';
 import {
   Coordinator,

@@ -1,4 +1,5 @@
 /** Queues without a dead-letter topic drop their rejected jobs, after a round trip to the catalog's leader. */
+// @module-tag slow
 import { afterEach, expect, test, vi } from 'vitest';
 import { CATALOG_GROUP } from '../../../../src/machines/index.ts';
 import { ReadLevels } from '../../../../src/node/read-levels.ts';
@@ -9,7 +10,7 @@ import { allMoved, appendTo, createQueue, describeQueue, rejectAll, valuesFrom }
 afterEach(() => vi.restoreAllMocks());
 afterEach(crashAll);
 
-test('the partitions of a node share their requests to the catalog', { tags: 'slow' }, async () => {
+test('the partitions of a node share their requests to the catalog', async () => {
   const cluster = await started(['n1']);
   const partitions = Array.from({ length: 20 }, (_, partition) => partition);
   await createQueue(cluster, partitions.length, { deadLetters: false });
@@ -30,7 +31,7 @@ test('the partitions of a node share their requests to the catalog', { tags: 'sl
   expect(requests).toBeLessThan(5);
 });
 
-test('a queue that rejects all the time holds up no other', { tags: 'slow' }, async () => {
+test('a queue that rejects all the time holds up no other', async () => {
   const cluster = await started(THREE);
   const broker = cluster.broker('n1');
   await cluster.createTopic('mails');
