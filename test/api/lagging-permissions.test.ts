@@ -26,7 +26,6 @@ afterEach(crashAll);
 
 const WHERE = { topic: { name: 'orders' }, partition: 0 };
 const QUEUE = { topic: 'orders', queue: 'mails' };
-const SLOW = { tags: 'slow' };
 
 /** Starts a cluster in which the user `shop` is logged in at a node that leads neither the catalog nor `orders`. */
 async function sceneWith(rights: object) {
@@ -83,7 +82,7 @@ function append(api: BrokerApi, texts: HeaderTexts, producer?: ProducerTuple): P
   return api.append({ ...WHERE, batch: batchWith(texts), producer, redirect: false });
 }
 
-test('a user who may only append deletes no stream of a topic that has just got streams', SLOW, async () => {
+test('a user who may only append deletes no stream of a topic that has just got streams', async () => {
   const { cluster, admin, run, shop, lag, storedHeaders } = await sceneWith({ append: ['orders'] });
   await lag();
   await run('enableStreams', { topic: 'orders' });
@@ -97,7 +96,7 @@ test.each([
   [{ [MARKER_HEADER]: 'close', [GONE_HEADER]: 'true' }, [GONE_HEADER]],
   [{ [MARKER_HEADER]: 'create' }, []],
   [{ [MARKER_HEADER]: 'close' }, [MARKER_HEADER]],
-])('a user who may only append defers %j past the switch to streams as %j', SLOW, async (headers, stored) => {
+])('a user who may only append defers %j past the switch to streams as %j', async (headers, stored) => {
   const { cluster, run, shop, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
   const request = { ...WHERE, batch: batchWith(headers), producer: undefined, redirect: false };
   await cluster.wait(shop.append({ ...request, later: { delayMs: 60_000 } }));
@@ -113,7 +112,7 @@ test.each([
   [ORIGIN_HEADER, QUEUE],
   [QUEUE_HEADER, QUEUE],
   [DEAD_LETTER_HEADER, { topic: 'first', queue: 'second', deadLetters: 'orders' }],
-])('a user who may only append stores no header %s once a queue reserves it', SLOW, async (header, queue) => {
+])('a user who may only append stores no header %s once a queue reserves it', async (header, queue) => {
   const { cluster, run, shop, lag, storedHeaders } = await sceneWith({ append: ['orders'] });
   await run('transferLeader', { topic: 'first', partition: 0, to: cluster.broker('n1').cluster().catalogLeader });
   await lag();
@@ -122,7 +121,7 @@ test.each([
   expect(await storedHeaders()).toEqual([['a']]);
 });
 
-test("only a record with a reserved header needs the catalog's leader", SLOW, async () => {
+test("only a record with a reserved header needs the catalog's leader", async () => {
   const { cluster, shop, storedHeaders } = await sceneWith({ append: ['orders'] });
   const unreachable = vi.spyOn(ReadLevels.prototype, 'catchUpWithCatalog').mockRejectedValue(new LogError('NO_LEADER'));
   const [forged, plain] = [append(shop, { [ORIGIN_HEADER]: '1-0-0', a: '' }), append(shop, { b: '' })];
@@ -132,7 +131,7 @@ test("only a record with a reserved header needs the catalog's leader", SLOW, as
   expect(await storedHeaders()).toEqual([['b']]);
 });
 
-test('appends keep their order while some wait for the catalog', SLOW, async () => {
+test('appends keep their order while some wait for the catalog', async () => {
   const { cluster, shop, storedHeaders } = await sceneWith({ append: ['orders'] });
   const names = ['a', ORIGIN_HEADER, 'b', 'c', DEAD_LETTER_HEADER, 'd'];
   const appends = names.map((name, sequence) => append(shop, { [name]: '' }, { id: PRODUCER, epoch: 0, sequence }));
@@ -141,7 +140,7 @@ test('appends keep their order while some wait for the catalog', SLOW, async () 
   expect(shop.caller.inflightBytes).toBe(0);
 });
 
-test('a user who may only append prepares no header that a new queue reserves', SLOW, async () => {
+test('a user who may only append prepares no header that a new queue reserves', async () => {
   const { cluster, run, shop, lag, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
   const records = [{ topic: 'orders', value: 'value', headers: { [ORIGIN_HEADER]: '1-0-0' } }];
   await run('prepare', { outbox: 'first', records });
@@ -179,7 +178,7 @@ describe.each<[string, (api: BrokerApi) => Promise<unknown>]>([
     },
   ],
 ])('a %s record', (_, defer) => {
-  test('reaches a topic that was recreated just before', SLOW, async () => {
+  test('reaches a topic that was recreated just before', async () => {
     const { cluster, run, shop, lag, reconnect, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
     await cluster.wait(defer(shop));
     await lag();
@@ -192,7 +191,7 @@ describe.each<[string, (api: BrokerApi) => Promise<unknown>]>([
     expect(await storedHeaders()).toEqual([['a']]);
   });
 
-  test("reaches a recreated topic if the catalog's leader dies during the wait", SLOW, async () => {
+  test("reaches a recreated topic if the catalog's leader dies during the wait", async () => {
     const scene = await sceneWith({ append: ['orders'], names: ['*'] });
     const { cluster, run, shop, lagSilently, killCatalogLeader, storedHeaders } = scene;
     await cluster.wait(defer(shop));
@@ -207,7 +206,7 @@ describe.each<[string, (api: BrokerApi) => Promise<unknown>]>([
     expect(await storedHeaders()).toEqual([['a']]);
   });
 
-  test("is accepted without the catalog's leader", SLOW, async () => {
+  test("is accepted without the catalog's leader", async () => {
     const { cluster, shop, storedHeaders } = await sceneWith({ append: ['orders'], names: ['*'] });
     await cluster.wait(defer(shop));
     using catchUp = vi.spyOn(ReadLevels.prototype, 'catchUpWithCatalog').mockRejectedValue(new LogError('NO_LEADER'));
@@ -240,7 +239,7 @@ describe('an import of delayed records', () => {
     return scene;
   }
 
-  test('reaches a topic that was restored again just before', SLOW, async () => {
+  test('reaches a topic that was restored again just before', async () => {
     const { cluster, shop, reconnect, storedHeaders } = await restoredAgain();
     const imported = importLater(shop);
     await reconnect();
@@ -249,7 +248,7 @@ describe('an import of delayed records', () => {
     expect(await storedHeaders()).toEqual([['a']]);
   });
 
-  test('is refused if its permission was revoked just before', SLOW, async () => {
+  test('is refused if its permission was revoked just before', async () => {
     const { cluster, run, shop, reconnect, storedHeaders } = await restoredAgain();
     await run('setUser', { user: 'shop', manage: [], append: ['orders'] });
     const refusal = failure(importLater(shop));
@@ -260,7 +259,7 @@ describe('an import of delayed records', () => {
   });
 });
 
-test('a user imports no jobs into a queue that has just got a foreign dead-letter topic', SLOW, async () => {
+test('a user imports no jobs into a queue that has just got a foreign dead-letter topic', async () => {
   const { cluster, admin, run, shop, lag } = await sceneWith({ manage: ['orders'], read: ['orders'] });
   await cluster.wait(append(admin, {}));
   await run('createQueue', { ...QUEUE, deadLetters: false, paused: true, originalPartitions: 1 });
@@ -271,7 +270,7 @@ test('a user imports no jobs into a queue that has just got a foreign dead-lette
   expect(await imported()).toMatchObject({ code: 'FORBIDDEN' });
 });
 
-test('a stalled queue does not reveal the hidden dead-letter topic that it has just got', SLOW, async () => {
+test('a stalled queue does not reveal the hidden dead-letter topic that it has just got', async () => {
   const { cluster, admin, run, shop, lag } = await sceneWith({ read: ['orders'] });
   await cluster.wait(append(admin, {}));
   await run('createQueue', { ...QUEUE, deadLetters: false });

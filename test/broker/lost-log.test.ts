@@ -183,7 +183,6 @@ describe('while it rejoins, a replica', () => {
 
 test.each([{ lostBy: ['n1', 'n2'] }, { lostBy: ['n1', 'n2', 'n3'] }])(
   'lost by $lostBy makes the group wait, and the remaining files stay untouched',
-  { tags: 'slow' },
   async ({ lostBy }) => {
     const cluster = await filled();
     for (const id of THREE) await cluster.crash(id);

@@ -93,9 +93,7 @@ describe('a slow disk', () => {
     expect(await leaderAsSeenBy(cluster, leader)).toBe(leader);
   });
 
-  test('on two of three nodes delays votes beyond an election timeout, but appends continue', {
-    tags: 'slow',
-  }, async () => {
+  test('on two of three nodes delays votes beyond an election timeout, but appends continue', async () => {
     const { cluster, flushMs } = await slowCluster();
     for (const id of IDS.slice(0, 2)) flushMs.set(id, 1_000);
     const took = await appendFor(cluster, 'n3', 30_000);
@@ -106,9 +104,7 @@ describe('a slow disk', () => {
     expect(await appendFor(cluster, 'n3', 5_000)).toContainEqual(expect.toSatisfy((ms) => ms <= 20));
   });
 
-  test('on every node causes no early acknowledgment and no needless leader change', {
-    tags: 'slow',
-  }, async () => {
+  test('on every node causes no early acknowledgment and no needless leader change', async () => {
     const { cluster, flushMs } = await slowCluster();
     for (const id of IDS) flushMs.set(id, 1_000);
     const took = await appendFor(cluster, 'n1', 20_000);

@@ -78,9 +78,7 @@ describe('a refusal while the body arrives', () => {
     expect(Buffer.concat(chunks).toString()).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
   });
 
-  test('closes the connection after the rest of the body, and ignores pipelined requests', {
-    tags: 'slow',
-  }, async () => {
+  test('closes the connection after the rest of the body, and ignores pipelined requests', async () => {
     const sender = post(FOREIGN);
     sender.socket.write('Content-Length: 10\r\n\r\nhello');
     await until('the answer', () => sender.text.includes('"outcome":"none"'));

@@ -134,9 +134,7 @@ test('what is wrong is refused before anything is prepared', async () => {
   expect(await client.admin.listPrepared()).toEqual([]);
 });
 
-test('a check that hangs is reported and called again, and does not keep stop() waiting', {
-  tags: 'slow',
-}, async () => {
+test('a check that hangs is reported and called again, and does not keep stop() waiting', async () => {
   const { broker, client } = await started();
   const events: ClientEvent[] = [];
   void (async () => {
@@ -196,9 +194,7 @@ test('commit() says when records were dropped, or their ref was committed before
   expect(await valuesOf(client, 'orders')).toEqual(['a']);
 });
 
-test('commit() resolves as pending when a topic has no leader, and holds up no other transaction', {
-  tags: 'slow',
-}, async () => {
+test('commit() resolves as pending when a topic has no leader, and holds up no other transaction', async () => {
   broker = await testBroker({ nodes: 3 });
   const client = broker.client();
   await client.admin.createTopic({ name: 'orders' });

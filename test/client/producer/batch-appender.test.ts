@@ -6,9 +6,7 @@ import { createClient, nodePlatform } from '../../../src/client/index.ts';
 import { crc32cPortable, encodeRecordBatch, PRODUCER_WINDOW_BATCHES, patchBatch } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
-test('resent batches of a copy resolve with their offsets after the leader has forgotten them', {
-  tags: 'slow',
-}, async () => {
+test('resent batches of a copy resolve with their offsets after the leader has forgotten them', async () => {
   await using broker = await testBroker();
   const client = broker.client();
   await client.admin.createTopic({ name: 'copy' });
@@ -29,9 +27,7 @@ test('resent batches of a copy resolve with their offsets after the leader has f
   expect(await sendAll()).toEqual(offsets);
 });
 
-test('batches of an ordinary topic resolve with their offsets after their acks were lost', {
-  tags: 'slow',
-}, async () => {
+test('batches of an ordinary topic resolve with their offsets after their acks were lost', async () => {
   await using broker = await testBroker({ listen: true });
   const sockets: ReturnType<Platform['openSocket']>[] = [];
   const openSocket: Platform['openSocket'] = (url) => {

@@ -167,9 +167,7 @@ describe('waitFor()', () => {
     await isDone();
   });
 
-  test('in Promise.any() continues through then(), inside a step, and with other work after it', {
-    tags: 'slow',
-  }, async () => {
+  test('in Promise.any() continues through then(), inside a step, and with other work after it', async () => {
     const { work, queue, id, slowly, isDone } = await scene();
     const verdicts: string[] = [];
     await queue.answer(id, 'canceled', true);
@@ -210,9 +208,7 @@ describe('waitFor()', () => {
     expect([asked, failures]).toEqual([2, ['no mail']]);
   });
 
-  test('beside a step that fails before the lookup ends is a failure, also if the handler catches it', {
-    tags: 'slow',
-  }, async () => {
+  test('beside a step that fails before the lookup ends is a failure, also if the handler catches it', async () => {
     const { work, waitsFor, failures } = await scene();
     let asked = 0;
     work(async (job) => {
@@ -227,9 +223,7 @@ describe('waitFor()', () => {
     expect([asked, failures]).toEqual([2, ['no mail']]);
   });
 
-  test('waits after a caught failure that came before it, or beside a call with an answer', {
-    tags: 'slow',
-  }, async () => {
+  test('waits after a caught failure that came before it, or beside a call with an answer', async () => {
     const { work, queue, id, waitsFor, failures } = await scene();
     await queue.answer(id, 'ann', 1);
     work(async (job) => {
@@ -278,9 +272,7 @@ describe('waitFor()', () => {
     await eventually(() => answers.length === 1, { what: 'the job continues' });
   });
 
-  test('keeps steps and answers for months without running the job, and only while the job exists', {
-    tags: 'slow',
-  }, async () => {
+  test('keeps steps and answers for months without running the job, and only while the job exists', async () => {
     // More jobs than the search for idle streams has in one page.
     const { broker, client, work, queue, id, jobs } = await scene({}, 120);
     const runs: string[] = [];
@@ -310,9 +302,7 @@ describe('waitFor()', () => {
   });
 });
 
-test('a Map that cannot be stored whole is stored as 0.3.0 stored it, since the step has had its effect', {
-  tags: 'slow',
-}, async () => {
+test('a Map that cannot be stored whole is stored as 0.3.0 stored it, since the step has had its effect', async () => {
   const { work, isDone, failures } = await scene();
   const results: unknown[] = [];
   work(async (job) => {

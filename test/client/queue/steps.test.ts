@@ -35,9 +35,7 @@ async function streamsOf(topic: string): Promise<string[]> {
   return names;
 }
 
-test('a job that fails goes on at the step that failed, with the results of those before it', {
-  tags: 'slow',
-}, async () => {
+test('a job that fails goes on at the step that failed, with the results of those before it', async () => {
   const topic = await queueWith(['book']);
   const runs: string[] = [];
   const keys = new Set<string>();
@@ -107,9 +105,7 @@ test('a worker that another one has replaced can add no result, and begins no st
   expect(ends[0]).toBeInstanceOf(LogError);
 });
 
-test('a result that cannot be kept ends the job at once, and a redrive goes on at that step', {
-  tags: 'slow',
-}, async () => {
+test('a result that cannot be kept ends the job at once, and a redrive goes on at that step', async () => {
   const topic = await queueWith(['book']);
   const runs: string[] = [];
   let size = 2_000_000;

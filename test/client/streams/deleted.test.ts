@@ -129,9 +129,7 @@ test.each([false, true])('a path is free again after a trim of the topic; closed
   expect(await (await fetch(`${url}/stream/report`)).text()).toBe('new and more');
 });
 
-test('a reader that is behind gets the end of the deleted stream, and nothing of the next one', {
-  tags: 'slow',
-}, async () => {
+test('a reader that is behind gets the end of the deleted stream, and nothing of the next one', async () => {
   const stream = client.topic('streams', utf8).stream('chat');
   // More than a reader that waits for its consumer has in memory.
   const PARTS = 40;

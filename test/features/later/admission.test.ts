@@ -42,9 +42,7 @@ test('a closed stream drops its own records, and no others of the same batch', a
   expect((await valuesIn(cluster)).filter((value) => value !== '')).toEqual(['ann', 'bob', 'cem', 'dee']);
 });
 
-test('records reach their streams after partitions were added and the topic was switched', {
-  tags: 'slow',
-}, async () => {
+test('records reach their streams after partitions were added and the topic was switched', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const api = cluster.broker('n1');
@@ -145,9 +143,7 @@ test('an id that names a record of an outbox cancels nothing', async () => {
   }
 });
 
-test('limits.delayedBytesMax refuses a topic until records are canceled or due, also after a restart', {
-  tags: 'slow',
-}, async () => {
+test('limits.delayedBytesMax refuses a topic until records are canceled or due, also after a restart', async () => {
   const cluster = await started(['n1'], { delayedBytesMax: 2_500 });
   for (const topic of ['orders', 'other']) await cluster.createTopic(topic);
   const send = (delayMs: number, options = {}): Promise<AppendResult> =>

@@ -3,9 +3,7 @@ import { expect, test } from 'vitest';
 import { BUCKET_MS, bucketAt } from '../../../src/features/later/machine/index.ts';
 import { LaterLogs } from './support/later-logs.ts';
 
-test('a demoted target keeps the buckets of its due records, and releases the earlier ones', {
-  tags: 'slow',
-}, async () => {
+test('a demoted target keeps the buckets of its due records, and releases the earlier ones', async () => {
   const logs = new LaterLogs();
   const accepting = Promise.all([logs.acceptKeyed(['dropped'], BUCKET_MS), logs.acceptKeyed(['kept'], 3 * BUCKET_MS)]);
   await logs.time.advance(100);

@@ -6,9 +6,7 @@ import { crashAll } from '../../broker/support/endings.ts';
 
 afterEach(crashAll);
 
-test('a node that has just restarted finds a prepared transaction', {
-  tags: 'slow',
-}, async () => {
+test('a node that has just restarted finds a prepared transaction', async () => {
   const cluster = await started(THREE);
   await cluster.createTopic('orders');
   const transaction = { outbox: 'shop', id: 't1' };

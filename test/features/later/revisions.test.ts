@@ -182,9 +182,7 @@ describe('while the request of an earlier leader is still on its way', () => {
   });
 });
 
-test('a cancellation that is too late hides no record that is still on its way to the log', {
-  tags: 'slow',
-}, async () => {
+test('a cancellation that is too late hides no record that is still on its way to the log', async () => {
   for (let leadMs = 1; leadMs <= 12; leadMs += 1) {
     for (let shift = 0; shift < 5; shift += 1) {
       const logs = await started();
@@ -203,9 +201,7 @@ test('a cancellation that is too late hides no record that is still on its way t
   }
 });
 
-test('canceled records and those of a deleted topic leave the log, also under a leader that accepts nothing', {
-  tags: 'slow',
-}, async () => {
+test('canceled records and those of a deleted topic leave the log, also under a leader that accepts nothing', async () => {
   const logs = await started();
   const large = 'x'.repeat(100_000);
   const canceled = (await settled(logs, logs.accept(1, large, 80 * 24 * HOUR_MS)))!;

@@ -399,7 +399,6 @@ test('an HTTP request that was overtaken does not free the key of a removed job'
 
 test.each(['trimmed', 'dropped'] as const)(
   'a job that was %s in a plain queue does not overlap once that is ordered',
-  { tags: 'slow' },
   async (how) => {
     const [cluster, held] = await withRemovedJob(how, { holdMs: 60_000 });
     await cluster.time.advance(500);

@@ -82,9 +82,7 @@ test('it keeps the rejected jobs of a queue that it does not know yet', async ()
   expect((await recordsOf(cluster, 'mails.dead')).map(textOf)).toEqual(['m0']);
 });
 
-test('it keeps a redriven job whose record is only in a topic that it does not know yet', {
-  tags: 'slow',
-}, async () => {
+test('it keeps a redriven job whose record is only in a topic that it does not know yet', async () => {
   const { cluster, current, lagging, run, settleFirst, cutOff, takeOver, heal, jobs } = await scenario();
   await run('createQueue', { deadLetters: false });
   await cluster.time.advance(500);
@@ -135,9 +133,7 @@ test('it finds the dead letters of a restored queue that it does not know yet', 
   expect(await run('listJobs', { state: 'dead' })).toMatchObject({ jobs: [{ offset: 0 }] });
 });
 
-test('setQueue() reports a partition as missing if only a deposed leader has the change', {
-  tags: 'slow',
-}, async () => {
+test('setQueue() reports a partition as missing if only a deposed leader has the change', async () => {
   const { cluster, current, lagging, run, jobs } = await scenario();
   await run('createQueue', { deadLetters: false });
   await cluster.time.advance(500);

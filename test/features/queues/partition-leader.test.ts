@@ -34,9 +34,7 @@ test('a deletion from an earlier term does not close the next queue of that name
   expect((await cluster.wait(take(cluster, A))).values).toEqual(['m1']);
 });
 
-test('a queue whose rules change while a list of dead jobs scans for letters starts again', {
-  tags: 'slow',
-}, async () => {
+test('a queue whose rules change while a list of dead jobs scans for letters starts again', async () => {
   // A restored queue has to scan its dead-letter topic, and runs although the first attempts fail.
   const scan = vi.spyOn(DeadLetters.prototype, 'scan').mockRejectedValue(new LogError('NO_LEADER'));
   onTestFinished(() => scan.mockRestore());
