@@ -11,7 +11,6 @@ type Order = Job<string, string>;
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
-const SLOW = { tags: 'slow' } as const;
 
 async function scene(records = 1) {
   const broker = await testBroker();
@@ -48,7 +47,7 @@ async function scene(records = 1) {
 }
 
 describe('sleep()', () => {
-  test('holds no worker, runs nothing before its end, and survives a restart', SLOW, async () => {
+  test('holds no worker, runs nothing before its end, and survives a restart', async () => {
     const { broker, work, postponed, isDone, jobs } = await scene();
     const attempts: number[] = [];
     const handler = async (job: Order): Promise<void> => {
@@ -70,7 +69,7 @@ describe('sleep()', () => {
     expect(attempts).toEqual([1, 1, 0]);
   });
 
-  test('keeps its first deadline when the job runs early with another duration', SLOW, async () => {
+  test('keeps its first deadline when the job runs early with another duration', async () => {
     const { broker, queue, id, work, postponed, isDone } = await scene();
     let durationMs = 2 * DAY_MS;
     work((job) => Promise.all([job.sleep('pause', durationMs), job.waitFor('approval')]));
@@ -84,7 +83,7 @@ describe('sleep()', () => {
     await isDone();
   });
 
-  test('is not ended by an answer of its name', SLOW, async () => {
+  test('is not ended by an answer of its name', async () => {
     const { queue, id, work, postponed, jobs } = await scene();
     work((job) => job.sleep('pause', DAY_MS));
     const job = await postponed('sleeps in "pause"');
@@ -92,7 +91,7 @@ describe('sleep()', () => {
     expect(await jobs('postponed')).toEqual([job]);
   });
 
-  test('works in a loop over jobs()', SLOW, async () => {
+  test('works in a loop over jobs()', async () => {
     const { broker, queue, postponed, isDone } = await scene();
     const loop = (async () => {
       for await (const job of queue.jobs()) {
@@ -107,7 +106,7 @@ describe('sleep()', () => {
 });
 
 describe('waitFor() with a timeout', () => {
-  test('returns an answer that comes in time', SLOW, async () => {
+  test('returns an answer that comes in time', async () => {
     const { broker, queue, id, work, postponed, isDone } = await scene();
     const results: unknown[] = [];
     work(async (job) => results.push(await job.waitFor('approval', { timeoutMs: 3 * DAY_MS })));
@@ -119,7 +118,7 @@ describe('waitFor() with a timeout', () => {
     expect(results).toEqual([null]);
   });
 
-  test('refuses a late answer, and stays timed out even for code without a timeout', SLOW, async () => {
+  test('refuses a late answer, and stays timed out even for code without a timeout', async () => {
     const { broker, queue, id, work, postponed, isDone } = await scene();
     const results: unknown[] = [];
     work(async (job) => {
@@ -138,7 +137,7 @@ describe('waitFor() with a timeout', () => {
     expect(results).toEqual([undefined, undefined]);
   });
 
-  test('returns an answer that was accepted after the deadline, while no worker ran', SLOW, async () => {
+  test('returns an answer that was accepted after the deadline, while no worker ran', async () => {
     const { broker, queue, id, work, postponed, isDone } = await scene();
     const results: unknown[] = [];
     const handler = async (job: Order) => results.push(await job.waitFor('approval', { timeoutMs: DAY_MS }));
@@ -152,7 +151,7 @@ describe('waitFor() with a timeout', () => {
     expect(results).toEqual([true]);
   });
 
-  test('agrees with answer() in every attempt when both happen at once', SLOW, async () => {
+  test('agrees with answer() in every attempt when both happen at once', async () => {
     const { client, queue, ids, work, isDone } = await scene(12);
     const seen = new Map(ids.map((id) => [id, new Set<unknown>()]));
     const answers = new Map<string, Promise<unknown>>();
@@ -187,7 +186,7 @@ describe('an answer that is in flight while its job finishes', () => {
     onTestFinished(() => spy.mockRestore());
   }
 
-  test('is refused if the wait has timed out', SLOW, async () => {
+  test('is refused if the wait has timed out', async () => {
     const { client, queue, id, work, isDone } = await scene();
     const results: unknown[] = [];
     delayAnswer(async (append) => {
@@ -202,7 +201,7 @@ describe('an answer that is in flight while its job finishes', () => {
     expect(results).toEqual([undefined]);
   });
 
-  test('is refused if it takes the place of the deleted answer that won', SLOW, async () => {
+  test('is refused if it takes the place of the deleted answer that won', async () => {
     const { queue, id, work } = await scene();
     const { mark, streamEnds } = Streams.prototype;
     let [isDeletingSteps, hasSeenSteps] = [false, false];
@@ -234,7 +233,7 @@ describe('an answer that is in flight while its job finishes', () => {
     expect(results).toEqual([true]);
   });
 
-  test('is acknowledged if the job has used it', SLOW, async () => {
+  test('is acknowledged if the job has used it', async () => {
     const { queue, id, work, isDone } = await scene();
     const results: unknown[] = [];
     delayAnswer(async (append) => {
@@ -248,7 +247,7 @@ describe('an answer that is in flight while its job finishes', () => {
   });
 });
 
-test('as in 0.3.0, a wait without a timeout needs no `append` permission', SLOW, async () => {
+test('as in 0.3.0, a wait without a timeout needs no `append` permission', async () => {
   const { broker, client, queue, id, postponed, isDone } = await scene();
   await client.admin.setUser({ name: 'reader', work: ['orders'], read: ['orders.steps'] });
   const { token } = await client.admin.createToken('reader');
@@ -269,7 +268,7 @@ test('as in 0.3.0, a wait without a timeout needs no `append` permission', SLOW,
 });
 
 describe('a race keeps its winner', () => {
-  test('when the answer comes after the sleep, as with a reminder', SLOW, async () => {
+  test('when the answer comes after the sleep, as with a reminder', async () => {
     const { broker, queue, id, work, postponed, isDone } = await scene();
     const winners: unknown[] = [];
     work(async (job) => {
@@ -287,7 +286,7 @@ describe('a race keeps its winner', () => {
     expect(winners).toEqual(['late', 'late', 'late']);
   });
 
-  test('which is the earlier answer, if both answers and a deadline are there at once', SLOW, async () => {
+  test('which is the earlier answer, if both answers and a deadline are there at once', async () => {
     const { broker, queue, id, work, isDone } = await scene();
     await queue.answer(id, 'canceled', 'first');
     await broker.advance(10);
@@ -302,7 +301,7 @@ describe('a race keeps its winner', () => {
   });
 });
 
-test('bad arguments and a reused name are refused, and a name can be a callback argument', SLOW, async () => {
+test('bad arguments and a reused name are refused, and a name can be a callback argument', async () => {
   const { queue, id, work, isDone } = await scene();
   await queue.answer(id, 'ann', 1);
   let results: unknown[] = [];
