@@ -26,7 +26,7 @@ export interface ReplicaView {
   hardState: HardState;
   /** The commit index in this process. */
   commit: number;
-  /** The log start after the last entry that this process applied, or 0 before the first one. */
+  /** The highest log start that this process has applied, or 0 before the first entry. */
   appliedLogStart: number;
   isQuiescent: boolean;
   /** The current membership; undefined between the opening of the log and the creation of the core. */
@@ -164,6 +164,7 @@ export class View implements ObserverEvents {
   readonly #everForged = new Set<string>();
   readonly forgeries: { taken: number; rebuilt: number } = { taken: 0, rebuilt: 0 };
   onForgedEntry: (node: string) => void = () => undefined;
+  onArriving: (node: string, groupId: number) => void = () => undefined;
   /** Called for each partition that is opened on a node. */
   onPartition: (node: string, partition: Partition) => void = () => undefined;
 
@@ -268,6 +269,10 @@ export class View implements ObserverEvents {
     replica.durableIndex = Math.min(replica.durableIndex, from - 1);
   }
 
+  arriving(node: string, groupId: number): void {
+    this.onArriving(node, groupId);
+  }
+
   removed(node: string, groupId: number): void {
     this.#check(this.#rules.removed, node, groupId);
   }
@@ -356,7 +361,8 @@ export class View implements ObserverEvents {
     if (this.#deleted.has(groupId) || this.#isForged(node, groupId, header)) return;
     const group = this.#group(groupId);
     const replica = node === undefined ? undefined : group.replicas.get(node);
-    if (replica !== undefined) replica.appliedLogStart = state.logStart;
+    // A snapshot may apply older entries again, to a separate state.
+    if (replica !== undefined) replica.appliedLogStart = Math.max(replica.appliedLogStart, state.logStart);
     const isAhead = state.appliedIndex >= (this.#catalog?.appliedIndex ?? 0);
     if (groupId === CATALOG_GROUP && isAhead) this.#catalog = state;
     this.#check(this.#rules.applied, group, header, state);
