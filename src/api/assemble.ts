@@ -190,7 +190,7 @@ export class Broker {
       dependencies,
       this.#diskHealth,
       budget,
-      (groupId, wanted) => this.#entryRequests.fetch(groupId, wanted),
+      (groupId, wanted, from) => this.#entryRequests.fetch(groupId, wanted, from),
       {
         onStatus: (groupId, { term, leader }) => this.#statusChanged(groupId, term, leader),
         onApplied: (groupId) => this.#applied(groupId),

@@ -17,7 +17,14 @@ import {
   WithBytes,
 } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
-import { decodeEntries, type EntryId, type Supply, type WantedEntry } from '../partition/index.ts';
+import {
+  decodeEntries,
+  type EntryId,
+  type LogEntry,
+  type Supply,
+  sameChain,
+  type WantedEntry,
+} from '../partition/index.ts';
 import type { Host } from './host.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
@@ -43,10 +50,12 @@ export class EntryRequests {
    * Tries one peer after the other, also those without a replica: a node that is about to get one may have the entry
    * already.
    */
-  async fetch(groupId: number, wanted: WantedEntry): Promise<Supply> {
+  async fetch(groupId: number, wanted: WantedEntry, from?: 'majority'): Promise<Supply> {
     const { peers, env } = this.#parts.dependencies;
     if (groupId === CATALOG_GROUP) this.#meetMembers();
-    const unreachable = new Set(this.#otherReplicas(groupId));
+    const others = new Set(this.#otherReplicas(groupId));
+    const unreachable = new Set(others);
+    const committedCopies: LogEntry[] = [];
     const { index } = wanted;
     const call = { groupId, ...wanted };
     let isTrimmed = false;
@@ -56,8 +65,12 @@ export class EntryRequests {
       try {
         const { head, bytes } = await ask(peers, peer.id, 'fetch-entry', call, { timeoutMs: CALL_TIMEOUT_MS });
         const entry = bytes.length === 0 ? undefined : decodeEntries(bytes, undefined)[0];
-        if (entry !== undefined && entry.header.index === index && entry.header.groupId === groupId)
-          return { entry, isCommitted: head.isCommitted };
+        if (entry !== undefined && entry.header.index === index && entry.header.groupId === groupId) {
+          if (head.isCommitted && others.has(peer.id)) committedCopies.push(entry);
+          const equal = committedCopies.filter(({ header }) => sameChain(header.chain, entry.header.chain));
+          if (from !== 'majority' || 2 * equal.length > others.size + 1)
+            return { entry, isCommitted: head.isCommitted };
+        }
         if (entry === undefined && head.isFinal) unreachable.delete(peer.id);
         for (const id of head.gone ?? []) unreachable.delete(id);
         isTrimmed ||= head.isTrimmed;

@@ -9,6 +9,7 @@ export {
   type JournalEvent,
   type LogEntry,
   type LogEvent,
+  sameChain,
 } from '../../storage/index.ts';
 export {
   isJoint,

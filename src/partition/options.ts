@@ -87,8 +87,11 @@ export interface PartitionDependencies {
   readonly snapshotPace?: SnapshotPace;
   /** The highest feature level that a peer supports, according to its last handshake. */
   featureLevelOf(peer: NodeId): number;
-  /** Requests an entry whose bytes are damaged here from the peers. It is verified by its own checksums. */
-  fetchEntry(groupId: GroupId, wanted: WantedEntry): Promise<Supply>;
+  /**
+   * Requests an entry whose bytes are damaged here from the peers. It is verified by its own checksums.
+   * @param from 'majority' accepts only an entry that a majority of the replicas has committed with the same chain.
+   */
+  fetchEntry(groupId: GroupId, wanted: WantedEntry, from?: 'majority'): Promise<Supply>;
 }
 
 export interface PartitionEvents {

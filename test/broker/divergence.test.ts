@@ -7,7 +7,7 @@ import { decodePeerMessage, encodePeerMessage } from '../../src/partition/replic
 import { patchBatch } from '../../src/protocol/index.ts';
 import { encodeEntry, type LogEntry } from '../../storage/index.ts';
 import { crashAll, endLater } from './support/endings.ts';
-import { segmentsOf } from './support/files.ts';
+import { damageFile, fileBytes, segmentsOf } from './support/files.ts';
 import { batchOf, SimCluster } from './support/sim-cluster.ts';
 
 const THREE = ['n1', 'n2', 'n3'] as const;
@@ -101,4 +101,29 @@ test('a leader whose log alone differs commits nothing more, and no other replic
   expect(await Promise.all(THREE.map((id) => segmentsOf(cluster, id, LOG)))).toEqual(before);
   for (const id of ['n2', 'n3']) expect(await values(cluster, id)).toContain('fake');
   for (const id of THREE) expect(said(cluster, id, 'the log of a replica is lost')).toBe(false);
+});
+
+async function restartWithDamagedForgery(cluster: SimCluster, id: string): Promise<void> {
+  await cluster.stop(id);
+  const path = (await segmentsOf(cluster, id, LOG)).at(-1)!;
+  await damageFile(cluster, id, path, Buffer.from(await fileBytes(cluster, id, path)).indexOf('fake'));
+  await cluster.start(id);
+  await cluster.until(() => said(cluster, id, 'stored entries are damaged'), 'the damage is found');
+}
+
+test('a replica that starts with damage in its divergent entry is rebuilt', { tags: 'slow' }, async () => {
+  const cluster = await started(['n2']);
+  await restartWithDamagedForgery(cluster, 'n2');
+  await cluster.until(() => said(cluster, 'n2', 'a replica has rejoined'), 'n2 has rejoined');
+  await cluster.ready();
+  expect(await values(cluster, 'n2')).toBe(await values(cluster, 'n1'));
+  await cluster.crash('n3');
+  await append(cluster, 'needs both');
+});
+
+test('a damaged replica keeps its log if only the supplier of the entry differs', { tags: 'slow' }, async () => {
+  const cluster = await started(['n2', 'n3']);
+  await restartWithDamagedForgery(cluster, 'n2');
+  await cluster.time.advance(5_000);
+  expect(said(cluster, 'n2', 'the log of a replica is lost')).toBe(false);
 });

@@ -307,7 +307,11 @@ describe('repair', () => {
     const atHint = new StorageError('OUT_OF_RANGE', 'the end is another one', { index: 1 });
 
     /** Returns the result for entry 2, given the response for entry 4 of the same segment. */
-    async function whyNot(supplied: LogEntry | undefined, change: Partial<Bench> = {}): Promise<string | undefined> {
+    async function whyNot(
+      supplied: LogEntry | undefined,
+      change: Partial<Bench> = {},
+      ofMajority?: LogEntry,
+    ): Promise<string | undefined> {
       const made = bench(region(2, 2), region(4, 4));
       const failRepair = new StorageError('OUT_OF_RANGE', 'too short');
       Object.assign(made, { mayCut: true, failRepair, unreachable: [], alsoDamaged: { index: 4, outcome: elsewhere } });
@@ -316,6 +320,7 @@ describe('repair', () => {
       const { header } = FOUR[1]!;
       await made.supply({ ...FOUR[1]!, header: { ...header, compacted: {} as typeof header.compacted } });
       await made.supply(supplied);
+      if (made.alsoDamaged?.outcome === atHint) await made.supply(ofMajority);
       expect([await repaired, made.cuts]).toEqual([false, []]);
       return made.entryRepair.whyBeyondRepair(2);
     }
@@ -323,6 +328,12 @@ describe('repair', () => {
     test('fails if peers have committed a conflicting entry in the segment', async () => {
       expect(await whyNot(FOUR[3])).toContain('something else');
       expect(await whyNot(undefined, { committed: { index: 3, term: 2 } })).toContain('something else');
+    });
+
+    test('fails at an entry that is committed here only if a majority holds the conflicting one', async () => {
+      const change = { alsoDamaged: { index: 4, outcome: atHint } };
+      expect(await whyNot(FOUR[3], change, FOUR[3])).toContain('something else');
+      expect(await whyNot(FOUR[3], change, entries({}, {}, {}, { term: 2 })[3])).toBe(undefined);
     });
 
     test.each([

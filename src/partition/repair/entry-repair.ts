@@ -21,6 +21,7 @@ import {
   type LogEntry,
   type LogIndex,
   StorageError,
+  sameChain,
 } from '../../../storage/index.ts';
 import type { PartitionDependencies, PartitionEvents } from '../options.ts';
 import { isTermKnown, type Supply, type Unsupplied, wantedEntry } from './entry-supply.ts';
@@ -236,17 +237,22 @@ export class EntryRepair {
     let isOvertaken = false;
     let isCertain = mayCut();
     let repaired = 0;
+    let lastSupplied = first;
     try {
       const rewritten = await log.rewrite(index, index, {
         keep: ({ payload }) => payload,
         throttle: async () => undefined,
         supply: async (wanted) => {
-          if (wanted === index) return first;
+          if (wanted === index) {
+            lastSupplied = first;
+            return first;
+          }
           const supplied = await others(wanted);
           if (supplied.entry === undefined) {
             isOvertaken ||= this.#followsDivergentEntry(supplied.committed, wanted);
           } else if (!supplied.isCommitted) isCertain = false;
           repaired += 1;
+          lastSupplied = supplied.entry ?? lastSupplied;
           return supplied.entry;
         },
       });
@@ -258,8 +264,17 @@ export class EntryRepair {
       // about this entry, whose own error is reported.
       if (isStorageError(error, 'CORRUPT')) return isOvertaken ? 'overtaken' : 'refused';
       if (!isStorageError(error, 'OUT_OF_RANGE')) throw error;
-      return isCertain && (error.index ?? 0) > log.commitHint ? 'overtaken' : 'refused';
+      if (!isCertain) return 'refused';
+      if ((error.index ?? 0) > log.commitHint) return 'overtaken';
+      // Two committed entries differ, so either this log or the supplier's has diverged. A majority decides which.
+      return (await this.#isHeldByMajority(lastSupplied)) ? 'overtaken' : 'refused';
     }
+  }
+
+  async #isHeldByMajority({ header }: LogEntry): Promise<boolean> {
+    const { log, groupId, dependencies } = this.#parts;
+    const { entry } = await dependencies.fetchEntry(groupId, wantedEntry(log, header.index), 'majority');
+    return entry !== undefined && sameChain(entry.header.chain, header.chain);
   }
 
   /** Requests the entries of a region in their order, and the next ones in advance. */
