@@ -3,6 +3,7 @@
  * Only losses that leave no evidence, which are ignored flushes and a disk that is set back, wait until every other
  * replica holds the data (isRedundant()).
  */
+import { CATALOG_GROUP } from '../../../src/machines/catalog/catalog.ts';
 import type { EntryHeader, Log } from '../../../storage/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { GroupView, View } from '../invariants/view.ts';
@@ -90,6 +91,12 @@ export class Harm {
 
   hasReplica(node: string, groupId: number): boolean {
     return this.#view.groups.get(groupId)?.replicas.has(node) === true;
+  }
+
+  /** Whether the group has left this machine. A lost replica has no log either, but the catalog still lists it. */
+  hasLeft(node: string, groupId: number): boolean {
+    if (groupId === CATALOG_GROUP || this.hasReplica(node, groupId)) return false;
+    return this.#view.catalog.holdersOf(groupId)?.includes(node) !== true;
   }
 
   /** Whether a damaged replica has caught up, votes in full and knows of no damage. */

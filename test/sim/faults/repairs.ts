@@ -21,7 +21,7 @@ async function isSoundOnDisk(node: SimNode, groupId: number): Promise<boolean> {
 async function findRepairs({ cluster, harm }: FaultWorld): Promise<void> {
   for (const node of cluster.running()) {
     for (const groupId of harm.damagedGroups(node.id)) {
-      const hasMovedAway = groupFiles(node, [groupId]).length === 0 && !harm.hasReplica(node.id, groupId);
+      const hasMovedAway = groupFiles(node, [groupId]).length === 0 && harm.hasLeft(node.id, groupId);
       const takesPart = node.partitions.get(groupId)?.isClosed === false && harm.hasRecovered(node.id, groupId);
       if (hasMovedAway || (takesPart && (await isSoundOnDisk(node, groupId)))) harm.noteRepair(node.id, groupId);
     }
