@@ -122,12 +122,20 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   }
 
   #internalReplicas(): number {
-    const members = this.#parts.host.catalog.nodes.filter(({ state }) => state === 'member');
-    return Math.min(REPLICAS_DEFAULT, members.length);
+    return Math.min(REPLICAS_DEFAULT, this.#memberCount());
+  }
+
+  #memberCount(): number {
+    return this.#parts.host.catalog.nodes.filter(({ state }) => state === 'member').length;
+  }
+
+  /** Whether the catalog refused a replica count because a node was removed while the command was in flight. */
+  #hasShrunk(outcome: CatalogOutcome, replicas: number): boolean {
+    return outcome === 'invalid' && this.#memberCount() < replicas;
   }
 
   async createTopic(request: FieldsOf<'createTopic'>): Promise<TopicInfo> {
-    const { host, routes } = this.#parts;
+    const { routes } = this.#parts;
     const {
       name,
       partitions = 1,
@@ -140,7 +148,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       timelines,
     } = request;
     routes.expectMember();
-    const nodes = host.catalog.nodes.filter(({ state }) => state === 'member').length;
+    const nodes = this.#memberCount();
     const replicas = request.replicas ?? Math.min(REPLICAS_DEFAULT, nodes);
     const problem = topicNameProblem(name);
     if (problem !== undefined) throw invalid(problem);
@@ -168,6 +176,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     let outcome = await this.change(command, deadlineMs);
     // The topic would have had the number of one of its timelines as its id.
     while (outcome === 'changed') outcome = await this.change(command, deadlineMs);
+    if (this.#hasShrunk(outcome, replicas)) return await this.createTopic(request);
     if (outcome === 'exists')
       throw new LogError('TOPIC_EXISTS', `Topic "${name}" exists.`, { details: { topic: name } });
     if (outcome === 'too-many') throw tooManyTopics();
@@ -207,9 +216,9 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return { topic: name, partitions };
   }
 
-  /** The outcome is 'changed' if the features were prepared for an outdated state of the topic. */
+  /** The outcome is 'changed' if the command was built from an outdated state of the topic or the cluster. */
   async #grow(topic: CatalogTopic, partitions: number, deadlineMs: number): Promise<CatalogOutcome> {
-    const { host, features } = this.#parts;
+    const { features } = this.#parts;
     const { name } = topic;
     const { length: count, 0: first } = topic.partitions;
     if (topic.compaction !== undefined) {
@@ -225,12 +234,13 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (partitions > PARTITIONS_PER_TOPIC_MAX) {
       throw invalid(`A topic has at most ${PARTITIONS_PER_TOPIC_MAX} partitions, not ${partitions}.`);
     }
-    const nodes = host.catalog.nodes.filter(({ state }) => state === 'member').length;
+    const nodes = this.#memberCount();
     const replicas = Math.min(topic.replicas ?? replicasAfterMove(first!).length, nodes);
     const command = { kind: 'set-partitions', name, partitions, replicas } as const;
     const [version] = features().flatMap((feature) => feature.versionFor?.(command, topic) ?? []);
     for (const feature of features()) await feature.beforeGrowth?.(topic, partitions);
-    return await this.change(command, deadlineMs, version);
+    const outcome = await this.change(command, deadlineMs, version);
+    return this.#hasShrunk(outcome, replicas) ? 'changed' : outcome;
   }
 
   async deleteTopic({ topic }: FieldsOf<'deleteTopic'>): Promise<object> {
@@ -328,7 +338,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const outcome = await this.change({ kind: 'set-replicas', name: topic, replicas }, this.#deadline());
     if (outcome === 'done') return { topic, replicas };
     if (outcome === 'not-found') throw topicNotFound(topic);
-    const most = members.length;
+    const most = this.#memberCount();
     if (replicas > most) throw invalid(`The cluster has ${most} nodes: no topic can have ${replicas} replicas.`);
     const fewest = Math.max(...partitions.map((placed) => replicasAfterMove(placed).length));
     throw invalid(
@@ -367,6 +377,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     await this.change({ kind: 'raise-level', level });
     const replicas = this.#internalReplicas();
     const outcome = await this.change({ kind: 'create-internal-topic', name, partitions, replicas, streams });
+    if (this.#hasShrunk(outcome, replicas)) return await this.ensureInternal({ name, partitions, level, streams });
     const made = host.catalog.topic(name);
     if (outcome === 'too-many') throw tooManyTopics();
     if (made === undefined)
