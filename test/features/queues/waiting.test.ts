@@ -1,6 +1,7 @@
 /** Jobs that wait for an answer, on simulated nodes. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { REQUEST_MS } from '../../../src/broker/leader-requests.ts';
+import { JobsLevel } from '../../../src/features/queues/jobs-level.ts';
 import { AnswerWatcher } from '../../../src/features/queues/leader/answer-watcher.ts';
 import { awaitedIn } from '../../../src/features/queues/leader/awaited-names.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
@@ -147,6 +148,29 @@ describe('a waiting job', () => {
     await scene.answer('approved');
     expect(await scene.stateAfter(0)).toBe('waiting');
   });
+});
+
+test('a wait that began below level 7 ends at that level, and a postponement does not', { tags: 'slow' }, async () => {
+  foundClustersAt(0);
+  // The queue dates from 0.2.0, and a node that is down keeps the level low.
+  const raise = vi.spyOn(JobsLevel.prototype, 'raiseForFirstQueue').mockResolvedValue();
+  onTestFinished(() => raise.mockRestore());
+  const cluster = await withQueue(2);
+  const on = await leaderOf(cluster);
+  const down = on === 'n3' ? 'n2' : 'n3';
+  await cluster.crash(down);
+  await cluster.time.advance(3_000);
+  for (const how of [waitingFor('approved'), { how: 'return' } as const]) {
+    const { taken } = await cluster.wait(take(cluster, A, { on, max: 1 }));
+    const settle = taken.map(({ first, last, grant }) => ({ first, last, grant, ...how, delayMs: 3_600_000 }));
+    await cluster.wait(take(cluster, A, { on, settle, max: 0 }));
+  }
+  await cluster.start(down);
+  await cluster.time.advance(3_000);
+  expect((await cluster.wait(take(cluster, A, { on, max: 2 }))).values).toEqual([]);
+  await cluster.wait(cluster.broker(on).run('upgradeCluster', {}));
+  await cluster.time.advance(500);
+  expect((await cluster.wait(take(cluster, A, { on, max: 2 }))).values).toEqual(['m0']);
 });
 
 test.each([waitingReasonOf(['approved']), 'sleeps in "pause"'])(

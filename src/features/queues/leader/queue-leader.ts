@@ -19,11 +19,21 @@ import { reportedAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { answeredIdsAt } from '../job-ids.ts';
-import { countOf, isAck, type OffsetRange, offsetsOf, type Queue, rangesOf, WAITS_LEVEL } from '../machine/index.ts';
+import {
+  countOf,
+  isAck,
+  type OffsetRange,
+  type OpenRecord,
+  offsetsOf,
+  type Queue,
+  rangesOf,
+  WAITS_LEVEL,
+} from '../machine/index.ts';
 import { SlotAllocator, type Slots } from '../rate.ts';
 import { StallTimer } from '../stalls.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
+import { awaitedIn } from './awaited-names.ts';
 import { DelayGuard } from './delay-guard.ts';
 import { type Dispatched, Dispatcher, NOTHING, type Poll } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
@@ -71,6 +81,8 @@ export class QueueLeader {
   readonly #slots: SlotAllocator;
   readonly #completed: Meter;
   readonly #leases: Leases;
+  /** The jobs that began to wait for an answer below feature level 7. A new delivery replaces the record. */
+  #unstoredWaits: WeakSet<OpenRecord> | undefined;
 
   constructor(context: QueueContext, queue: QueuePartition) {
     const { env, streams, removalClock } = context;
@@ -281,6 +293,7 @@ export class QueueLeader {
     }
     this.#dispatcher.tick(trimmed > 0);
     this.#answers.tick();
+    this.#endUnstoredWaits();
     this.stallTimer.tick();
     this.history.schedule();
     if (state !== undefined) this.reports.tick(state);
@@ -368,6 +381,18 @@ export class QueueLeader {
     this.reopened(offsets);
   }
 
+  /**
+   * Answers are accepted from feature level 7 on, and wake only jobs whose wait is in the state. A job that began to
+   * wait earlier is delivered again at that level, so that it finds its answer or stores its wait.
+   */
+  #endUnstoredWaits(): void {
+    if (this.#unstoredWaits === undefined || !this.#context.jobsLevel.isReached) return;
+    for (const [offset, record] of this.#log.state?.open ?? []) {
+      if (this.#unstoredWaits.has(record)) this.#dispatcher.candidates.add(offset);
+    }
+    this.#unstoredWaits = undefined;
+  }
+
   awaitedBy(offset: number): readonly string[] {
     return this.#answers.awaitedBy(offset);
   }
@@ -422,14 +447,14 @@ export class QueueLeader {
       if (jobs.how === 'return' && jobs.isSurplus === true) this.#dispatcher.refund(jobs);
       const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
       return settleCommands(jobs, inputs, env.random).map((command) =>
-        this.#applySettlement(complete?.(command) ?? command, jobs.delayMs),
+        this.#applySettlement(complete?.(command) ?? command, jobs),
       );
     });
     return (await Promise.all(settled)).flat();
   }
 
   /** Each command is followed up separately, so that a failed one does not keep the other jobs from being retried. */
-  async #applySettlement(command: SettleCommand, delayMs = 0): Promise<readonly JobRange[]> {
+  async #applySettlement(command: SettleCommand, { delayMs = 0, reason }: JobSettlement): Promise<readonly JobRange[]> {
     const { grant, settlement, ranges } = command;
     const { env, metrics } = this.#context;
     const { candidates } = this.#dispatcher;
@@ -449,6 +474,10 @@ export class QueueLeader {
       if (isFree) candidates.add(offset, dueMs > nowMs ? dueMs : 0);
       if (isFree) this.#delays.began(offset, grant, record.dueMs - proposedMs);
       if (settlement.kind === 'wait' || settlement.kind === 'await') this.#answers.began(offset);
+      if (isFree && settlement.kind === 'return' && awaitedIn(reason).length > 0) {
+        this.#unstoredWaits ??= new WeakSet();
+        this.#unstoredWaits.add(record);
+      }
     }
     this.#dispatcher.wake();
     if (outcome.kind !== 'settled') return [];
