@@ -98,6 +98,26 @@ describe('after partitions were added', () => {
     expectRouted(logs, targets, away);
   });
 
+  test('a record that was moved while the clock was ahead arrives once, by the time that clock showed', {
+    tags: 'slow',
+  }, async () => {
+    const logs = await started();
+    const away = KEYS.filter((key) => partitionOfKey(Buffer.from(key), 4) !== 0);
+    const moved = await accept(logs, away, true);
+    const targets = logs.grow(4);
+    logs.fateOf = (step) => (step === 'begin-batch' ? 'killed before' : 'done');
+    logs.life.skewMs = HOUR_MS;
+    await logs.time.advance(2_000);
+    logs.fateOf = () => 'done';
+    logs.life.skewMs = 0;
+    logs.elect();
+    await logs.time.advance(2_000);
+    expect(await cancel(logs, moved)).toBe(false);
+    logs.life.skewMs = HOUR_MS;
+    await logs.time.advance(2_000);
+    expectRouted(logs, targets, away);
+  });
+
   test('the wait of a commit follows the records that are moved', async () => {
     const logs = await started();
     const values = KEYS.map((key) => `${key} 1`);
