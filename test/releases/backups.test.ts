@@ -1,61 +1,17 @@
-/** Today's command line saves from, and restores into, a node of every release, and restores their own files. */
+/** Today's command line saves from, and restores into, a node of every release. */
 // @module-tag slow
-import { execFile } from 'node:child_process';
-import { readFile, rename, truncate } from 'node:fs/promises';
-import { promisify } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
+import { rename, truncate } from 'node:fs/promises';
+import { expect, test } from 'vitest';
 import { readBlocks } from '../../bin/backup/reader.ts';
-import { type Client, connect, utf8 } from '../../src/client/index.ts';
+import { type Client, utf8 } from '../../src/client/index.ts';
 import { type Broker, createBroker } from '../../src/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
 import { withoutJobs, withoutLeaders } from '../bin/backup/support/outages.ts';
 import { createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from '../bin/backup/support/scene.ts';
 import { copy, Region } from '../bin/mirror/support.ts';
-import { hasReleased, Released, VERSIONS, type Version } from '../support/released.ts';
-
-async function startNode(version: Version): Promise<{ readonly client: Client; readonly address: string }> {
-  const { createBroker } = await (await Released.build(version)).module('logdrive');
-  const broker = await createBroker({ storage: 'memory', listen: '127.0.0.1:0', log: { level: 'silent' } });
-  await broker.ready();
-  const address = new URL(broker.url!).host;
-  const client = await connect(address);
-  onTestFinished(async () => {
-    await client.close();
-    await broker.stop();
-  });
-  return { client, address };
-}
-
-/** Saves a node with the command line of a release. @returns the format version of the file. */
-async function saveAsReleased(version: Version, address: string, path: string, ...flags: string[]): Promise<number> {
-  const { executable } = await Released.build(version);
-  await promisify(execFile)(process.execPath, [executable, 'snapshot', 'save', path, '-s', address, ...flags]);
-  return (await readFile(path)).readUInt32LE(8);
-}
-
-/** Gives a topic what a version can hold. */
-async function fill(client: Client, version: Version): Promise<void> {
-  const orders = client.topic('orders', utf8);
-  await client.admin.createTopic({ name: 'orders' });
-  await orders.appendBatch([{ value: 'a' }, { value: 'b' }]);
-  if (version === '0.1.0') return;
-  await client.admin.ensureQueue({ topic: 'orders', name: 'mails', firstOffsets: [1] });
-  await client.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
-  if (version === '0.2.0') return;
-  await orders.appendLater({ key: 'ann', value: 'pay' }, { afterMs: DAY_MS });
-  await (await client.schedule('report', { everyMs: DAY_MS }, () => undefined)).stop();
-}
-
-async function expectFilled(client: Client, version: Version): Promise<void> {
-  const { admin } = client;
-  expect((await client.topic('orders', utf8).read()).records).toMatchObject([{ value: 'a' }, { value: 'b' }]);
-  if (version === '0.1.0') return;
-  expect((await admin.describeQueue('orders', 'mails')).partitions).toMatchObject([{ firstOpen: 1, lag: 1 }]);
-  expect((await admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }]);
-  if (version === '0.2.0') return;
-  expect(await listOf(admin.listLater('orders'))).toMatchObject([{ key: 'ann' }]);
-  expect(await listOf(client.schedules())).toMatchObject([{ name: 'report' }]);
-}
+import { logdriveOk } from '../support/command.ts';
+import { hasReleased, Released, VERSIONS } from '../support/released.ts';
+import { expectFilled, fill, startNode } from './support/backup-node.ts';
 
 test.runIf(hasReleased).each(VERSIONS)('a backup of a node of %s restores', async (version) => {
   await using scene = await Scene.start();
@@ -85,15 +41,8 @@ test.runIf(hasReleased)("the command line of 0.4.0 restores today's backup", asy
   await fill(scene.source, '0.4.0');
   await scene.save();
   const { client, address } = await startNode('0.4.0');
-  const { executable } = await Released.build('0.4.0');
-  await promisify(execFile)(process.execPath, [
-    executable,
-    'snapshot',
-    'restore',
-    scene.pathOf('backup'),
-    '-s',
-    address,
-  ]);
+  const run = await (await Released.build('0.4.0')).commandLine();
+  await logdriveOk(['snapshot', 'restore', scene.pathOf('backup'), '-s', address], { run });
   await expectFilled(client, '0.4.0');
 });
 
@@ -111,29 +60,6 @@ test.runIf(hasReleased)(
     expect((await listOf(scene.target.admin.listLater('reminders'))).map(({ id }) => id)).toEqual(ids);
   },
 );
-
-test.runIf(hasReleased).each([
-  { format: 2, version: '0.2.0', settings: { compaction: {} } },
-  { format: 3, version: '0.3.0', settings: { streams: true } },
-  { format: 5, version: '0.4.0', settings: { streams: true } },
-] as const)('a file of format $format that $version wrote restores', async ({ format, version, settings }) => {
-  await using scene = await Scene.start();
-  const { client, address } = await startNode(version);
-  // Delayed records would raise the format to 4.
-  await fill(client, '0.2.0');
-  await client.admin.createTopic({ name: 'prices', ...settings });
-  const records = ['tea', 'milk', 'tea'].map((key, at) => ({ key, value: String(at) }));
-  for (const record of records) await client.topic('prices', utf8).append(record);
-  expect(await saveAsReleased(version, address, scene.pathOf('backup'))).toBe(format);
-  await scene.restore();
-  await expectFilled(scene.target, '0.2.0');
-  const prices = scene.target.topic('prices', utf8);
-  expect(await scene.target.admin.describeTopic('prices')).toMatchObject(settings);
-  expect((await prices.read()).records).toMatchObject(records);
-  if (format >= 3)
-    expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
-  expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
-});
 
 test.runIf(hasReleased)('a node of 0.3.0 gets a delayed batch whose keys belong to two partitions by now', async () => {
   await using scene = await Scene.start();
@@ -238,7 +164,8 @@ test.runIf(hasReleased)('a restore into a node of 0.3.0 counts the dead jobs tha
 
 /** Leaves what 0.3.0 has written if it is killed just before the end block. */
 async function interruptReleased(address: string, path: string, ...flags: string[]): Promise<void> {
-  await saveAsReleased('0.3.0', address, path, ...flags);
+  const run = await (await Released.build('0.3.0')).commandLine();
+  await logdriveOk(['snapshot', 'save', path, '-s', address, ...flags], { run });
   await truncate(path, (await listOf(readBlocks(path))).at(-1)!.position);
   await rename(path, `${path}.partial`);
 }

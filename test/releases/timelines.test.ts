@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { connect, utf8 } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { copyTopic, listOf } from '../support/copies.ts';
+import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 
 const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
@@ -54,10 +55,11 @@ test.runIf(hasReleased).each(['0.3.0', '0.4.0'] as const)(
       answers.push(await job.waitFor('approval'));
     });
     const postponed = () => listOf(target.admin.listJobs('orders', 'ship', { state: 'postponed' }));
-    await expect.poll(postponed).toHaveLength(1);
+    await eventually(async () => (await postponed()).length === 1, { what: 'the wait' });
     expect(ids).toEqual([`${version === '0.3.0' ? id : original.id}-0-0`]);
     await queue.answer(ids[0]!, 'approval', 'yes');
-    await expect.poll(() => answers).toEqual(['yes']);
+    await eventually(() => answers.length > 0, { what: 'the answer' });
+    expect(answers).toEqual(['yes']);
     await worker.drain();
   },
 );

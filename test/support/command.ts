@@ -19,6 +19,8 @@ export interface RunOptions {
   readonly stdin?: string | Uint8Array;
   readonly env?: Readonly<Record<string, string>>;
   readonly timeoutMs?: number;
+  /** The command line of a release, in place of today's. */
+  readonly run?: typeof runCommand;
 }
 
 /** What a command takes for its process. */
@@ -54,12 +56,12 @@ export class Command {
   readonly #finished: Promise<number>;
   readonly #words: readonly string[];
 
-  constructor(words: readonly string[], { env = {} }: Pick<RunOptions, 'env'> = {}) {
+  constructor(words: readonly string[], { env = {}, run = runCommand }: Pick<RunOptions, 'env' | 'run'> = {}) {
     this.#words = words;
     this.process = new TestProcess(env);
     this.process.stdout.on('data', (chunk: Buffer) => this.#stdout.push(chunk));
     this.process.stderr.on('data', (chunk: Buffer) => this.#stderr.push(chunk));
-    this.#finished = Promise.race([runCommand(words, this.process), this.process.exited]);
+    this.#finished = Promise.race([run(words, this.process), this.process.exited]);
   }
 
   get stdout(): Buffer {

@@ -132,6 +132,11 @@ export class Released {
     return this.module('logdrive/client');
   }
 
+  /** The command line as a function, for test/support/command.ts. It exists since 0.3.0. */
+  async commandLine(): Promise<typeof import('../../bin/run-command.ts').runCommand> {
+    return (await import(pathToFileURL(join(this.#dir, 'dist/bin/run-command.js')).href)).runCommand;
+  }
+
   tables(): Promise<Tables> {
     return import(pathToFileURL(join(this.#dir, 'dist/tables.js')).href);
   }
@@ -187,6 +192,7 @@ async function bundle(sources: string, output: string, { textWidth, modules }: R
     logLevel: 'error',
   };
   const paths = ['bin/logdrive', 'tables', ...modules.map((name) => MODULE_PATHS[name])];
+  if (existsSync(join(sources, 'bin/run-command.ts'))) paths.push('bin/run-command');
   buildSync({
     ...common,
     entryPoints: Object.fromEntries(paths.map((path) => [path, `${path}.ts`])),

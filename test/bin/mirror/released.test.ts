@@ -1,12 +1,9 @@
 /** Mirrors, commands and clusters of earlier releases beside today's. */
 // @module-tag slow
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { switchOver } from '../../../bin/mirror/switch.ts';
 import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
-import { HANG_MS } from '../../support/real-time.ts';
+import { Command, logdriveOk } from '../../support/command.ts';
 import { hasReleased, Released, type Version } from '../../support/released.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
@@ -30,15 +27,14 @@ async function expectContinued(region: Region): Promise<void> {
 }
 
 async function startReleasedMirror(version: Version, from: Region, to: Region): Promise<AsyncDisposable> {
-  const { executable } = await Released.build(version);
-  const child = spawn(process.execPath, [executable, 'mirror', '--from', from.url, '--to', to.url], {
-    stdio: 'ignore',
-  });
-  const ended = once(child, 'close');
+  const run = await (await Released.build(version)).commandLine();
+  const mirror = new Command(['mirror', '--from', from.url, '--to', to.url], { run });
+  let stopped: Promise<unknown> | undefined;
   return {
     async [Symbol.asyncDispose]() {
-      child.kill('SIGTERM');
-      await ended;
+      if (stopped === undefined) mirror.process.kill('SIGTERM');
+      stopped ??= mirror.finished();
+      await stopped;
     },
   };
 }
@@ -50,8 +46,8 @@ async function copyAsReleased(from: Region, to: Region): Promise<void> {
 }
 
 async function runReleased(...words: readonly string[]): Promise<string> {
-  const { executable } = await Released.build('0.3.0');
-  return (await promisify(execFile)(process.execPath, [executable, ...words])).stdout;
+  const run = await (await Released.build('0.3.0')).commandLine();
+  return String((await logdriveOk(words, { run })).stdout);
 }
 
 describe.runIf(hasReleased)('earlier releases', () => {
@@ -178,7 +174,7 @@ describe.runIf(hasReleased)('earlier releases', () => {
     await eu.admin.trim('orders', 4);
     await using _mirror = new Mirror(eu, us);
     await until('the trim', async () => (await us.client.topic('orders').tail()).earliest === 4);
-    const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: HANG_MS };
+    const sides = { source: eu.client, target: us.client, topics: ['*'], timeoutMs: 60_000 };
     await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });
     expect([await us.values('orders'), await us.work('orders', 'mails', 1)]).toEqual([['e'], ['e']]);
   });
@@ -194,7 +190,7 @@ describe.runIf(hasReleased)('earlier releases', () => {
       const result = await call();
       return operation === 'listTopics' ? outdated : result;
     });
-    const sides = { source: eu.client, target, topics: ['*'], timeoutMs: HANG_MS };
+    const sides = { source: eu.client, target, topics: ['*'], timeoutMs: 60_000 };
     const result = await switchOver({ env: nodePlatform, intervals: QUICK, ...sides, log: () => {}, warn: () => {} });
     expect(result).toMatchObject({ promoted: [{ topic: 'orders' }], missed: [] });
     await expectContinued(us);

@@ -1,0 +1,39 @@
+/** The files that the executable of each release writes can be restored. */
+import { execFile } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+import { utf8 } from '../../src/client/index.ts';
+import { listOf, Scene } from '../bin/backup/support/scene.ts';
+import { hasReleased, Released, type Version } from '../support/released.ts';
+import { expectFilled, fill, startNode } from './support/backup-node.ts';
+
+/** Saves a node with the command line of a release. @returns the format version of the file. */
+async function saveAsReleased(version: Version, address: string, path: string): Promise<number> {
+  const { executable } = await Released.build(version);
+  await promisify(execFile)(process.execPath, [executable, 'snapshot', 'save', path, '-s', address]);
+  return (await readFile(path)).readUInt32LE(8);
+}
+
+test.runIf(hasReleased).each([
+  { format: 2, version: '0.2.0', settings: { compaction: {} } },
+  { format: 3, version: '0.3.0', settings: { streams: true } },
+  { format: 5, version: '0.4.0', settings: { streams: true } },
+] as const)('a file of format $format that $version wrote restores', async ({ format, version, settings }) => {
+  await using scene = await Scene.start();
+  const { client, address } = await startNode(version);
+  // Delayed records would raise the format to 4.
+  await fill(client, '0.2.0');
+  await client.admin.createTopic({ name: 'prices', ...settings });
+  const records = ['tea', 'milk', 'tea'].map((key, at) => ({ key, value: String(at) }));
+  for (const record of records) await client.topic('prices', utf8).append(record);
+  expect(await saveAsReleased(version, address, scene.pathOf('backup'))).toBe(format);
+  await scene.restore();
+  await expectFilled(scene.target, '0.2.0');
+  const prices = scene.target.topic('prices', utf8);
+  expect(await scene.target.admin.describeTopic('prices')).toMatchObject(settings);
+  expect((await prices.read()).records).toMatchObject(records);
+  if (format >= 3)
+    expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
+  expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
+});
