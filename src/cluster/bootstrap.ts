@@ -134,7 +134,7 @@ export class Bootstrap {
       throw new LogError('INVALID', `Node ${nodeId} with this disk cannot join cluster ${join}.`);
     }
     await this.#alone(async () => {
-      await directory.removeLog(CATALOG_GROUP);
+      await this.#removeLeftoverLog();
       await directory.setClusterId(join);
     });
     env.logger.info({ clusterId: join }, 'joined a cluster');
@@ -207,7 +207,7 @@ export class Bootstrap {
       throw new LogError('NOT_YET', 'This node is writing a bootstrap entry, or already has one.');
     }
     await this.#alone(async () => {
-      await directory.removeLog(CATALOG_GROUP);
+      await this.#removeLeftoverLog();
       const { birth, bornAtMs, initialLevel } = call;
       const voters = birth.nodes.map(({ id }) => id);
       const log = await directory.openLog(CATALOG_GROUP, {
@@ -227,6 +227,13 @@ export class Bootstrap {
       }
       await directory.setClusterId(birth.clusterId, initialLevel);
     });
+  }
+
+  /** Removes the log of an interrupted bootstrap. After a crash, its witness slot would indicate a lost replica. */
+  async #removeLeftoverLog(): Promise<void> {
+    const { directory } = this.#parts;
+    await directory.removeLog(CATALOG_GROUP);
+    await directory.saveWitness();
   }
 
   /** Runs `write` as the only write in progress. The caller has checked that there is no other. */

@@ -1,9 +1,12 @@
 /** A cluster is bootstrapped once, also after crashes and when several nodes count as the first. */
 // @module-tag slow
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { CATALOG_GROUP } from '../../src/machines/index.ts';
 import { MemoryDisk } from '../../storage/index.ts';
 import { endLater, killAll } from '../broker/support/endings.ts';
+import { Growing } from '../broker/support/growth.ts';
 import { batchOf, SimCluster } from '../broker/support/sim-cluster.ts';
+import { simEnv } from '../broker/support/sim-env.ts';
 import { STRIDE } from '../support/amount.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 
@@ -216,4 +219,32 @@ test('three nodes whose disks were emptied form a new cluster with another id', 
   }
   await expectBorn(cluster);
   expect(clusterIds(cluster)).not.toContain(before);
+});
+
+test('a node that is added after an interrupted bootstrap reports no lost catalog after a power cut', async () => {
+  const cluster = await Growing.of(3, {});
+  cluster.addMachine('n4');
+  const node = cluster.node('n4');
+  node.disk = new ModelDisk();
+  const cutPower = async (): Promise<void> => {
+    cluster.kill('n4');
+    node.disk = (node.disk as ModelDisk).afterCrash(1);
+    await cluster.start('n4', { bootstrap: false });
+  };
+  await cluster.start('n4', { bootstrap: false });
+  // The bootstrap has created the catalog's log, and the witness has recorded it, but there is no cluster id yet.
+  const options = { segmentBytes: 1024 * 1024, clusterId: '0'.repeat(32), onFlushed: () => undefined };
+  const { timers } = simEnv(cluster.time, 1, [], node.life);
+  await cluster.wait(node.directory!.openLog(CATALOG_GROUP, { ...options, timers }));
+  await cluster.time.advance(1_000);
+  await cutPower();
+
+  const opening = vi.spyOn(node.directory!, 'openLog').mockReturnValue(new Promise(() => undefined));
+  cluster.network.ids.push('n4');
+  const added = cluster.broker('n1').run('addNode', { id: 'n4', peerAddress: 'n4:1' });
+  await cluster.until(() => opening.mock.calls.length > 0, 'n4 has stored the cluster id');
+  await cutPower();
+  await cluster.wait(added);
+  await cluster.until(() => cluster.stateOf('n4') === 'member', 'n4 is a member');
+  expect(node.lines.filter(({ level }) => level === 'error').map(({ message }) => message)).toEqual([]);
 });
