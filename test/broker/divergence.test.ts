@@ -127,3 +127,14 @@ test('a damaged replica keeps its log if only the supplier of the entry differs'
   await cluster.time.advance(5_000);
   expect(said(cluster, 'n2', 'the log of a replica is lost')).toBe(false);
 });
+
+test('a damaged, divergent replica keeps its log until a majority responds', { tags: 'slow' }, async () => {
+  const cluster = await started(['n2']);
+  await cluster.stop('n3');
+  await restartWithDamagedForgery(cluster, 'n2');
+  await cluster.time.advance(5_000);
+  expect(said(cluster, 'n2', 'the log of a replica is lost')).toBe(false);
+  await cluster.start('n3');
+  await cluster.until(() => said(cluster, 'n2', 'a replica has rejoined'), 'n2 has rejoined');
+  expect(await values(cluster, 'n2')).toContain('true');
+});
