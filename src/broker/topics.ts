@@ -364,12 +364,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   }
 
   /** Creates an internal topic unless it exists. */
-  async ensureInternal({
-    name,
-    partitions,
-    level,
-    streams,
-  }: Pick<InternalTopic, 'name' | 'partitions' | 'level' | 'streams'>): Promise<CatalogTopic> {
+  async ensureInternal(topic: Pick<InternalTopic, 'name' | 'partitions' | 'level' | 'streams'>): Promise<CatalogTopic> {
+    const { name, partitions, level, streams } = topic;
     const { host, routes } = this.#parts;
     routes.expectMember();
     const known = host.catalog.topic(name);
@@ -377,7 +373,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     await this.change({ kind: 'raise-level', level });
     const replicas = this.#internalReplicas();
     const outcome = await this.change({ kind: 'create-internal-topic', name, partitions, replicas, streams });
-    if (this.#hasShrunk(outcome, replicas)) return await this.ensureInternal({ name, partitions, level, streams });
+    if (this.#hasShrunk(outcome, replicas)) return await this.ensureInternal(topic);
     const made = host.catalog.topic(name);
     if (outcome === 'too-many') throw tooManyTopics();
     if (made === undefined)
