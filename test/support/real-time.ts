@@ -49,6 +49,7 @@ const REAL_TIME: readonly string[] = [
   'test/bin/commands/disk-timing.test.ts',
   'test/bin/doctor/checks.test.ts',
   'test/server/connection-limits.test.ts',
+  'test/server/listener-close.test.ts',
   'test/client/platform-node.test.ts',
   'test/contract/disk.test.ts',
   'test/contract/socket.test.ts',

@@ -269,19 +269,21 @@ export class HttpListener {
 
   /**
    * The kernel accepts connections before this process does, and resets those that are left when the port is closed.
-   * Each event-loop tick begins by accepting them all, so hardly any is left after a tick without other work.
+   * Node.js accepts one per event-loop tick, so hardly any is left after a short tick that accepted none.
    */
   async #quietTurn(): Promise<void> {
     const { clock, timers } = this.#world.env;
     // This makes closing the port ten times faster: it has less to do, and runs code that is already warm.
     this.#server.closeIdleConnections();
     createServer().close();
-    let tookMs = Number.POSITIVE_INFINITY;
-    for (let turn = 0; turn < QUIET_TURNS_MAX && tookMs > QUIET_TURN_MS; turn++) {
+    let accepted = 0;
+    this.#server.on('connection', () => accepted++);
+    for (let turn = 0; turn < QUIET_TURNS_MAX; turn++) {
       const beganMs = clock.monotonicMs();
+      accepted = 0;
       await new Promise<void>((resolve) => timers.soon(resolve));
       // The first tick was already under way.
-      if (turn > 0) tookMs = clock.monotonicMs() - beganMs;
+      if (turn > 0 && accepted === 0 && clock.monotonicMs() - beganMs <= QUIET_TURN_MS) return;
     }
   }
 
