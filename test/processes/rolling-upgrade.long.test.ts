@@ -10,12 +10,16 @@ const START_MS = 500;
 /** When this process stalled for longer, so did the nodes, and leaders were replaced for it. */
 const BUSY_MS = 100;
 
-test.runIf(hasReleased)('a rolling upgrade, and the way back', { ...MEASURED, timeout: 600_000 }, async ({ skip }) => {
+const ALTERNATING = Array.from(
+  { length: Math.max(3, amount(3, 11)) },
+  (_, at): Version => (at % 2 === 0 ? 'released' : 'today'),
+);
+
+test.runIf(hasReleased).for<[string, Version[]]>([
+  ['a rolling upgrade, and the way back', ALTERNATING],
+  ['a rolling restart, also with clients that do not reconnect', ['today', 'today']],
+])('%s', { ...MEASURED, timeout: 600_000 }, async ([, versions], { skip }) => {
   const released = await Released.build();
-  const versions = Array.from(
-    { length: Math.max(3, amount(3, 11)) },
-    (_, at): Version => (at % 2 === 0 ? 'released' : 'today'),
-  );
   const report = await runRollingUpgrade({ released, versions, callsPerSecond: amount(100, 1_000) });
   expect([report.lost, report.repeated]).toEqual([[], []]);
   const { longestStallMs } = report;

@@ -35,7 +35,10 @@ const RUNS: Readonly<Record<string, readonly [readonly string[], RegExp]>> = {
   sim: [['--seeds', '1', '--chaos-ms', '10'], /1 seeds passed, 0 failed/],
   bench: [['--help'], /npm run bench -- NAME/],
   'crash-lab': [['--help'], /logdrive crash-lab/],
-  'rolling-upgrade': [['1', '10', 'today'], /calls/],
+  'rolling-upgrade': [
+    ['1', '10', 'today'],
+    /(client: \d+ calls, 0 failed.*){2}\n0 acknowledged values lost, 0 repeated/s,
+  ],
   mutants: [['--only', 'lease-kept-in-pause'], /lease-kept-in-pause: test\/partition/],
 };
 
@@ -67,7 +70,10 @@ test.for(Object.entries(RUNS))('npm run %s', { timeout: TIMEOUT_MS }, ([name, [a
   const env = Object.fromEntries(Object.entries(process.env).filter(([key]) => !/^(VITEST|TEST_)/.test(key)));
   const words = ['run', '--silent', name, '--', ...args];
   const { status, stdout, stderr } = spawnSync('npm', words, { cwd: copy, env, encoding: 'utf8', timeout: TIMEOUT_MS });
-  expect(stripVTControlCharacters(stderr + stdout)).toMatch(output);
+  const printed = stripVTControlCharacters(stderr + stdout);
+  expect(printed).toMatch(output);
+  // Calls without retries fail if a second node stalls during a restart. See rolling-upgrade.long.test.ts.
+  const hasFailedCalls = name === 'rolling-upgrade' && / calls, [1-9]\d* failed/.test(printed);
   // The exit code of `mutants` also depends on the recorded results of all other mutants.
-  if (name !== 'mutants') expect(status).toBe(0);
+  if (name !== 'mutants') expect(status, printed).toBe(hasFailedCalls ? 1 : 0);
 });
