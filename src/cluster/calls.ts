@@ -101,7 +101,7 @@ const ROWS = {
       isCommitted: 'flag',
       isFinal: 'flag', // its log is open: an entry that it does not supply is not in it
       isTrimmed: 'flag', // the entry is committed, and no longer stored
-      gone: 'text[]?', // without an entry: ids of former members, from which no answer is needed
+      gone: 'text[]?', // ids of former members, from which no answer is needed
       committed: 'entryId?', // without an entry: the last known committed one there; absent: that log is not open
     },
     isRepeatable: true,

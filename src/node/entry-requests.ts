@@ -55,7 +55,7 @@ export class EntryRequests {
     if (groupId === CATALOG_GROUP) this.#meetMembers();
     const others = new Set(this.#otherReplicas(groupId));
     const unreachable = new Set(others);
-    const committedCopies: LogEntry[] = [];
+    const committedCopies = new Map<string, LogEntry>();
     const { index } = wanted;
     const call = { groupId, ...wanted };
     let isTrimmed = false;
@@ -64,15 +64,19 @@ export class EntryRequests {
       if (!peer.isUp) continue;
       try {
         const { head, bytes } = await ask(peers, peer.id, 'fetch-entry', call, { timeoutMs: CALL_TIMEOUT_MS });
+        for (const id of head.gone ?? []) {
+          unreachable.delete(id);
+          // A partition keeps its size, because another replica replaces the one that left.
+          if (groupId === CATALOG_GROUP) others.delete(id);
+        }
         const entry = bytes.length === 0 ? undefined : decodeEntries(bytes, undefined)[0];
         if (entry !== undefined && entry.header.index === index && entry.header.groupId === groupId) {
-          if (head.isCommitted && others.has(peer.id)) committedCopies.push(entry);
-          const equal = committedCopies.filter(({ header }) => sameChain(header.chain, entry.header.chain));
-          if (from !== 'majority' || 2 * equal.length > others.size + 1)
-            return { entry, isCommitted: head.isCommitted };
+          if (from !== 'majority') return { entry, isCommitted: head.isCommitted };
+          if (head.isCommitted) committedCopies.set(peer.id, entry);
         }
+        const agreed = majorityCopy(committedCopies, others);
+        if (agreed !== undefined) return { entry: agreed, isCommitted: true };
         if (entry === undefined && head.isFinal) unreachable.delete(peer.id);
-        for (const id of head.gone ?? []) unreachable.delete(id);
         isTrimmed ||= head.isTrimmed;
         if (head.committed !== undefined && head.committed.index > (committed?.index ?? 0)) committed = head.committed;
       } catch (error) {
@@ -89,15 +93,15 @@ export class EntryRequests {
     const couldSupply = host.canSupply(groupId);
     const found = await host.readEntry(groupId, { index, witness });
     const isFinal = couldSupply && host.canSupply(groupId);
+    const { gone } = host.catalog;
     if (found === undefined || found === 'trimmed') {
       const isTrimmed = found === 'trimmed';
-      const { gone } = host.catalog;
       const committed = host.committed(groupId);
       const none = { isCommitted: false, isFinal, isTrimmed, gone, ...(committed !== undefined && { committed }) };
       return new WithBytes(none, []);
     }
     const { isCommitted, entry } = found;
-    return new WithBytes({ isCommitted, isFinal, isTrimmed: false }, [entry.headerBytes, entry.payload]);
+    return new WithBytes({ isCommitted, isFinal, isTrimmed: false, gone }, [entry.headerBytes, entry.payload]);
   }
 
   /**
@@ -119,4 +123,13 @@ export class EntryRequests {
     for (const { id, peerAddress } of host.members)
       if (peerAddress !== undefined) dependencies.peers.learn(id, peerAddress);
   }
+}
+
+/** Returns the copy on which a majority of the group agrees. The group consists of `others` and this node. */
+function majorityCopy(byNode: ReadonlyMap<string, LogEntry>, others: ReadonlySet<string>): LogEntry | undefined {
+  const copies = [...others].flatMap((id) => byNode.get(id) ?? []);
+  return copies.find((copy) => {
+    const equal = copies.filter(({ header }) => sameChain(header.chain, copy.header.chain));
+    return 2 * equal.length > others.size + 1;
+  });
 }

@@ -7,7 +7,7 @@ import type { PeerDescription } from '../../src/cluster/peers.ts';
 import { CATALOG_GROUP, Catalog, type CatalogCommand } from '../../src/machines/catalog/catalog.ts';
 import { type CatalogMember, foundingMember } from '../../src/machines/catalog/members.ts';
 import { EntryRequests } from '../../src/node/entry-requests.ts';
-import type { EntryId } from '../../src/partition/index.ts';
+import { type EntryId, encodeFirstEntry, type LogEntry } from '../../src/partition/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { SimTime, simEnv } from '../broker/support/sim-env.ts';
 
@@ -26,12 +26,21 @@ function catalogOf(...commands: readonly CatalogCommand[]): Catalog {
 
 /** A node that trimmed what it is asked for. */
 function trimmedOn(nodeId: string, catalog: Catalog, committed?: EntryId): EntryRequests {
+  return responder(nodeId, catalog, 'trimmed', committed);
+}
+
+function responder(
+  nodeId: string,
+  catalog: Catalog,
+  found: 'trimmed' | { entry: LogEntry; isCommitted: boolean },
+  committed?: EntryId,
+): EntryRequests {
   const host = {
     catalog,
     members: catalog.nodes,
     canSupply: () => true,
     committed: () => committed,
-    readEntry: async () => 'trimmed' as const,
+    readEntry: async () => found,
   };
   const peers = { list: [], call: () => Promise.reject(new LogError('CONNECTION')), learn: () => undefined };
   return new EntryRequests({ nodeId, dependencies: { env, peers }, host });
@@ -127,4 +136,34 @@ test('a node that a partition moves to, or was to move to, may be the only one t
     up.set('n4', trimmedOn('n4', catalog));
     expect(await asking(up, catalog.nodes, catalog).fetch(1, WANTED)).toMatchObject({ unreachable: [] });
   }
+});
+
+describe('the majority for a repair', () => {
+  const without = (id: string) => catalogOf({ kind: 'remove-node', id }, { kind: 'node-gone', id });
+
+  async function isReached(catalogs: Record<string, Catalog>, groupId = CATALOG_GROUP) {
+    const membership = { voters: IDS, votersOutgoing: [], learners: [] };
+    const entry = encodeFirstEntry({ groupId, appendTimeMs: 1, membership, birth: undefined });
+    const up = new Map(
+      Object.entries(catalogs).map(([id, catalog]) => [id, responder(id, catalog, { entry, isCommitted: true })]),
+    );
+    const supply = await asking(up).fetch(groupId, { index: 1, witness: { index: 1, term: 1 } }, 'majority');
+    return supply.entry !== undefined;
+  }
+
+  test('of the catalog excludes a removed node that is still a configured peer', async () => {
+    expect(await isReached({ n2: catalogOf(), n3: catalogOf() })).toBe(false);
+    expect(await isReached({ n2: without('n4') })).toBe(false);
+    expect(await isReached({ n2: without('n4'), n3: without('n4') })).toBe(true);
+  });
+
+  test("excludes a removed node's copy, whichever node responds first", async () => {
+    expect(await isReached({ n2: catalogOf(), n3: without('n2') })).toBe(false);
+    expect(await isReached({ n2: without('n3'), n3: catalogOf() })).toBe(false);
+  });
+
+  test('of a partition does not shrink when a node is removed', async () => {
+    expect(await isReached({ n2: without('n4'), n3: without('n4') }, 1)).toBe(false);
+    expect(await isReached({ n2: catalogOf(), n3: catalogOf(), n4: catalogOf() }, 1)).toBe(true);
+  });
 });
