@@ -196,6 +196,7 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
         <Facts
           rows={[
             ['Max. attempts', count(maxDeliveries)],
+            ['Backoff', backoff(queue)],
             ['Lease', duration(holdMs)],
             ['Rate limit', ratePerSecond == null ? 'none' : `${count(ratePerSecond)} per second`],
             ['Concurrency', queue.concurrency == null ? 'unlimited' : count(queue.concurrency)],
@@ -207,6 +208,12 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
       </section>
     </div>
   );
+}
+
+function backoff({ backoffMs, jitterPercent }: QueueInfo): string {
+  if (backoffMs.length === 0) return 'none';
+  const delays = backoffMs.map(duration).join(', ');
+  return jitterPercent ? `${delays}; ${jitterPercent}% jitter` : delays;
 }
 
 function deadLetterTopic(name: string | false): JSX.Element | string {

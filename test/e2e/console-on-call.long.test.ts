@@ -326,7 +326,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
 
   test('opens a queue on a state that has jobs, with their age and the delayed records', async () => {
     await client.admin.createTopic({ name: 'reminders' });
-    await client.admin.ensureQueue({ topic: 'reminders', name: 'work' });
+    await client.admin.ensureQueue({ topic: 'reminders', name: 'work', jitterPercent: 20 });
     const reminders = client.topic('reminders', utf8);
     const later = { afterMs: 3_600_000 };
     await reminders.append({ value: 'old', timestamp: Date.now() - 3 * 86_400_000 });
@@ -338,6 +338,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     const page = await open('queues/reminders/work');
     await page.getByRole('region', { name: 'Jobs: postponed' }).getByRole('cell', { name: '3 days' }).waitFor();
     await page.getByText('Delayed records, not yet jobs: 2', { exact: true }).waitFor();
+    await page.getByText('1 s, 10 s, 60 s, 10 min; 20% jitter').waitFor();
     await expectUsable(page);
 
     await client.admin.runJob('reminders', 'work', (await jobsOf('reminders', 'postponed'))[0]!);
