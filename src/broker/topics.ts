@@ -250,7 +250,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return { topic };
   }
 
-  /** Replaces all retention limits. Maintenance applies them in its next round. */
+  /** Replaces all retention limits, or merges the given ones. Maintenance applies them in its next round. */
   async setRetention(fields: FieldsOf<'setRetention'>): Promise<object> {
     const { routes } = this.#parts;
     routes.expectMember();
@@ -258,10 +258,11 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     if (streamIdleMs !== undefined && routes.topic({ name: topic }).streams !== true) throw withoutStreams(topic);
     const idle = streamIdleMs !== undefined && { streamIdleMs };
     const retention = { maxBytes, maxAgeMs, maxRecords, ...(settled === true && { settled }), ...idle };
-    const raise = fields.raiseOnly === true && ({ raiseOnly: true, retention: { ...retention, settled } } as const);
-    const outcome = await this.change({ kind: 'set-retention', name: topic, retention, ...raise }, this.#deadline());
+    const merge = fields.raiseOnly === true ? 'higher' : fields.keepOmitted === true && 'given';
+    const partial = merge && ({ merge, retention: { ...retention, settled } } as const);
+    const outcome = await this.change({ kind: 'set-retention', name: topic, retention, ...partial }, this.#deadline());
     if (outcome === 'not-found') throw topicNotFound(topic);
-    return raise ? { topic } : { topic, retention };
+    return partial ? { topic } : { topic, retention };
   }
 
   /** Never raises the feature level, because the backup before an upgrade must not rule out a downgrade. */

@@ -84,9 +84,9 @@ export class TopicUpdater {
       return mayLower ? after !== before : after > before;
     });
     if (changes.length === 0) return;
-    const fields = { topic: this.#spec.name, ...(mayLower ? current : { raiseOnly: true }) };
-    const changed = this.#requests.run('setRetention', { ...fields, ...Object.fromEntries(changes) }, this.#options);
-    await requiringNewFields(['raiseOnly'], changed);
+    const flag = mayLower ? 'keepOmitted' : 'raiseOnly';
+    const fields = { topic: this.#spec.name, [flag]: true, ...Object.fromEntries(changes) };
+    await requiringNewFields([flag], this.#requests.run('setRetention', fields, this.#options));
     this.hasChanged = true;
   }
 

@@ -181,6 +181,7 @@ export const TOPIC_OPERATIONS = {
       maxRecords: 'bound?',
       streamIdleMs: 'bound?',
       settled: 'flag?',
+      keepOmitted: 'flag?',
       raiseOnly: 'flag?',
       ifCopy: 'text?',
     },

@@ -29,6 +29,17 @@ test('a raise that arrives after a higher one lowers nothing', async () => {
   expect((await admin.describeTopic('orders')).retention).toEqual({ maxRecords: 9 });
 });
 
+test('lowering one limit does not undo a concurrent raise of another', async () => {
+  await using broker = await testBroker({ nodes: 3 });
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders', retention: { maxRecords: 10, maxAgeMs: 100, settled: true } });
+  await Promise.all([
+    admin.ensureTopic({ name: 'orders', retention: { maxRecords: 20, settled: false } }, UPDATE),
+    admin.ensureTopic({ name: 'orders', retention: { maxAgeMs: 50 } }, { update: { lowerRetention: true } }),
+  ]);
+  expect((await admin.ensureTopic({ name: 'orders' }, UPDATE)).retention).toEqual({ maxRecords: 20, maxAgeMs: 50 });
+});
+
 test('irreversible changes are reported until they are allowed, and omitted limits stay', async () => {
   await using broker = await testBroker();
   const { admin } = broker.client();
@@ -86,7 +97,7 @@ test('only a difference needs the permission `manage`', async () => {
   await expect(own.ensureQueue({ ...QUEUE, maxDeliveries: 2 }, UPDATE)).rejects.toThrow('`manage`');
 });
 
-test('only raising a limit needs feature level 11', async () => {
+test('`update: true` needs feature level 11 only if it raises a limit', async () => {
   foundClustersAt(10);
   await using broker = await testBroker();
   const { admin } = broker.client();
@@ -96,4 +107,13 @@ test('only raising a limit needs feature level 11', async () => {
     levels.push((await admin.cluster()).featureLevel);
   }
   expect(levels).toEqual([10, 10, 10, 11]);
+});
+
+test('lowering a limit needs feature level 11, because an older node would remove the other limits', async () => {
+  foundClustersAt(10);
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders' });
+  await admin.ensureTopic({ name: 'orders', retention: { maxRecords: 4 } }, { update: { lowerRetention: true } });
+  expect((await admin.cluster()).featureLevel).toBe(11);
 });

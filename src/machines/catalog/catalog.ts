@@ -76,7 +76,7 @@ export const EXPIRY_START_LEVEL = 10;
 /** The feature level of the `concurrency` of a queue. */
 const CONCURRENCY_LEVEL = 11;
 const JITTER_LEVEL = 11;
-const RAISE_ONLY_LEVEL = 11;
+const RETENTION_MERGE_LEVEL = 11;
 
 /** The nodes of each new partition, as the catalog's leader chose them. Needs BALANCING_LEVEL. */
 type NewReplicas = readonly (readonly string[])[];
@@ -105,12 +105,13 @@ export type CatalogCommand =
   /** All logs have begun streams. Clients learn of streams only now, or a close could be stored as a record. */
   | { readonly kind: 'streams-begun'; readonly name: string }
   | { readonly kind: 'delete-topic'; readonly name: string }
-  /** Replaces all retention limits. */
+  /** Replaces all retention limits, unless it merges. */
   | {
       readonly kind: 'set-retention';
       readonly name: string;
       readonly retention: Partial<Retention>;
-      readonly raiseOnly?: true;
+      /** Keeps the omitted limits, and applies all given ones or only the higher ones. */
+      readonly merge?: 'given' | 'higher';
     }
   /** Adds partitions, with `replicas` replicas each, until the topic has `partitions`. */
   | {
@@ -411,8 +412,10 @@ export class Catalog implements StateMachine {
       case 'set-retention': {
         const topic = this.#index.byName.get(command.name);
         if (topic === undefined) return 'not-found';
-        const retention =
-          command.raiseOnly === true ? raisedBounds(topic.retention, command.retention) : boundsOf(command.retention);
+        const { merge, retention: given } = command;
+        // Commands are decoded from JSON, so no undefined value overrides a kept limit.
+        const kept = merge === 'given' && topic.retention;
+        const retention = merge === 'higher' ? raisedBounds(topic.retention, given) : boundsOf({ ...kept, ...given });
         this.#replace(topic, { ...topic, retention });
         return 'done';
       }
@@ -624,7 +627,7 @@ export function isInternalName(name: string): boolean {
 export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'raise-level') return command.level;
   // An older node would drop these fields, and its catalog would diverge.
-  if (command.kind === 'set-retention' && command.raiseOnly === true) return RAISE_ONLY_LEVEL;
+  if (command.kind === 'set-retention' && command.merge !== undefined) return RETENTION_MERGE_LEVEL;
   if (hasBalancingFields(command)) return BALANCING_LEVEL;
   if ('timelines' in command && command.timelines !== undefined) return TIMELINES_LEVEL;
   if (command.kind === 'set-mirror' && command.topicId !== undefined) return TIMELINES_LEVEL;

@@ -87,10 +87,12 @@ async def _grow(transport: Transport, describe: Request, name: str, field: str, 
 
 def _retention_change(current: Json, wanted: Json, may_lower: bool) -> Json | None:
     """Return the body of the request that applies the wanted limits, if one is needed."""
-    pairs = [(_amount_kept(current.get(name)), _amount_kept(limit)) for name, limit in wanted.items()]
-    if not any(after != before if may_lower else after > before for before, after in pairs):
-        return None
-    return {**_to_fields(current), **wanted} if may_lower else {**wanted, "raiseOnly": True}
+    changes: Json = {}
+    for name, limit in wanted.items():
+        before, after = _amount_kept(current.get(name)), _amount_kept(limit)
+        if after != before if may_lower else after > before:
+            changes[name] = limit
+    return {**changes, "keepOmitted" if may_lower else "raiseOnly": True} if changes else None
 
 
 def _amount_kept(limit: float | None) -> float:
