@@ -4,6 +4,7 @@ import { type AnswerOf, CALLS, type CallOf, type CallServer, type Gossip, serveC
 import {
   CATALOG_GROUP,
   type CatalogOutcome,
+  COMMAND_TRAITS,
   commandProblem,
   isAccessCommand,
   levelNeededBy,
@@ -126,7 +127,9 @@ export class TopicLeader {
     if (mustRaise(this.#parts, level)) {
       const text = 'the feature level of the cluster rises: nodes of versions that do not support it are refused';
       this.#parts.env.logger.warn({ featureLevel: level, command: command.kind }, text);
-      expectAppended(await catalog.proposeCommand({ kind: 'raise-level', level }));
+      expectAppended(
+        await catalog.proposeCommand({ kind: 'raise-level', level }, COMMAND_TRAITS[command.kind].makesRoom),
+      );
     }
     const append = async (): Promise<AnswerOf<'catalog'>> => {
       const appended = expectAppended(await this.placement.propose(catalog, command));
