@@ -222,15 +222,19 @@ export class Lab implements AsyncDisposable {
     const begunMs = performance.now();
     await this.startAll();
     await this.moreAcks(ACKS_AFTER_RECOVERY);
-    // The next fault must not start while a replica is still rejoining and has no vote.
+    // The next fault must not start while a replica is still rejoining or in doubt, and lacks a full vote.
     await eventually(() => this.#isWhole(), { what: 'no damage on any node', timeoutMs: RECOVERED_WITHIN_MS });
     return performance.now() - begunMs;
   }
 
   /** Checks every node, because a leader may detect the damage of a follower first. */
   async #isWhole(): Promise<boolean> {
-    const answers = this.nodes.map(async ({ node }) => (await fetch(`http://${node.address}/readyz?verbose`)).text());
-    return (await Promise.all(answers)).every((answer) => answer.includes('no damage known'));
+    const answers = this.nodes.map(async ({ node }) => {
+      const logs = await fetch(`http://${node.address}/readyz/logs`, { method: 'HEAD' });
+      const report = await (await fetch(`http://${node.address}/readyz?verbose`)).text();
+      return logs.ok && report.includes('no damage known');
+    });
+    return (await Promise.all(answers)).every(Boolean);
   }
 
   /**

@@ -39,13 +39,19 @@ export class LogEnds {
   get waitReport(): string | undefined {
     const waits = [...this.#waits].filter(([, { isReported }]) => isReported);
     if (waits.length === 0) return undefined;
-    const listed = waits
-      .slice(0, GROUPS_LISTED_MAX)
-      .map(
-        ([group, { inDoubt, replicas }]) => `${group} (in doubt on ${inDoubt.join(', ')} of ${replicas.join(', ')})`,
-      );
-    if (waits.length > listed.length) listed.push(`${waits.length - listed.length} more`);
-    return `groups without a leader whose log may have lost its end: ${listed.join(', ')}: ${REMEDY}`;
+    const groups = waits.map(
+      ([group, { inDoubt, replicas }]) => `${group} (in doubt on ${inDoubt.join(', ')} of ${replicas.join(', ')})`,
+    );
+    return `groups whose log may have lost its end, and for which this node reaches no leader: ${shortList(groups)}: ${REMEDY}`;
+  }
+
+  /** Which of this node's open logs are in doubt. Undefined if none is. */
+  get doubtReport(): string | undefined {
+    const groups = [...this.#partitions()]
+      .filter(({ rejoining }) => rejoining.isInDoubt)
+      .map(({ groupId }) => `${groupId}`);
+    if (groups.length === 0) return undefined;
+    return `groups whose log end is in doubt until they catch up with a leader: ${shortList(groups)}`;
   }
 
   tick(): void {
@@ -90,4 +96,10 @@ export class LogEnds {
     this.#waits = waits;
     metrics.set('logdrive_partitions_in_doubt', [...waits.values()].filter(({ isReported }) => isReported).length);
   }
+}
+
+function shortList(groups: readonly string[]): string {
+  const listed = groups.slice(0, GROUPS_LISTED_MAX);
+  if (groups.length > listed.length) listed.push(`${groups.length - listed.length} more`);
+  return listed.join(', ');
 }

@@ -106,9 +106,13 @@ export class Readiness {
   #logs(): HealthCheck {
     const { directory, host, replicaCreation } = this.#parts;
     const { opening } = host;
-    const isOk = directory.clusterId === undefined || (opening.length === 0 && replicaCreation.isCurrent);
+    const { doubtReport } = host.logEnds;
+    const isComplete = opening.length === 0 && replicaCreation.isCurrent && doubtReport === undefined;
+    const isOk = directory.clusterId === undefined || isComplete;
     this.#hasOpened ||= replicaCreation.isCurrent && this.hasRecovered;
-    const detail = `${opening.length} partitions are being opened; ${replicaCreation.detail}`;
+    const detail = [`${opening.length} partitions are being opened`, replicaCreation.detail]
+      .concat(doubtReport ?? [])
+      .join('; ');
     return { name: 'logs', isOk, isCounted: !this.#hasOpened, detail };
   }
 }

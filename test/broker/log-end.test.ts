@@ -106,6 +106,26 @@ test('a waiting partition reports the reason and the remedy', async () => {
   ]);
 });
 
+test('the check `logs` fails until the partition can lose its leader, and does not affect readiness', async () => {
+  const cluster = await withoutFollowers();
+  await cluster.start('n3');
+  await cluster.time.advance(2_000);
+  await change(cluster, 'n2', tear);
+  await cluster.start('n2');
+  cluster.disconnect('n1', 'n2');
+  await cluster.time.advance(5_000);
+  const logs = () =>
+    cluster
+      .broker('n2')
+      .readiness()
+      .find(({ name }) => name === 'logs')!;
+  expect(logs()).toMatchObject({ isOk: false, isCounted: false, detail: expect.stringMatching(/in doubt .*: 1$/) });
+  cluster.connect('n1', 'n2');
+  await cluster.until(() => logs().isOk, 'n2 has caught up');
+  await cluster.crash('n1');
+  await expectRecovered(cluster, ['n2', 'n3']);
+});
+
 test('three replicas with torn ends elect a leader', async () => {
   const cluster = await withoutFollowers();
   await cluster.crash('n1');
