@@ -34,6 +34,8 @@ const PLAIN_FLAGS = ['--compaction-io-bytes-per-second', '1048576'];
 const PACKING_FLAGS = ['--compaction-io-bytes-per-second', '8388608', '--wal-pack-after-ms', '0'];
 const RECOVERED_WITHIN_MS = 30_000;
 const ACKS_AFTER_RECOVERY = 100;
+/** A failed episode may leave a node suspended. */
+const STATE_WITHIN_MS = 5_000;
 const LOG_CHARS = 8_000;
 
 /** How nodes are connected: through relays in this process, or through virtual cables between network namespaces. */
@@ -217,11 +219,24 @@ export class Lab implements AsyncDisposable {
     await eventually(() => this.load.acked >= target, { what: `${count} more acknowledgements`, timeoutMs });
   }
 
+  /** Like moreAcks(), and waits until every node has those records. An acknowledgement needs only two nodes. */
+  async moreOnAllNodes(count: number): Promise<void> {
+    await this.moreAcks(count);
+    let target: number | undefined;
+    const haveCaughtUp = async (): Promise<boolean> => {
+      const tails = await Promise.all(this.nodes.map(tailOn));
+      target ??= Math.max(...tails);
+      return Math.min(...tails) >= target;
+    };
+    await eventually(haveCaughtUp, { what: 'every replica to catch up', timeoutMs: RECOVERED_WITHIN_MS });
+  }
+
   /** Called after a fault has ended. Waits until all nodes and replicas have recovered. @returns the duration in ms. */
   async recovered(): Promise<number> {
     const begunMs = performance.now();
     await this.startAll();
-    await this.moreAcks(ACKS_AFTER_RECOVERY);
+    // A leader detects that a follower has lost entries only when it replicates to that follower.
+    await this.moreOnAllNodes(ACKS_AFTER_RECOVERY);
     // The next fault must not start while a replica is still rejoining or in doubt, and lacks a full vote.
     await eventually(() => this.#isWhole(), { what: 'no damage on any node', timeoutMs: RECOVERED_WITHIN_MS });
     return performance.now() - begunMs;
@@ -250,10 +265,6 @@ export class Lab implements AsyncDisposable {
   /** Waits until all replicas have the same tail. @returns the tail. */
   async settledTail(): Promise<number> {
     const { leader } = await this.leadership();
-    const tailOn = async ({ node }: LabNode): Promise<number> => {
-      const answer = await node.get(`/v1/topics/${TOPIC}/records?offset=0&limit=1`);
-      return (answer as { readonly tail: number }).tail;
-    };
     return eventually(
       async () => {
         const [tail, ...rest] = await Promise.all([leader, ...this.others(leader)].map(tailOn));
@@ -267,7 +278,8 @@ export class Lab implements AsyncDisposable {
   async nodeLogs(): Promise<string> {
     const logs = await Promise.all(
       this.nodes.map(async ({ node }) => {
-        const state = await fetch(`http://${node.address}/readyz?verbose`).then(
+        const signal = AbortSignal.timeout(STATE_WITHIN_MS);
+        const state = await fetch(`http://${node.address}/readyz?verbose`, { signal }).then(
           (answer) => answer.text(),
           (error: unknown) => String(error),
         );
@@ -295,6 +307,11 @@ export class Lab implements AsyncDisposable {
     for (const { disk } of this.nodes) await disk.close();
     await rm(this.#dir, { recursive: true, force: true });
   }
+}
+
+async function tailOn({ node }: LabNode): Promise<number> {
+  const answer = await node.get(`/v1/topics/${TOPIC}/records?offset=0&limit=1`);
+  return (answer as { readonly tail: number }).tail;
 }
 
 async function createTopic(servers: readonly string[], spec: TopicSpec): Promise<void> {

@@ -62,7 +62,7 @@ export const LYING_DISKS: readonly Fault[] = [
       await node.kill();
       node.start({ env: { LD_PRELOAD: lyingLibrary() } });
       await node.ready();
-      await lab.moreAcks(ACKS_WITHOUT_FLUSH);
+      await lab.moreOnAllNodes(ACKS_WITHOUT_FLUSH);
       await node.freeze();
       const before = await writtenBytes(disk.dataDir, TOPIC_LOG);
       await cut([victim]);

@@ -7,7 +7,7 @@ import { basename } from 'node:path';
 import { TOPIC_LOG, writtenBytes } from '../files.ts';
 import type { Fault } from './fault.ts';
 
-/** After this many acknowledgements, the node itself has acknowledged records that the copy lacks. */
+/** The copy lacks at least this many records. */
 const ACKS_SINCE = 400;
 
 export const OLD_COPIES: readonly Fault[] = [
@@ -25,7 +25,7 @@ export const OLD_COPIES: readonly Fault[] = [
       await cp(disk.dataDir, copy, { recursive: true, filter: (from) => !isLock(from) });
       node.start();
       await node.ready();
-      await lab.moreAcks(ACKS_SINCE);
+      await lab.moreOnAllNodes(ACKS_SINCE);
       await node.kill();
       const [now, then] = [await writtenBytes(disk.dataDir, TOPIC_LOG), await writtenBytes(copy, TOPIC_LOG)];
       await rm(disk.dataDir, { recursive: true });
