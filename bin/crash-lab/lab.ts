@@ -245,9 +245,9 @@ export class Lab implements AsyncDisposable {
   /** Checks every node, because a leader may detect the damage of a follower first. */
   async #isWhole(): Promise<boolean> {
     const answers = this.nodes.map(async ({ node }) => {
-      const logs = await fetch(`http://${node.address}/readyz/logs`, { method: 'HEAD' });
+      if (!(await node.passes('logs'))) return false;
       const report = await (await fetch(`http://${node.address}/readyz?verbose`)).text();
-      return logs.ok && report.includes('no damage known');
+      return report.includes('no damage known');
     });
     return (await Promise.all(answers)).every(Boolean);
   }

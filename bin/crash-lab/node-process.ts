@@ -204,6 +204,11 @@ export class NodeProcess {
     return response.json();
   }
 
+  /** Whether one check of /readyz passes. */
+  async passes(check: string): Promise<boolean> {
+    return (await fetch(`http://${this.address}/readyz/${check}`, { method: 'HEAD' })).ok;
+  }
+
   /** True if a process accepts connections on the configured client port. */
   async isUsualPortOpen(): Promise<boolean> {
     const socket = createConnection({ host: this.host, port: this.clientPort });

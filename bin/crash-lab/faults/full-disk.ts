@@ -10,6 +10,7 @@ const CHUNK = Buffer.alloc(1024 * 1024, 0x6c);
 /** Less than the 5 % of free space below which a node refuses appends. */
 const LEFT_BYTES = 6 * CHUNK.length;
 const DETECTED_WITHIN_MS = 15_000;
+const ACKS_WHILE_FULL = 400;
 
 export const FULL_DISKS: readonly Fault[] = [
   {
@@ -37,14 +38,13 @@ export const FULL_DISKS: readonly Fault[] = [
     run: async (lab) => {
       const { leader } = await lab.leadership();
       const filler = await fill(leader.disk);
-      const refused = await eventually(() => isFull(leader.disk), {
-        what: 'a full disk',
+      await eventually(async () => !(await leader.node.passes('disk')), {
+        what: `${leader.node.id} to report its full disk`,
         timeoutMs: DETECTED_WITHIN_MS,
       });
-      // Either a node with free space has become leader, or appends are refused until there is space.
-      await lab.leadership();
+      await lab.moreAcks(ACKS_WHILE_FULL);
       await rm(filler);
-      return { tookEffect: refused, detail: `${leader.node.id} had ${LEFT_BYTES} bytes left` };
+      return { tookEffect: true, detail: `${leader.node.id} reported its full disk, and appends continued` };
     },
   },
 ];
@@ -57,12 +57,6 @@ async function fill(disk: unknown): Promise<string> {
     if (bavail * bsize <= LEFT_BYTES) return filler;
     await writeFile(filler, CHUNK, { flag: 'a' });
   }
-}
-
-async function isFull(disk: unknown): Promise<boolean> {
-  if (!(disk instanceof ImageDisk)) return false;
-  const { bavail, bsize } = await statfs(disk.mountPoint);
-  return bavail * bsize <= LEFT_BYTES;
 }
 
 /** The id of the leader if it refuses a record with STORAGE_FULL; otherwise undefined. */
