@@ -24,14 +24,15 @@ export function decodeStamp(text: string): ProcessStamp | undefined {
 }
 
 export function ownStamp(): ProcessStamp {
-  return { pid: process.pid, bootId: readBootId(), startTime: readStartTime(process.pid) ?? '' };
+  return { pid: process.pid, bootId: readBootId(), startTime: readStat(process.pid)?.startTime ?? '' };
 }
 
 /** Whether the process is alive and visible from here. */
 export function isSeenAlive(stamp: ProcessStamp): boolean {
   if (stamp.bootId !== readBootId()) return false;
-  const startTime = readStartTime(stamp.pid);
-  if (startTime !== undefined && stamp.startTime !== '') return startTime === stamp.startTime;
+  const stat = readStat(stamp.pid);
+  if (stat?.hasExited === true) return false;
+  if (stat?.startTime !== undefined && stamp.startTime !== '') return stat.startTime === stamp.startTime;
   try {
     process.kill(stamp.pid, 0);
     return true;
@@ -46,11 +47,14 @@ function readBootId(): string {
   return readProc('/proc/sys/kernel/random/boot_id')?.trim() ?? '';
 }
 
-/** Field 22 of /proc/<pid>/stat: start time in clock ticks since boot; undefined without such a process or /proc. */
-function readStartTime(pid: number): string | undefined {
+/** Reads /proc/<pid>/stat. Returns undefined without such a process or /proc. */
+function readStat(pid: number): { readonly startTime: string | undefined; readonly hasExited: boolean } | undefined {
   const stat = readProc(`/proc/${pid}/stat`);
+  if (stat === undefined) return undefined;
   // The command name in parentheses may contain spaces and parentheses: count fields after the last one.
-  return stat?.slice(stat.lastIndexOf(')') + 2).split(' ')[19];
+  const { 0: state, 17: threads, 19: startTime } = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  // A zombie stays listed until it is reaped. The state is that of the main thread, so others could still be writing.
+  return { startTime, hasExited: state === 'Z' && threads === '1' };
 }
 
 function readProc(path: string): string | undefined {

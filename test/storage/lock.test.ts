@@ -37,15 +37,17 @@ function lock(file: string): Promise<DiskLock> {
   });
 }
 
-/** Leaves the files of a killed process: a stamp, and with `isListening` its socket. */
-async function killedHolder(file: string): Promise<string> {
+function holderArguments(file: string): string[] {
   const program = `import { NodeDisk } from ${JSON.stringify(new URL('../../dist/storage/index.js', import.meta.url))};
     await new NodeDisk().lock(${JSON.stringify(file)}, () => undefined);
     process.stdout.write('held');
     setInterval(() => undefined, 1000);`;
-  const holder = spawn(process.execPath, ['--input-type=module', '-e', program], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
+  return ['--input-type=module', '-e', program];
+}
+
+/** Leaves the files of a killed process: its stamp and its socket. */
+async function killedHolder(file: string): Promise<string> {
+  const holder = spawn(process.execPath, holderArguments(file), { stdio: ['ignore', 'pipe', 'inherit'] });
   await once(holder.stdout, 'data');
   await expect(lock(file)).rejects.toMatchObject({ code: 'LOCKED', pid: holder.pid });
   expect(await disk.lockHolder(file)).toBe(holder.pid);
@@ -74,6 +76,19 @@ describe('a lock', () => {
     expect(readdirSync(path)).toHaveLength(2);
     await taken.release();
     expect(readdirSync(path)).toEqual([]);
+  });
+
+  test.runIf(process.platform === 'linux')('of a zombie process is acquired', { tags: 'slow' }, async () => {
+    const file = join(temporaryPath(), 'lock');
+    // `cat` never reaps its child, like the first process of a container without an init.
+    const parent = spawn('sh', ['-c', '"$@" & exec cat', 'sh', process.execPath, ...holderArguments(file)]);
+    onTestFinished(() => void parent.kill());
+    await once(parent.stdout, 'data');
+    const pid = (await disk.lockHolder(file))!;
+    process.kill(pid, 'SIGKILL');
+    await expect.poll(() => readFileSync(`/proc/${pid}/status`, 'utf8')).toMatch(/zombie.*Threads:\s1\n/s);
+    expect(await disk.lockHolder(file)).toBeUndefined();
+    await (await lock(file)).release();
   });
 
   test('of a holder that may be alive is acquired only after that holder would have exited', {
