@@ -15,6 +15,7 @@ import fs, {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { encodeStamp, ownStamp } from '../../storage/disk/process-stamp.ts';
 import { type DiskLock, NodeDisk, type StorageError } from '../../storage/index.ts';
 import { eventually } from '../support/eventually.ts';
 
@@ -81,14 +82,29 @@ describe('a lock', () => {
   test.runIf(process.platform === 'linux')('of a zombie process is acquired', { tags: 'slow' }, async () => {
     const file = join(temporaryPath(), 'lock');
     // `cat` never reaps its child, like the first process of a container without an init.
-    const parent = spawn('sh', ['-c', '"$@" & exec cat', 'sh', process.execPath, ...holderArguments(file)]);
-    onTestFinished(() => void parent.kill());
+    const parent = spawn('sh', ['-c', '"$@" & exec cat', 'sh', process.execPath, ...holderArguments(file)], {
+      detached: true,
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
+    onTestFinished(() => void process.kill(-parent.pid!, 'SIGKILL'));
     await once(parent.stdout, 'data');
     const pid = (await disk.lockHolder(file))!;
     process.kill(pid, 'SIGKILL');
     await expect.poll(() => readFileSync(`/proc/${pid}/status`, 'utf8')).toMatch(/zombie.*Threads:\s1\n/s);
     expect(await disk.lockHolder(file)).toBeUndefined();
     await (await lock(file)).release();
+  });
+
+  test.runIf(process.platform === 'linux')('of a zombie process stays while another of its threads runs', async () => {
+    const file = join(temporaryPath(), 'lock');
+    writeFileSync(file, encodeStamp(ownStamp()));
+    const read = fs.readFileSync;
+    const reads = vi.spyOn(fs, 'readFileSync');
+    onTestFinished(() => reads.mockRestore());
+    reads.mockImplementation((path, options) =>
+      String(path).endsWith('/stat') ? read(path, 'utf8').replace(/\) [A-Z] /, ') Z ') : read(path, options),
+    );
+    expect(await disk.lockHolder(file)).toBe(process.pid);
   });
 
   test('of a holder that may be alive is acquired only after that holder would have exited', {
