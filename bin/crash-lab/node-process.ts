@@ -206,7 +206,9 @@ export class NodeProcess {
 
   /** Whether one check of /readyz passes. */
   async passes(check: string): Promise<boolean> {
-    return (await fetch(`http://${this.address}/readyz/${check}`, { method: 'HEAD' })).ok;
+    const { ok, status } = await fetch(`http://${this.address}/readyz/${check}`, { method: 'HEAD' });
+    if (!ok && status !== 503) throw new Error(`${this.id}: /readyz/${check} returned ${status}`);
+    return ok;
   }
 
   /** True if a process accepts connections on the configured client port. */
