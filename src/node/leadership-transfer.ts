@@ -79,16 +79,24 @@ export class LeadershipTransfer {
 
   /** Called regularly while this node should not lead: its disk is slow or full, or it is behind or drained. */
   attempt(): void {
-    const { options, dependencies } = this.#parts;
+    const { options, dependencies, host } = this.#parts;
     const { tickMs, timing } = options;
     const nowMs = dependencies.env.clock.monotonicMs();
-    if (nowMs < this.#dueMs || !this.#hasTaker()) return;
+    if (nowMs < this.#dueMs || !(this.#hasTaker() || host.diskHealth.isFull)) return;
     this.#dueMs = nowMs + ATTEMPT_TIMEOUTS * timing.electionTicksMax * tickMs;
-    for (const partition of this.#led()) {
-      const takers = this.#successors(partition).filter((node) => this.wouldTake(node));
-      this.#offer(partition, takers, this.#attempts);
-    }
+    for (const partition of this.#led()) this.#offer(partition, this.#takers(partition), this.#attempts);
     this.#attempts += 1;
+  }
+
+  /** A full leader refuses all appends, so it settles for an unwilling node, such as a slow one, if that could commit. */
+  #takers(partition: Partition): string[] {
+    const { dependencies, host, gossip } = this.#parts;
+    const { voters } = partition.membership;
+    const successors = this.#successors(partition);
+    if (voters.some((node) => this.wouldTake(node))) return successors.filter((node) => this.wouldTake(node));
+    if (!host.diskHealth.isFull) return [];
+    const withSpace = successors.filter((node) => dependencies.peers.isUp(node) && gossip.isFull(node) === false);
+    return 2 * withSpace.length > voters.length ? withSpace.filter((node) => host.catalog.mayLead(node)) : [];
   }
 
   /**
