@@ -88,15 +88,15 @@ export class LeadershipTransfer {
     this.#attempts += 1;
   }
 
-  /** A full leader refuses all appends, so it settles for an unwilling node, such as a slow one, if that could commit. */
+  /** A full leader refuses all appends, so it settles for a slow node if a majority is merely slow. */
   #takers(partition: Partition): string[] {
-    const { dependencies, host, gossip } = this.#parts;
+    const { host, gossip } = this.#parts;
     const { voters } = partition.membership;
     const successors = this.#successors(partition);
     if (voters.some((node) => this.wouldTake(node))) return successors.filter((node) => this.wouldTake(node));
     if (!host.diskHealth.isFull) return [];
-    const withSpace = successors.filter((node) => dependencies.peers.isUp(node) && gossip.isFull(node) === false);
-    return 2 * withSpace.length > voters.length ? withSpace.filter((node) => host.catalog.mayLead(node)) : [];
+    const slow = successors.filter((node) => gossip.isOnlySlow(node));
+    return 2 * slow.length > voters.length ? slow : [];
   }
 
   /**

@@ -76,6 +76,21 @@ describe('a slow disk', () => {
     expect(await leaderAsSeenBy(cluster, 'n1')).not.toBe('n1');
   });
 
+  test.each(['hangs', 'stops'])('takes no leadership from a full disk while the third node %s', async (fault) => {
+    const { cluster, flushMs } = await slowCluster();
+    for (const id of ['n2', 'n3']) flushMs.set(id, 300);
+    await appendFor(cluster, 'n1', 10_000);
+    await cluster.time.advance(2_000);
+    if (fault === 'hangs') {
+      flushMs.set('n3', NEVER);
+      await cluster.wait(cluster.broker('n1').run('setRetention', { topic: 't', maxRecords: 1_000 }));
+    } else await cluster.wait(cluster.node('n3').broker!.drain());
+    vi.spyOn(cluster.node('n1').disk, 'space').mockResolvedValue({ freeBytes: 1, totalBytes: 1e12 });
+    await cluster.time.advance(5_000);
+    await expect(cluster.wait(append(cluster, 'n1', 'x'))).rejects.toMatchObject({ code: 'STORAGE_FULL' });
+    await cluster.wait(cluster.broker('n1').run('trim', { topic: 't', partition: 0, before: 1 }));
+  });
+
   test.each([300, 1_000, 10_000])('flushes of %i ms on the leader move it to a fast node within 10 s', async (ms) => {
     const { cluster, flushMs } = await slowCluster();
     const leader = (await leaderAsSeenBy(cluster, 'n1'))!;

@@ -8,15 +8,10 @@ const HANGING = { isHanging: true };
 interface Peer {
   readonly isUp: boolean;
   readonly isWilling: boolean;
-  readonly isFull?: boolean;
-  readonly isDrained?: boolean;
 }
 
 /** Node a, which leads one group of a, b and c, and what it does with it. */
-function leading(
-  peers: { readonly b: Peer; readonly c: Peer },
-  isFull = false,
-): {
+function leading(peers: { readonly b: Peer; readonly c: Peer }): {
   transfer: LeadershipTransfer;
   did: string[];
   time: { nowMs: number };
@@ -38,17 +33,13 @@ function leading(
       peers: { list: [{ id: 'b' }, { id: 'c' }], isUp: (id: string) => ofPeer(id)?.isUp === true },
     },
     host: {
-      diskHealth: { isFull },
-      catalog: { mayLead: (id: string) => ofPeer(id)?.isDrained !== true },
+      diskHealth: { isFull: false },
       open: () => {
         did.push('goes through its groups');
         return [partition];
       },
     },
-    gossip: {
-      isWilling: (id: string) => ofPeer(id)?.isWilling !== false,
-      isFull: (id: string) => ofPeer(id)?.isFull === true,
-    },
+    gossip: { isWilling: (id: string) => ofPeer(id)?.isWilling !== false },
   };
   return { transfer: new LeadershipTransfer(parts as unknown as LeadershipTransferParts), did, time };
 }
@@ -85,18 +76,6 @@ describe('a node that should not lead', () => {
       time.nowMs += 10;
     }
     expect(offeredAt).toEqual([0, 1_000, 2_000]);
-  });
-
-  test.each([
-    ['a willing node first', UNWILLING, TAKES, ['to c']],
-    ['an unwilling node otherwise', UNWILLING, UNWILLING, ['to b']],
-    ['no drained node', { ...UNWILLING, isDrained: true }, UNWILLING, ['to c']],
-    ['nobody if a majority is full', UNWILLING, { ...UNWILLING, isFull: true }, []],
-    ['nobody if the rest is no majority', UNWILLING, DOWN, []],
-  ])('with a full disk, chooses %s', (_, b, c, expected) => {
-    const { transfer, did } = leading({ b, c }, true);
-    transfer.attempt();
-    expect(did.filter((what) => what.startsWith('to '))).toEqual(expected);
   });
 
   test('offers them to one after the other', () => {
