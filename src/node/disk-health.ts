@@ -115,10 +115,6 @@ export class DiskHealth implements DiskSpace {
     return !this.isFull && !this.flushes.isSlow;
   }
 
-  get isOnlySlow(): boolean {
-    return !this.isFull && this.flushes.isSlow && !this.flushes.isStalled;
-  }
-
   /** Describes the free space for the health checks. */
   get spaceDetail(): string {
     if (this.isFull) return 'no space for appends; reads continue';

@@ -79,24 +79,16 @@ export class LeadershipTransfer {
 
   /** Called regularly while this node should not lead: its disk is slow or full, or it is behind or drained. */
   attempt(): void {
-    const { options, dependencies, host } = this.#parts;
+    const { options, dependencies } = this.#parts;
     const { tickMs, timing } = options;
     const nowMs = dependencies.env.clock.monotonicMs();
-    if (nowMs < this.#dueMs || !(this.#hasTaker() || host.diskHealth.isFull)) return;
+    if (nowMs < this.#dueMs || !this.#hasTaker()) return;
     this.#dueMs = nowMs + ATTEMPT_TIMEOUTS * timing.electionTicksMax * tickMs;
-    for (const partition of this.#led()) this.#offer(partition, this.#takers(partition), this.#attempts);
+    for (const partition of this.#led()) {
+      const takers = this.#successors(partition).filter((node) => this.wouldTake(node));
+      this.#offer(partition, takers, this.#attempts);
+    }
     this.#attempts += 1;
-  }
-
-  /** A full leader refuses all appends, so it settles for a slow node if a majority is merely slow. */
-  #takers(partition: Partition): string[] {
-    const { host, gossip } = this.#parts;
-    const { voters } = partition.membership;
-    const successors = this.#successors(partition);
-    if (voters.some((node) => this.wouldTake(node))) return successors.filter((node) => this.wouldTake(node));
-    if (!host.diskHealth.isFull) return [];
-    const slow = successors.filter((node) => gossip.isOnlySlow(node));
-    return 2 * slow.length > voters.length ? slow : [];
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Slow and hanging disks: their effect on leadership and on producers (F40, F41). */
 // @module-tag slow
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { SlowDiskDetector } from '../../src/node/slow-disk.ts';
 import type { LogError } from '../../src/protocol/index.ts';
 import { endLater, killAll } from './support/endings.ts';
@@ -20,8 +20,7 @@ interface Slow {
 }
 
 async function slowCluster(): Promise<Slow> {
-  const space = { warnBelowBytes: 2_000, warnBelowPercent: 50, rejectBelowBytes: 1_000, rejectBelowPercent: 20 };
-  const cluster = new SimCluster(IDS, { space });
+  const cluster = new SimCluster(IDS);
   endLater(cluster);
   const flushMs = new Map<string, number>();
   for (const id of IDS) {
@@ -65,32 +64,6 @@ async function appendFor(cluster: SimCluster, on: string, ms: number): Promise<(
 }
 
 describe('a slow disk', () => {
-  test('on both followers does not keep the leadership on a full disk', async () => {
-    const { cluster, flushMs } = await slowCluster();
-    for (const id of ['n2', 'n3']) flushMs.set(id, 300);
-    await appendFor(cluster, 'n1', 10_000);
-    expect(await leaderAsSeenBy(cluster, 'n1')).toBe('n1');
-    vi.spyOn(cluster.node('n1').disk, 'space').mockResolvedValue({ freeBytes: 1, totalBytes: 1e12 });
-    await appendFor(cluster, 'n1', 5_000);
-    expect(await appendFor(cluster, 'n1', 10_000)).not.toContain(undefined);
-    expect(await leaderAsSeenBy(cluster, 'n1')).not.toBe('n1');
-  });
-
-  test.each(['hangs', 'stops'])('takes no leadership from a full disk while the third node %s', async (fault) => {
-    const { cluster, flushMs } = await slowCluster();
-    for (const id of ['n2', 'n3']) flushMs.set(id, 300);
-    await appendFor(cluster, 'n1', 10_000);
-    await cluster.time.advance(2_000);
-    if (fault === 'hangs') {
-      flushMs.set('n3', NEVER);
-      await cluster.wait(cluster.broker('n1').run('setRetention', { topic: 't', maxRecords: 1_000 }));
-    } else await cluster.wait(cluster.node('n3').broker!.drain());
-    vi.spyOn(cluster.node('n1').disk, 'space').mockResolvedValue({ freeBytes: 1, totalBytes: 1e12 });
-    await cluster.time.advance(5_000);
-    await expect(cluster.wait(append(cluster, 'n1', 'x'))).rejects.toMatchObject({ code: 'STORAGE_FULL' });
-    await cluster.wait(cluster.broker('n1').run('trim', { topic: 't', partition: 0, before: 1 }));
-  });
-
   test.each([300, 1_000, 10_000])('flushes of %i ms on the leader move it to a fast node within 10 s', async (ms) => {
     const { cluster, flushMs } = await slowCluster();
     const leader = (await leaderAsSeenBy(cluster, 'n1'))!;

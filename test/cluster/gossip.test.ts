@@ -30,7 +30,6 @@ async function told(): Promise<{ gossip: Gossip; leaders: Leaders; time: SimTime
     peers,
     leaders,
     mayLead: () => true,
-    isOnlySlow: () => false,
     isFull: () => false,
     members: () => [],
     onMembers: () => undefined,

@@ -33,7 +33,6 @@ function leading(peers: { readonly b: Peer; readonly c: Peer }): {
       peers: { list: [{ id: 'b' }, { id: 'c' }], isUp: (id: string) => ofPeer(id)?.isUp === true },
     },
     host: {
-      diskHealth: { isFull: false },
       open: () => {
         did.push('goes through its groups');
         return [partition];
