@@ -29,8 +29,13 @@ const usesProcesses = (path: string): boolean => path.startsWith('test/processes
 /** The simulator has its own clock. */
 const isSimulator = (path: string): boolean => path.startsWith('test/sim/');
 const isVirtual = (path: string): boolean => !needsRealTime(path) && !isSimulator(path);
-/** This suite has deadlines of half a second that we cannot change, and does not retry when a busy node sheds load. */
-const runsAlone = (path: string): boolean => path === 'test/server/durable-streams-suite.long.test.ts';
+const ALONE = [
+  // This suite has deadlines of half a second that we cannot change, and does not retry when a busy node sheds load.
+  'test/server/durable-streams-suite.long.test.ts',
+  // On a busy machine, it skips its check of failed calls.
+  'test/processes/rolling-upgrade.long.test.ts',
+];
+const runsAlone = (path: string): boolean => ALONE.includes(path);
 const runsSeeds = (path: string): boolean => /^test\/sim\/(first-)?seeds\.test\.ts$/.test(path);
 
 const setupFiles = SUITE === undefined ? [] : ['test/support/capture-stderr.ts'];
@@ -90,8 +95,11 @@ function longProjects() {
   return [
     project('long-virtual', long.filter(isVirtual), { ...onVirtualTime, execArgv }),
     project('long', others, { execArgv }),
-    project('long-cluster', long.filter(usesProcesses)),
-    project('long-alone', long.filter(runsAlone), { sequence: { groupOrder: 2 } }),
+    project(
+      'long-cluster',
+      long.filter((path) => usesProcesses(path) && !runsAlone(path)),
+    ),
+    project('long-alone', long.filter(runsAlone), { sequence: { groupOrder: 2 }, fileParallelism: false }),
   ];
 }
 
