@@ -319,9 +319,8 @@ export class Broker {
       leadershipTransfer: this.#leadershipTransfer,
     });
     this.#readiness = new Readiness({
+      ...context,
       directory,
-      peers,
-      host,
       lag,
       catalogPeers,
       replicaCreation: this.#replicaCreation,

@@ -85,6 +85,7 @@ export class Host {
   readonly #lostEntries = new Map<number, LostEntry>();
   readonly #electionLimit = new ElectionLimit();
   readonly #orphanedLogs: OrphanedLogs;
+  #isCatalogCurrent = false;
   #isResigned = false;
   #isClosed = false;
 
@@ -106,7 +107,9 @@ export class Host {
     const chunkBytes = options.snapshots?.chunkBytes;
     const snapshotPace = new SnapshotPace(() => rate.bytesPerSecond(this.catalog), env.clock, chunkBytes);
     const shared = { env, metrics, directory, transport, cacheBudget, snapshotPace };
-    const featureLevelOf = (peer: string): number => transport.list.find(({ id }) => id === peer)?.featureLevel ?? 0;
+    // A peer that is down has had no handshake, but it is admitted only if it supports the cluster's level.
+    const featureLevelOf = (peer: string): number =>
+      Math.max(this.catalog.level, transport.list.find(({ id }) => id === peer)?.featureLevel ?? 0);
     this.#partitionDependencies = { ...shared, diskSpace: diskHealth, featureLevelOf, fetchEntry };
     this.logEnds = new LogEnds(dependencies, () => this.open());
     const { logger } = env;
@@ -299,12 +302,20 @@ export class Host {
     return this.#open(CATALOG_GROUP, []);
   }
 
-  /** Returns those of the groups that have no files on this node, and none that are being created or removed. */
+  /**
+   * Returns those of the groups that have no files on this node, and none that are being created or removed. They have
+   * no slot in the witness either, so once a move has begun, a slot without files proves a loss.
+   */
   async vacantAmong(groups: readonly number[]): Promise<number[]> {
+    const { directory } = this.#dependencies;
     const isIdle = (groupId: number): boolean => !this.#hosted.has(groupId) && !this.#work.has(groupId);
     const idle = groups.filter(isIdle);
-    const onDisk = new Set(idle.length === 0 ? [] : await this.#dependencies.directory.groups());
-    return idle.filter((groupId) => !onDisk.has(groupId) && isIdle(groupId));
+    const onDisk = new Set(idle.length === 0 ? [] : await directory.groups());
+    const absent = idle.filter((groupId) => !onDisk.has(groupId) && isIdle(groupId));
+    // Until the catalog is current, a slot may belong to a lost replica that has not been opened yet.
+    const vacant = absent.filter((groupId) => this.#isCatalogCurrent || !directory.isWitnessed(groupId));
+    await directory.clearWitness(vacant);
+    return vacant.filter(isIdle);
   }
 
   /**
@@ -313,6 +324,7 @@ export class Host {
    */
   reconcile(creation: { readonly isCurrent: boolean; mayOpen(groupId: number): boolean }): void {
     if (this.#isClosed) return;
+    this.#isCatalogCurrent = creation.isCurrent;
     const wanted = new Set<number>([CATALOG_GROUP]);
     for (const topic of this.catalog.topics()) {
       for (const placed of topic.partitions) {
@@ -391,7 +403,9 @@ export class Host {
   /** This node may have removed an earlier log of the group, and with it its votes: the new one has to rejoin. */
   async #markIfNew(groupId: number): Promise<void> {
     const { directory, env } = this.#dependencies;
-    if (!(await directory.groups()).includes(groupId)) await directory.mark(groupId, newMarker(env, ARRIVING));
+    if ((await directory.groups()).includes(groupId)) return;
+    if (directory.isWitnessed(groupId)) await this.#setLogAside(groupId, new Error('all files of the log are missing'));
+    else await directory.mark(groupId, newMarker(env, ARRIVING));
   }
 
   /** The catalog's voters are an entry of its own log. Until that is there, any configured node may send it. */

@@ -1,8 +1,9 @@
 /**
  * The health checks of a node, for /readyz, /livez?verbose and the metrics. A node is ready when it can serve clients:
- * it belongs to a cluster, the logs that it had are open, and its catalog is up to date and has a leader. Everything
- * else is reported and does not count. All replicas of a topic fill up, or lose their majority, at the same time. If
- * that counted, one topic or full disks would take all nodes out of service, and with them everything that still works.
+ * it belongs to a cluster, the logs that it had are open, its catalog is up to date and has a leader, and it has its
+ * replicas. Everything else is reported and does not count. All replicas of a topic fill up, or lose their majority, at
+ * the same time. If that counted, one topic or full disks would take all nodes out of service, and with them everything
+ * that still works.
  */
 
 import { describeLinkError, type Peers } from '../cluster/index.ts';
@@ -11,6 +12,7 @@ import { type DataDirectory, describeLostEntry } from '../partition/index.ts';
 import type { ErrorCode } from '../protocol/index.ts';
 import type { CatalogLag } from './catalog-lag.ts';
 import type { CatalogPeers } from './catalog-peers.ts';
+import { Filling, type FillingParts } from './filling.ts';
 import { ARRIVING, type Host } from './host.ts';
 import type { ReplicaCreation } from './replica-creation.ts';
 
@@ -24,10 +26,9 @@ export interface HealthCheck {
   readonly code?: ErrorCode;
 }
 
-export interface ReadinessParts {
+export interface ReadinessParts extends FillingParts {
   readonly directory: Pick<DataDirectory, 'clusterId'>;
   readonly peers: Pick<Peers, 'list'>;
-  readonly host: Host;
   readonly lag: Pick<CatalogLag, 'isBehind' | 'appliedIndex' | 'knownIndex'>;
   readonly catalogPeers: Pick<CatalogPeers, 'indirectLeader'>;
   readonly replicaCreation: Pick<ReplicaCreation, 'isCurrent' | 'detail'>;
@@ -37,11 +38,13 @@ export interface ReadinessParts {
 
 export class Readiness {
   readonly #parts: ReadinessParts;
+  readonly #filling: Filling;
   /** The logs that this node had at its start are open. Later ones belong to new topics. */
   #hasOpened = false;
 
   constructor(parts: ReadinessParts) {
     this.#parts = parts;
+    this.#filling = new Filling(parts);
   }
 
   checks(): readonly HealthCheck[] {
@@ -59,6 +62,7 @@ export class Readiness {
       },
       this.#logs(),
       this.#catalog(linkError),
+      this.#replicas(),
       {
         name: 'leaders',
         isOk: groups.length > 0 && leaderless.length === 0,
@@ -101,6 +105,11 @@ export class Readiness {
     const route = leader === replica?.leader ? '' : `, which this node reaches only through a peer${linkError}`;
     const detail = leader === undefined ? `has no leader${linkError}` : `is led by ${leader}${route}`;
     return { name: 'catalog', isOk: leader !== undefined, detail };
+  }
+
+  #replicas(): HealthCheck {
+    const count = this.#hasOpened ? this.#filling.count() : 0;
+    return { name: 'replicas', isOk: count === 0, detail: `waits for ${count} replicas to be copied to this node` };
   }
 
   #logs(): HealthCheck {

@@ -337,6 +337,16 @@ export class DataDirectory {
     await this.#journal.purge(groupId).catch(leaveToRetry);
   }
 
+  /** Whether the witness has a slot for this group. */
+  isWitnessed(groupId: GroupId): boolean {
+    return this.#witness.endOf(groupId) !== undefined;
+  }
+
+  /** Durably frees the slots of removed logs, which removeLog() does not wait for. */
+  clearWitness(groups: readonly GroupId[]): Promise<void> {
+    return this.#witness.clear(groups);
+  }
+
   /** Makes these names disappear, durably. @returns the new paths. */
   async #renameAway(names: readonly string[]): Promise<string[]> {
     const removed: string[] = [];

@@ -9,7 +9,7 @@
  * belonged to any log that has no intact one, so all of those are in doubt.
  *
  * A log gets its slot after its standing is durable, so the slot also reveals the loss of both. A crash can leave the
- * slot of a removed log, so a replica that returns to a node is marked, and the slot reset, before its log is created.
+ * slot of a removed log, so it is cleared before a replica returns to the node.
  */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from '../disk/envelope.ts';
@@ -82,6 +82,8 @@ export class Witness {
   readonly #directory: string;
   readonly #logs: Map<GroupId, Witnessed>;
   readonly #freeSlots: number[];
+  /** Groups whose freed slot may still be in the file. */
+  readonly #forgotten = new Set<GroupId>();
   readonly #writes = new Semaphore(1);
   #isChanged: boolean;
   #isNameDurable = false;
@@ -138,7 +140,14 @@ export class Witness {
     if (known === undefined) return;
     this.#logs.delete(groupId);
     this.#freeSlots.push(known.slot);
+    this.#forgotten.add(groupId);
     this.#isChanged = true;
+  }
+
+  /** Frees slots durably. It writes only if the file may have one of them. */
+  async clear(groups: readonly GroupId[]): Promise<void> {
+    for (const groupId of groups) this.forget(groupId);
+    if (groups.some((groupId) => this.#forgotten.has(groupId))) await this.save();
   }
 
   /** Makes all changes durable with one write. After a failure, the next call writes every slot again. */
@@ -146,8 +155,10 @@ export class Witness {
     return this.#writes.run(async () => {
       if (!this.#isChanged) return;
       this.#isChanged = false;
+      const freed = [...this.#forgotten];
       try {
         await this.#write();
+        for (const groupId of freed) this.#forgotten.delete(groupId);
       } catch (error) {
         this.#isChanged = true;
         throw error;

@@ -9,6 +9,9 @@ import { Growing, MIB } from './support/growth.ts';
 
 afterEach(killAll);
 
+const lossesOn = (cluster: Growing, id: string) =>
+  cluster.node(id).lines.filter(({ message }) => message.startsWith('the log of a replica is lost'));
+
 const SLOW = { snapshots: { bytesPerSecond: MIB } };
 const RESERVE = { space: { warnBelowBytes: 1, warnBelowPercent: 1, rejectBelowBytes: 1, rejectBelowPercent: 1 } };
 
@@ -198,6 +201,41 @@ describe('one replica', () => {
     await cluster.start('n2');
     await cluster.done();
     expect([await cluster.replicas(), await cluster.missing()]).toEqual([[['n1']], []]);
+  });
+
+  test('that returns to a node which crashed just after removing it is not reported as lost', async () => {
+    const cluster = await Growing.of(4, { replicas: 3 });
+    await cluster.time.advance(1_000);
+    cluster.node('n3').directory!.saveWitness = async () => undefined;
+    cluster.node('n3').directory!.clearWitness = async () => undefined;
+    await move(cluster, 'n3', 'n4');
+    await cluster.done();
+    await cluster.crash('n3');
+    await cluster.start('n3');
+    await cluster.ready();
+    await move(cluster, 'n4', 'n3');
+    await cluster.done();
+    expect(lossesOn(cluster, 'n3')).toEqual([]);
+  });
+
+  test('that its target loses during a second move is reported, and copied again', async () => {
+    const cluster = await Growing.of(3, { replicas: 1 });
+    await cluster.append();
+    await move(cluster, 'n1', 'n2');
+    await cluster.done();
+    await cluster.crash('n2');
+    await cluster.time.advance(2_000);
+    await move(cluster, 'n2', 'n3');
+    await cluster.time.advance(2_000);
+    await cluster.stop('n3');
+    const { disk } = cluster.node('n3');
+    await disk.rename('/data/logs/0000000001', '/data/logs/0000000001.new');
+    await disk.remove('/data/standing/0000000001');
+    for (const id of ['n2', 'n3']) await cluster.start(id);
+    await cluster.ready();
+    await cluster.done();
+    expect(lossesOn(cluster, 'n3')).toMatchObject([{ fields: { group: 1 } }]);
+    expect([await cluster.replicas(), await cluster.missing()]).toEqual([[['n3']], []]);
   });
 
   test('that left while its node was down is removed there', async () => {

@@ -3,6 +3,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { append, started, THREE } from '../broker/support/clients.ts';
 import { crashAll } from '../broker/support/endings.ts';
+import { Growing, MIB } from '../broker/support/growth.ts';
 import type { SimCluster } from '../broker/support/sim-cluster.ts';
 
 afterEach(crashAll);
@@ -48,4 +49,27 @@ test('a node that starts is not ready before its logs are open and its catalog i
   await cluster.start('n2');
   await cluster.until(() => missing(cluster, 'n1').length === 0, 'it is ready');
   expect(failing(cluster, 'n1')).toEqual([]);
+});
+
+test('a replacement is ready once any other node may stop, although it was probed before it had work', async () => {
+  const cluster = await Growing.of(3, { partitions: 8, replicas: 3 }, () => ({ snapshots: { bytesPerSecond: MIB } }));
+  for (let partition = 0; partition < 8; partition++) await cluster.append(partition, MIB / 2);
+  await cluster.crash('n3');
+  await cluster.add('n4');
+  await cluster.until(() => missing(cluster, 'n4').length === 0, 'the empty node is ready');
+  await cluster.run('replaceNode', { node: 'n3', by: 'n4' });
+  expect(['n1', 'n2', 'n4'].map((id) => missing(cluster, id))).toEqual([[], [], ['replicas']]);
+  await cluster.until(() => missing(cluster, 'n4').length === 0, 'it has its replicas');
+  const { partitions } = await cluster.run('describeTopic', { topic: 't' });
+  expect(partitions.map(({ replicas }) => replicas.toSorted())).toEqual(Array(8).fill(['n1', 'n2', 'n4']));
+});
+
+test('a node that serves its replicas stays ready while it gets those of a removed node', async () => {
+  const cluster = await Growing.of(4, { partitions: 4, replicas: 3 });
+  await cluster.ready();
+  await cluster.run('removeNode', { node: 'n4' });
+  await cluster.until(() => {
+    expect(THREE.flatMap((id) => missing(cluster, id))).not.toContain('replicas');
+    return cluster.stateOf('n4') === undefined;
+  }, 'n4 has left');
 });

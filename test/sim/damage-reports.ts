@@ -37,7 +37,6 @@ export class DamageReports {
 
   constructor(parts: DamageReportsParts) {
     this.#parts = parts;
-    parts.view.onArriving = (node, group) => this.#arriving(node, group);
   }
 
   /** Groups that this node has stopped because of unrepaired damage. */
@@ -72,17 +71,6 @@ export class DamageReports {
     if (hadForgedEntry) view.forgeries.rebuilt += 1;
     if (isDamaged || hasLostFlushedData || hadForgedEntry) view.lose(node, group);
     else fail(new Violation(`${node} lost the log of group ${group} without a fault: ${err}`));
-  }
-
-  /**
-   * The target of a move cannot tell a lost replica from one that it removed, so it rejoins without a report. Only a
-   * fault on that replica explains the loss, and the new log must have a marker.
-   */
-  #arriving(node: string, group: number): void {
-    const { harm, view } = this.#parts;
-    if (!harm.hasReplica(node, group) || !harm.damagedGroups(node).includes(group)) return;
-    view.lose(node, group);
-    view.removed(node, group);
   }
 
   /** A node continues without one of its partitions and reports that. */

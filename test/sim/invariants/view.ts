@@ -164,7 +164,6 @@ export class View implements ObserverEvents {
   readonly #everForged = new Set<string>();
   readonly forgeries: { taken: number; rebuilt: number } = { taken: 0, rebuilt: 0 };
   onForgedEntry: (node: string) => void = () => undefined;
-  onArriving: (node: string, groupId: number) => void = () => undefined;
   /** Called for each partition that is opened on a node. */
   onPartition: (node: string, partition: Partition) => void = () => undefined;
 
@@ -267,10 +266,6 @@ export class View implements ObserverEvents {
     this.#check(this.#rules.truncating, group, replica, from);
     this.#dropForgery(observed.node, group.id, (index) => index >= from);
     replica.durableIndex = Math.min(replica.durableIndex, from - 1);
-  }
-
-  arriving(node: string, groupId: number): void {
-    this.onArriving(node, groupId);
   }
 
   removed(node: string, groupId: number): void {

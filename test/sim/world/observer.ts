@@ -12,7 +12,6 @@ import { Coordinator } from '../../../src/features/groups/machine/coordinator.ts
 import type { GroupConsumer, GroupPartition } from '../../../src/features/groups/machine/types.ts';
 import type { Queue } from '../../../src/features/queues/machine/queue.ts';
 import { Queues } from '../../../src/features/queues/machine/queues.ts';
-import { ARRIVING } from '../../../src/node/host.ts';
 import { Compactor } from '../../../src/partition/compactor.ts';
 import type { AppendOutcome, CompactionOutcome, ReadIndexOutcome } from '../../../src/partition/index.ts';
 import { Partition } from '../../../src/partition/partition.ts';
@@ -48,8 +47,6 @@ export interface ObserverEvents {
   truncating(replica: Observed, from: number): void;
   flushed(replica: Observed, at: { readonly term: number; readonly index: number }): void;
   hardStateSaved(replica: Observed, hardState: HardState): void;
-  /** The target of a move has no files of the group, and is about to store a rejoin marker. */
-  arriving(node: string, group: number): void;
   /** A log is about to be removed. */
   removing(node: string, group: number): void;
   /** The log was removed, and the removal is durable. */
@@ -221,15 +218,6 @@ function wrapDataDirectory(): void {
         mine.replicas.set(log, replica);
         mine.events.opened(replica);
         return log;
-      },
-  );
-  wrap(
-    DataDirectory.prototype,
-    'mark',
-    (mark) =>
-      function (this: DataDirectory, groupId, marker) {
-        if (marker.reason === ARRIVING) watch?.events.arriving(this.nodeId, groupId);
-        return mark.call(this, groupId, marker);
       },
   );
   wrap(

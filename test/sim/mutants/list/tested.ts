@@ -10,6 +10,26 @@ const SENDER = 'src/broker/delivery.ts';
 
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
+    id: 'move-target-loses-silently',
+    mistake: 'The target of a move takes a lost replica for a new one.',
+    test: 'test/broker/balancing.test.ts',
+    edits: [
+      { file: 'src/node/host.ts', from: 'if (directory.isWitnessed(groupId)) await', to: 'if (groupId < 0) await' },
+    ],
+  },
+  {
+    id: 'vacant-with-witness-slot',
+    mistake: 'A node keeps the witness slot of a removed replica, and reports a loss when the replica returns.',
+    test: 'test/broker/balancing.test.ts',
+    edits: [{ file: 'src/node/host.ts', from: 'clearWitness(vacant)', to: 'clearWitness([])' }],
+  },
+  {
+    id: 'ready-while-filling',
+    mistake: 'A replacement node that was ready while it had no replicas does not wait for them.',
+    test: 'test/node/readiness.test.ts',
+    edits: [{ file: 'src/node/filling.ts', from: ' && own.length > 0', to: '' }],
+  },
+  {
     // The simulated clock continues during a pause, as on most machines, so the lease has run out before another leader
     // is elected. The rule matters where the clock stops with the process.
     id: 'lease-kept-in-pause',
