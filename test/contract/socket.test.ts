@@ -38,8 +38,8 @@ interface Implementation {
   openNowhere(): Promise<SocketLike>;
 }
 
-const overWs: Implementation = {
-  name: 'ws on loopback',
+const wsTo = (host: string): Implementation => ({
+  name: `ws to ${host}`,
   async open() {
     const server = new WebSocketServer({
       port: 0,
@@ -53,7 +53,7 @@ const overWs: Implementation = {
     });
     const { port } = server.address() as AddressInfo;
     return {
-      socket: openNodeSocket(`ws://127.0.0.1:${port}/v1/ws`),
+      socket: openNodeSocket(`ws://${host}:${port}/v1/ws`),
       far: () => far!,
       end: () => {
         for (const peer of server.clients) peer.terminate();
@@ -69,7 +69,10 @@ const overWs: Implementation = {
     await once(server, 'close');
     return openNodeSocket(`ws://127.0.0.1:${port}/v1/ws`);
   },
-};
+});
+const overWs = wsTo('127.0.0.1');
+/** The client does not recognize this spelling of loopback, so it masks its messages. */
+const masked = wsTo('[::ffff:127.0.0.1]');
 
 const inMemory: Implementation = {
   name: 'in memory',
@@ -129,7 +132,7 @@ function bytesOf(length: number, first = 0): Uint8Array {
   return Uint8Array.from({ length }, (_, at) => first + at * 7);
 }
 
-describe.each([overWs, inMemory])('a socket $name', (implementation) => {
+describe.each([overWs, masked, inMemory])('a socket $name', (implementation) => {
   const ends: (() => void)[] = [];
 
   afterEach(() => {

@@ -150,6 +150,7 @@ const MODULES: readonly Module[] = [
       'base',
     ],
     packages: ['node:*', 'ws', 'prom-client', 'pino', 'pino-pretty'],
+    homes: { 'http/openapi.ts': ['docs/openapi.json'] },
   },
   {
     name: 'client',
@@ -166,7 +167,7 @@ const MODULES: readonly Module[] = [
       'webhook/signature.ts': ['node:crypto'],
       'webhook/content.ts': ['node:http', 'node:util'],
       'webhook/webhook.ts': ['node:net'],
-      'connection/socket-node.ts': ['ws', 'node:http', 'node:tls'],
+      'connection/socket-node.ts': ['ws', 'node:crypto', 'node:http', 'node:tls'],
       'connection/tls-node.ts': ['node:tls'],
       // The real clock, timers, randomness and checksum of Node; platform-browser.ts has those of a browser.
       'connection/platform-node.ts': ['node:crypto', 'node:module', 'node:os', '@node-rs/crc32'],
@@ -325,7 +326,7 @@ describe('layering', () => {
     const installed = Object.keys({ ...dependencies, ...optionalDependencies });
     const packages = sources
       .filter((file) => !/^(bin|src\/console)\//.test(file.path))
-      .flatMap((file) => file.imports.filter((name) => !name.startsWith('node:') && !/\.(c?ts|tsx)$/.test(name)));
+      .flatMap((file) => file.imports.filter((name) => !name.startsWith('node:') && !/\.(c?ts|tsx|json)$/.test(name)));
     expect(packages).toContain('prom-client');
     expect(packages.filter((name) => !installed.some((one) => name === one || name.startsWith(`${one}/`)))).toEqual([]);
     expect(installed).not.toContain('@peculiar/x509');

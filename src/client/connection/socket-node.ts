@@ -4,10 +4,15 @@
  * A client must mask every byte that it sends, which costs most of the processor time of a transfer. Masks protect
  * proxies from crafted content. The loopback interface has no proxies, and with TLS they see no content. So there the
  * mask is zero, and `ws` skips the work on both sides.
+ *
+ * Elsewhere this file masks the messages. `ws` would call its optional dependency `bufferutil`, which the build of
+ * Next.js 15 replaces with an empty module. Control frames carry no content of the application, and keep the zero mask.
  */
+import { randomInt } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { ConnectionOptions, SecureContext, TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
+import { maskFrame } from '../../base/websocket-frame.ts';
 import { FRAME_BYTES_MAX, SUBPROTOCOL } from '../../protocol/index.ts';
 import { isLoopback } from './server-url.ts';
 import type { SocketError, SocketLike } from './socket.ts';
@@ -42,25 +47,26 @@ class NodeSocket implements SocketLike {
   onClose: ((code: number, reason: string) => void) | undefined;
   onError: ((error: SocketError) => void) | undefined;
   readonly #socket: WebSocket;
-  /** The TCP or TLS stream of the WebSocket, after the upgrade. */
+  /** The TCP or TLS stream of the WebSocket, after the upgrade. Bun has its own `ws`, which exposes none. */
   #stream: IncomingMessage['socket'] | undefined;
+  readonly #hasNoProxies: boolean;
   /** Why the server opened no WebSocket. */
   #refusal: SocketError | undefined;
   /** Free buffers of messages that were sent. */
   readonly #buffers: Buffer[] = [];
 
   constructor(url: string, tls: ConnectionOptions, fingerprint?: string) {
-    const hasNoProxies = url.startsWith('wss:') || isLoopback(url);
+    this.#hasNoProxies = url.startsWith('wss:') || isLoopback(url);
     const options = {
       perMessageDeflate: false,
       maxPayload: FRAME_BYTES_MAX,
       closeTimeout: CLOSE_TIMEOUT_MS,
       ...tls,
-      ...(hasNoProxies ? { generateMask: (mask: Buffer): void => void mask.fill(0) } : {}),
+      generateMask: (mask: Buffer): void => void mask.fill(0),
     };
     this.#socket = new WebSocket(url, SUBPROTOCOL, options);
     this.#socket.on('upgrade', ({ socket }) => {
-      this.#stream = socket;
+      this.#stream = socket ?? undefined;
       if (fingerprint === undefined) return;
       // The certificate is checked before the first message, which contains the token.
       const { fingerprint256 } = (socket as TLSSocket).getPeerX509Certificate() ?? {};
@@ -98,16 +104,16 @@ class NodeSocket implements SocketLike {
     return this.#socket.bufferedAmount;
   }
 
-  get receivedBytes(): number {
-    return this.#stream?.bytesRead ?? 0;
+  get receivedBytes(): number | undefined {
+    return this.#stream?.bytesRead;
   }
 
   send(chunks: readonly Uint8Array[]): void {
     if (this.#socket.readyState !== WebSocket.OPEN) return;
-    // The chunks are copied into one buffer, which `ws` uses until the operating system has taken all bytes.
+    // The chunks are copied into one buffer, which is in use until the operating system has taken all bytes.
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.byteLength, 0);
     if (bytes < REUSED_BYTES_MIN) {
-      this.#socket.send(Buffer.concat(chunks, bytes), SEND_OPTIONS);
+      this.#write(Buffer.concat(chunks, bytes));
       this.#corkBriefly();
       return;
     }
@@ -117,9 +123,21 @@ class NodeSocket implements SocketLike {
       buffer.set(chunk, at);
       at += chunk.byteLength;
     }
-    this.#socket.send(buffer.subarray(0, bytes), SEND_OPTIONS, () => {
+    this.#write(buffer.subarray(0, bytes), () => {
       if (this.#buffers.length < BUFFERS_KEPT_MAX) this.#buffers.push(buffer);
     });
+  }
+
+  #write(message: Buffer, onWritten?: () => void): void {
+    const stream = this.#stream;
+    if (this.#hasNoProxies || stream === undefined) {
+      this.#socket.send(message, SEND_OPTIONS, onWritten);
+      return;
+    }
+    stream.cork();
+    stream.write(maskFrame(message, randomInt(-(2 ** 31), 2 ** 31)));
+    stream.write(message, onWritten);
+    stream.uncork();
   }
 
   /**

@@ -16,6 +16,7 @@ import type { BrokerApi } from '../../api/index.ts';
 import type { Env, Timers } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { sleep } from '../../base/sleep.ts';
+import { frameHead } from '../../base/websocket-frame.ts';
 import { CLOSE_CODES, FRAME_BYTES_MAX, LogError, SUBPROTOCOL } from '../../protocol/index.ts';
 import { httpError, problemOf, rawAnswer } from '../http/problem.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
@@ -253,16 +254,4 @@ function refuse(socket: Duplex, error: LogError, status: number): void {
   const { headers, ...problem } = problemOf(error, status);
   const answer = { ...problem, headers: { ...headers, 'sec-websocket-version': VERSIONS } };
   socket.end(rawAnswer(answer, STATUS_CODES[status] ?? ''), () => socket.destroy());
-}
-
-/** RFC 6455, 5.2: final, binary, unmasked. */
-function frameHead(payloadBytes: number): Uint8Array {
-  if (payloadBytes < 126) return Uint8Array.of(0x82, payloadBytes);
-  if (payloadBytes < 65_536) return Uint8Array.of(0x82, 126, payloadBytes >>> 8, payloadBytes & 0xff);
-  const head = new Uint8Array(10);
-  head[0] = 0x82;
-  head[1] = 127;
-  // The length has 64 bits; ours fit 32.
-  new DataView(head.buffer).setUint32(6, payloadBytes);
-  return head;
 }
