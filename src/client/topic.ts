@@ -1,6 +1,7 @@
 /** A topic handle: a name and a codec. Creating one sends no request. */
 import {
   formatReadToken,
+  isBytes,
   LogError,
   partitionOfKey,
   type ReadToken,
@@ -468,7 +469,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     const count = topic.partitions.length;
     const found = new Set<number>();
     for (const target of targets) {
-      if (target !== undefined) found.add(target instanceof Uint8Array ? partitionOfKey(target, count) : target);
+      if (target !== undefined) found.add(isBytes(target) ? partitionOfKey(target, count) : target);
     }
     if (found.size > 1) throw new LogError('INVALID', 'The records of a batch must belong to the same partition.');
     const [partition] = found;

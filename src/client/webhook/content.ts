@@ -1,6 +1,7 @@
 /** The body and content type of a webhook request. */
 import { validateHeaderValue } from 'node:http';
 import { isDeepStrictEqual } from 'node:util';
+import { isBytes } from '../../protocol/index.ts';
 import { type Job, Reject } from '../queue/job.ts';
 
 export interface Content {
@@ -33,7 +34,7 @@ export function contentOf(job: SentJob): Content {
  * application has changed: it may have removed fields that the receiver must not see.
  */
 function bodyOf({ value, storedValue }: SentJob): Uint8Array {
-  if (value instanceof Uint8Array) return value;
+  if (isBytes(value)) return value;
   if (typeof value === 'string') return Buffer.from(value);
   const json = JSON.stringify(value) ?? '';
   const stored = storedValue && parse(storedValue);
