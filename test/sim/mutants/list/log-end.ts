@@ -15,7 +15,9 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
   {
     id: 'lost-replica-looks-new',
     mistake: 'A replica that has lost its log and its standing starts empty, although the witness knows it.',
-    edits: [{ file: 'storage/log/data-directory.ts', from: 'this.#witness.endOf(groupId) !== undefined', to: 'false' }],
+    edits: [
+      { file: 'storage/log/data-directory.ts', from: '&& this.#witness.endOf(groupId) !== undefined', to: '&& false' },
+    ],
   },
   {
     id: 'footer-raises-doubt',
