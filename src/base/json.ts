@@ -8,6 +8,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { type Fields, integerOf, LogError, type NewRecord, objectOf, type RecordHeader } from '../protocol/index.ts';
+import { describeSyntaxError } from './json-text.ts';
 
 /** This decoder strips a byte-order mark, which many editors and shells prepend. */
 const utf8 = new TextDecoder('utf-8', { fatal: true });
@@ -18,8 +19,9 @@ export function parseJson(bytes: Uint8Array, what = 'the body'): unknown {
     return JSON.parse(utf8.decode(bytes));
   } catch {
     // The parser's own message quotes the input, and payload must not come back in errors or reach the log.
-    const problem = isUtf16(bytes) ? 'is UTF-16: send it as UTF-8' : 'is not valid JSON in UTF-8';
-    throw new LogError('INVALID', `${what} ${problem}`);
+    if (isUtf16(bytes)) throw new LogError('INVALID', `${what} is UTF-16: send it as UTF-8`);
+    const problem = isUtf8(bytes) ? describeSyntaxError(utf8.decode(bytes)) : 'it has bytes of another encoding';
+    throw new LogError('INVALID', `${what} is not valid JSON in UTF-8: ${problem}`);
   }
 }
 

@@ -89,7 +89,12 @@ export async function appendJson(world: AppendDependencies, target: AppendTarget
 
 /** @throws LogError INVALID */
 export function recordsOfJson(body: Uint8Array): readonly NewRecord[] {
-  const { records } = objectOf(parseJson(body), ['records'], 'the body');
+  const json = parseJson(body);
+  if (typeof json !== 'object' || json === null || !('records' in json)) {
+    const remedy = 'to store the body itself as one value, send it with Content-Type: application/octet-stream';
+    throw new LogError('INVALID', `the body must be a JSON object such as {"records": [{"value": "text"}]}; ${remedy}`);
+  }
+  const { records } = objectOf(json, ['records'], 'the body');
   if (!Array.isArray(records) || records.length === 0 || records.length > BATCH_RECORDS_MAX) {
     throw new LogError('INVALID', `records must be a list of 1 to ${BATCH_RECORDS_MAX} records`);
   }

@@ -1,7 +1,7 @@
 /** POST /v1/topics/{t}/jobs: the body is one record, in the forms that the route of records accepts. */
 import { checkNames, LogError, type NewRecord } from '../../protocol/index.ts';
 import { type AppendDependencies, appendBatch, checkRecord, encode, partitioner, recordsOfJson } from './append.ts';
-import type { HttpRequest } from './exchange.ts';
+import { expectUtf8Names, type HttpRequest } from './exchange.ts';
 import { expectNoVersion } from './preconditions.ts';
 import { numberOf, producerOf } from './values.ts';
 
@@ -15,6 +15,7 @@ export async function enqueueJob(world: AppendDependencies, request: HttpRequest
   const { method, headers, query, params } = request;
   expectNoVersion(method, headers);
   checkNames(query, ['name', 'afterMs', 'replace', 'partition'], 'parameter');
+  expectUtf8Names(request);
   const { name, replace = 'false' } = query;
   if (name !== undefined && typeof name !== 'string') throw new LogError('INVALID', 'a job has one name');
   if (replace !== 'true' && replace !== 'false') throw new LogError('INVALID', 'replace is true or false');

@@ -1,9 +1,10 @@
 /** A request over HTTP and its response, as the routes see them. */
+import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { parse } from 'node:querystring';
 import { finished, type Readable } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import type { Fields } from '../../protocol/index.ts';
+import { type Fields, LogError } from '../../protocol/index.ts';
 import { SAFE_HEADERS } from './problem.ts';
 import { encodedUrl } from './values.ts';
 
@@ -48,6 +49,15 @@ export class HttpRequest {
   get protocol(): 'http' | 'https' {
     return (this.raw.socket as Partial<TLSSocket>).encrypted === true ? 'https' : 'http';
   }
+}
+
+/** The query parser replaces invalid bytes with U+FFFD, which would make different names equal. @throws LogError INVALID */
+export function expectUtf8Names({ query, url }: HttpRequest): void {
+  const suspect = ['name', 'key'].find((parameter) => String(query[parameter]).includes('\ufffd'));
+  if (suspect === undefined) return;
+  const bytes = url.replace(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+  if (isUtf8(Buffer.from(bytes, 'latin1'))) return;
+  throw new LogError('INVALID', `${suspect} is not valid UTF-8: convert it to UTF-8 before percent-encoding it`);
 }
 
 /** A GET route that is open to every caller, also while the node starts. */

@@ -16,10 +16,11 @@ import {
   objectOf,
   type StreamRight,
 } from '../../protocol/index.ts';
-import type { HttpRequest } from './exchange.ts';
+import { expectUtf8Names, type HttpRequest } from './exchange.ts';
 import { whileConditionsHold } from './key-stream.ts';
 import { expectNoVersion, Preconditions, unquoted } from './preconditions.ts';
 import { numberOf } from './values.ts';
+import { numberWarning } from './warnings.ts';
 
 /** These have a meaning without a body; for the others an empty one is more likely a mistake. */
 const WITHOUT_BODY: ReadonlySet<OperationName> = new Set([
@@ -40,6 +41,10 @@ const OPTIONAL_BODY: ReadonlySet<OperationName> = new Set([
   'deleteQueue',
   'deleteGroup',
 ]);
+
+const OPTIONAL_LIST = /^(numbers|texts|objects|grants|positions|timelines|publicKeys|accessGrants)\?$/;
+/** What HTTP libraries send when they have nothing to send. */
+const BLANK_BODY = /^(\{\s*\}|\[\]|""|null)?$/;
 
 export function isBodyOptional(name: OperationName): boolean {
   return WITHOUT_BODY.has(name) || OPTIONAL_BODY.has(name);
@@ -100,11 +105,13 @@ function versionIn({ 'if-match': match, 'if-none-match': noneMatch }: HttpReques
   return noneMatch === undefined && !/[*,]/.test(match) ? unquoted(match) : undefined;
 }
 
-function fieldsOf(name: OperationName, { params: path, query, body }: HttpRequest): Fields {
+function fieldsOf(name: OperationName, request: HttpRequest): Fields {
+  const { params: path, query } = request;
   const { fields, http } = OPERATIONS[name];
   const isRead = http.startsWith('GET ');
-  const names = Object.keys(fields).filter((field) => !Object.hasOwn(path, field));
+  const names = namesOutsidePath(name, request);
   checkNames(query, isRead ? names : [], 'parameter');
+  expectUtf8Names(request);
   const valueInUrl = (field: string, text: unknown): unknown => {
     if (/^(number|count)/.test(fields[field]!)) return numberOf(text, field, 0);
     const isFlag = fields[field]!.startsWith('flag') && (text === 'true' || text === 'false');
@@ -112,12 +119,34 @@ function fieldsOf(name: OperationName, { params: path, query, body }: HttpReques
   };
   const inUrl = Object.entries({ ...query, ...path }).map(([field, text]) => [field, valueInUrl(field, text)]);
   if (isRead) return Object.fromEntries(inUrl);
-  const bytes = body instanceof Uint8Array ? body : new Uint8Array(0);
-  const isEmpty =
-    names.length === 0 ||
-    (bytes.byteLength === 0 && isBodyOptional(name)) ||
-    (OPTIONAL_BODY.has(name) && !names.some((field) => Buffer.from(bytes).includes(`"${field}"`)));
-  return { ...(isEmpty ? {} : objectOf(parseJson(bytes), names, 'the body')), ...Object.fromEntries(inUrl) };
+  const given = readsBody(name, request) ? objectOf(parseJson(bytesOf(request)), names, 'the body') : {};
+  // Generated clients may send null for a list that is not set.
+  const inBody = Object.entries(given).filter(
+    ([field, value]) => value !== null || !OPTIONAL_LIST.test(fields[field]!),
+  );
+  return Object.fromEntries([...inBody, ...inUrl]);
+}
+
+function namesOutsidePath(name: OperationName, { params }: HttpRequest): string[] {
+  return Object.keys(OPERATIONS[name].fields).filter((field) => !Object.hasOwn(params, field));
+}
+
+const bytesOf = ({ body }: HttpRequest): Buffer => (body as Buffer | undefined) ?? Buffer.alloc(0);
+const isBlank = (request: HttpRequest): boolean => BLANK_BODY.test(bytesOf(request).toString().trim());
+
+function readsBody(name: OperationName, request: HttpRequest): boolean {
+  // An upgrade cannot be undone, so a guessed option such as dryRun must stop it.
+  if (name === 'upgradeCluster') return !isBlank(request);
+  const [names, bytes] = [namesOutsidePath(name, request), bytesOf(request)];
+  if (OPTIONAL_BODY.has(name)) return names.some((field) => bytes.includes(`"${field}"`));
+  return names.length > 0 && (bytes.byteLength > 0 || !WITHOUT_BODY.has(name));
+}
+
+/** Says what an operation does not honor in the body of a request, if anything. */
+export function bodyWarning(name: OperationName, request: HttpRequest): string | undefined {
+  if (name === 'answerJob') return numberWarning(request);
+  if (readsBody(name, request) || isBlank(request)) return undefined;
+  return 'the body was ignored, because it has no field of this operation';
 }
 
 /** The fields `nodeId` and `isUp` have other names over HTTP. */

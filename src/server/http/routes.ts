@@ -28,7 +28,7 @@ import {
 } from './key-stream.ts';
 import { appendLater, whenOf } from './later.ts';
 import { appendNdjson } from './ndjson.ts';
-import { runOperation } from './operations.ts';
+import { bodyWarning, runOperation } from './operations.ts';
 import { expectNoVersion, Preconditions } from './preconditions.ts';
 import { problemOf } from './problem.ts';
 import { sendProblem } from './problem-response.ts';
@@ -39,6 +39,7 @@ import { takeJobs } from './take.ts';
 import { TakeLatencies } from './take-latencies.ts';
 import { traceOf } from './trace.ts';
 import { acceptedOf, numberOf, producerOf } from './values.ts';
+import { numberWarning, Warnings } from './warnings.ts';
 
 const FACE = { face: 'http' };
 export const RECORDS_PATH = '/v1/topics/:topic/records';
@@ -76,6 +77,7 @@ export interface Route {
 
 export class Routes {
   readonly #takeLatencies = new TakeLatencies();
+  readonly #warnings = new Warnings();
   readonly #world: RoutesWorld;
 
   constructor(world: RoutesWorld) {
@@ -98,6 +100,7 @@ export class Routes {
             name === 'syncConsumer' || name === 'jobResult' ? 'returns' : 'continues',
           );
           const answer = await runOperation(broker, name as OperationName, request, signal);
+          this.#warnings.add(reply, this.#world.env.logger, bodyWarning(name as OperationName, request));
           return status === 204 ? undefined : reply.type(JSON_TYPE).send(answer);
         },
       };
@@ -122,7 +125,9 @@ export class Routes {
           expectNoVersion(method, headers);
           const dependencies = { ...this.#readDependencies(broker), latencies: this.#takeLatencies };
           const names = params as { readonly topic: string; readonly queue: string };
-          return reply.type(JSON_TYPE).send(await takeJobs(dependencies, names, body, this.#world.signalOf(reply)));
+          const answer = await takeJobs(dependencies, names, body, this.#world.signalOf(reply));
+          this.#warnings.add(reply, this.#world.env.logger, numberWarning(reply.request));
+          return reply.type(JSON_TYPE).send(answer);
         },
       },
       ...(['GET', 'PUT', 'POST', 'DELETE'] as const).map((method): Route => {

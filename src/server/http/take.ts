@@ -9,6 +9,7 @@ import type { BrokerApi, ReadScheduler } from '../../api/index.ts';
 import type { Env, TimerHandle, Timers } from '../../base/env.ts';
 import { captureError, ERROR_BYTES_MAX, shortReason, summarizeError } from '../../base/error-info.ts';
 import { parseJson } from '../../base/json.ts';
+import { quoteInexactNumbers } from '../../base/json-text.ts';
 import {
   encodeOutput,
   encodeProgress,
@@ -434,13 +435,14 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
   const given = objectOf(parseJson(bytes), allowed, 'the body');
   const { worker, topicId, partition, held, settle, max, waitMs, partial, resend, sequence } = given;
   const workerName = FIELD_CHECKS.text(worker, 'worker');
+  const settled = listOf(settle, 'settle').map((job) => withoutUnset(objectOf(job, SETTLEMENT, 'each of settle')));
   return {
     worker: idOf(workerName),
     workerName,
     topicId: topicId === undefined ? undefined : integerOf(topicId, 'topicId', 0),
     partition: partition === undefined ? undefined : integerOf(partition, 'partition', 0),
     held: listOf(held, 'held').map((job) => jobRefOf(objectOf(job, HELD, 'each of held'), 'held')),
-    settle: await settlementsOf(settle, timers),
+    settle: await settlementsOf(omitInexactResults(settled, bytes), timers),
     max: max === undefined ? 1 : integerOf(max, 'max', 0),
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
     partial: partial !== undefined && FIELD_CHECKS.flag(partial, 'partial'),
@@ -449,8 +451,28 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
   };
 }
 
-async function settlementsOf(settle: unknown, timers: Timers): Promise<readonly Settlement[]> {
-  const settled = listOf(settle, 'settle').map((job) => objectOf(job, SETTLEMENT, 'each of settle'));
+/** Generated clients may send null for a value that is not set. Only a successful job can have the result null. */
+function withoutUnset(fields: Fields): Fields {
+  const { how = 'ack', error, result, resultOmitted } = fields;
+  const isUnset = result === null && (how !== 'ack' || resultOmitted !== undefined);
+  if (error !== null && !isUnset) return fields;
+  return { ...fields, error: error ?? undefined, result: isUnset ? undefined : result };
+}
+
+/** Omits the results in which parsing has changed a number, because a rounded id is the id of something else. */
+function omitInexactResults(settled: readonly Fields[], body: Uint8Array): readonly Fields[] {
+  if (settled.every(({ result }) => result === undefined)) return settled;
+  const quoted = quoteInexactNumbers(Buffer.from(body).toString());
+  if (quoted === undefined) return settled;
+  const exact = (parseJson(Buffer.from(quoted)) as { readonly settle: readonly Fields[] }).settle;
+  return settled.map((fields, at) =>
+    fields.result === undefined || resultIn(fields) === resultIn(exact[at]!)
+      ? fields
+      : { ...fields, result: undefined, resultOmitted: 'not JSON' },
+  );
+}
+
+async function settlementsOf(settled: readonly Fields[], timers: Timers): Promise<readonly Settlement[]> {
   const failures = settled.filter(({ reason, error }) => (reason ?? error) !== undefined).length;
   const errorBytesMax = Math.min(ERROR_BYTES_MAX, Math.floor(ERRORS_BYTES_MAX / failures));
   const settlements: Settlement[] = [];
@@ -509,7 +531,7 @@ function failureIn(
 }
 
 function listOf(value: unknown, name: string): readonly unknown[] {
-  if (value === undefined) return [];
+  if (value === undefined || value === null) return [];
   if (Array.isArray(value) && value.length <= WORKER_JOBS_MAX) return value;
   throw new LogError('INVALID', `${name} must be a list of at most ${WORKER_JOBS_MAX} jobs`);
 }

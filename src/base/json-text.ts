@@ -1,0 +1,71 @@
+/** What JSON.parse() does not report about a text: where its syntax error is, and which numbers it changes. */
+
+const SPACE = /[ \t\r\n]+/y;
+const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
+/** Unescaped characters, or one escape sequence. A pattern for a whole string could overflow the stack. */
+const STRING_PART = /[ !#-[\]-\uffff]+|\\(?:["\\/bfnrt]|u[\da-fA-F]{4})/y;
+
+/** Locates the error in invalid JSON. The parser's own messages often lack a position, and quote the input. */
+export function describeSyntaxError(text: string): string {
+  const index = syntaxErrorIndex(text);
+  let [line, lineStart] = [1, 0];
+  for (let at = 0; at < index; at += 1) if (text[at] === '\n') [line, lineStart] = [line + 1, at + 1];
+  const position = `${text.includes('\n') ? `line ${line}, ` : ''}column ${index - lineStart + 1}`;
+  return `unexpected ${index === text.length ? 'end' : 'character'} at ${position}`;
+}
+
+function syntaxErrorIndex(text: string): number {
+  let at = 0;
+  const skip = (pattern: RegExp): boolean => {
+    pattern.lastIndex = at;
+    if (!pattern.test(text)) return false;
+    at = pattern.lastIndex;
+    return true;
+  };
+  const take = (character: string): boolean => {
+    if (text[at] !== character) return false;
+    at += 1;
+    return true;
+  };
+  const takeToken = (character: string): boolean => take(character) || (skip(SPACE) && take(character));
+  const takeRestOfString = (): boolean => {
+    while (!take('"')) if (!skip(STRING_PART)) return false;
+    return true;
+  };
+  const closers: string[] = [];
+  // Each iteration reads the start of a value, with its key.
+  for (;;) {
+    if (closers.at(-1) === '}' && !(takeToken('"') && takeRestOfString() && takeToken(':'))) return at;
+    if (takeToken('{') || take('[')) {
+      const closer = text[at - 1] === '{' ? '}' : ']';
+      if (!takeToken(closer)) {
+        closers.push(closer);
+        continue;
+      }
+    } else if (!(take('"') ? takeRestOfString() : skip(SCALAR))) return at;
+    while (closers.length > 0 && takeToken(closers.at(-1)!)) closers.pop();
+    skip(SPACE);
+    if (closers.length === 0 || !take(',')) return at;
+  }
+}
+
+/** Spares most texts the search through their tokens. */
+const LARGE_NUMBER = /(?:^|[:,[])\s*-?(?:\d{16}|[\d.]+[eE]\+?\d{3})/;
+
+/**
+ * Puts quotes around each integer that would come back from JavaScript with other digits, and each number that
+ * overflows. Returns undefined if there is none. Fractions are approximate in every language, and do not count.
+ */
+export function quoteInexactNumbers(json: string): string | undefined {
+  if (!LARGE_NUMBER.test(json)) return undefined;
+  let isInString = false;
+  const quoted = json.replace(/\\.|"|-?\d[\d.eE+-]{4,}/g, (token) => {
+    if (token === '"') isInString = !isInString;
+    if (token === '"' || isInString) return token;
+    const isExact = /[.eE]/.test(token) ? Number.isFinite(Number(token)) : String(Number(token)) === token;
+    return isExact ? token : `"${token}"`;
+  });
+  return quoted.length === json.length ? undefined : quoted;
+}
+
+export const INEXACT_NUMBER_WARNING = 'a number beyond 2^53 cannot be stored exactly: send it as a string';
