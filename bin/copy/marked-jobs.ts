@@ -19,7 +19,7 @@ export class MarkedJobsCheck {
     const { admin } = this.#target;
     const { featureLevel = 0 } = await admin.cluster();
     try {
-      if (featureLevel < NAMES_LEVEL) await admin.upgradeCluster();
+      if (featureLevel < NAMES_LEVEL) await this.#raiseLevel();
     } catch (cause) {
       if (!isRefusal(cause, 'UNSUPPORTED', 'FORBIDDEN')) throw cause;
       const what = `Topic "${this.#topic}" has named or delayed jobs, which need feature level ${NAMES_LEVEL} in the target`;
@@ -30,6 +30,17 @@ export class MarkedJobsCheck {
       });
     }
     this.#isSupported = true;
+  }
+
+  async #raiseLevel(): Promise<void> {
+    const { admin } = this.#target;
+    try {
+      await admin.run('upgradeCluster', { level: NAMES_LEVEL });
+    } catch (error) {
+      if (!isRefusal(error, 'INVALID')) throw error;
+      // Version 0.5.0 does not know `level`, and has no higher one.
+      await admin.upgradeCluster();
+    }
   }
 }
 

@@ -202,11 +202,14 @@ export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'ov
     return { nowMs: Math.floor(this.#parts.env.clock.nowMs()) };
   }
 
-  async upgradeCluster(): Promise<object> {
+  async upgradeCluster({ level = FEATURE_LEVEL }: FieldsOf<'upgradeCluster'>): Promise<object> {
     const { host, routes, change } = this.#parts;
     routes.expectMember();
-    if (host.catalog.level < FEATURE_LEVEL) await change({ kind: 'raise-level', level: FEATURE_LEVEL });
-    return { featureLevel: FEATURE_LEVEL };
+    if (level > FEATURE_LEVEL) {
+      throw new LogError('UNSUPPORTED', `This release supports feature levels up to ${FEATURE_LEVEL}, not ${level}.`);
+    }
+    if (host.catalog.level < level) await change({ kind: 'raise-level', level });
+    return { featureLevel: Math.max(level, host.catalog.level) };
   }
 
   cluster(): ClusterInfo {

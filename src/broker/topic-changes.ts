@@ -70,8 +70,8 @@ export class TopicChanges {
     const { host, features } = this.#parts;
     const change = async (): Promise<AnswerOf<'catalog'>> => {
       const index = log.reads.appliedIndex;
-      // An id is the index of the entry that created the topic, so only a deposed leader has not reached it.
-      if (!log.isReadyLeader || (topicId ?? 0) > index) throw new LogError('NOT_LEADER');
+      // Only a deposed leader has not applied the entry that created the topic.
+      if (!log.isReadyLeader || (topicId ?? 0) > host.catalog.topicIdAt(index)) throw new LogError('NOT_LEADER');
       const topic = host.catalog.topic(name);
       if (topicId !== undefined && topic?.id !== topicId) return { outcome: 'not-found', index };
       if (ifVersion === undefined) return await append();

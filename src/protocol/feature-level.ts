@@ -3,4 +3,4 @@
  * its own, numbered in the order of building; the first release is level 0. src/broker/feature-level.ts has the rules
  * by which the level of a cluster rises.
  */
-export const FEATURE_LEVEL = 11;
+export const FEATURE_LEVEL = 12;

@@ -34,5 +34,6 @@ export * from './records.ts';
 export * from './streams.ts';
 export * from './thin-batch.ts';
 export * from './timelines.ts';
+export * from './topic-id.ts';
 export * from './topics.ts';
 export * from './values.ts';

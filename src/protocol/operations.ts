@@ -340,7 +340,7 @@ export const NODE_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'admin',
-    fields: {},
+    fields: { level: 'count?' },
     result: 'done',
     level: 11,
   },

@@ -77,6 +77,7 @@ test.each([true, false])('a promotion keeps one job of a replaced name (records 
 });
 
 test('the first recovery point keeps a job that was replaced during the first copy', async () => {
+  foundClustersAt(11);
   await using eu = await Region.start();
   await using us = await Region.start();
   const check = await fill(eu.client);

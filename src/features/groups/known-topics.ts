@@ -34,8 +34,8 @@ export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | '
       return appliedIndex();
     },
     partitionsOf: (topicId) => host.catalog.topicById(topicId)?.partitions.length ?? 0,
-    // The id of a topic is the log index of the entry that created it.
-    isDeleted: (topicId) => host.catalog.topicById(topicId) === undefined && appliedIndex() >= topicId,
+    isDeleted: (topicId) =>
+      host.catalog.topicById(topicId) === undefined && host.catalog.topicIdAt(appliedIndex()) >= topicId,
     nameOf: (topicId) => host.catalog.topicById(topicId)?.name ?? `id ${topicId}`,
     tailsOf: async (topicId) => {
       const { partitions = [] } = host.catalog.topicById(topicId) ?? {};

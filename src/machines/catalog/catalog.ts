@@ -18,6 +18,7 @@ import {
   type Retention,
   type Timeline,
   TOPICS_MAX,
+  topicIdBaseOf,
   topicNameProblem,
 } from '../../protocol/index.ts';
 import { type AppliedAt, type FrozenState, type StateMachine, UnsupportedEntry } from '../machine.ts';
@@ -77,6 +78,8 @@ export const EXPIRY_START_LEVEL = 10;
 const CONCURRENCY_LEVEL = 11;
 const JITTER_LEVEL = 11;
 const RETENTION_MERGE_LEVEL = 11;
+/** The feature level at which the ids of new topics differ between clusters. */
+const DISTINCT_IDS_LEVEL = 12;
 
 /** The nodes of each new partition, as the catalog's leader chose them. Needs BALANCING_LEVEL. */
 type NewReplicas = readonly (readonly string[])[];
@@ -291,6 +294,14 @@ export class Catalog implements StateMachine {
     return this.#index.byId.get(id);
   }
 
+  /**
+   * The id of a topic that the entry at this index would create now. Ids grow with the index, so a replica that has
+   * applied this index knows of all ids up to the result.
+   */
+  topicIdAt(index: number): number {
+    return index + (this.level < DISTINCT_IDS_LEVEL ? 0 : topicIdBaseOf(this.clusterId));
+  }
+
   /** The topic a group belongs to; undefined for the catalog's own group and for groups of deleted topics. */
   topicOfGroup(groupId: number): CatalogTopic | undefined {
     return this.#index.byGroup.get(groupId);
@@ -493,8 +504,9 @@ export class Catalog implements StateMachine {
     if (this.#index.byName.has(name)) return 'exists';
     if (this.#state.topics.length >= TOPICS_MAX) return 'too-many';
     const { mirror, timelines } = command;
+    const id = this.topicIdAt(index);
     // Workers before 0.4.0 derive job ids from the topic id. The next attempt gets another one.
-    if (timelines?.some(({ number }) => number === index)) return 'changed';
+    if (timelines?.some(({ number }) => number === id)) return 'changed';
     const made = Array.from({ length: partitions }, (_, partition) => {
       const firstOffset = firstOffsets?.[partition] ?? 0;
       const from = streams === true ? (streamsFrom?.[partition] ?? 0) : 0;
@@ -503,7 +515,7 @@ export class Catalog implements StateMachine {
     });
     const policies = { retention: boundsOf(retention), compaction: policyOf(compaction) };
     const copy = mirror && { mirror: mirrorInOrder(mirror), timelines };
-    const topic = { id: index, name, partitions: made, ...policies, ...(streams === true && { streams }), ...copy };
+    const topic = { id, name, partitions: made, ...policies, ...(streams === true && { streams }), ...copy };
     this.#state.topics.push(topic);
     this.#index.set(topic);
     return 'done';

@@ -98,6 +98,10 @@ test('says that the topic was deleted or recreated in the source, also after a r
 });
 
 test('copies nothing from another cluster at the address of the source, although its topic has the same id', async () => {
+  foundClustersAt(11);
+  await using eu = await Region.start();
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.append('orders', 'a');
   await using rebuilt = await Region.start();
   const { id } = await rebuilt.admin.createTopic({ name: 'orders' });
   expect(id).toBe((await eu.admin.describeTopic('orders')).id);

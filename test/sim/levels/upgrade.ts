@@ -6,6 +6,9 @@ import { retry } from '../clients/operators.ts';
 import { type Invariant, type View, Violation } from '../invariants/view.ts';
 import type { LevelPlan } from './plan.ts';
 
+/** The highest level to which the calls of a workload may raise the cluster. */
+const AUTOMATIC_LEVEL_MAX = 10;
+
 export class Upgrade {
   readonly #plan: LevelPlan;
   readonly #view: () => View;
@@ -30,8 +33,8 @@ export class Upgrade {
       if (holder !== undefined && catalog.node(holder) !== undefined && catalog.level > this.#plan.initialLevel) {
         throw new Violation(`the feature level rose to ${catalog.level}, although ${holder} holds it`);
       }
-      if (catalog.level === FEATURE_LEVEL && !this.#mayBeUpgraded) {
-        throw new Violation(`the feature level rose to ${FEATURE_LEVEL} without an upgrade`);
+      if (catalog.level > Math.max(this.#plan.initialLevel, AUTOMATIC_LEVEL_MAX) && !this.#mayBeUpgraded) {
+        throw new Violation(`the feature level rose to ${catalog.level} without an upgrade`);
       }
     },
   };

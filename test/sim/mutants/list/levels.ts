@@ -52,7 +52,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/broker/nodes.ts',
-        from: "'raise-level', level: FEATURE_LEVEL",
+        from: "'raise-level', level",
         to: "'raise-level', level: host.catalog.level + 1",
       },
     ],
