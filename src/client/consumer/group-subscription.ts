@@ -65,12 +65,14 @@ class OwnedPartition implements Savable {
   readonly row: AssignedPartition;
   readonly reader: PartitionReader;
   readonly #work: AbortController = new AbortController();
-  /** The progress at the time when the signal aborted. */
+  /** The final progress, once the signal has aborted or a stream has failed. */
   #aborted: Progress | undefined;
   /** Whether another consumer may own the partition by now. */
   isLost = false;
   readonly #loopStates: ReadonlySet<LoopState>;
   saved: number | undefined;
+  /** The offset at which reading began, once it is known. */
+  start: number | undefined;
   isRewound = false;
   /** Whether the application has been told that it owns the partition. */
   isReady = false;
@@ -105,6 +107,11 @@ class OwnedPartition implements Savable {
   abort(why: LogError): void {
     this.#aborted ??= this.#progress();
     this.#work.abort(why);
+  }
+
+  /** Counts no unsaved record as handled. A new group still saves its start, because 'latest' moves on. */
+  discardProgress(): void {
+    this.#aborted = { handled: this.saved ?? this.start, term: undefined };
   }
 
   get handled(): number | undefined {
@@ -334,7 +341,11 @@ export class ConsumerSubscription<V, K>
       start,
       { windowBytes, onTrimmed, end: undefined, wanted: levelOf(topicId, partition, position) },
       {
-        onChange: () => this.onChange(),
+        onChange: () => {
+          const owned = this.#owned.get(partition);
+          if (owned !== undefined) owned.start ??= owned.reader.position;
+          this.onChange();
+        },
         onFailure: (error) => {
           if (this.#owned.get(partition)?.grant === grant) this.fail(error);
         },
@@ -516,6 +527,7 @@ export class ConsumerSubscription<V, K>
         await this.leaveLoop(loopState);
         return { value: undefined, done: true };
       },
+      throw: (error) => this.failLoop(loopState, error),
     };
   }
 
@@ -538,6 +550,17 @@ export class ConsumerSubscription<V, K>
     loopState.isBusy = false;
     return this.drain();
   }
+
+  /** Serves throw() of an iterator, which `Readable.from()` calls when its stream fails. */
+  async failLoop(loopState: LoopState, error: unknown): Promise<never> {
+    this.onStreamError();
+    await this.leaveLoop(loopState);
+    throw error;
+  }
+
+  override onStreamError(): void {
+    for (const owned of this.#owned.values()) owned.discardProgress();
+  }
 }
 
 /** An iterator that tracks which record its loop has in flight. */
@@ -559,6 +582,10 @@ class ConsumerIterator<V, K> extends RecordIterator<V, K> {
   override async return(): Promise<IteratorResult<LogRecord<V, K>>> {
     await this.#source.leaveLoop(this.#loopState);
     return { value: undefined, done: true };
+  }
+
+  throw(error: unknown): Promise<never> {
+    return this.#source.failLoop(this.#loopState, error);
   }
 
   protected override delivered(taken: Taken, record: LogRecord<V, K>): void {

@@ -66,6 +66,9 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     );
   }
 
+  /** Called when a stream that reads the subscription has failed, and has dropped the records in its buffers. */
+  onStreamError?(): void;
+
   get readable(): ReadableStream<LogRecord<V, K>> {
     if (this.#readable === undefined) {
       const records = this[Symbol.asyncIterator]();
@@ -76,7 +79,10 @@ export abstract class MergedRecords<V, K> implements RecordSource {
             if (result.done === true) controller.close();
             else controller.enqueue(result.value);
           },
-          cancel: () => this.close(),
+          cancel: (reason) => {
+            if (reason !== undefined) this.onStreamError?.();
+            return this.close();
+          },
         },
         // Nothing is read ahead, because records that were taken count as delivered.
         { highWaterMark: 0 },

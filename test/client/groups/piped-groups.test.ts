@@ -1,0 +1,55 @@
+/** A group that is read through streams, which take records before their sink has handled the earlier ones. */
+import { Readable, Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { type GroupSubscription, utf8 } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+
+type Pipe = (from: GroupSubscription<string, string>, write: () => Promise<void>) => Promise<void>;
+
+const sinkOf = (write: () => Promise<void>): Writable =>
+  new Writable({ objectMode: true, write: (_record, _, done) => void write().then(() => done(), done) });
+
+const PIPES: Record<string, Pipe> = {
+  'web streams': (from, write) =>
+    from.readable.pipeThrough(new TransformStream()).pipeTo(new WritableStream({ write })),
+  'Readable.from()': (from, write) => pipeline(Readable.from(from), sinkOf(write)),
+  'Readable.from() of batches': (from, write) => pipeline(Readable.from(from.batches()), sinkOf(write)),
+};
+
+/** A group that starts at offset 1, and has 50 batches to read. */
+async function setUp() {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'orders' });
+  const orders = client.topic('orders', utf8);
+  await orders.append({ value: 'earlier' });
+  const subscription = orders.subscribe({ group: 'warehouse', from: 'latest' });
+  await subscription.started();
+  for (let at = 0; at < 50; at++) await orders.append({ value: 'book' });
+  const saved = async () => (await client.admin.describeGroup('warehouse')).partitions[0]?.next;
+  return { subscription, saved };
+}
+
+describe.each(Object.entries(PIPES))('when the sink of %s fails', (_name, pipe) => {
+  test.each([false, true])('its records stay unhandled; the group had a position: %s', async (hasPosition) => {
+    const { subscription, saved } = await setUp();
+    if (hasPosition) await subscription.save();
+    let writes = 0;
+    const piped = pipe(subscription, async () => {
+      await sleep(20);
+      if (++writes === 5) throw new Error('the database is down');
+    });
+    await expect(piped).rejects.toThrow('the database is down');
+    await subscription.close();
+    expect(await saved()).toBe(1);
+  });
+});
+
+test('leaving a loop over the web stream saves the handled records', async () => {
+  const { subscription, saved } = await setUp();
+  for await (const { offset } of subscription.readable) if (offset === 7) break;
+  expect(await saved()).toBe(7);
+});
