@@ -82,6 +82,21 @@ def test_a_worker_outlives_the_main_thread_and_a_hung_handler_does_not_block_the
     assert run_script(node, create_queue(client), source) == ["late"]
 
 
+def test_the_interpreter_waits_for_a_thread_that_a_handler_started(node, client):
+    source = """
+        stop = threading.Event()
+        def upload():
+            threading.main_thread().join()
+            print(client.append(topic, 2).offset, threading.current_thread().daemon)
+        def handle(job):
+            threading.Thread(target=upload).start()
+            stop.set()
+        client.append(topic, 1)
+        client.work(topic, "jobs", handle, stop=stop)
+    """
+    assert run_script(node, create_queue(client), source) == ["1", "False"]
+
+
 def test_the_children_of_a_handler_end_with_their_own_exit_codes(node, client):
     source = """
         import multiprocessing

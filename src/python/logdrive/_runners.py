@@ -57,6 +57,24 @@ def _end_forked_child(error: BaseException | None) -> None:
         os._exit(code if isinstance(code, int) else int(code is not None))
 
 
+class _HandlerThread(threading.Thread):
+    """A daemon that does not pass this on: the interpreter waits for the threads that a handler starts."""
+
+    def __init__(self, target: Callable[[], None]) -> None:
+        self._is_worker_daemon = threading.current_thread().daemon
+        self._has_begun = False
+        super().__init__(target=target, name="logdrive-job", daemon=True)
+
+    def run(self) -> None:
+        self._has_begun = True
+        super().run()
+
+    @property
+    def daemon(self) -> bool:  # type: ignore[override]
+        # A new thread takes its default from this property of the thread that creates it.
+        return self._is_worker_daemon if self._has_begun and threading.current_thread() is self else True
+
+
 class ThreadRunner:
     """Daemon threads. A `ThreadPoolExecutor` refuses work after the main thread, and a hung handler blocks its exit."""
 
@@ -70,7 +88,7 @@ class ThreadRunner:
         if self._idle:
             self._idle.pop()
         else:
-            threading.Thread(target=self._serve, name="logdrive-job", daemon=True).start()
+            _HandlerThread(self._serve).start()
         self._jobs.put((job, report))
 
     def interrupt(self, job: Job) -> None:
