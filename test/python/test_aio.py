@@ -1,10 +1,12 @@
 """What the asyncio client adds to the shared protocol: its calls, cancellation, and handlers as tasks."""
 
 import asyncio
+import contextlib
 import functools
 import inspect
 import resource
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -14,6 +16,7 @@ from logdrive._partitioning import partition_of_key
 from support.calls import create_queue, create_topic, dead_reasons, fails_with, is_settled, values
 from support.cluster import free_ports
 from support.processes import DEADLINE, eventually
+from test_waits import READS
 
 
 def on_loop(test):
@@ -44,8 +47,7 @@ async def cancel(task):
 
 @pytest.fixture
 def patient_handover(monkeypatch):
-    for module in (aio._tasks, aio._subscription):
-        monkeypatch.setattr(module, "HANDOVER_TIME", DEADLINE)
+    monkeypatch.setattr(aio._handover, "HANDOVER_TIME", DEADLINE)
 
 
 @pytest.mark.parametrize("name", aio.__all__)
@@ -322,3 +324,81 @@ async def test_a_handler_is_canceled_when_its_job_is_lost(client, relay, patient
     if cause == "shutdown":
         take = ("POST", f"/v1/topics/{topic}/queues/jobs/take", {"worker": "other"})
         assert [each["id"] for each in eventually(lambda: client.request(*take)["jobs"])] == [job.id]
+
+
+@pytest.mark.parametrize("kind", READS)
+@on_loop
+async def test_an_iterator_continues_after_waits_that_are_shorter_than_a_request(node, client, kind):
+    topic = create_topic(client, streams=True)
+    seen = []
+    async with connect(node.servers) as own, contextlib.aclosing(aiter(READS[kind](own, topic))) as records:
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(anext(records), 0.05)
+        for end in (10, 20):
+            await own.stream(topic, "chat").append_batch(range(end - 10, end))
+            turns = 0
+            while len(seen) < end:
+                wait, turns = asyncio.ensure_future(anext(records)), (turns + 1) % 4
+                for _ in range(turns):
+                    await asyncio.sleep(0)
+                wait.cancel()
+                with contextlib.suppress(asyncio.CancelledError):
+                    seen.append((await wait).value)
+    assert seen == list(range(20))
+    assert await collect(records) == []
+
+
+@pytest.mark.parametrize("kind", READS)
+@on_loop
+async def test_an_exception_does_not_look_like_the_end_afterward(node, client, kind):
+    async with connect(node.servers) as own:
+        records = aiter(READS[kind](own, create_topic(client, streams=True), timeout_ms=50))
+        for code in ("TIMEOUT", "CLOSED" if kind == "group" else "TIMEOUT"):
+            with fails_with(code):
+                await anext(records)
+
+
+@on_loop
+async def test_a_second_loop_continues_a_subscription_whose_wait_timed_out(node, client):
+    topic = create_topic(client)
+    async with connect(node.servers) as own, own.subscribe(topic, group=topic) as records:
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(collect(records), 0.05)
+        await own.append(topic, 1)
+        assert [records.drain() or record.value async for record in records] == [1]
+
+
+@pytest.mark.parametrize("end", ["break", "cancel"])
+@on_loop
+async def test_a_loop_without_async_with_leaves_its_group(node, client, patient_handover, end):
+    topic = create_topic(client)
+    client.append_batch(topic, [0, 1])
+    at_last = asyncio.Event()
+
+    async def consume():
+        async for record in own.subscribe(topic, group=topic, session_ms=600_000):
+            if record.value:
+                at_last.set()
+                if end == "break":
+                    break
+
+    def positions():
+        return [(row["next"], row["owner"]) for row in client.request("GET", f"/v1/groups/{topic}")["partitions"]]
+
+    async with connect(node.servers) as own:
+        consumer = asyncio.create_task(consume())
+        await at_last.wait()
+        consumer.cancel()
+        await until(lambda: positions() == [(1 if end == "break" else 2, None)])
+
+
+@on_loop
+async def test_requests_do_not_wait_for_the_threads_of_the_application(node, client):
+    loop, release = asyncio.get_running_loop(), threading.Event()
+    loop.set_default_executor(ThreadPoolExecutor(1))
+    loop.run_in_executor(None, release.wait)
+    try:
+        async with connect(f"localhost:{node.ports['n1']}") as own:
+            assert (await own.append(create_topic(client), "x" * 300_000)).offset == 0
+    finally:
+        release.set()

@@ -43,3 +43,11 @@ def test_a_read_times_out_although_its_node_hangs(relay):
     relay.cut()
     with logdrive.Client(relay.address, request_timeout_ms=3_600_000) as client, fails_with("TIMEOUT"):
         values(client.read("any", follow=True, timeout_ms=50))
+
+
+@pytest.mark.parametrize("kind", READS)
+def test_a_timeout_does_not_look_like_the_end_afterward(client, topic, kind):
+    records = iter(READS[kind](client, topic, timeout_ms=50))
+    for code in ("TIMEOUT", "CLOSED" if kind == "group" else "TIMEOUT"):
+        with fails_with(code):
+            next(records)

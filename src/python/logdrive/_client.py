@@ -77,7 +77,7 @@ class Stream(BaseStream):
         With `follow=False`, stop at the last record instead of waiting. `stop` and `timeout_ms` work as in
         `Client.read`.
         """
-        return _iterate(self._reader(after, follow, Limits(stop, timeout_ms)))
+        return _Records(self._reader(after, follow, Limits(stop, timeout_ms)))
 
     def version(self) -> Version:
         """Return the current version, for `if_version`: the offset of the last record, or "new"."""
@@ -211,7 +211,7 @@ class Client:
         With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
         It raises TIMEOUT when it has waited `timeout_ms` for the next record.
         """
-        return _iterate(partition_reader(self._transport, topic, partition, offset, follow, Limits(stop, timeout_ms)))
+        return _Records(partition_reader(self._transport, topic, partition, offset, follow, Limits(stop, timeout_ms)))
 
     def subscribe(
         self,
@@ -362,6 +362,22 @@ def _check_plain(what: str, function: object) -> None:
         raise LogError("INVALID", f"{what} must be a plain function. For `async def`, use logdrive.aio.")
 
 
-def _iterate(reader: Reader) -> Iterator[Record]:
-    while (records := run(reader.next_records())) is not None:
-        yield from records
+class _Records(Iterator[Record]):
+    """Unlike a generator, this continues after an exception such as TIMEOUT, instead of reporting a normal end."""
+
+    def __init__(self, reader: Reader) -> None:
+        self._reader = reader
+        #: None after the end.
+        self._page: Iterator[Record] | None = iter(())
+
+    def __next__(self) -> Record:
+        while self._page is not None:
+            if (record := next(self._page, None)) is not None:
+                return record
+            records = run(self._reader.next_records())
+            self._page = None if records is None else iter(records)
+        raise StopIteration
+
+    def close(self) -> None:
+        """End the iteration."""
+        self._page = None

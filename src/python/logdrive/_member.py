@@ -62,6 +62,10 @@ class _Page(NamedTuple):
     next_offset: int
 
 
+def failed_earlier() -> LogError:
+    return LogError("CLOSED", "The subscription has left its group after an exception. Subscribe again.")
+
+
 class Member:
     """A member of a consumer group. A record counts as handled when the caller asks for the next one."""
 
@@ -140,7 +144,13 @@ class Member:
     async def leave(self) -> None:
         """Save the positions of handled records and leave the group."""
         was_closed, self._is_closed = self._is_closed, True
-        if was_closed or self._membership is None or self._pid != os.getpid():
+        if not was_closed:
+            await self.hand_over()
+
+    async def hand_over(self) -> None:
+        """Like `leave`, but a second call continues one that was canceled."""
+        self._is_closed = True
+        if self._membership is None or self._pid != os.getpid():
             return
         self.drain()
         self._membership.interrupt()

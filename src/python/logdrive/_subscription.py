@@ -1,10 +1,10 @@
 """The synchronous iterator of a consumer group."""
 
 import atexit
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 
 from ._blocking import run
-from ._member import Member
+from ._member import Member, failed_earlier
 from ._records import Record
 
 
@@ -25,6 +25,9 @@ class Subscription:
         self.close()
 
     def __iter__(self) -> Iterator[Record]:
+        return _Loop(self._records())
+
+    def _records(self) -> Generator[Record, None, None]:
         self._member.join()
         # An unfinished iterator is closed too late in the interpreter's shutdown to wait for a thread.
         atexit.register(self.close)
@@ -42,3 +45,25 @@ class Subscription:
     def close(self) -> None:
         """Save the positions of handled records and leave the group. The end of the loop does this too."""
         run(self._member.leave())
+
+
+class _Loop(Iterator[Record]):
+    """Unlike its generator, this does not report a normal end after an exception."""
+
+    def __init__(self, records: Generator[Record, None, None]) -> None:
+        self._records = records
+        self._has_failed = False
+
+    def __next__(self) -> Record:
+        try:
+            return next(self._records)
+        except StopIteration:
+            if self._has_failed:
+                raise failed_earlier() from None
+            raise
+        except BaseException:
+            self._has_failed = True
+            raise
+
+    def close(self) -> None:
+        self._records.close()

@@ -74,12 +74,14 @@ class Worker:
         self._running: dict[Lease, _Running] = {}
         self._finished: Mailbox[tuple[Job, Json]] = transport.runtime.mailbox()
         self._renewal_interval = _LONGEST_POLL
+        #: How many jobs the request in flight may bring. If it is canceled, they are requested again, to be returned.
+        self._requested = 0
 
     async def run(self) -> None:
-        """Work until told to stop, then settle the jobs that are running."""
+        """Work until told to stop, then settle the jobs that are running. A second call continues a canceled one."""
         poll = _SHORTEST_POLL
         try:
-            while self._running or self._takes.settlements or not self._is_stopping():
+            while self._running or self._takes.settlements or self._requested or not self._is_stopping():
                 poll = _SHORTEST_POLL if await self._take() else min(2 * poll, _LONGEST_POLL)
                 await self._wait(self._time_to_wait(poll))
                 self._expire(lambda _: True)
@@ -113,15 +115,16 @@ class Worker:
     async def _take(self) -> bool:
         """Exchange results for new jobs, and tell whether there were any."""
         was_stopping = self._is_stopping()
-        room = 0 if was_stopping else self._free_slots
+        room = self._requested = self._requested if was_stopping else self._free_slots
         self._reporting.has_new_progress = False
         response = await self._takes.send(
             {lease: progress_of(running.job) for lease, running in self._running.items()},
             room,
-            wait_ms=_IDLE_WAIT_MS if room and not self._running else 0,
+            wait_ms=_IDLE_WAIT_MS if room and not (self._running or was_stopping) else 0,
             is_canceled=lambda: self._is_stopping() and not was_stopping,
             is_last=was_stopping and not self._running,
         )
+        self._requested = 0
         if response is None:
             return False
         # The rest of the lease suffices to give up one node and wait for a leaderless partition on the next.

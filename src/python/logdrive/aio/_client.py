@@ -19,10 +19,12 @@ from .._streams import BaseStream, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time, job_options
 from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from .._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
+from ._handover import Handover
+from ._iterator import Records
 from ._runtime import AsyncioRuntime
 from ._slots import AppendSlots
 from ._subscription import Subscription
-from ._tasks import TaskRunner, supervise
+from ._tasks import Supervisor, TaskRunner
 
 
 class Later(BaseLater):
@@ -39,10 +41,17 @@ class Stream(BaseStream):
     """One stream of a topic, from `Client.stream`. The first append creates it."""
 
     def __init__(
-        self, transport: Transport, producers: Producers, topic: str, name: str, append_slots: AppendSlots
+        self,
+        transport: Transport,
+        producers: Producers,
+        topic: str,
+        name: str,
+        append_slots: AppendSlots,
+        iterate: Callable[[Reader], Records],
     ) -> None:
         super().__init__(transport, producers, topic, name)
         self._append_slots = append_slots
+        self._iterate = iterate
 
     async def append(
         self, value: Any, *, if_version: Version | None = None, headers: Headers | None = None, close: bool = False
@@ -71,7 +80,7 @@ class Stream(BaseStream):
         timeout_ms: float | None = None,
     ) -> AsyncIterator[Record]:
         """Yield the records after an offset, then new ones until the stream is closed."""
-        return _iterate(self._reader(after, follow, Limits(stop, timeout_ms)))
+        return self._iterate(self._reader(after, follow, Limits(stop, timeout_ms)))
 
     async def version(self) -> Version:
         """Return the current version, for `if_version`: the offset of the last record, or "new"."""
@@ -102,7 +111,8 @@ class Client:
         self._producers = Producers(self._transport)
         self._topics = Topics(self._transport, self._producers)
         self._append_slots = AppendSlots(self._topics)
-        self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
+        self._consumers: weakref.WeakSet[Subscription | Supervisor] = weakref.WeakSet()
+        self._reads: weakref.WeakSet[Records] = weakref.WeakSet()
 
     async def __aenter__(self) -> "Client":
         return self
@@ -111,11 +121,21 @@ class Client:
         await self.close()
 
     async def close(self) -> None:
-        """Close the subscriptions and connections. Further requests fail with CLOSED."""
-        try:
-            await asyncio.gather(*[subscription.close() for subscription in self._subscriptions])
-        finally:
-            await self._transport.close()
+        """Return running jobs, leave consumer groups, and close the connections. Further requests fail with CLOSED."""
+        # Closing has its own task, because anyio cancels every await of a canceled scope. It outlasts the consumers.
+        closing = Handover("logdrive-close", self._close, self._hurry, patience=2)
+        await closing.wait()
+        closing.task.result()
+
+    def _hurry(self) -> None:
+        for consumer in self._consumers:
+            if isinstance(consumer, Subscription):
+                consumer._hurry()
+
+    async def _close(self) -> None:
+        await asyncio.gather(*[consumer.close() for consumer in self._consumers])
+        await self._transport.close()
+        await asyncio.gather(*[records.cancel_request() for records in self._reads])
 
     async def ensure_topic(
         self,
@@ -189,7 +209,9 @@ class Client:
         timeout_ms: float | None = None,
     ) -> AsyncIterator[Record]:
         """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
-        return _iterate(partition_reader(self._transport, topic, partition, offset, follow, Limits(stop, timeout_ms)))
+        return self._iterate(
+            partition_reader(self._transport, topic, partition, offset, follow, Limits(stop, timeout_ms))
+        )
 
     def subscribe(
         self,
@@ -203,12 +225,12 @@ class Client:
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
         subscription = Subscription(Member(self._transport, topic, group, start, session_ms, Limits(stop, timeout_ms)))
-        self._subscriptions.add(subscription)
+        self._consumers.add(subscription)
         return subscription
 
     def stream(self, topic: str, name: str) -> Stream:
         """Return a stream of a topic that has streams. This sends no request."""
-        return Stream(self._transport, self._producers, topic, name, self._append_slots)
+        return Stream(self._transport, self._producers, topic, name, self._append_slots, self._iterate)
 
     async def enqueue(
         self,
@@ -272,20 +294,21 @@ class Client:
         """Run `await handler(job)` in a task for each job of a work queue. Signals are left to the application.
 
         A timeout or a lost lease cancels the handler. Setting `stop` lets running jobs finish. Canceling this call
-        cancels them, and returns them to the queue.
+        or closing the client cancels them, and returns them to the queue.
         """
         if not callable(handler):
             raise LogError("INVALID", "The handler must be an `async def` function.")
         runner = TaskRunner(handler)
         worker = Worker(self._transport, topic, queue, runner, concurrency, timeout_ms, partition, stop)
-        await supervise(worker, runner)
+        supervisor = Supervisor(worker, runner)
+        self._consumers.add(supervisor)
+        await supervisor.run()
 
     async def request(self, method: str, path: str, body: Any = None) -> Any:
         """Send any request of the HTTP API, and return its parsed response."""
         return await self._transport.send(custom_request(method, path, body))
 
-
-async def _iterate(reader: Reader) -> AsyncIterator[Record]:
-    while (records := await reader.next_records()) is not None:
-        for record in records:
-            yield record
+    def _iterate(self, reader: Reader) -> Records:
+        records = Records(reader)
+        self._reads.add(records)
+        return records

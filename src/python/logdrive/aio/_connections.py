@@ -9,6 +9,7 @@ from yarl import URL
 from .._addresses import Address, Trust
 from .._errors import LogError, no_response
 from .._runtime import Attempt, Response
+from ._resolver import Resolver
 
 #: aiohttp writes a larger body in pieces only if it is a file.
 _WHOLE_BODY_BYTES = 256 * 1024
@@ -61,7 +62,7 @@ class SessionPool:
                 raise no_response(self._address, error, is_timeout=False, was_sent=False) from error
             self._current = aiohttp.ClientSession(
                 # With a limit on connections, long polls would block other requests.
-                connector=aiohttp.TCPConnector(limit=0, ssl=context or True),
+                connector=aiohttp.TCPConnector(limit=0, ssl=context or True, resolver=Resolver()),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 headers={"Accept-Encoding": "identity"},
                 middlewares=(_send_once,),

@@ -10,9 +10,6 @@ from .._addresses import Address, Trust
 from .._runtime import Mailbox, Pool, T, Task
 from ._connections import SessionPool
 
-#: A canceled worker or subscription gets this many seconds to hand its work back to the cluster.
-HANDOVER_TIME = 1.5
-
 #: The event loop keeps only weak references to its tasks.
 _background: set[asyncio.Task[None]] = set()
 

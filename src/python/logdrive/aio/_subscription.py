@@ -1,42 +1,44 @@
 """The asynchronous iterator of a consumer group."""
 
 import asyncio
-from collections.abc import AsyncIterator
+import contextlib
+from collections.abc import AsyncIterator, Iterator
 
-from .._member import Member
+from .._member import Member, failed_earlier
 from .._records import Record
-from ._runtime import HANDOVER_TIME, start_task
+from ._handover import Handover
 
 
 class Subscription:
     """A member of a consumer group, from `Client.subscribe`. Iterate over it once, inside `async with`.
 
-    A record counts as handled when the loop asks for the next one. After `break`, an exception or a cancellation, the
-    group gets the current record again.
+    A record counts as handled when the loop asks for the next one. If the loop's body ends with `break`, an exception
+    or a cancellation, the group gets the current record again. A canceled wait for a record may be repeated.
     """
 
     def __init__(self, member: Member) -> None:
         self._member = member
-        self._leaving: asyncio.Task[None] | None = None
+        self._membership: Handover | None = None
+        self._closing = asyncio.Event()
+        self._page: Iterator[Record] = iter(())
+        #: A record that was taken from the page, but has not reached the caller.
+        self._ready: Record | None = None
+        self._is_in_block = False
+        self._is_waiting = False
+        self._was_wait_canceled = False
+        self._has_failed = False
 
     async def __aenter__(self) -> "Subscription":
+        self._is_in_block = True
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
-        # Leaving has its own task, because anyio cancels every await of a canceled request.
-        self._leaving = self._leaving or start_task("logdrive-leave", self._member.leave())
         if isinstance(error, asyncio.CancelledError):
-            asyncio.get_running_loop().call_later(HANDOVER_TIME, self._leaving.cancel)
-        await asyncio.wait([self._leaving])
+            self._hurry()
+        await self.close()
 
-    async def __aiter__(self) -> AsyncIterator[Record]:
-        self._member.join()
-        async with self:
-            while (records := await self._member.next_records()) is not None:
-                for record in records:
-                    # A loop whose body never suspends would otherwise keep the session from being renewed.
-                    await asyncio.sleep(0)
-                    yield record
+    def __aiter__(self) -> AsyncIterator[Record]:
+        return _Loop(self)
 
     def drain(self) -> None:
         """End the loop after the current record."""
@@ -44,4 +46,82 @@ class Subscription:
 
     async def close(self) -> None:
         """Save the positions of handled records and leave the group. The end of the loop does this too."""
-        await self.__aexit__(None, None, None)
+        self._closing.set()
+        await (self._member.leave() if self._membership is None else self._membership.wait())
+
+    def _hurry(self) -> None:
+        if self._membership is not None:
+            self._membership.hurry()
+
+    async def _leave_when_closed(self) -> None:
+        await self._closing.wait()
+        await self._member.hand_over()
+
+    def _begin_loop(self) -> None:
+        if self._closing.is_set() or not (self._is_in_block and self._was_wait_canceled):
+            self._member.join()
+            self._membership = Handover("logdrive-leave", self._leave_when_closed, self._closing.set)
+
+    def _end_loop(self) -> None:
+        """Leave the group, unless another loop may continue. The garbage collector may call this in any thread."""
+        if self._membership is not None and not (self._is_in_block and self._was_wait_canceled):
+            leave = self._membership.hurry if self._was_wait_canceled else self._closing.set
+            # The event loop may be closed already.
+            with contextlib.suppress(RuntimeError):
+                self._membership.task.get_loop().call_soon_threadsafe(leave)
+
+    async def _next(self) -> Record:
+        if self._has_failed:
+            raise failed_earlier()
+        if self._is_waiting:
+            raise RuntimeError("Another task is already waiting for a record of this subscription.")
+        self._is_waiting, self._was_wait_canceled = True, False
+        try:
+            return await self._receive()
+        except asyncio.CancelledError:
+            self._was_wait_canceled = True
+            raise
+        except Exception as error:
+            self._has_failed = not isinstance(error, StopAsyncIteration)
+            await self.close()
+            raise
+        finally:
+            self._is_waiting = False
+
+    async def _receive(self) -> Record:
+        while not self._closing.is_set():
+            record = self._ready = self._ready or next(self._page, None)
+            if record is not None:
+                # A loop whose body never suspends would otherwise keep the session from being renewed.
+                await asyncio.sleep(0)
+                self._ready = None
+                return record
+            if (page := await self._member.next_records()) is None:
+                break
+            self._page = page
+        raise StopAsyncIteration
+
+
+class _Loop(AsyncIterator[Record]):
+    """One loop over a subscription. As with a generator, it has ended when nothing refers to it."""
+
+    def __init__(self, subscription: Subscription) -> None:
+        self._subscription = subscription
+        self._has_begun = False
+
+    async def __anext__(self) -> Record:
+        if not self._has_begun:
+            self._subscription._begin_loop()
+            self._has_begun = True
+        try:
+            return await self._subscription._next()
+        finally:
+            # The traceback of a cancellation must not keep the loop alive.
+            del self
+
+    async def aclose(self) -> None:
+        await self._subscription.close()
+
+    def __del__(self) -> None:
+        if self._has_begun:
+            self._subscription._end_loop()

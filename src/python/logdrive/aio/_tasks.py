@@ -4,26 +4,40 @@ import asyncio
 import inspect
 from concurrent.futures import Future
 
+from .._errors import LogError
 from .._jobs import Handler, Job, call_handler, settle, unfinished
 from .._records import Json
 from .._transport import logger
 from .._worker import Report, Worker
-from ._runtime import HANDOVER_TIME, start_task
+from ._handover import Handover
+from ._runtime import start_task
 
 #: Interval in seconds at which timeouts and leases are checked, also while a request hangs.
 _CHECK_INTERVAL = 0.1
+#: A canceled worker waits this many seconds for the cleanup of its handlers, and then returns their jobs anyway.
+_CLEANUP_TIME = 1.0
+_INTERRUPTED = {"how": "return", "reason": "The worker was canceled."}
 
 
 class TaskRunner:
     def __init__(self, handler: Handler) -> None:
-        self.tasks: dict[Job, asyncio.Task[Json]] = {}
+        self.tasks: dict[Job, asyncio.Task[None]] = {}
+        self._reports: dict[Job, Report] = {}
         self._handler = handler
+        #: A private task awaits this. So it is canceled at the moment when all tasks are, including the handlers.
+        self._sentinel: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    async def watch_for_shutdown(self) -> None:
+        await self._sentinel
 
     def start(self, job: Job, report: Report) -> None:
-        def on_done(task: asyncio.Task[Json]) -> None:
+        def on_done(task: asyncio.Task[None]) -> None:
             del self.tasks[job]
-            report(job, {"how": "return"} if task.cancelled() else task.result())
+            # The handler has not begun, or a signal handler's exception has ended its task.
+            if task.cancelled() or task.exception():
+                self._report(job, {"how": "return"} if task.cancelled() else _INTERRUPTED)
 
+        self._reports[job] = report
         self.tasks[job] = asyncio.create_task(self._run(job), name="logdrive-job")
         self.tasks[job].add_done_callback(on_done)
 
@@ -32,17 +46,26 @@ class TaskRunner:
 
     def interrupt(self, job: Job) -> None:
         # A second cancellation would interrupt the handler's cleanup.
-        if self.is_active(job) and not job.lost.is_set():
+        if self.is_active(job) and not (job.lost.is_set() or self._sentinel.cancelled()):
             self.tasks[job].cancel()
         job.lost.set()
 
-    async def _run(self, job: Job) -> Json:
+    def abandon(self) -> None:
+        """Return the jobs whose handlers have not ended."""
+        for job in self.tasks:
+            self._report(job, _INTERRUPTED)
+
+    def _report(self, job: Job, settlement: Json) -> None:
+        if report := self._reports.pop(job, None):
+            report(job, settlement)
+
+    async def _run(self, job: Job) -> None:
         result, error = await call_handler(self._handler, job, _wait_for)
         if isinstance(error, KeyboardInterrupt):
             raise error
-        if job.lost.is_set() and (error is None or isinstance(error, asyncio.CancelledError)):
-            return {"how": "return", "reason": "The worker was canceled."}
-        return settle(job, result, error)
+        was_canceled = job.lost.is_set() or self._sentinel.cancelled()
+        is_interrupted = was_canceled and (error is None or isinstance(error, asyncio.CancelledError))
+        self._report(job, _INTERRUPTED if is_interrupted else settle(job, result, error))
 
 
 async def _wait_for(_job: Job, result: object) -> object:
@@ -53,21 +76,40 @@ async def _wait_for(_job: Job, result: object) -> object:
     return await result
 
 
-async def supervise(worker: Worker, runner: TaskRunner) -> None:
-    """Run a worker in a task of its own, so that a cancellation does not lose the jobs of a response on its way."""
-    working = start_task("logdrive-worker", worker.run())
-    try:
-        while not working.done():
-            await asyncio.wait([working], timeout=_CHECK_INTERVAL)
-            worker.enforce_deadlines(runner.is_active)
-    except asyncio.CancelledError:
-        worker.interrupt()
-        working.add_done_callback(_log_failed_handover)
-        asyncio.get_running_loop().call_later(HANDOVER_TIME, working.cancel)
-        raise
-    finally:
-        await asyncio.wait([working, *runner.tasks.values()], timeout=HANDOVER_TIME)
-    working.result()
+class Supervisor:
+    """Runs a worker in a task of its own, which returns the running jobs however the application shuts down."""
+
+    def __init__(self, worker: Worker, runner: TaskRunner) -> None:
+        self._worker = worker
+        self._runner = runner
+        self._is_interrupted = False
+        watching = start_task("logdrive-shutdown", runner.watch_for_shutdown())
+        self._working = Handover("logdrive-worker", worker.run, self._interrupt)
+        self._working.task.add_done_callback(lambda _: watching.cancel())
+
+    async def run(self) -> None:
+        try:
+            while not self._working.task.done():
+                await self._working.wait(_CHECK_INTERVAL)
+                self._worker.enforce_deadlines(self._runner.is_active)
+        except asyncio.CancelledError:
+            await self._working.wait()
+            raise
+        if self._is_interrupted:
+            raise LogError("CLOSED", "The client was closed, or its tasks were canceled.")
+        if self._runner.tasks:
+            await asyncio.wait(self._runner.tasks.values(), timeout=_CLEANUP_TIME)
+        self._working.task.result()
+
+    async def close(self) -> None:
+        self._working.hurry()
+        await self._working.wait()
+
+    def _interrupt(self) -> None:
+        self._is_interrupted = True
+        self._worker.interrupt()
+        self._working.task.add_done_callback(_log_failed_handover)
+        self._working.task.get_loop().call_later(_CLEANUP_TIME, self._runner.abandon)
 
 
 def _log_failed_handover(working: asyncio.Task[None]) -> None:
