@@ -107,6 +107,24 @@ export function jobCountsOf({ lag, held, waiting, leaving, dead = 0 }: QueuePart
   return { waiting: lag + due, running: held, postponed: waiting - due, dead: dead + leaving };
 }
 
+/** The rule that keeps a waiting job from a free worker. Later versions may add values. */
+export type JobBlocker =
+  | 'paused'
+  | 'order'
+  | 'per-key'
+  | 'concurrency'
+  | 'rate'
+  | 'rate-per-key'
+  | 'added-partition'
+  | 'demoted'
+  | 'history'
+  | 'dead-letter'
+  | 'isolation'
+  | 'unknown-key'
+  | 'open-limit'
+  | 'gap-limit'
+  | 'read-ahead';
+
 /** A job as operators see it. Its record is in the topic, at this partition and offset. */
 export interface JobInfo {
   /** The `id` that its handler gets. */

@@ -10,6 +10,7 @@ import type { CatalogQueue } from '../../../machines/index.ts';
 import type { ProposedRecords } from '../../../partition/index.ts';
 import {
   DELIVERIES_DEFAULT,
+  type JobBlocker,
   type JobDemand,
   type JobRange,
   NAMES_LEVEL,
@@ -26,10 +27,11 @@ import {
   type WantedRange,
 } from '../machine/index.ts';
 import { RateLimit } from '../rate.ts';
+import { reasonOf } from './blockers.ts';
 import { Candidates } from './candidates.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import { letterCopies } from './letter-copies.ts';
-import { limitsOf, type QueueLimits } from './limits.ts';
+import { hasTooManyGaps, limitsOf, type QueueLimits } from './limits.ts';
 import { MarkedJobs } from './marked-jobs.ts';
 import { OrderBarrier } from './order-barrier.ts';
 import { OrderCuts } from './order-cuts.ts';
@@ -154,20 +156,19 @@ export class Dispatcher {
     for (const { worker, proposeAcks } of this.#polls.values()) if (proposeAcks !== undefined) worker.endPoll?.();
   }
 
-  /** Why jobs are not dispatched as usual, for operators. */
+  /** Why jobs are not dispatched as usual, for operators. Reaching a limit of the queue's settings is usual. */
   get blockedReason(): string | undefined {
-    if (this.#log.settings?.paused === true) return 'the queue is paused';
-    if (this.#barrier?.holdsAll === true) {
+    const blocker = this.#blockerOfAll(this.#log.settings);
+    if (blocker === 'paused') return reasonOf(blocker, this.#limits);
+    if (blocker === 'added-partition') {
       return 'jobs of this new partition wait until those before them in other partitions are settled';
     }
     if (this.cuts?.holdsAll === true) return 'newer jobs wait until the older ones in other partitions are known';
-    if (this.candidates.holdsAll) return 'a dropped or trimmed job whose key is unknown may still be running';
-    if (this.#context.time.nowMs - this.#unavailableMs < UNAVAILABLE_MS) {
-      return 'redriven jobs wait until their dead letters can be read';
-    }
-    if (this.#isFull()) return `${this.#limits.open} records are open: only these are delivered`;
-    if ((this.#log.state?.ahead.runCount ?? 0) < this.#limits.ahead) return this.candidates.blockedReason;
-    return `${this.#limits.ahead} ranges of records were delivered ahead of others: the oldest go first`;
+    if (blocker === 'unknown-key') return reasonOf(blocker, this.#limits);
+    if (this.#lacksDeadLetters) return reasonOf('dead-letter', this.#limits);
+    if (this.#isFull()) return reasonOf('open-limit', this.#limits);
+    if (hasTooManyGaps(this.#log.state, this.#limits)) return reasonOf('gap-limit', this.#limits);
+    return this.candidates.blockedReason;
   }
 
   /** Ends the long polls. The log must have been ended first. */
@@ -587,16 +588,30 @@ export class Dispatcher {
     return (this.#log.state?.open.size ?? 0) >= this.#limits.open;
   }
 
-  /** How many jobs may be dispatched now. */
-  #allowed(): number {
+  get #lacksDeadLetters(): boolean {
+    return this.#context.time.nowMs - this.#unavailableMs < UNAVAILABLE_MS;
+  }
+
+  /** The rule that stops all deliveries of the partition. */
+  #blockerOfAll(settings: CatalogQueue | undefined): JobBlocker | undefined {
+    if (settings?.paused === true) return 'paused';
+    if (this.#barrier?.holdsAll === true) return 'added-partition';
+    if (this.candidates.holdsAll) return 'unknown-key';
     // A long poll may have begun before the demotion.
-    if (this.#log.isDemoted) return 0;
-    if (this.candidates.holdsAll) return 0;
-    if (this.#log.state?.outcomes.isBacklogged === true) return 0;
-    const { paused, concurrency } = this.#log.settings ?? {};
-    if (this.#barrier?.holdsAll === true || paused === true) return 0;
-    if (concurrency === undefined) return this.#rate.allowed;
-    const free = concurrency - (this.#log.state?.counts.leased ?? 0) - this.#reserved;
+    if (this.#log.isDemoted) return 'demoted';
+    return this.#log.state?.outcomes.isBacklogged === true ? 'history' : undefined;
+  }
+
+  /** How many more jobs the queue's `concurrency` allows. */
+  #freeSlots(settings: CatalogQueue | undefined): number {
+    if (settings?.concurrency === undefined) return Number.POSITIVE_INFINITY;
+    return settings.concurrency - (this.#log.state?.counts.leased ?? 0) - this.#reserved;
+  }
+
+  /** How many jobs may be dispatched now. It requests time slots if only those are missing. */
+  #allowed(): number {
+    const { settings } = this.#log;
+    const free = this.#blockerOfAll(settings) === undefined ? this.#freeSlots(settings) : 0;
     return free <= 0 ? 0 : Math.min(free, this.#rate.allowed);
   }
 }

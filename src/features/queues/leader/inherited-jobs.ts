@@ -136,14 +136,14 @@ export class InheritedJobs {
     return this.#loadedKeys.get(offset);
   }
 
-  /** Whether the new records of the key must wait. */
-  blocks(keyHash: number): boolean {
-    return this.#oldest(keyHash) !== undefined;
+  /** Whether a retry must wait for another job of its key. */
+  holds(offset: number, keyHash: number): boolean {
+    return this.#all.has(offset) && this.#next(keyHash) !== offset;
   }
 
   /** @returns whether the retry must wait, in which case resume() returns it later. */
   holdBack(offset: number, keyHash: number): boolean {
-    if (!this.#all.has(offset) || this.#next(keyHash) === offset) return false;
+    if (!this.holds(offset, keyHash)) return false;
     this.#heldBack.add(offset);
     return true;
   }
@@ -165,10 +165,11 @@ export class InheritedJobs {
 
   /** The key's oldest job, once no inherited lease is left. */
   #next(keyHash: number): number | undefined {
-    return this.isLeased(keyHash) ? undefined : this.#oldest(keyHash);
+    return this.isLeased(keyHash) ? undefined : this.oldest(keyHash);
   }
 
-  #oldest(keyHash: number): number | undefined {
+  /** The key's oldest unsettled job, for which its new records wait. */
+  oldest(keyHash: number): number | undefined {
     const offsets = this.#byKey.get(keyHash);
     if (offsets === undefined) return undefined;
     if (this.#unsorted.delete(keyHash)) offsets.sort((a, b) => b - a);

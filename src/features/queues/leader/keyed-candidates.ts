@@ -8,12 +8,12 @@
  */
 import { Fifo } from '../../../base/fifo.ts';
 import type { TopicLog } from '../../../node/index.ts';
-import { firstLeftBy, markerIn } from '../../../protocol/index.ts';
+import { firstLeftBy, type JobBlocker, markerIn } from '../../../protocol/index.ts';
 import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from '../machine/index.ts';
 import { Candidates, type CandidatesParts, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { unsettledOffsets } from './jobs.ts';
-import { QUEUE_LIMITS, type QueueLimits } from './limits.ts';
+import { hasTooManyGaps, QUEUE_LIMITS, type QueueLimits } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
@@ -247,7 +247,7 @@ export class KeyedCandidates extends Candidates {
   override takeNew(max: number): readonly WantedRange[] {
     const queue = this.#parts.queue();
     if (queue === undefined || max <= 0) return [];
-    const isLimited = queue.ahead.runCount >= this.#limits.ahead;
+    const isLimited = hasTooManyGaps(queue, this.#limits);
     const chosen: WantedRange[] = [];
     for (const key of isLimited ? this.#oldest(queue, max) : this.#next()) {
       const offset = this.#firstOf(key, queue);
@@ -563,12 +563,29 @@ export class KeyedCandidates extends Candidates {
 
   #mayDispatch(key: KeyState, queue: Queue): boolean {
     if (key.keyHash === 0) return true;
-    if (this.#parts.barrier?.holds(key.keyHash) === true) return false;
-    if (this.#parts.cuts?.holds(key.keyHash, key.offsets[key.at] ?? -1) === true) return false;
+    const blocker = this.#blockerOfNew(key, key.offsets[key.at] ?? -1, queue);
+    // Applying the `take` command would make the next job wait for the redriven one.
+    if (blocker !== 'added-partition' && key.last >= 0 && isRedriven(queue.find(key.last))) key.last = -1;
+    return blocker === undefined;
+  }
+
+  /** The rule that holds back the first undispatched record of a key. */
+  #blockerOfNew(key: KeyState, offset: number, queue: Queue): JobBlocker | undefined {
+    if (this.#parts.barrier?.holds(key.keyHash) === true) return 'added-partition';
+    if (this.#parts.cuts?.holds(key.keyHash, offset) === true) return 'added-partition';
+    return this.#jobInFront(key, queue) === undefined ? this.#reachedLimit(key) : 'order';
+  }
+
+  /** The chosen or dispatched job for which the new records of a key wait. */
+  #jobInFront({ keyHash, last }: KeyState, queue: Queue): number | undefined {
+    const isOpen = this.#parts.rules.isOrdered && last >= 0 && !queue.isDecided(last);
     // Redriven jobs are unordered, and their key may be unknown when they are settled, so they must not block it.
-    if (key.last >= 0 && isRedriven(queue.find(key.last))) key.last = -1;
-    const isNext = !this.#parts.rules.isOrdered || key.last < 0 || queue.isDecided(key.last);
-    return isNext && !this.#inherited.blocks(key.keyHash) && this.#hasCapacity(key);
+    return isOpen && !isRedriven(queue.find(last)) ? last : this.#inherited.oldest(keyHash);
+  }
+
+  #reachedLimit(key: KeyState): JobBlocker | undefined {
+    if (this.#hasCapacity(key)) return undefined;
+    return key.throttledUntilMs > this.#nowMs ? 'rate-per-key' : 'per-key';
   }
 
   #hasCapacity(key: KeyState): boolean {
@@ -593,7 +610,7 @@ export class KeyedCandidates extends Candidates {
     const offset = this.#firstOf(key, queue);
     if (offset === undefined || queue.open.size >= this.#limits.open || !this.#mayDispatch(key, queue)) return false;
     // With too many gaps, only the oldest record is certain to be chosen.
-    if (queue.ahead.runCount >= this.#limits.ahead && offset !== queue.next) return false;
+    if (hasTooManyGaps(queue, this.#limits) && offset !== queue.next) return false;
     this.#ready.add(key);
     // The next tick offers the retry again, in case the new job is dropped meanwhile.
     this.#touched.add(key);

@@ -1,6 +1,7 @@
 /** The limits of one queue in one partition. */
 import { QUEUE_AHEAD_MAX, QUEUE_OPEN_MAX, WORKER_JOBS_MAX } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
+import type { Queue } from '../machine/index.ts';
 
 export interface QueueLimits {
   readonly open: number;
@@ -19,4 +20,9 @@ export const QUEUE_LIMITS: QueueLimits = {
 
 export function limitsOf({ options }: QueueContext, topic: string): QueueLimits {
   return options.queueLimits?.get(topic) ?? QUEUE_LIMITS;
+}
+
+/** Whether so many records were dispatched out of order that the oldest ones must go first. */
+export function hasTooManyGaps(queue: Queue | undefined, limits: QueueLimits): boolean {
+  return (queue?.ahead.runCount ?? 0) >= limits.ahead;
 }
