@@ -37,6 +37,7 @@ import { DeadJobPruner } from './dead-job-pruner.ts';
 import { DeadLetters } from './dead-letters/index.ts';
 import { type Append, type EnqueueRequest, enqueue } from './enqueue.ts';
 import { HistoryEviction } from './history/eviction.ts';
+import { isDelay } from './intents.ts';
 import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
@@ -170,8 +171,7 @@ export class Queues implements Feature {
     expectQueue(route.topic, queue);
     expectWriter(route.topic);
     // Below that level, the delay of a postponed job does not survive an election.
-    if (asked.settle.some(({ how, delayMs }) => how === 'return' && delayMs !== undefined))
-      jobsLevel.raiseInBackground();
+    if (asked.settle.some(isDelay)) jobsLevel.raiseInBackground();
     checkJobCount('held', asked.held);
     checkJobCount('settled', asked.settle);
     if (asked.reports !== undefined) checkReports(asked.reports);

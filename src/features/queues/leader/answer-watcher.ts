@@ -10,8 +10,8 @@
 import type { Env } from '../../../base/env.ts';
 import { REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { LogError } from '../../../protocol/index.ts';
+import { awaitedNames } from '../intents.ts';
 import type { Queue } from '../machine/index.ts';
-import { awaitedIn } from './awaited-names.ts';
 
 export interface AnswerWatcherParts {
   readonly env: Pick<Env, 'clock' | 'logger'>;
@@ -151,6 +151,6 @@ export class AnswerWatcher {
   awaitedBy(offset: number): readonly string[] {
     const queue = this.#parts.queue();
     if (queue?.postponed.has(offset) !== true) return [];
-    return queue.waits.get(offset) ?? awaitedIn(queue.notes.get(offset)?.error);
+    return awaitedNames(queue, offset);
   }
 }

@@ -10,8 +10,8 @@ import {
 } from '../../../protocol/index.ts';
 import type { InspectedJob, PartitionJob } from '../calls.ts';
 import { decodeEntry, describes, encodeEntry, stateAfter } from '../history/entries.ts';
+import { awaitedNames } from '../intents.ts';
 import { ERROR_CHARS_MAX, type Queue } from '../machine/index.ts';
-import { awaitedIn } from './awaited-names.ts';
 
 export interface JobsView {
   readonly queue: Queue;
@@ -104,8 +104,7 @@ export function inspect(view: JobsView, offset: number, staffing: Staffing): Ins
   const job = describe(view, offset, state);
   if (state === 'waiting') return { ...job, waitsFor: { kind: 'worker', ...staffing, ahead: newBelow(queue, offset) } };
   if (state !== 'postponed') return job;
-  // Below feature level 10, only the job's note says what it waits for.
-  const names = queue.waits.get(offset) ?? awaitedIn(job.error);
+  const names = awaitedNames(queue, offset);
   const { dueMs: untilMs } = job;
   return {
     ...job,

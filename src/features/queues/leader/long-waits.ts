@@ -4,29 +4,28 @@
  */
 import { onLogError } from '../../../base/background.ts';
 import { withDeadline } from '../../../node/index.ts';
-import { type JobSettlement, LogError, REASON_CHARS_MAX } from '../../../protocol/index.ts';
+import { LogError } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
+import type { DecodedSettlement } from '../intents.ts';
 import { jobIdAt } from '../job-ids.ts';
 import { readOpenWaits } from '../job-timeline.ts';
 import { offsetsOf } from '../machine/index.ts';
-import { awaitedIn } from './awaited-names.ts';
 import type { QueuePartition } from './queue-log.ts';
-import type { NamedSettlement } from './settlements.ts';
 
 /** Limit for the names of one job, which stay in the state of its queue. */
 const NAMES_BYTES_MAX = 64 * 1024;
 
-export function hasCutNames({ how, reason = '', isUntilAnswered }: JobSettlement): boolean {
-  return how === 'return' && reason.length >= REASON_CHARS_MAX && !isUntilAnswered && awaitedIn(reason).length > 0;
+export function hasCutNames({ intent }: DecodedSettlement): boolean {
+  return intent.kind === 'awaiting' && intent.partialNames !== undefined;
 }
 
 /** @param withinMs Time limit of all reads. The worker's request also renews its leases. */
 export async function withAllNames(
   context: QueueContext,
   { topicId, partition, name: queue }: QueuePartition,
-  settlements: readonly JobSettlement[],
+  settlements: readonly DecodedSettlement[],
   withinMs: number,
-): Promise<readonly NamedSettlement[]> {
+): Promise<readonly DecodedSettlement[]> {
   const { clock, timers, logger } = context.env;
   const topic = context.host.catalog.topicById(topicId);
   const untilMs = clock.monotonicMs() + withinMs;
@@ -41,13 +40,15 @@ export async function withAllNames(
       }),
     );
   };
-  const completed: NamedSettlement[] = settlements.filter((jobs) => !hasCutNames(jobs));
-  for (const jobs of settlements.filter(hasCutNames)) {
+  const completed = settlements.filter((jobs) => !hasCutNames(jobs));
+  for (const { intent, ...jobs } of settlements) {
+    if (intent.kind !== 'awaiting' || intent.partialNames === undefined) continue;
     for (const offset of offsetsOf([jobs])) {
       const names = await namesOf(offset);
       const fits = Buffer.byteLength(names.join()) <= NAMES_BYTES_MAX;
-      const isComplete = fits && awaitedIn(jobs.reason).every((name) => names.includes(name));
-      completed.push({ ...jobs, first: offset, last: offset, ...(isComplete && { names, isUntilAnswered: true }) });
+      const isComplete = fits && intent.partialNames.every((name) => names.includes(name));
+      const named = isComplete ? { ...intent, names, partialNames: undefined, isUntilAnswered: true } : intent;
+      completed.push({ ...jobs, first: offset, last: offset, intent: named });
     }
   }
   return completed;

@@ -11,13 +11,13 @@ import {
   type JobSettlement,
   LogError,
   type QueuePartitionInfo,
-  REFUSED_STEP_PREFIX,
   stepsTopicOf,
   WORKER_JOBS_MAX,
 } from '../../../protocol/index.ts';
 import { reportedAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
+import { decodeSettlement, type Intent } from '../intents.ts';
 import { answeredIdsAt } from '../job-ids.ts';
 import {
   countOf,
@@ -33,7 +33,6 @@ import { SlotAllocator, type Slots } from '../rate.ts';
 import { StallTimer } from '../stalls.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
-import { awaitedIn } from './awaited-names.ts';
 import { DelayGuard } from './delay-guard.ts';
 import { type Dispatched, Dispatcher, NOTHING, type Poll } from './dispatcher.ts';
 import { Expiry } from './expiry.ts';
@@ -439,22 +438,23 @@ export class QueueLeader {
   ): Promise<readonly JobRange[]> {
     const { env, host, topics } = this.#context;
     if (settlements.some(({ isUntilAnswered }) => isUntilAnswered)) await topics.tryRaiseLevel(WAITS_LEVEL);
-    const named = settlements.some(hasCutNames)
-      ? await withAllNames(this.#context, this.#queue, settlements, settings.holdMs * WAIT_FRACTION)
-      : settlements;
+    const decoded = settlements.map(decodeSettlement);
+    const named = decoded.some(hasCutNames)
+      ? await withAllNames(this.#context, this.#queue, decoded, settings.holdMs * WAIT_FRACTION)
+      : decoded;
     const complete = this.#log.hasHistory ? this.reports.completer(reports) : undefined;
     const settled = named.flatMap((jobs) => {
-      if (jobs.how === 'return' && jobs.isSurplus === true) this.#dispatcher.refund(jobs);
+      if (jobs.intent.kind === 'surplus') this.#dispatcher.refund(jobs);
       const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
       return settleCommands(jobs, inputs, env.random).map((command) =>
-        this.#applySettlement(complete?.(command) ?? command, jobs),
+        this.#applySettlement(complete?.(command) ?? command, jobs.intent),
       );
     });
     return (await Promise.all(settled)).flat();
   }
 
   /** Each command is followed up separately, so that a failed one does not keep the other jobs from being retried. */
-  async #applySettlement(command: SettleCommand, { delayMs = 0, reason }: JobSettlement): Promise<readonly JobRange[]> {
+  async #applySettlement(command: SettleCommand, intent: Intent): Promise<readonly JobRange[]> {
     const { grant, settlement, ranges } = command;
     const { env, metrics } = this.#context;
     const { candidates } = this.#dispatcher;
@@ -466,6 +466,7 @@ export class QueueLeader {
     metrics.add('logdrive_queue_settled_total', countOf(ranges), { how: SETTLEMENT_LABELS[settlement.kind] });
     if (isAck(settlement)) this.#completed.add(countOf(ranges));
     const nowMs = env.clock.nowMs();
+    const delayMs = 'delayMs' in intent ? (intent.delayMs ?? 0) : 0;
     for (const offset of isAck(settlement) ? [] : offsetsOf(ranges)) {
       const record = this.#log.state?.find(offset);
       const isFree = record?.grant === grant && record.worker === undefined && record.reason === undefined;
@@ -474,22 +475,21 @@ export class QueueLeader {
       if (isFree) candidates.add(offset, dueMs > nowMs ? dueMs : 0);
       if (isFree) this.#delays.began(offset, grant, record.dueMs - proposedMs);
       if (settlement.kind === 'wait' || settlement.kind === 'await') this.#answers.began(offset);
-      if (isFree && settlement.kind === 'return' && awaitedIn(reason).length > 0) {
+      if (isFree && settlement.kind === 'return' && intent.kind === 'awaiting') {
         this.#unstoredWaits ??= new WeakSet();
         this.#unstoredWaits.add(record);
       }
     }
     this.#dispatcher.wake();
     if (outcome.kind !== 'settled') return [];
-    if (countOf(outcome.notHeld) < countOf(ranges)) this.#noteAttempt(settlement);
+    if (countOf(outcome.notHeld) < countOf(ranges)) this.#noteAttempt(settlement, intent);
     const notHeld = isAck(settlement) ? notCompleted(this.#log.state, ranges, outcome.notHeld) : outcome.notHeld;
     return notHeld.map((range) => ({ ...range, grant }));
   }
 
   /** An attempt that ends in a sleep or a wait has not failed. A returned job may not have started at all. */
-  #noteAttempt(settlement: SettleCommand['settlement']): void {
-    const { kind } = settlement;
-    const isRefused = settlement.kind === 'wait' && settlement.error.startsWith(REFUSED_STEP_PREFIX);
+  #noteAttempt({ kind }: SettleCommand['settlement'], intent: Intent): void {
+    const isRefused = kind === 'wait' && intent.kind === 'step-refused';
     const how = SETTLEMENT_LABELS[kind];
     if (how === 'retry' || how === 'reject' || isRefused) this.stallTimer.noteFailure();
     else if (kind !== 'return' && kind !== 'postpone') this.stallTimer.noteSuccess();

@@ -1,7 +1,8 @@
 /** Turns a worker's settlement into commands, by the queue's retry policy and the cluster's feature level. */
 import type { Random } from '../../../base/env.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
-import { firstChars, type JobSettlement, REASON_CHARS_MAX, TIME_MS_MAX } from '../../../protocol/index.ts';
+import { firstChars, TIME_MS_MAX } from '../../../protocol/index.ts';
+import { type DecodedSettlement, type DelayIntent, namesInNote, type RetryIntent } from '../intents.ts';
 import {
   ERROR_CHARS_MAX,
   JOBS_LEVEL,
@@ -13,14 +14,8 @@ import {
   type Settlement,
   WAITS_LEVEL,
 } from '../machine/index.ts';
-import { awaitedIn } from './awaited-names.ts';
 
 export type SettleCommand = Extract<QueueCommand, { kind: 'settle' }>;
-
-export interface NamedSettlement extends JobSettlement {
-  /** The names that the job waits for, if its reason lacks some. */
-  readonly names?: readonly string[];
-}
 
 export interface SettleInputs {
   readonly state: Queue | undefined;
@@ -49,28 +44,51 @@ export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
   await: 'postpone',
 };
 
-/** A retry gets the backoff for its number of deliveries, and becomes a rejection after the last delivery. */
-export function settleCommands(jobs: NamedSettlement, inputs: SettleInputs, random: Random): readonly SettleCommand[] {
-  const { first, last, grant, how, delayMs } = jobs;
-  const { state, settings, worker, level, nowMs } = inputs;
-  const { name: queue, backoffMs, jitterPercent, maxDeliveries } = settings;
-  const hasJobsLevel = level >= JOBS_LEVEL;
-  const reason = jobs.reason && firstChars(jobs.reason, REASON_CHARS_MAX);
+export function settleCommands(
+  jobs: DecodedSettlement,
+  inputs: SettleInputs,
+  random: Random,
+): readonly SettleCommand[] {
+  const { first, last, grant, intent } = jobs;
+  const { name: queue, maxDeliveries } = inputs.settings;
   const command = (settlement: Settlement, ranges: readonly OffsetRange[] = [{ first, last }]) =>
     ({ kind: 'settle', queue, grant, settlement, ranges }) as const;
-  const rejection = (why: string): Settlement =>
-    hasJobsLevel ? { kind: 'refuse', reason: why, worker } : { kind: 'reject', reason: why };
-  // A return with a reason and no delay means that the job was interrupted. An at-most-once job must not start again.
-  if (how === 'return' && reason !== undefined && delayMs === undefined && maxDeliveries === 1) {
-    return [command(rejection(reason))];
+  switch (intent.kind) {
+    case 'ack':
+      return [command({ kind: 'ack' })];
+    case 'retry':
+      return retries(jobs, intent, inputs, random).map(({ settlement, ranges }) => command(settlement, ranges));
+    case 'reject':
+      return [command(rejection(intent.reason, inputs))];
+    case 'handed-back':
+    case 'surplus':
+      return [command({ kind: 'return' })];
+    case 'interrupted':
+      // An at-most-once job must not start again.
+      return [command(maxDeliveries === 1 ? rejection(intent.reason, inputs) : { kind: 'return' })];
+    case 'postponed':
+    case 'sleeping':
+    case 'awaiting':
+    case 'step-refused':
+      return [command(postponement(jobs, intent, inputs))];
   }
-  if (how === 'return' && hasJobsLevel && delayMs !== undefined && delayMs > 0) {
-    return [command(postponement(jobs, Math.min(nowMs + delayMs, TIME_MS_MAX), inputs))];
-  }
-  if (how === 'ack' || how === 'return') return [command({ kind: how })];
-  if (how === 'reject') return [command(rejection(reason ?? 'rejected'))];
+}
+
+function rejection(reason: string, { level, worker }: SettleInputs): Settlement {
+  return level >= JOBS_LEVEL ? { kind: 'refuse', reason, worker } : { kind: 'reject', reason };
+}
+
+/** A retry gets the backoff for its number of deliveries, and becomes a rejection after the last delivery. */
+function retries(
+  jobs: OffsetRange,
+  { reason, delayMs }: RetryIntent,
+  inputs: SettleInputs,
+  random: Random,
+): readonly Pick<SettleCommand, 'settlement' | 'ranges'>[] {
+  const { state, settings, worker, level, nowMs } = inputs;
+  const { backoffMs, jitterPercent, maxDeliveries } = settings;
   const byDeliveries = new Map<number, number[]>();
-  for (const offset of offsetsOf([{ first, last }])) {
+  for (const offset of offsetsOf([jobs])) {
     const { deliveries = 1 } = state?.find(offset) ?? {};
     const offsets = byDeliveries.get(deliveries);
     if (offsets === undefined) byDeliveries.set(deliveries, [offset]);
@@ -79,20 +97,20 @@ export function settleCommands(jobs: NamedSettlement, inputs: SettleInputs, rand
   return [...byDeliveries].flatMap(([deliveries, offsets]) => {
     const ranges = rangesOf(offsets);
     if (deliveries >= maxDeliveries) {
-      return command(rejection(reason ?? `given up after ${deliveries} deliveries`), ranges);
+      return { settlement: rejection(reason ?? `given up after ${deliveries} deliveries`, inputs), ranges };
     }
     const waitMs = delayMs ?? backoffMs[Math.min(deliveries, backoffMs.length) - 1] ?? 0;
     const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
     const retryAfter = (ms: number): Settlement => {
       const dueMs = Math.min(nowMs + ms, TIME_MS_MAX);
-      return hasJobsLevel ? { kind: 'fail', dueMs, error, worker } : { kind: 'retry', dueMs };
+      return level >= JOBS_LEVEL ? { kind: 'fail', dueMs, error, worker } : { kind: 'retry', dueMs };
     };
-    if (jitterPercent === undefined || delayMs !== undefined) return command(retryAfter(waitMs), ranges);
+    if (jitterPercent === undefined || delayMs !== undefined) return { settlement: retryAfter(waitMs), ranges };
     // The entry carries the due time, so only the leader draws a random number.
     const size = Math.ceil(offsets.length / JITTER_GROUPS_MAX);
     return Array.from({ length: Math.ceil(offsets.length / size) }, (_, at) => {
       const jitterMs = Math.floor((waitMs * jitterPercent * random.next()) / 100);
-      return command(retryAfter(waitMs - jitterMs), rangesOf(offsets.slice(at * size, (at + 1) * size)));
+      return { settlement: retryAfter(waitMs - jitterMs), ranges: rangesOf(offsets.slice(at * size, (at + 1) * size)) };
     });
   });
 }
@@ -110,15 +128,21 @@ export function notCompleted(
   return left.length === 0 ? fenced : rangesOf([...new Set([...left, ...offsetsOf(fenced)])].sort((a, b) => a - b));
 }
 
-function postponement(jobs: NamedSettlement, dueMs: number, { state, worker, level, nowMs }: SettleInputs): Settlement {
-  const { first, last, reason, isUntilAnswered, timeoutMs } = jobs;
-  if (reason === undefined) {
+function postponement(
+  jobs: OffsetRange,
+  intent: DelayIntent,
+  { state, worker, level, nowMs }: SettleInputs,
+): Settlement {
+  const { delayMs, reason, isUntilAnswered, timeoutMs } = intent;
+  if (level < JOBS_LEVEL || delayMs <= 0) return { kind: 'return' };
+  const dueMs = Math.min(nowMs + delayMs, TIME_MS_MAX);
+  if (intent.kind === 'postponed') {
     // `postpone` keeps the job's note. If that is left from an earlier wait, an answer would end this delay.
-    const hasWaited = (offset: number): boolean => awaitedIn(state?.notes.get(offset)?.error).length > 0;
-    if (!offsetsOf([{ first, last }]).some(hasWaited)) return { kind: 'postpone', dueMs };
+    const hasWaited = (offset: number): boolean => namesInNote(state, offset).length > 0;
+    if (!offsetsOf([jobs]).some(hasWaited)) return { kind: 'postpone', dueMs };
   }
   const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
-  const names = jobs.names ?? awaitedIn(reason && firstChars(reason, REASON_CHARS_MAX));
+  const names = intent.kind === 'awaiting' ? intent.names : [];
   if (level < WAITS_LEVEL || (names.length === 0 && timeoutMs === undefined)) {
     return { kind: 'wait', dueMs, error, worker };
   }

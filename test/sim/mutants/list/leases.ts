@@ -47,6 +47,6 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     id: 'surplus-uses-the-rate',
     mistake: 'A job that a full worker returns has used up its slot of the rate.',
-    edits: [{ file: LEADER, from: 'jobs.isSurplus === true', to: 'false' }],
+    edits: [{ file: LEADER, from: "jobs.intent.kind === 'surplus'", to: 'false' }],
   },
 ];
