@@ -13,6 +13,7 @@ import {
   QUOTA_FIELDS,
   type QueueInfo,
   type QueueSettings,
+  queueSettingNames,
   type StreamInfo,
   TOPIC_RIGHTS,
   type TokenInfo,
@@ -63,10 +64,7 @@ export function groupDocument(group: GroupInfo): GroupDocument {
   };
 }
 
-const QUEUE_FIELDS = [
-  ...(['ratePerSecond', 'ratePerKey', 'order', 'share', 'perKey', 'concurrency'] as const),
-  ...(['paused', 'expiresAfterMs', 'history', 'jitterPercent'] as const),
-] as const;
+const QUEUE_FIELDS = ['name', ...queueSettingNames()] as const;
 
 export function queueSettingsDocument(queue: QueueSettings): QueueSettings {
   return withFields(queue, QUEUE_FIELDS);

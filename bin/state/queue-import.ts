@@ -8,7 +8,10 @@ import {
   type FieldsOf,
   HIDDEN_TOPIC,
   type JobExport,
+  levelOfQueue,
+  QUEUE_SETTINGS,
   type QueueSettings,
+  queueSettingNames,
 } from '../../src/protocol/index.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently } from '../copy/concurrently.ts';
@@ -58,7 +61,8 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
   } catch (error) {
     // The cluster is too old for the queue's settings, or has a topic that cannot take the dead letters.
     if (!isRefusal(error, 'UNSUPPORTED', 'INVALID')) throw error;
-    if ((settings.history ?? settings.concurrency ?? settings.jitterPercent) !== undefined)
+    // Settings are left out only as long as the queue can be paused in their place.
+    if (levelOfQueue(settings) > QUEUE_SETTINGS.paused.level)
       return await importWithoutNewSettings(context, target, queue, error);
     warn(`${topic}: queue ${name} was not restored. ${error.message}`);
     return false;
@@ -73,18 +77,25 @@ export async function importQueue(context: ImportContext, target: QueueTarget, g
   return true;
 }
 
-/** Keeps the jobs of a queue in a cluster that cannot reach feature level 11. A promotion has no second chance. */
+/**
+ * Keeps the jobs of a queue in a cluster that cannot reach its feature level, because a promotion has no second chance.
+ * Each refusal removes only the settings of the highest level.
+ */
 async function importWithoutNewSettings(
   context: ImportContext,
   target: QueueTarget,
   queue: ExportedQueue,
   refusal: Error,
 ): Promise<boolean> {
-  const { history, concurrency, jitterPercent, ...others } = queue.settings;
+  const names = queueSettingNames(levelOfQueue(queue.settings));
+  const omitted = Object.fromEntries(names.map((name) => [name, queue.settings[name]]));
+  const others = { ...queue.settings };
+  for (const name of names) delete others[name];
+  const { concurrency } = omitted;
   // Handlers may rely on the limit, so the operator decides whether they run without it.
   const settings: QueueSettings = concurrency === undefined ? others : { ...others, paused: true };
   if (!(await importQueue(context, target, { ...queue, settings }))) return false;
-  const what = `queue ${settings.name} lacks the settings ${JSON.stringify({ history, concurrency, jitterPercent })}`;
+  const what = `queue ${settings.name} lacks the settings ${JSON.stringify(omitted)}`;
   const advice = concurrency === undefined ? 'Set them again' : 'It is paused: set them again, and resume it';
   context.warn(`${target.topic}: ${what}. ${advice}. ${refusal.message}`);
   return true;

@@ -31,6 +31,7 @@ import {
   type QueueInfo,
   type QueueSettings,
   type Quota,
+  queueSettingNames,
   type ResultOf,
   type Rights,
   readTopicNameProblem,
@@ -80,7 +81,7 @@ const LISTED_STATES = ['running', 'postponed', 'dead', 'waiting'] as const satis
 const STEPS_IDLE_MS = 90 * 24 * 3_600_000;
 
 /** The queue settings that nodes before 0.5.0 refuse. */
-const NEW_QUEUE_FIELDS = ['concurrency', 'history', 'jitterPercent'];
+const NEW_QUEUE_FIELDS = queueSettingNames(11);
 
 const CALL_OPTIONS: OptionNames<AdminCallOptions> = { signal: true };
 const BALANCE_OPTIONS: OptionNames<BalanceOptions> = { bytesPerSecond: true, signal: true };

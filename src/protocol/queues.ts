@@ -42,6 +42,48 @@ export interface QueueSettings {
   readonly history?: boolean | undefined;
 }
 
+export type QueueSettingName = Exclude<keyof QueueSettings, 'name'>;
+/** The settings that setQueue() accepts. */
+export type ChangeableQueueSetting = Exclude<QueueSettingName, 'from'>;
+
+interface QueueSettingRow {
+  /** The feature level that a queue with this setting needs. An older node would drop it from its catalog. */
+  readonly level: number;
+  /** The value that turns the setting off. The catalog stores it as undefined. */
+  readonly off?: 0 | 'none' | false;
+}
+
+/** Every list of settings is derived from this table, or typed by its keys. */
+export const QUEUE_SETTINGS: Readonly<Record<QueueSettingName, QueueSettingRow>> = {
+  from: { level: 3 },
+  holdMs: { level: 3 },
+  maxDeliveries: { level: 3 },
+  backoffMs: { level: 3 },
+  jitterPercent: { level: 11, off: 0 },
+  deadLetters: { level: 3 },
+  ratePerSecond: { level: 3 },
+  ratePerKey: { level: 7 },
+  order: { level: 3, off: 'none' },
+  share: { level: 3, off: 'none' },
+  perKey: { level: 3 },
+  concurrency: { level: 11 },
+  paused: { level: 7, off: false },
+  expiresAfterMs: { level: 7 },
+  history: { level: 11, off: false },
+};
+
+/** The names of all settings, or of those that need at least this feature level. */
+export function queueSettingNames(levelMin = 0): readonly QueueSettingName[] {
+  return (Object.keys(QUEUE_SETTINGS) as QueueSettingName[]).filter((name) => QUEUE_SETTINGS[name].level >= levelMin);
+}
+
+/** The feature level that a queue with these settings needs. */
+export function levelOfQueue(settings: QueueSettings): number {
+  return Math.max(
+    ...queueSettingNames().map((name) => (settings[name] === undefined ? 0 : QUEUE_SETTINGS[name].level)),
+  );
+}
+
 /** Shown as `deadLetters` to a user who may not know that topic. No topic can have this name. */
 export const HIDDEN_TOPIC = '(hidden)';
 

@@ -2,45 +2,27 @@
 import type { CatalogQueue, CatalogTopic } from '../../machines/index.ts';
 import {
   BACKOFF_MS_DEFAULT,
+  type ChangeableQueueSetting,
   DELIVERIES_DEFAULT,
   deadLettersOf,
   type FieldsOf,
   LEASE_MS_DEFAULT,
   LogError,
+  QUEUE_SETTINGS,
+  type QueueSettingName,
   type QueueSettings,
+  queueSettingNames,
   SESSION_MS_MAX,
   SESSION_MS_MIN,
 } from '../../protocol/index.ts';
 
-/** The settings in a request. An absent one is unchanged. An undefined one (null over HTTP) removes a limit. */
-const NAMES = [
-  'from',
-  'holdMs',
-  'maxDeliveries',
-  'backoffMs',
-  'jitterPercent',
-  'deadLetters',
-  'ratePerSecond',
-  'ratePerKey',
-  'order',
-  'share',
-  'perKey',
-  'concurrency',
-  'paused',
-  'expiresAfterMs',
-  'history',
-] as const satisfies readonly (keyof QueueSettings)[];
-
-/** The values that turn a setting off. The catalog stores them as undefined. */
-const OFF: Readonly<Record<string, unknown>> = {
-  jitterPercent: 0,
-  order: 'none',
-  share: 'none',
-  paused: false,
-  history: false,
-};
-
-type GivenSettings = Omit<FieldsOf<'createQueue'>, 'firstOffsets' | 'originalPartitions'> | FieldsOf<'setQueue'>;
+/**
+ * The settings in a request. An absent one is unchanged. An undefined one (null over HTTP) removes a limit. This type
+ * compiles only if both operations have a field for each setting.
+ */
+type GivenSettings =
+  | Pick<FieldsOf<'createQueue'>, QueueSettingName>
+  | Pick<FieldsOf<'setQueue'>, ChangeableQueueSetting>;
 
 /** The settings of a new queue, with defaults. @throws LogError INVALID */
 export function newSettings(fields: FieldsOf<'createQueue'>): QueueSettings {
@@ -93,10 +75,12 @@ export function settingsOf(queue: CatalogQueue): QueueSettings {
 }
 
 function givenIn(fields: GivenSettings): Partial<QueueSettings> {
-  const given = NAMES.filter((name) => name in fields).map((name) => {
-    const value = (fields as Partial<Record<string, unknown>>)[name];
-    return [name, value === OFF[name] ? undefined : value];
-  });
+  const given = queueSettingNames()
+    .filter((name) => name in fields)
+    .map((name) => {
+      const value = (fields as Partial<Record<string, unknown>>)[name];
+      return [name, value === QUEUE_SETTINGS[name].off ? undefined : value];
+    });
   return Object.fromEntries(given);
 }
 

@@ -10,8 +10,8 @@ import type { Chunked } from '../../base/chunks.ts';
 import {
   type Compaction,
   FEATURE_LEVEL,
-  HISTORY_LEVEL,
   hasStreamRights,
+  levelOfQueue,
   type MirrorMark,
   PARTITIONS_PER_TOPIC_MAX,
   QUEUES_PER_TOPIC_MAX,
@@ -74,9 +74,6 @@ export const CATALOG_GROUP = 0;
 
 /** The feature level at which a queue stores when its `expiresAfterMs` was changed. */
 export const EXPIRY_START_LEVEL = 10;
-/** The feature level of the `concurrency` of a queue. */
-const CONCURRENCY_LEVEL = 11;
-const JITTER_LEVEL = 11;
 const RETENTION_MERGE_LEVEL = 11;
 /** The feature level at which the ids of new topics differ between clusters. */
 const DISTINCT_IDS_LEVEL = 12;
@@ -647,12 +644,7 @@ export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'create-internal-topic' && command.streams === true) return 8;
   if ('retention' in command && command.retention.streamIdleMs !== undefined) return 5;
   if (command.kind === 'set-queue') {
-    const { ratePerKey, paused, expiresAfterMs, expirySetAtMs } = command.queue;
-    if (command.queue.concurrency !== undefined) return CONCURRENCY_LEVEL;
-    if (command.queue.jitterPercent !== undefined) return JITTER_LEVEL;
-    if (command.queue.history !== undefined) return HISTORY_LEVEL;
-    if (expirySetAtMs !== undefined) return EXPIRY_START_LEVEL;
-    if ((ratePerKey ?? paused ?? expiresAfterMs) !== undefined) return 7;
+    return Math.max(levelOfQueue(command.queue), command.queue.expirySetAtMs === undefined ? 0 : EXPIRY_START_LEVEL);
   }
   const rights =
     command.kind === 'set-user' ? [command.rights] : command.kind === 'set-issuer' ? command.issuer.grants : [];
