@@ -52,6 +52,7 @@ import { Relocator } from './relocator.ts';
 import { type Revision, recordsOfRevisions } from './revisions.ts';
 import { splitByKey } from './routing.ts';
 import { producerFor } from './sequences.ts';
+import { StrandedBatches } from './stranded.ts';
 
 export interface LaterLeaderParts
   extends Omit<LaterPartition, 'cache' | 'waiters' | 'revise' | 'readyMs' | 'isEnded' | 'log'> {
@@ -117,6 +118,8 @@ export class LaterLeader {
   readonly #backlog: Backlog | undefined;
   /** The cache for lists and cancellations. It is dropped after LISTING_MS without use. */
   #listing: { readonly cache: BucketCache; readonly timer: TimerHandle } | undefined;
+  /** The unfinished search for stranded batches, and the monotonic time of its next step. */
+  #search: { readonly batches: StrandedBatches; atMs: number } | undefined;
   readonly #targets = new Map<number, DueBatches>();
   /** The pending appends to `.later`, and when their records are due. */
   readonly #appends = new Map<Promise<unknown>, number>();
@@ -130,6 +133,8 @@ export class LaterLeader {
   readonly #beganMs: number;
   /** The append time of the last record that this leader has appended. */
   #appendTimeMs = 0;
+  /** The latest due time of a commit or a move since the last search began. */
+  #dueAtOnceMs = 0;
   #closedMs = 0;
   #readyMs = 0;
   #timer: TimerHandle | undefined;
@@ -169,6 +174,7 @@ export class LaterLeader {
       append: (batches) => this.#appendImported(batches),
     });
     this.#nextBucket = parts.machine.firstBucket;
+    this.#beginSearch();
     // An earlier leader may have left a batch in flight.
     for (const target of parts.machine.targets) this.#dueBatchesOf(target);
     void this.#poll();
@@ -340,7 +346,7 @@ export class LaterLeader {
   ): Promise<{ readonly delivery: Promise<Delivery> }> {
     while (this.#rewound !== undefined) await this.#rewound;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
-    const dueMs = Math.max(this.#nowMs, this.#closedMs + 1);
+    const dueMs = this.#dueAtOnce();
     // Partitions may have been added since the prepare. Routing now keeps the order of commits for each key.
     const parts = prepared.flatMap((part) => {
       const topic = this.#parts.catalog().topicOfGroup(part.target);
@@ -354,13 +360,19 @@ export class LaterLeader {
     return { delivery: this.#waiters.wait(tracked, this.#isEnded ? 0 : waitMs) };
   }
 
+  #dueAtOnce(): number {
+    const dueMs = Math.max(this.#nowMs, this.#closedMs + 1);
+    this.#dueAtOnceMs = Math.max(this.#dueAtOnceMs, dueMs);
+    return dueMs;
+  }
+
   /** See LaterPartition.revise. */
   async #revise(revisions: readonly Revision[], rewinds: number): Promise<boolean> {
     while (this.#rewound !== undefined) await this.#rewound;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     // Batches that were due can be canceled again once the clock has gone back.
     if (rewinds !== this.#parts.machine.rewinds) return false;
-    const dueMs = Math.max(this.#nowMs, this.#closedMs + 1);
+    const dueMs = this.#dueAtOnce();
     const batch = encodeRecordBatch(recordsOfRevisions(revisions, dueMs), { nowMs: this.#nowMs, crc32c });
     let next = answerOf(await this.#append(dueMs, batch, undefined), undefined, batch).baseOffset!;
     this.#schedulePoll(dueMs);
@@ -645,7 +657,37 @@ export class LaterLeader {
     this.#send(closedMs);
     await this.#deleteDelivered(current);
     this.#readAhead(current + 1);
-    return loaded?.nextDueAfter(closedMs) ?? (current + 1) * BUCKET_MS;
+    const nextMs = loaded?.nextDueAfter(closedMs) ?? (current + 1) * BUCKET_MS;
+    return (await this.#continueSearch(closedMs)) ? nowMs : nextMs;
+  }
+
+  #beginSearch(): void {
+    const batches = new StrandedBatches({
+      machine: this.#parts.machine,
+      reads: this.#parts.log.reads,
+      cache: () => this.#listingCache(),
+      isDemoted: (target) => this.#isDemoted(target),
+      revise: (revisions, rewinds) => this.#revise(revisions, rewinds),
+    });
+    this.#search = { batches, atMs: 0 };
+    this.#dueAtOnceMs = 0;
+  }
+
+  /** @returns whether the next step should follow at once. */
+  async #continueSearch(closedMs: number): Promise<boolean> {
+    const { clock } = this.#parts.env;
+    // A clock that jumped ahead and back between two rounds causes no rewind.
+    if (this.#dueAtOnceMs > clock.nowMs() + SKEW_MS_MAX) {
+      this.#beginSearch();
+      await Promise.allSettled(this.#appends.keys());
+    }
+    const search = this.#search;
+    if (search === undefined || this.#isEnded || clock.monotonicMs() < search.atMs) return false;
+    search.atMs = clock.monotonicMs() + POLL_MS_MAX;
+    const progress = await search.batches.step(closedMs);
+    if (progress === 'more') search.atMs = 0;
+    if (progress === 'done') this.#search = undefined;
+    return progress === 'more';
   }
 
   /** Loads the buckets that have ended since the last round. There are many after an outage. */
@@ -782,6 +824,7 @@ export class LaterLeader {
     this.#closedMs = nowMs;
     this.#nextBucket = isFirst ? bucket : Math.min(this.#nextBucket, bucket);
     this.#cache.clear();
+    this.#beginSearch();
     for (const ended of this.#ended) if (ended >= bucket) this.#ended.delete(ended);
     this.#endRewind();
   }

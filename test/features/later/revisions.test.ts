@@ -98,25 +98,31 @@ describe('after partitions were added', () => {
     expectRouted(logs, targets, away);
   });
 
-  test('a record that was moved while the clock was ahead arrives once, by the time that clock showed', {
-    tags: 'slow',
-  }, async () => {
-    const logs = await started();
-    const away = KEYS.filter((key) => partitionOfKey(Buffer.from(key), 4) !== 0);
-    const moved = await accept(logs, away, true);
-    const targets = logs.grow(4);
-    logs.fateOf = (step) => (step === 'begin-batch' ? 'killed before' : 'done');
-    logs.life.skewMs = HOUR_MS;
-    await logs.time.advance(2_000);
-    logs.fateOf = () => 'done';
-    logs.life.skewMs = 0;
-    logs.elect();
-    await logs.time.advance(2_000);
-    expect(await cancel(logs, moved)).toBe(false);
-    logs.life.skewMs = HOUR_MS;
-    await logs.time.advance(2_000);
-    expectRouted(logs, targets, away);
-  });
+  test.each(cases)(
+    'a record that moved while the clock was ahead is not late when "%s" is %s, at time %i',
+    async (step, fate, time) => {
+      const logs = await started();
+      const away = KEYS.filter((key) => partitionOfKey(Buffer.from(key), 4) !== 0);
+      const moved = await accept(logs, away, true);
+      const targets = logs.grow(4);
+      logs.fateOf = (step) => (step === 'begin-batch' ? 'killed before' : 'done');
+      logs.life.skewMs = HOUR_MS;
+      await logs.time.advance(2_000);
+      let count = 0;
+      logs.fateOf = (one) => (one === step && ++count === time ? fate : 'done');
+      logs.life.skewMs = 0;
+      logs.elect();
+      await logs.time.advance(3_000);
+      logs.elect();
+      await logs.time.advance(3_000);
+      await logs.arriveLate();
+      expectRouted(logs, targets, away);
+      expect(await cancel(logs, moved)).toBe(false);
+      logs.life.skewMs = HOUR_MS;
+      await logs.time.advance(5_000);
+      expectRouted(logs, targets, away);
+    },
+  );
 
   test('the wait of a commit follows the records that are moved', async () => {
     const logs = await started();
@@ -132,6 +138,28 @@ describe('after partitions were added', () => {
     expect((await Promise.all([checked, logs.time.advance(6_000)]))[0]).toBe('delivered');
   });
 });
+
+test.each([0, 2_000])(
+  'commits from a clock that was ahead for %i ms are not late, and reminders wait',
+  async (aheadMs) => {
+    const logs = await started();
+    logs.targets.get(1)!.isFull = true;
+    for (const hours of [1, 2, 30]) {
+      logs.life.skewMs = hours * HOUR_MS;
+      await settled(logs, logs.leader.commit([{ target: 1, batch: batchOf([`ann ${hours}`]) }], []));
+      await logs.time.advance(aheadMs);
+    }
+    await accept(logs, ['reminder'], false);
+    logs.life.skewMs = 0;
+    await logs.time.advance(3_000);
+    logs.targets.get(1)!.isFull = false;
+    await logs.time.advance(10_000);
+    expect(logs.valuesOf(1)).toEqual(['ann 1', 'ann 2', 'ann 30']);
+    logs.life.skewMs = 31 * HOUR_MS;
+    await logs.time.advance(3_000);
+    expect(logs.valuesOf(1)).toEqual(['ann 1', 'ann 2', 'ann 30', 'reminder']);
+  },
+);
 
 test('a batch that its target refuses permanently is named, and is the only one that resolve drops', async () => {
   const logs = await started();

@@ -2,7 +2,6 @@
 import { LATER_TOPIC } from '../../../src/features/later/later-topic.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
-import { followCommitted } from '../invariants/logged-records.ts';
 import { Anomalies } from '../workloads/anomalies.ts';
 import { MINUTE_MS, trueTimeMs } from '../workloads/skip-time.ts';
 import type { Workload } from '../workloads/workload.ts';
@@ -30,12 +29,6 @@ export const DELAYED: Workload = {
     const arrivals = new Arrivals(context, `${NAME}-`, anomalies);
     const targets = new Targets(`${NAME}-`, arrivals, random);
     const leaderTime = new LeaderTime(context.view, LATER_TOPIC.name);
-    // A record that moves to an added partition gets the leader's time as its due time, and that clock may be ahead.
-    let movedMs = 0;
-    const isLater = (group: number): boolean => context.view().catalog.topicOfGroup(group)?.name === LATER_TOPIC.name;
-    const committed = followCommitted(context.logged, isLater, (_, { key }) => {
-      if (key?.startsWith('moved-')) movedMs = leaderTime.latestMs;
-    });
     const run = async (it: SimClient): Promise<void> => {
       const { scheduler } = it.process;
       const oracle = new DelayedOracle(arrivals, targets, anomalies, scheduler, kinds, leaderTime);
@@ -53,15 +46,11 @@ export const DELAYED: Workload = {
       await it.sleep(CATCH_UP_MS);
       if (random.chance(0.3)) await compareList(it, oracle, targets.pickTopic(random), anomalies);
       const calmMs = trueTimeMs(scheduler);
-      scheduler.skippedMs += Math.max(0, oracle.lastDueMs - calmMs, scheduler.hasClockJumped ? movedMs - calmMs : 0);
+      scheduler.skippedMs += Math.max(0, oracle.lastDueMs - calmMs);
       await it.waitFor(() => oracle.missing().length === 0, DELIVERY_MS);
       oracle.checkAtEnd(calmMs);
     };
-    return {
-      invariants: [leaderTime.invariant, arrivals.invariant, { committed }],
-      run,
-      check: () => anomalies.check(),
-    };
+    return { invariants: [leaderTime.invariant, arrivals.invariant], run, check: () => anomalies.check() };
   },
 };
 

@@ -5,7 +5,6 @@ import { Targets } from '../delayed/targets.ts';
 import { DELIVERY_MS } from '../delayed/workload.ts';
 import { Anomalies } from '../workloads/anomalies.ts';
 import type { Workload } from '../workloads/workload.ts';
-import { CLOCK_ERROR_MS_MAX } from '../world/process.ts';
 import { Checkout, OUTBOX } from './checkout.ts';
 import { OutboxOracle } from './outbox-oracle.ts';
 
@@ -36,9 +35,6 @@ export const OUTBOX_WORKLOAD: Workload = {
       ]);
       await decideTheRest(it, oracle);
       await Promise.all(clients.map(({ sdk }) => sdk.close()));
-      // A commit is due at the time of the leader's clock. If that clock was ahead, the records wait for that time.
-      const { scheduler } = it.process;
-      if (scheduler.hasClockJumped && oracle.missing().length > 0) scheduler.skippedMs += CLOCK_ERROR_MS_MAX;
       await it.waitFor(() => oracle.missing().length === 0, DELIVERY_MS);
       oracle.checkAtEnd();
     };

@@ -10,6 +10,12 @@ const SENDER = 'src/broker/delivery.ts';
 
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
+    id: 'stranded-batches-wait',
+    mistake: 'A batch that was committed or moved while the clock was ahead waits for the time of that clock.',
+    test: 'test/features/later/revisions.test.ts',
+    edits: [{ file: 'src/features/later/stranded.ts', from: 'return found.offset < tail;', to: 'return tail < 0;' }],
+  },
+  {
     id: 'move-target-loses-silently',
     mistake: 'The target of a move takes a lost replica for a new one.',
     test: 'test/broker/balancing.test.ts',
