@@ -260,6 +260,8 @@ example('orders.test.mjs', async () => {
 test('every example is run, and listed in the README', () => {
   const files = readdirSync(EXAMPLES).filter((name) => name !== 'README.md');
   const tested = readdirSync('test/processes/examples').map((name) => name.replace('.test.ts', '.mjs'));
+  // openapi-generator.test.ts runs these.
+  tested.push('mails.go', 'Mails.java');
   expect([...covered, ...tested].sort()).toEqual(files.sort());
   const readme = readFileSync(join(EXAMPLES, 'README.md'), 'utf8');
   for (const name of files) expect(readme).toMatch(new RegExp(`^\\| .*\\[${name}\\]\\(${name}\\).* \\|`, 'm'));

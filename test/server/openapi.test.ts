@@ -8,8 +8,9 @@ import { Routes, type RoutesWorld } from '../../src/server/http/routes.ts';
 import { LiveCluster } from '../e2e/support/live-cluster.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
+import { hasReleased } from '../support/released.ts';
 import { closeAll, closeLater } from './support/closing.ts';
-import { CheckedClient, DOCUMENT_TEXT, ENDPOINTS } from './support/openapi.ts';
+import { CheckedClient, DOCUMENT_TEXT, ENDPOINTS, firstDocument } from './support/openapi.ts';
 import { openNode } from './support/real-node.ts';
 import type { Answer } from './support/test-http.ts';
 
@@ -56,10 +57,34 @@ test('the document has exactly the query parameters that a node lists when it re
   }
 });
 
+test('a node reads null as an unset list', async () => {
+  const { httpUrl } = await openNode();
+  const client = new CheckedClient(httpUrl!);
+  const queue = { topic, queue: 'send' };
+  const keys = [generateKeyPairSync('ed25519').publicKey.export({ format: 'jwk' })];
+  const requests = {
+    createTopic: { name: topic },
+    createQueue: { ...queue, paused: true, originalPartitions: 1 },
+    importJobs: { ...queue, partition: 0 },
+    setQueue: { ...queue, paused: false },
+    syncConsumer: { group: 'billing', consumer: 'c1', topics: [topic] },
+    setUser: { user: 'shop' },
+    setIssuer: { issuer: 'login', iss: 'login', aud: 'logdrive', keys, grants: [{ read: [topic] }] },
+  };
+  for (const [name, fields] of Object.entries(requests)) {
+    const { requestBody } = ENDPOINTS.find(({ operationId }) => operationId === name)!;
+    const unset = Object.entries(requestBody!.content!['application/json']!.schema.properties!)
+      .filter(([, { type }]) => type?.includes('array'))
+      .map(([field]) => [field, null]);
+    const { status, json } = await client.send(name, { ...Object.fromEntries(unset), ...fields });
+    expect(status, `${name}: ${json.detail}`).toBeLessThan(300);
+  }
+});
+
 test('every operation responds as documented', async () => {
   const cluster = await LiveCluster.start({ nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
   closeLater(() => cluster.stop());
-  const client = new CheckedClient(cluster.httpUrl('n1'));
+  const client = new CheckedClient(cluster.httpUrl('n1'), hasReleased ? firstDocument() : undefined);
   const call: Call = async (...request) => {
     const unlessBusy = () => client.send(...request).then((answer) => answer.status !== 503 && answer);
     const { status, json } = await eventually(unlessBusy, { what: request[0], timeoutMs: 60_000 });
@@ -83,8 +108,8 @@ async function useTopics(call: Call): Promise<void> {
   const spread = [...'abcdefgh'].map((key) => ({ key, value: key }));
   expect(await call('appendRecords', { topic, records: spread })).toMatchObject({ partition: null });
   expect((await call('readRecords', { topic, token, limit: 3 })).records).toMatchObject(RECORDS);
-  await call('readRecords', { topic, last: 1 }, { accept: 'application/x-ndjson' });
-  await call('readRecords', { topic, until: `${Date.now() + 500}` }, { accept: 'text/event-stream' });
+  await call('readRecords', { topic, last: 1 });
+  await call('readRecords', { topic, until: `${Date.now() + 500}` });
   await call('setRetention', { topic, maxBytes: null, maxRecords: 1_000 });
   await call('holdRetention', { topic, holder: 1, leaseMs: 0 });
   await call('trim', { topic, partition: 0, before: 1 });
@@ -160,7 +185,7 @@ async function useStreams(call: Call): Promise<void> {
   await call('readStream', { ...stream, after: version });
   await call('trimStream', { ...stream, before: version + 1 });
   await call('closeStream', stream);
-  await call('readStream', stream, { accept: 'text/event-stream' });
+  await call('readStream', stream);
   await call('describeStream', stream);
   await call('listStreams', chats);
   await call('deleteStream', stream);

@@ -51,7 +51,7 @@ export class HttpRequest {
   }
 }
 
-/** The query parser replaces invalid bytes with U+FFFD, which would make different names equal. @throws LogError INVALID */
+/** The parser replaces invalid bytes with U+FFFD, so different names would be equal. @throws LogError INVALID */
 export function expectUtf8Names({ query, url }: HttpRequest): void {
   const suspect = ['name', 'key'].find((parameter) => String(query[parameter]).includes('\ufffd'));
   if (suspect === undefined) return;

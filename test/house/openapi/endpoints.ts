@@ -2,7 +2,7 @@
 import { DESCRIPTIONS } from '../../../src/protocol/descriptions.ts';
 import * as protocol from '../../../src/protocol/index.ts';
 import { isBodyOptional } from '../../../src/server/http/operations.ts';
-import { INTEGER, nullable, type Schema, type Schemas } from './schemas.ts';
+import { INTEGER, nullable, optional, type Schema, type Schemas } from './schemas.ts';
 
 /** Schemas by media type. */
 export type Content = Readonly<Record<string, Schema>>;
@@ -55,7 +55,6 @@ const NUMBER = { ...INTEGER, minimum: 0 };
 const COUNT = { ...INTEGER, minimum: 1 };
 const RAW = { 'application/octet-stream': { type: 'string', format: 'binary' } };
 const NDJSON = { 'application/x-ndjson': TEXT };
-const EVENTS = { 'text/event-stream': TEXT };
 const PLAIN = { 'text/plain': TEXT };
 
 const json = (schema: Schema): Content => ({ 'application/json': schema });
@@ -90,6 +89,7 @@ const PAGING = [
 ];
 const IF_MATCH = header('If-Match', TEXT, 'The version that the stream must have, in double quotes.');
 const TIME = 'ms or seconds since 1970, or a date such as 2026-12-01T08:00Z';
+/** Responses list only JSON, because a generated client may accept every listed type and then decode it as JSON. */
 const FOLLOWING =
   'Send `Accept: text/event-stream`, without limits or `waitMs`, to follow the records live. A reconnect after the end gets 204.';
 
@@ -118,7 +118,7 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
     if (http.split('/').includes(`:${field}`)) parameters.push(path(field, schema));
     else if (http.startsWith('GET '))
       parameters.push({ name: field, in: 'query', required: !type.endsWith('?'), schema });
-    else properties[field] = schema;
+    else properties[field] = type.endsWith('?') ? optional(schema) : schema;
   }
   const required = Object.keys(properties).filter((field) => !fields[field]!.endsWith('?'));
   const body = { type: 'object', ...(required.length > 0 && { required }), properties, additionalProperties: false };
@@ -144,7 +144,8 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
       http: 'POST /v1/topics/:topic/records',
       tag: 'records',
       summary: 'Append records, now or after a delay.',
-      remark: 'A raw body is one record, and NDJSON has one on each line. Delayed records get the status 202.',
+      remark:
+        'A raw body is one record, and NDJSON has one on each line. Delayed records get the status 202, with `id` and `dueMs` instead of offsets.',
       permission: 'append',
       parameters: [
         path('topic'),
@@ -158,14 +159,14 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         ...PRODUCER,
       ],
       body: { ...records, ...NDJSON },
-      responses: { 200: json(responses.appended), 202: json(responses.delayed) },
+      responses: { 200: json(responses.appended), 202: json(responses.appended) },
     },
     {
       name: 'readRecords',
       http: 'GET /v1/topics/:topic/records',
       tag: 'records',
       summary: 'Read a page of records from a partition.',
-      remark: FOLLOWING,
+      remark: `${FOLLOWING} With \`Accept: application/x-ndjson\`, each record is a line.`,
       permission: 'read',
       parameters: [
         path('topic'),
@@ -179,7 +180,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         query('token', TEXT, 'The token of an append or a read that this read must see.'),
         ...PAGING,
       ],
-      responses: { 200: { ...json(responses.page), ...NDJSON, ...EVENTS } },
+      responses: { 200: json(responses.page) },
     },
     {
       name: 'enqueueJob',
@@ -242,7 +243,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         ...PAGING,
         IF_MATCH,
       ],
-      responses: { 200: { ...json(responses.streamPage), ...EVENTS } },
+      responses: { 200: json(responses.streamPage) },
     },
   ];
 }

@@ -11,7 +11,7 @@ import type {
   Outcome,
   ResultOf,
 } from '../../../src/protocol/index.ts';
-import type { Appended } from '../../../src/server/http/append.ts';
+import type { Appended as AppendedNow } from '../../../src/server/http/append.ts';
 import type { EnqueuedJob } from '../../../src/server/http/enqueue.ts';
 import type { appendToStream } from '../../../src/server/http/key-stream.ts';
 import type { AcceptedLater } from '../../../src/server/http/later.ts';
@@ -29,7 +29,6 @@ interface HttpResults {
 
 export interface Responses {
   appended: Appended;
-  delayed: AcceptedLater;
   enqueued: EnqueuedJob;
   page: RecordPage;
   streamAppended: Awaited<ReturnType<typeof appendToStream>>;
@@ -57,6 +56,13 @@ interface ClusterNode extends Omit<ClusterInfo['nodes'][number], 'isUp'> {
   up: boolean;
 }
 
+type AlwaysAppended = 'topic' | 'partition' | 'count';
+
+/** Covers immediate and delayed appends, because generated clients decode every success with one schema. */
+interface Appended
+  extends Pick<AppendedNow, AlwaysAppended>,
+    Partial<Omit<AppendedNow & AcceptedLater, AlwaysAppended>> {}
+
 interface Value {
   /** The value as text. Exactly one of `value` and `valueBase64` is present. */
   value?: string;
@@ -72,11 +78,17 @@ interface Content extends Value {
   key?: string | null;
   /** Replaces `key` for bytes that are not UTF-8. */
   keyBase64?: string;
-  /** An object of strings, or a list for repeated keys and binary values. */
-  headers?: Record<string, string> | RecordHeader[];
+}
+
+/** Its headers have no type, because Go clients match `{}` to no alternative of a union. */
+interface StoredContent extends Content {
+  /** An object of strings, or a list of `RecordHeader` for repeated keys and binary values. */
+  headers?: unknown;
 }
 
 interface NewRecord extends Content {
+  /** An object of strings, or a list for repeated keys and binary values. */
+  headers?: Record<string, string> | RecordHeader[];
   /** Milliseconds since the epoch. Default: the append time. */
   timestamp?: number;
 }
@@ -93,7 +105,7 @@ interface AppendRequest {
   records: NewRecord[];
 }
 
-interface StoredRecord extends ShownRecord, Content {}
+interface StoredRecord extends ShownRecord, StoredContent {}
 
 interface RecordPage {
   records: StoredRecord[];
@@ -167,7 +179,7 @@ interface TakeRequest {
   sequence?: number;
 }
 
-interface TakenJob extends JobLease, Content {
+interface TakenJob extends JobLease, StoredContent {
   id: string;
   /** An id that is also unique across clusters. */
   eventId: string;

@@ -1,4 +1,5 @@
 /** An HTTP client that knows only docs/openapi.json, and checks each request and response against it. */
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { expect } from 'vitest';
@@ -6,7 +7,7 @@ import type { Parameter } from '../../house/openapi/endpoints.ts';
 import type { Answer } from './test-http.ts';
 
 interface Message {
-  readonly content?: Readonly<Record<string, { readonly schema: object }>>;
+  readonly content?: Readonly<Record<string, { readonly schema: { readonly properties?: object } }>>;
 }
 
 interface Operation {
@@ -26,35 +27,66 @@ interface Document {
 
 export const DOCUMENT_TEXT: string = readFileSync('docs/openapi.json', 'utf8');
 
-// The document allows further fields in responses. This copy does not, so that an undocumented field fails a test.
-const { paths, components }: Document = JSON.parse(DOCUMENT_TEXT.replaceAll('#/components/schemas/', ''), (_, value) =>
-  value?.properties === undefined ? value : { additionalProperties: false, ...value },
-);
+type Endpoint = Operation & { readonly method: string; readonly path: string };
 
-export const ENDPOINTS: readonly (Operation & { readonly method: string; readonly path: string })[] = Object.entries(
-  paths,
-).flatMap(([path, methods]) =>
-  Object.entries(methods).map(([method, operation]) => ({ method: method.toUpperCase(), path, ...operation })),
-);
+/** A document in which no object allows further fields, so that an undocumented field fails a test. */
+class ClosedDocument {
+  readonly endpoints: readonly Endpoint[];
+  readonly error: Message;
+  readonly #ajv: Ajv2020;
 
-const ajv = new Ajv2020({ schemas: components.schemas, allErrors: true, validateFormats: false });
+  constructor(text: string) {
+    const { paths, components }: Document = JSON.parse(text.replaceAll('#/components/schemas/', ''), (_, value) =>
+      value?.properties === undefined ? value : { ...value, additionalProperties: false },
+    );
+    this.endpoints = Object.entries(paths).flatMap(([path, methods]) =>
+      Object.entries(methods).map(([method, operation]) => ({ method: method.toUpperCase(), path, ...operation })),
+    );
+    this.error = components.responses.Error;
+    this.#ajv = new Ajv2020({ schemas: components.schemas, allErrors: true, validateFormats: false });
+  }
 
-function expectValid(schema: object | undefined, value: unknown, what: string): void {
-  if (schema === undefined) throw new Error(`${what} is not documented`);
-  ajv.validate(schema, value);
-  const errors = ajv.errors?.map(
-    ({ instancePath, message, params }) => `${instancePath} ${message} ${JSON.stringify(params)}`,
-  );
-  expect.soft(errors?.join('; '), what).toBeUndefined();
+  endpoint(name: string): Endpoint | undefined {
+    return this.endpoints.find(({ operationId }) => operationId === name);
+  }
+
+  /** Whether a client of this document can send these parameters and body fields. */
+  canSend(name: string, fields: readonly string[]): boolean {
+    const endpoint = this.endpoint(name);
+    if (endpoint === undefined) return false;
+    const { properties = {} } = endpoint.requestBody?.content?.['application/json']?.schema ?? {};
+    return fields.every((field) => field in properties || endpoint.parameters?.some((one) => one.name === field));
+  }
+
+  expectValid(schema: object | undefined, value: unknown, what: string): void {
+    if (schema === undefined) throw new Error(`${what} is not documented`);
+    this.#ajv.validate(schema, value);
+    const errors = this.#ajv.errors?.map(
+      ({ instancePath, message, params }) => `${instancePath} ${message} ${JSON.stringify(params)}`,
+    );
+    expect.soft(errors?.join('; '), what).toBeUndefined();
+  }
+}
+
+const DOCUMENT = new ClosedDocument(DOCUMENT_TEXT);
+export const ENDPOINTS: readonly Endpoint[] = DOCUMENT.endpoints;
+
+/** The document of 0.5.0. Its Go and Java clients fail on a field or enum value that it lacks. */
+export function firstDocument(): ClosedDocument {
+  const file = 'f2d455de441e7444d862cd05b70ea27ec4457bbc:docs/openapi.json';
+  return new ClosedDocument(execFileSync('git', ['show', file], { encoding: 'utf8' }));
 }
 
 export class CheckedClient {
   /** The operations that have had a response with a documented status of success. */
   readonly succeeded: Set<string> = new Set();
   readonly #url: string;
+  readonly #released: ClosedDocument | undefined;
 
-  constructor(url: string) {
+  /** @param released An earlier document, which must also describe the success of each request that it knows. */
+  constructor(url: string, released?: ClosedDocument) {
     this.#url = url;
+    this.#released = released;
   }
 
   /** @param fields The parameters, and the fields of the body. */
@@ -63,19 +95,19 @@ export class CheckedClient {
     fields: Readonly<Record<string, unknown>> = {},
     more: Record<string, string> = {},
   ): Promise<Pick<Answer, 'status' | 'json'>> {
-    const endpoint = ENDPOINTS.find(({ operationId }) => operationId === name)!;
+    const endpoint = DOCUMENT.endpoint(name)!;
     const { method, parameters = [], requestBody, responses } = endpoint;
     const headers = new Headers({ 'content-type': 'application/json', ...more });
     const query = new URLSearchParams();
     const body = { ...fields };
     for (const { name: field, in: place, required, schema } of parameters) {
       if (fields[field] === undefined && required !== true) continue;
-      expectValid(schema, fields[field], `the parameter ${field} of ${name}`);
+      DOCUMENT.expectValid(schema, fields[field], `the parameter ${field} of ${name}`);
       if (place !== 'path') (place === 'query' ? query : headers).set(field, String(fields[field]));
       delete body[field];
     }
     const hasBody = Object.keys(body).length > 0 || requestBody?.required === true;
-    if (hasBody) expectValid(requestBody?.content?.['application/json']?.schema, body, `the body of ${name}`);
+    if (hasBody) DOCUMENT.expectValid(requestBody?.content?.['application/json']?.schema, body, `the body of ${name}`);
     const path = endpoint.path.replace(/{(\w+)}/g, (_, field) => encodeURIComponent(String(fields[field])));
     const response = await fetch(`${this.#url}${path}?${query}`, {
       method,
@@ -86,9 +118,13 @@ export class CheckedClient {
     const [type = ''] = response.headers.get('content-type')?.split(';') ?? [];
     const text = await response.text();
     const json = /[/+]json$/.test(type) ? JSON.parse(text) : text;
-    const documented = ok ? responses[status] : components.responses.Error;
+    const documented = ok ? responses[status] : DOCUMENT.error;
     if (status === 204) expect(documented, name).toEqual({ description: 'No Content' });
-    else expectValid(documented?.content?.[type]?.schema, json, `the response ${status} (${type}) of ${name}`);
+    else DOCUMENT.expectValid(documented?.content?.[type]?.schema, json, `the response ${status} (${type}) of ${name}`);
+    if (ok && status !== 204 && this.#released?.canSend(name, Object.keys(fields))) {
+      const { content } = this.#released.endpoint(name)!.responses[status] ?? {};
+      this.#released.expectValid(content?.[type]?.schema, json, `for released clients, the response of ${name}`);
+    }
     if (ok) this.succeeded.add(name);
     return { status, json };
   }
