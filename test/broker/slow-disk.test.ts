@@ -3,49 +3,16 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { SlowDiskDetector } from '../../src/node/slow-disk.ts';
 import type { LogError } from '../../src/protocol/index.ts';
-import { endLater, killAll } from './support/endings.ts';
-import { batchOf, SimCluster } from './support/sim-cluster.ts';
+import { killAll } from './support/endings.ts';
+import type { SimCluster } from './support/sim-cluster.ts';
 import { type LogLine, SimTime, simEnv } from './support/sim-env.ts';
-import { SlowDisk } from './support/slow-disk.ts';
+import { append, IDS, NEVER, slowCluster } from './support/slow-cluster.ts';
 
-const IDS = ['n1', 'n2', 'n3'];
-const NEVER = Number.POSITIVE_INFINITY;
 const ELECTION_MS = 400;
 afterEach(killAll);
 
-interface Slow {
-  readonly cluster: SimCluster;
-  /** How long flushes of a node take, from now on. */
-  readonly flushMs: Map<string, number>;
-}
-
-async function slowCluster(): Promise<Slow> {
-  const cluster = new SimCluster(IDS);
-  endLater(cluster);
-  const flushMs = new Map<string, number>();
-  for (const id of IDS) {
-    const takes = (): Promise<void> =>
-      new Promise((resolve) => {
-        const ms = flushMs.get(id) ?? 0;
-        if (ms === 0) resolve();
-        else if (ms !== NEVER) cluster.time.add(ms, undefined, resolve);
-      });
-    cluster.node(id).disk = new SlowDisk(cluster.node(id).disk, { flushTakes: takes, isTorn: () => false });
-  }
-  await cluster.startAll();
-  await cluster.ready();
-  await cluster.createTopic('t');
-  await cluster.time.advance(200);
-  return { cluster, flushMs };
-}
-
 async function leaderAsSeenBy(cluster: SimCluster, id: string): Promise<string | undefined> {
   return (await cluster.broker(id).run('listTopics', {})).topics[0]!.partitions[0]!.leader;
-}
-
-function append(cluster: SimCluster, on: string, value: string): Promise<unknown> {
-  const request = { topic: { name: 't' }, partition: 0, producer: undefined };
-  return cluster.broker(on).append({ ...request, batch: batchOf([value]), redirect: false });
 }
 
 /** Appends sequentially for a while. Returns the latency of each append, or undefined if it failed. */

@@ -27,6 +27,7 @@ export interface SimNode {
 
 export interface SimClusterOptions {
   readonly seed?: number;
+  readonly flushesInFlightMax?: number;
   /** The latency of one message. Order within a lane is always preserved. */
   latencyMs?(): number;
   /** Called when a disk failure ends a process. By default, the test fails. */
@@ -39,10 +40,12 @@ export class SimCluster {
   readonly network: SimNetwork;
   readonly #overrides: Partial<BrokerOptions>;
   readonly #onFatal: (id: string, error: Error) => void;
+  readonly #flushesInFlightMax: number | undefined;
   #seed: number;
 
   constructor(ids: readonly string[], overrides: Partial<BrokerOptions> = {}, options: SimClusterOptions = {}) {
     this.#overrides = overrides;
+    this.#flushesInFlightMax = options.flushesInFlightMax;
     this.#seed = options.seed ?? 1;
     this.#onFatal =
       options.onFatal?.bind(options) ??
@@ -94,6 +97,7 @@ export class SimCluster {
     const directory = await DataDirectory.open(node.disk, '/data', {
       nodeId: id,
       randomBytes: (count) => env.random.bytes(count),
+      ...(this.#flushesInFlightMax !== undefined && { flushesInFlightMax: this.#flushesInFlightMax }),
       onFatal: (error) => this.#onFatal(id, error),
     });
     node.directory = directory;
