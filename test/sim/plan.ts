@@ -12,6 +12,7 @@ import { FAULT_GENERATIONS, FAULTS, NAMED_FAULTS } from './faults/all.ts';
 import type { Fault } from './faults/fault.ts';
 import { JOURNAL_FAULTS } from './faults/journal-faults.ts';
 import { LASTING_FAULTS } from './faults/lasting-faults.ts';
+import { SLOW_DISKS, SlowDisks } from './faults/slow-disks.ts';
 import { COORDINATED, type CoordinatedKind } from './groups/kinds.ts';
 import { JOURNAL_KINDS, planJournal } from './journal-plan.ts';
 import { LEVEL_KINDS, type LevelPlan, planLevels } from './levels/plan.ts';
@@ -50,6 +51,7 @@ export const KINDS: readonly string[] = [
   ...FEATURES,
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
   ...['scrub', 'compaction', 'packing', 'erasing', 'interrupted-change', 'single-founder', 'small-buckets'],
+  SLOW_DISKS,
   ...COORDINATED,
   ...LEVEL_KINDS,
   ...JOURNAL_KINDS,
@@ -58,6 +60,9 @@ export const KINDS: readonly string[] = [
 
 /** Beside a workload, the basic clients are this much slower, so that such a seed costs about as much as any other. */
 const WORKLOAD_SLOWDOWN = 3;
+
+/** A run on slow disks lasts for minutes. It omits these clients, so that it costs about as much as any other. */
+const BUSY_CLIENTS = [...WORKLOADS.map(({ name }) => name), ...COORDINATED, 'scrub', 'compaction'];
 
 /** The random stream of a seed that has this name. */
 export function namedStream(seed: number, name: string): Prng {
@@ -79,6 +84,7 @@ export class Plan {
   readonly coordinated: readonly CoordinatedKind[];
   readonly workloads: readonly { readonly workload: Workload; readonly random: Prng }[];
   readonly levels: LevelPlan;
+  readonly slowDisks: SlowDisks | undefined;
   /** The random stream for growing the cluster from one node; undefined: all nodes found it. */
   readonly growth: Prng | undefined;
   readonly chaosMs: number;
@@ -91,10 +97,12 @@ export class Plan {
 
   constructor(options: PlanOptions) {
     const { seed } = options;
+    this.slowDisks = SlowDisks.plan(namedStream(seed, SLOW_DISKS), options.without);
+    const omitted = [...(options.without ?? []), ...(this.slowDisks === undefined ? [] : BUSY_CLIENTS)];
     this.workloads = WORKLOADS.map((workload) => ({ workload, random: namedStream(seed, workload.name) })).filter(
-      ({ workload, random }) => random.chance(workload.chance) && options.without?.includes(workload.name) !== true,
+      ({ workload, random }) => random.chance(workload.chance) && !omitted.includes(workload.name),
     );
-    const without = [...(options.without ?? []), ...this.workloads.flatMap(({ workload }) => workload.excludes ?? [])];
+    const without = [...omitted, ...this.workloads.flatMap(({ workload }) => workload.excludes ?? [])];
     const random = new Prng(seed);
     this.random = random;
     const shapes = this.workloads.map(({ workload, random }) => workload.shape?.(random));
@@ -169,7 +177,8 @@ export class Plan {
     const isErasing = new Prng(seed * 64 + 54).chance(0.5) && !without.includes('erasing');
     const chaosMs = Math.max(random.pick([1_500, 3_000, 6_000]), ...shapes.map((each) => each?.chaosMsMin ?? 0));
     this.chaosMs = options.chaosMs ?? chaosMs;
-    this.paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
+    const paceMs = random.pick([15, 40, 120]) * (this.workloads.length > 0 ? WORKLOAD_SLOWDOWN : 1);
+    this.paceMs = Math.max(paceMs, (this.slowDisks?.flushMs ?? 0) / 2);
     this.clusterSeed = random.below(2 ** 31);
     const levelNeeds = this.workloads.map(({ workload }) => workload);
     this.levels = planLevels(namedStream(seed, 'levels'), nodeIds, levelNeeds, without);
@@ -190,6 +199,8 @@ export class Plan {
         ...(this.coordinated.includes('streams') && isErasing && ERASING),
         ...(!without.includes('small-buckets') && bucketOptions(namedStream(seed, 'small-buckets'))),
         ...compaction?.options,
+        // A new segment takes several flushes, so tiny ones would overload a slow disk.
+        ...(this.slowDisks !== undefined && { segmentBytes: 128 * 1024 }),
         ...Object.assign({}, ...this.workloads.map(({ workload, random }) => workload.options?.(random))),
       },
       latencyMs: random.pick([0.3, 1, 5]),
@@ -200,7 +211,7 @@ export class Plan {
 
   /** The kinds of this run that can be left out. */
   get kinds(): readonly string[] {
-    const faults = this.faults.map(({ fault }) => fault.name);
+    const faults = this.faults.map(({ fault }) => fault.name).concat(this.slowDisks === undefined ? [] : SLOW_DISKS);
     const compaction = this.topics.some((topic) => topic.compaction !== undefined) ? ['compaction'] : [];
     const packing = this.cluster.broker?.packAfterMs === undefined ? [] : ['packing'];
     const interruption = this.interruption === undefined ? [] : ['interrupted-change'];

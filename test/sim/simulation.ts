@@ -223,7 +223,16 @@ class Simulation {
     this.#damageReports = new DamageReports({ cluster: this.#cluster, harm: this.#harm, view: this.view, fail });
     const recorder = new Recorder();
     const done = {};
-    this.#world = { cluster: this.#cluster, recorder, isHealed: false, isOver: false, acked: new Map(), done };
+    const slowRequestMs = plan.slowDisks?.requestMs;
+    this.#world = {
+      cluster: this.#cluster,
+      recorder,
+      slowRequestMs,
+      isHealed: false,
+      isOver: false,
+      acked: new Map(),
+      done,
+    };
     this.scheduler.onCrash = (error, process) => this.#crashed(error, process);
     const comparison = new IndexComparison(
       this.view,
@@ -251,6 +260,12 @@ class Simulation {
     });
     this.#createTopics();
     this.#prepareWorkloads();
+    this.#plan.slowDisks?.begin({
+      cluster: this.#cluster,
+      groups: [...this.view.groups.values()],
+      runFor: (ms) => this.#runFor(ms),
+      until: (condition, what, withinMs) => this.#until(condition, what, withinMs),
+    });
     this.#startClients();
     this.#isChaos = true;
     for (const { fault, random } of this.#plan.faults) this.#schedule(fault, random);
@@ -258,6 +273,7 @@ class Simulation {
     this.#isChaos = false;
     this.#trace(() => 'the faults have ended');
     this.#healQuorum();
+    this.#plan.slowDisks?.end(this.#cluster);
     this.#healAll();
     this.#checkReplicas();
     for (const { run } of this.#workloads) run.check?.();
@@ -435,6 +451,10 @@ class Simulation {
 
   // Healing.
 
+  get #quorumRecoveryMs(): number {
+    return RECOVERY_MS + (this.#plan.slowDisks?.recoveryMs ?? 0);
+  }
+
   #healQuorum(): void {
     const ids = this.#interruptChange() ?? this.#healSome();
     this.#world.isHealed = true;
@@ -448,7 +468,7 @@ class Simulation {
     this.#until(
       () => waiting().length === 0,
       () => `appends to ${waiting()} are acknowledged by ${ids}`,
-      RECOVERY_MS,
+      this.#quorumRecoveryMs,
     );
   }
 
@@ -495,7 +515,7 @@ class Simulation {
     this.#until(
       () => isFinished(group, left) || !hasMajorities([group], left),
       () => `the change of group ${group.id} is finished by ${left}`,
-      RECOVERY_MS,
+      this.#quorumRecoveryMs,
     );
     this.#world.done['change interrupted'] = 1;
     return left;
@@ -505,7 +525,11 @@ class Simulation {
     this.#cluster.network.heal();
     this.#cluster.forge = undefined;
     for (const id of ids) this.#cluster.heal(id);
-    this.#until(() => ids.every((id) => !this.#cluster.node(id).isStopping), 'no node is stopping', RECOVERY_MS);
+    this.#until(
+      () => ids.every((id) => !this.#cluster.node(id).isStopping),
+      'no node is stopping',
+      this.#quorumRecoveryMs,
+    );
     for (const id of ids) {
       this.#cluster.boot(id);
       this.#cluster.updatePeers(id);

@@ -18,6 +18,8 @@ export interface SimTopic {
 export interface ClientWorld {
   readonly cluster: SimCluster;
   readonly recorder: Recorder;
+  /** In a run on slow disks, how long a request may take. */
+  readonly slowRequestMs?: number | undefined;
   /** The faults have ended: clients that wait for that continue. */
   isHealed: boolean;
   /** Clients finish their current call and stop. */
@@ -51,7 +53,7 @@ export class SimClient {
     return createClient(platform, servers, {
       clientId: this.name,
       ...(token !== undefined && { auth: { token }, plaintext: true }),
-      requestTimeoutMs: this.random.pick([1_000, 3_000, 10_000]),
+      requestTimeoutMs: Math.max(this.random.pick([1_000, 3_000, 10_000]), this.world.slowRequestMs ?? 0),
       connectTimeoutMs: 1_000,
       heartbeatMs: 2_000,
       reconnect: { minDelayMs: 20, maxDelayMs: 400 },

@@ -14,7 +14,7 @@ export const NEW_OPERATIONS = ['more-partitions'] as const;
 export async function operate(it: SimClient, topic: string, operations: readonly Operation[]): Promise<void> {
   const { world, random } = it;
   while (!world.isOver && operations.length > 0) {
-    await it.sleep(100 + random.below(900));
+    await it.sleep(100 + random.below(it.world.slowRequestMs ?? 900));
     const operation = random.pick(operations);
     it.countOperation();
     if (operation === 'trim' && random.chance(0.1)) await trimPastTail(it, topic);

@@ -16,6 +16,8 @@ export class MachineFaults implements DiskFaults {
   readonly #flushMs: number;
   /** Maximum extra time of a durable call, ms. */
   slowMs = 0;
+  /** Each durable call takes `ms` longer, less a random share of up to `spread`. heal() does not end this. */
+  lastingDelay: { readonly ms: number; readonly spread: number } | undefined;
   /** Maximum extra time of a read, ms. */
   slowReadMs = 0;
   /** Durable calls report success without doing anything. */
@@ -69,7 +71,9 @@ export class MachineFaults implements DiskFaults {
   }
 
   durableMs(): number {
-    const base = this.#flushMs * (0.2 + this.#random.next());
+    const { lastingDelay: delay } = this;
+    const delayMs = delay === undefined ? 0 : delay.ms * (1 - delay.spread * this.#random.next());
+    const base = delayMs + this.#flushMs * (0.2 + this.#random.next());
     if (this.slowMs === 0) return base;
     this.effects.slow += 1;
     return base + this.slowMs * this.#random.next();
@@ -84,7 +88,7 @@ export class MachineFaults implements DiskFaults {
     if (this.nextFailure !== undefined) {
       const failure = this.nextFailure;
       this.nextFailure = undefined;
-      this.#failureExpectedUntilMs = this.#scheduler.nowMs + EXPECTED_MS;
+      this.#failureExpectedUntilMs = this.#scheduler.nowMs + EXPECTED_MS + (this.lastingDelay?.ms ?? 0);
       return this.#counted(failure);
     }
     // Only for entries. A forgotten vote can be given twice, and no Raft implementation survives that.
