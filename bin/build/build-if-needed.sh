@@ -2,7 +2,7 @@
 # Builds dist if it is missing or older than a source file. It is called by `npm start`, and by npm after `npm install` in a
 # checkout (also when npm installs from git) and before packing. package.json uses `postprepare` instead of `prepare`,
 # because newer versions of npm block dependencies with a `prepare` script, even if it would not run.
-outdated=$(find package.json tsconfig.json tsconfig.build.json bin bench src storage -newer dist/.built -print -quit 2>&1)
+outdated=$(find package.json tsconfig.json tsconfig.build.json bin bench docs/openapi.json src storage -newer dist/.built -print -quit 2>&1)
 [ -n "$outdated" ] || exit 0
 if [ ! -e node_modules ]; then
   echo "logdrive: installing the development dependencies in $PWD" >&2

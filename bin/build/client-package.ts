@@ -8,6 +8,7 @@ import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build } from 'esbuild';
 import { copyDeclarations } from './declarations.ts';
+import { HOST_GLOBAL, NODE_GLOBALS } from './jsdom.ts';
 import { isMain } from './main-module.ts';
 
 /** The entry modules, relative to src, by subpath of the package. */
@@ -54,10 +55,11 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     },
     outfile: join(outDir, 'all.cjs'),
     format: 'cjs',
-    define: { 'import.meta.url': 'urlOfBundle' },
-    banner: { js: "const urlOfBundle = require('node:url').pathToFileURL(__filename).href;" },
+    define: { ...NODE_GLOBALS, 'import.meta.url': 'urlOfBundle' },
+    banner: { js: `${HOST_GLOBAL} const urlOfBundle = require('node:url').pathToFileURL(__filename).href;` },
   });
   await copyFile(join(root, 'dist/browser/client.js'), join(outDir, 'browser.js'));
+  await copyFile(join(root, 'dist/commonjs/browser.cjs'), join(outDir, 'browser.cjs'));
   await copyFile(join(root, 'LICENSE'), join(outDir, 'LICENSE'));
   await copyFile(join(root, 'bin/build/client-package.md'), join(outDir, 'README.md'));
   const entries = [...Object.values(ENTRIES), 'client/browser'];
@@ -83,7 +85,16 @@ function manifestOf({ version, license, engines, repository, dependencies }: Man
     const required = { types, 'module-sync': module, default: './all.cjs' };
     return { require: required, types: typesOf(ENTRIES[name]), default: module };
   };
-  const browser = { types: typesOf('client/browser'), default: './browser.js' };
+  const browser = {
+    require: {
+      types: './types/client/browser.d.cts',
+      module: './browser.js',
+      'module-sync': './browser.js',
+      default: './browser.cjs',
+    },
+    types: typesOf('client/browser'),
+    default: './browser.js',
+  };
   return {
     name: 'logdrive-client',
     version,

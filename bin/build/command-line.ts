@@ -11,6 +11,7 @@ import { rm } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 import { copyDeclarations } from './declarations.ts';
+import { HOST_GLOBAL, IS_JSDOM, NODE_GLOBALS, WEB_GLOBALS } from './jsdom.ts';
 
 /** CommonJS dependencies call require() for modules of Node.js. ES modules have to define it. */
 const REQUIRE =
@@ -48,8 +49,13 @@ await build({
 /** The test broker returns clients, whose errors must be instances of the class that `logdrive/client` exports. */
 const sharedClient: Plugin = {
   name: 'shared-client',
-  setup({ onResolve }) {
-    onResolve({ filter: /\/client\/index\.ts$/ }, () => ({ path: './client.cjs', external: true }));
+  setup({ onResolve, onLoad }) {
+    const namespace = 'shared-client';
+    onResolve({ filter: /\/client\/index\.ts$/ }, () => ({ path: 'client', namespace }));
+    onResolve({ filter: /./, namespace }, ({ path }) => ({ path, external: true }));
+    // With jsdom, `logdrive/client` is the browser client, which lacks only the platform of Node.js.
+    const contents = `module.exports = { ...require('./client.cjs'), ...(${IS_JSDOM} && require('logdrive/client')) };`;
+    onLoad({ filter: /./, namespace }, () => ({ contents }));
   },
 };
 
@@ -62,8 +68,8 @@ const commonJs: BuildOptions = {
   platform: 'node',
   target: 'node20.19',
   external: ['@node-rs/crc32'],
-  define: { 'import.meta.url': 'urlOfBundle' },
-  banner: { js: "const urlOfBundle = require('node:url').pathToFileURL(__filename).href;" },
+  define: { ...NODE_GLOBALS, 'import.meta.url': 'urlOfBundle' },
+  banner: { js: `${HOST_GLOBAL} const urlOfBundle = require('node:url').pathToFileURL(__filename).href;` },
   minifyWhitespace: true,
   minifySyntax: true,
   lineLimit: 120,
@@ -90,6 +96,14 @@ await build({
   entryNames: 'broker',
   plugins: [sharedClient],
 });
+await build({
+  ...commonJs,
+  entryPoints: { browser: 'dist/browser/client.js' },
+  platform: 'browser',
+  target: 'es2022',
+  define: WEB_GLOBALS,
+  banner: { js: `'use strict'; ${HOST_GLOBAL}` },
+});
 await copyDeclarations({
   from: `${root}dist`,
   to: `${root}dist/commonjs/types`,
@@ -97,6 +111,7 @@ await copyDeclarations({
     'src/index',
     'src/testing/index',
     'src/client/index',
+    'src/client/browser',
     'src/client/tokens/index',
     'src/client/webhook/index',
   ],

@@ -59,6 +59,9 @@ export class TestNode {
       nodeId: id,
       peers: ids.length === 1 ? {} : Object.fromEntries(ids.map((each) => [each, `${each}.invalid:4438`])),
       listen: `127.0.0.1:${this.#port}`,
+      // With jsdom, the code under test connects as a page.
+      ...(typeof document === 'object' &&
+        document.URL?.startsWith('http') && { http: { ...CONFIG.http, origins: [new URL(document.URL).origin] } }),
     };
     const { random } = nodeEnv(logger);
     const simulated = { disk: this.#disk, peers: network.join(id), url: this.url };

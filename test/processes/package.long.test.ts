@@ -93,6 +93,7 @@ const PACKED: readonly RegExp[] = [
   /^dist\/bin\/(logdrive\.c?js|chunks\/[\w-]+\.js)$/,
   /^dist\/browser\/client\.js$/,
   /^dist\/console\/[\w.-]+$/,
+  /^dist\/docs\/openapi\.json$/,
   /^dist\/commonjs\/(\w+\.cjs|types\/[\w/-]+\.d\.cts)$/,
   /^dist\/(src|storage)\/[\w/-]+\.(js|d\.ts)$/,
   /^docs\/[\w/.@-]+\.(md|mjs|sh|html|json|yaml|proto|service|png)$/,

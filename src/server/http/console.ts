@@ -41,6 +41,8 @@ const HEADERS = {
 
 /** Returns the console's routes, or none if the build has no console. */
 export function consoleRoutes(): readonly OpenRoute[] {
+  // An application's CommonJS bundle has neither this URL nor the files.
+  if (import.meta.url === undefined) return [];
   const folder = FOLDERS.map((path) => fileURLToPath(new URL(path, import.meta.url))).find((path) =>
     existsSync(`${path}${FILES['app.js'].name}`),
   );
