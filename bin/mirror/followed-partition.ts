@@ -76,6 +76,11 @@ export class FollowedPartition {
     return this.#copy.recoverable;
   }
 
+  /** The first offset of the copy. */
+  get trimmedTo(): number {
+    return this.#copy.earliest;
+  }
+
   /** Every trim that the source had made by this time is applied. */
   get trimmedAtMs(): number | undefined {
     return this.#trimmed.atMs;

@@ -286,7 +286,8 @@ export class TopicCopy {
       throw new LogError('PRODUCER_FENCED', `The retention of topic "${name}" has changed again.`);
     }
     const isGrown = topic.partitions.length > copy.partitions.length;
-    const isSwitchDue = isSwitching && (await this.#hasReachedStreams(active, topic));
+    const isSwitchDue =
+      isSwitching && !active.rounds.hasMisplaced(active.partitions) && (await this.#hasReachedStreams(active, topic));
     if (!isGrown && !isChanged && !isSwitchDue) return;
     // A target before 0.4.0 ignores the condition, but refuses this call if the topic was promoted.
     await admin.setMirror(name, copy.mirror!, onlyThisCopy(copy));
@@ -300,10 +301,26 @@ export class TopicCopy {
       this.#sentRetention = retention;
       await ifCopy(condition, (fields) => admin.run('setRetention', { topic: name, ...wanted, ...fields }));
     }
-    if (isSwitchDue) {
-      await ifCopy(condition, (fields) => admin.run('enableStreams', { topic: name, ...fields }));
-      this.drop();
-    } else active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
+    if (isSwitchDue && (await this.#enableStreams(active, topic))) this.drop();
+    else active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
+  }
+
+  /** @returns false if the copy must first follow a trim that made the switch possible in the source. */
+  async #enableStreams({ name, info, rounds }: ActiveCopy, source: TopicInfo): Promise<boolean> {
+    const { target, mark } = this.#parts;
+    try {
+      await ifCopy(copyCondition(info, mark.epoch), (fields) =>
+        target.admin.run('enableStreams', { topic: name, ...fields }),
+      );
+      return true;
+    } catch (error) {
+      if (!LogError.is(error) || error.code !== 'INVALID') throw error;
+      const [partition, before] = [Number(error.details.partition), Number(error.details.offset)];
+      const isTrimmed = (source.partitions[partition]?.earliest ?? 0) >= before;
+      if (!isTrimmed) throw error;
+      rounds.trimMisplaced({ partition, before });
+      return false;
+    }
   }
 
   /**

@@ -8,6 +8,12 @@ import type { FollowedPartition } from './followed-partition.ts';
 import { HeldExports } from './held-export.ts';
 import { nameOf, type Report } from './state.ts';
 
+/** Records that keep a copy from getting streams, because their keys belong to other partitions. */
+export interface Misplaced {
+  readonly partition: number;
+  readonly before: number;
+}
+
 /** Trims that the source made before an export began. */
 export interface HeldTrim {
   readonly earliest: readonly number[];
@@ -38,6 +44,7 @@ export class TopicRounds {
    */
   #checkpoint: Checkpoint | undefined;
   #trim: HeldTrim | undefined;
+  #misplaced: Misplaced | undefined;
 
   constructor(stored: readonly ItemId[], known: Report | undefined) {
     this.completed = { stateAtMs: known?.stateAtMs };
@@ -74,12 +81,22 @@ export class TopicRounds {
     return earlier && { ...earlier, vanished: earlier.vanished.filter((item) => gone.has(nameOf(item))) };
   }
 
+  /**
+   * Limits trims to these records until the topic is adopted again. The source trimmed them before its switch to
+   * streams, so that trim relies on none of the later records, which the copy takes only after its own switch.
+   */
+  trimMisplaced(misplaced: Misplaced): void {
+    this.#misplaced = misplaced;
+    this.#trim = undefined;
+  }
+
+  hasMisplaced(partitions: readonly FollowedPartition[]): boolean {
+    return this.#misplaced !== undefined && partitions[this.#misplaced.partition]!.trimmedTo < this.#misplaced.before;
+  }
+
   /** @param syncedAtMs Returns the time up to which another topic is copied. */
-  releaseTrims(
-    latest: HeldTrim,
-    partitions: readonly FollowedPartition[],
-    syncedAtMs: (topic: string) => number,
-  ): void {
+  releaseTrims(found: HeldTrim, partitions: readonly FollowedPartition[], syncedAtMs: (topic: string) => number): void {
+    const latest = this.#misplaced === undefined ? found : limitedTo(this.#misplaced, found);
     const ends = partitions.map(({ next }) => next);
     const isDue = ({ exportedAtMs, dependencies, tails, isStateHeld }: HeldTrim): boolean =>
       (isStateHeld !== true || this.storedAtMs >= exportedAtMs) &&
@@ -89,4 +106,9 @@ export class TopicRounds {
     if (due !== undefined || this.#trim === undefined) this.#trim = due === latest ? undefined : latest;
     for (const [at, earliest] of due?.earliest.entries() ?? []) partitions[at]!.releasedTrim = earliest;
   }
+}
+
+function limitedTo({ partition, before }: Misplaced, trim: HeldTrim): HeldTrim {
+  const earliest = trim.earliest.map((offset, at) => (at === partition ? Math.min(offset, before) : 0));
+  return { ...trim, earliest, tails: [] };
 }

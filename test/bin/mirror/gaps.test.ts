@@ -133,3 +133,25 @@ test('starts the streams of a copy at the offset of its source', async () => {
   await until('the records', async () => (await us.values('chats')).length === 3);
   expect(await us.admin.describeTopic('chats')).toMatchObject({ streams: true, partitions: [{ streamsFrom: 2 }] });
 });
+
+test.each([false, true])(
+  'follows a grown topic that was trimmed to get streams, with a queue: %s',
+  async (hasQueue) => {
+    await eu.admin.createTopic({ name: 'chats', partitions: 2 });
+    if (hasQueue) await eu.admin.ensureQueue({ topic: 'chats', name: 'index' });
+    const chats = eu.client.topic('chats', utf8);
+    for (let room = 0; room < 20; room++) await chats.append({ key: `room ${room}`, value: 'old' });
+    await eu.admin.setPartitions('chats', 4);
+    await copy(eu, us, ['chats']);
+    for (const { partition, tail } of (await eu.admin.describeTopic('chats')).partitions) {
+      await eu.admin.trim('chats', tail, partition);
+    }
+    await eu.admin.enableStreams('chats');
+    await chats.stream('room 0').append('new');
+    await using _mirror = new Mirror(eu, us);
+    const boundsIn = async ({ admin }: typeof eu): Promise<string> =>
+      (await admin.describeTopic('chats')).partitions.map((one) => [one.earliest, one.streamsFrom, one.tail]).join(' ');
+    await until('the switch', async () => (await boundsIn(us)) === (await boundsIn(eu)));
+    expect(await us.admin.describeTopic('chats')).toMatchObject({ streams: true });
+  },
+);
