@@ -1,5 +1,6 @@
 /** What /livez, /readyz, /startupz and /metrics answer to clients with and without rights. */
 // @module-tag slow
+import { Agent, request } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { configOf } from '../../src/config/config.ts';
 import type { Rights } from '../../src/protocol/index.ts';
@@ -54,4 +55,21 @@ test('/metrics needs the right `monitor`', async () => {
   for (const headers of [{}, { authorization: await addUser('prometheus', { monitor: true }) }]) {
     expect((await get('/metrics', headers))[1]).toContain('logdrive_ready');
   }
+});
+
+test('a public name in Host needs a token, also on a connection that served a local request', async () => {
+  await addUser('shop', { read: ['*'] });
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  const statuses: (number | undefined)[] = [];
+  for (const host of ['LOCALHOST:1', '203.0.113.5', '[::1]:4437', '[2001:db8::1]:443', '127.0.0.1']) {
+    const answered = new Promise<number | undefined>((resolve, reject) => {
+      const sent = request(`${node.httpUrl}/metrics`, { agent, headers: { host } }, (response) =>
+        resolve(response.resume().statusCode),
+      );
+      sent.on('error', reject).end();
+    });
+    statuses.push(await answered);
+  }
+  agent.destroy();
+  expect(statuses).toEqual([200, 401, 200, 401, 200]);
 });

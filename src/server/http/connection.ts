@@ -7,7 +7,7 @@ import type { BrokerApi, Identity } from '../../api/index.ts';
 import type { Timers } from '../../base/env.ts';
 import { tokenIn } from '../../config/text.ts';
 import { LogError } from '../../protocol/index.ts';
-import { credentialOf, isForwarded } from '../socket/identity.ts';
+import { credentialOf, hasProxyHeader } from '../socket/identity.ts';
 import type { ConnectionUsers } from './connection-users.ts';
 
 /**
@@ -64,7 +64,7 @@ export class HttpConnection {
    * requests of another client over it.
    */
   login(broker: BrokerApi, headers: IncomingHttpHeaders): BrokerApi | Promise<BrokerApi> {
-    const shown = `${isForwarded(headers)} ${headers.authorization}`;
+    const shown = `${hasProxyHeader(headers)} ${headers.host} ${headers.authorization}`;
     const last = this.#caller;
     return last?.shown === shown ? (last.known ?? last.broker) : this.#login(shown, broker, headers);
   }

@@ -2,6 +2,11 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Credential, Identity } from '../../api/index.ts';
+import { urlIn } from '../../base/url.ts';
+import { LOOPBACK_HOST } from '../../config/text.ts';
+
+/** Other names that lead only to this machine. */
+const LOCAL_HOST = /^(.+\.localhost|0\.0\.0\.0|\[::\])$/;
 
 export function identityOf(socket: Socket, protocol: Identity['protocol']): Identity {
   const { remoteAddress = '', remotePort } = socket;
@@ -16,8 +21,17 @@ export function credentialOf(identity: Identity, headers: IncomingHttpHeaders, t
   return { ...identity, token, isForwarded: isForwarded(headers) };
 }
 
-/** Whether a proxy forwarded the request. Without this check, all clients of a local proxy would count as local. */
-export function isForwarded({ forwarded, via, 'x-forwarded-for': forwardedFor }: IncomingHttpHeaders): boolean {
+/**
+ * Whether a proxy forwarded the request: it says so, or has kept a public host name. Without this check, all clients of
+ * a local proxy would count as local.
+ */
+function isForwarded(headers: IncomingHttpHeaders): boolean {
+  if (hasProxyHeader(headers)) return true;
+  const name = urlIn(`http://${headers.host ?? 'localhost'}`)?.hostname ?? '';
+  return !LOOPBACK_HOST.test(name) && !LOCAL_HOST.test(name);
+}
+
+export function hasProxyHeader({ forwarded, via, 'x-forwarded-for': forwardedFor }: IncomingHttpHeaders): boolean {
   return forwarded !== undefined || via !== undefined || forwardedFor !== undefined;
 }
 
