@@ -17,8 +17,8 @@ export class Filling {
   }
 
   /**
-   * The number of replicas that readiness waits for. The catalog must be current, and the logs on the disk open. Nothing
-   * is copied without a leader or onto a full disk, and waiting for that would keep clients from all other topics.
+   * The number of replicas that readiness waits for. The catalog must be current, and the logs on the disk open.
+   * Nothing is copied without a leader or onto a full disk, so waiting would only keep clients from other topics.
    */
   count(): number {
     if (this.#wasFilled) return 0;

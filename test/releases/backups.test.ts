@@ -36,15 +36,18 @@ test.runIf(hasReleased).each(VERSIONS)('a node of %s gets what it can hold of a 
   expect(said.includes('Schedule report was not restored')).toBe(!hasDelayedRecords);
 });
 
-test.runIf(hasReleased)("the command line of 0.4.0 restores today's backup", async () => {
-  await using scene = await Scene.start();
-  await fill(scene.source, '0.4.0');
-  await scene.save();
-  const { client, address } = await startNode('0.4.0');
-  const run = await (await Released.build('0.4.0')).commandLine();
-  await logdriveOk(['snapshot', 'restore', scene.pathOf('backup'), '-s', address], { run });
-  await expectFilled(client, '0.4.0');
-});
+test.runIf(hasReleased).each(['0.4.0', '0.5.0'] as const)(
+  "the command line of %s restores today's backup",
+  async (version) => {
+    await using scene = await Scene.start();
+    await fill(scene.source, version);
+    await scene.save();
+    const { client, address } = await startNode(version);
+    const run = await (await Released.build(version)).commandLine();
+    await logdriveOk(['snapshot', 'restore', scene.pathOf('backup'), '-s', address], { run });
+    await expectFilled(client, version);
+  },
+);
 
 test.runIf(hasReleased)(
   'a node of 0.3.0 is saved although its pages of delayed records exceed a response',

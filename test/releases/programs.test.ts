@@ -210,7 +210,29 @@ const PROGRAMS: readonly Program[] = [
       await admin.deleteTopic(name);
     },
   },
+  {
+    since: '0.5.0',
+    title: 'deduplicates, delays, replaces and cancels named jobs, and awaits a result',
+    async run(client, { utf8 }, name) {
+      const { admin } = client;
+      await admin.ensureTopic({ name, streams: true });
+      await admin.ensureQueue({ topic: name, name: 'q', history: true, concurrency: 2, jitterPercent: 10 });
+      const topic = client.topic(name, utf8);
+      const far = { afterMs: 86_400_000 };
+      const first = await topic.enqueue({ name: 'reminder', value: 'first' }, far);
+      expect(await topic.enqueue({ name: 'reminder', value: 'again' })).toMatchObject({ id: first.id, isNew: false });
+      const { id } = await topic.enqueue({ name: 'reminder', value: 'last' }, { afterMs: 10, replace: true });
+      await topic.enqueue({ name: 'canceled', value: 'never' }, far);
+      expect(await admin.dropJobs(name, 'q', { name: 'canceled' })).toBe(1);
+      await using _worker = topic.queue('q').work(({ value }) => ({ sent: value }));
+      expect(await topic.queue('q').result(id)).toEqual({ sent: 'last' });
+    },
+  },
 ];
+
+function programsOf(version: Version): readonly Program[] {
+  return PROGRAMS.filter(({ since }) => VERSIONS.indexOf(since) <= VERSIONS.indexOf(version));
+}
 
 let broker: Broker;
 let address: string;
@@ -234,8 +256,7 @@ function testPrograms(programs: readonly Program[], load: () => Promise<Library>
 describe("with today's library, a program", () => testPrograms(PROGRAMS, async () => today));
 
 describe.runIf(hasReleased).each(VERSIONS)('with %s, a program', (version) => {
-  const programs = PROGRAMS.filter(({ since }) => VERSIONS.indexOf(since) <= VERSIONS.indexOf(version));
-  testPrograms(programs, async () => (await Released.build(version)).client());
+  testPrograms(programsOf(version), async () => (await Released.build(version)).client());
 
   test("gets from its command line what it gets from today's", async () => {
     const { executable } = await Released.build(version);
@@ -258,12 +279,15 @@ describe.runIf(hasReleased).each(VERSIONS)('with %s, a program', (version) => {
   });
 });
 
-test.runIf(hasReleased)(
-  'no program raises the level of an upgraded node, so 0.4.0 still runs on its data',
-  async () => {
+test.runIf(hasReleased).each([
+  ['0.4.0', 10],
+  ['0.5.0', 11],
+] as const)(
+  'no program of %s raises the level of an upgraded node, so that release still runs on its data',
+  async (version, level) => {
     const dataDir = await mkdtemp(join(tmpdir(), 'logdrive-rollback-'));
     onTestFinished(() => rm(dataDir, { recursive: true }));
-    const release = await Released.build('0.4.0');
+    const release = await Released.build(version);
     const released = await release.module('logdrive');
     const rounds = [
       { create: released.createBroker, libraries: [] },
@@ -276,8 +300,8 @@ test.runIf(hasReleased)(
       const { host } = new URL(node.url!);
       for (const library of libraries) {
         await using client = await library.connect(host);
-        for (const { run } of PROGRAMS) await run(client, library, `program-${names++}`);
-        expect((await client.admin.cluster()).featureLevel).toBe(10);
+        for (const { run } of programsOf(version)) await run(client, library, `program-${names++}`);
+        expect((await client.admin.cluster()).featureLevel).toBe(level);
         expect(await (await fetch(`http://${host}/readyz?verbose`)).text()).toContain('no damage known');
       }
     }

@@ -30,6 +30,7 @@ const OTHER_ROUTES: Readonly<Record<Version, readonly string[]>> = {
   '0.2.0': ROUTES_SINCE_0_2,
   '0.3.0': ROUTES_SINCE_0_2,
   '0.4.0': ROUTES_SINCE_0_2,
+  '0.5.0': [...ROUTES_SINCE_0_2, 'POST /v1/topics/:topic/jobs'],
 };
 
 /** What `today` lacks. */

@@ -21,6 +21,7 @@ const REAL_TIME: readonly string[] = [
   'test/protocol/browser.test.ts',
   'test/releases/backup-formats.test.ts',
   'test/releases/journal.test.ts',
+  'test/releases/killed-nodes.test.ts',
   'test/releases/programs.test.ts',
   'test/releases/types.test.ts',
   'test/server/http-examples.test.ts',

@@ -57,7 +57,7 @@ interface Release {
   readonly modules: readonly ModuleName[];
 }
 
-export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0';
+export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0';
 
 const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
@@ -83,6 +83,13 @@ const RELEASES: Readonly<Record<Version, Release>> = {
   },
   '0.4.0': {
     commit: '6db9cbe5bd2f980e79c86f0b81eeac7a110b5749',
+    textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
+    tables: TABLE_FILES,
+    modules: ALL_MODULES,
+  },
+  '0.5.0': {
+    commit: 'f2d455de441e7444d862cd05b70ea27ec4457bbc',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: TABLE_FILES,

@@ -3,7 +3,7 @@
  * moved to an added partition. They would wait until the correct clock shows that time, so they are dated again.
  *
  * That is a revision (revisions.ts) which moves a batch to its own target, so a crash leaves the old batch or the new
- * one. It runs within a delivery round, during which no sender can choose a batch that is due after the closed timestamp.
+ * one. It runs within a delivery round, when no sender can choose a batch that is due after the closed timestamp.
  */
 import { unreadable } from '../../broker/stored-records.ts';
 import type { LaterReads } from './bucket.ts';
