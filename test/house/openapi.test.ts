@@ -17,3 +17,15 @@ test('docs/openapi.json matches the operations and their types', () => {
 test('docs/openapi.json is valid OpenAPI 3.1', async () => {
   await expect(SwaggerParser.validate(FILE)).resolves.toHaveProperty('openapi', '3.1.0');
 });
+
+test('responses have only forms that generated Go and Java clients can decode', async () => {
+  const { paths = {} } = await SwaggerParser.dereference(FILE);
+  const operations = Object.values(paths).flatMap((path) => Object.values<{ responses: object }>(path));
+  const pending = new Set<object>(operations.map(({ responses }) => responses));
+  for (const part of pending) {
+    if ('content' in part) expect(Object.keys(part.content as object)).toHaveLength(1);
+    if ('oneOf' in part) expect(part.oneOf).toEqual([expect.anything(), { type: 'null' }]);
+    if ('properties' in part) expect(part).toHaveProperty('additionalProperties', true);
+    for (const child of Object.values(part)) if (typeof child === 'object') pending.add(child);
+  }
+});

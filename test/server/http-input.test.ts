@@ -79,11 +79,15 @@ test('half a surrogate pair does not name the job that has U+FFFD in its place',
   expect.soft((await call(`POST ${QUEUE}/drop`, { name })).status).toBe(400);
 });
 
-test('an upgrade refuses fields, and accepts a body that says nothing', async () => {
+test('an upgrade refuses unknown fields, and accepts a body that says nothing', async () => {
   for (const body of ['{"dryRun": true}', 'dryRun=true'])
     expect((await send('POST /v1/cluster/upgrade', body)).status).toBe(400);
   for (const body of ['', '{ }\n', 'null'])
     expect(await send('POST /v1/cluster/upgrade', body)).toMatchObject({ status: 200, warning: null });
+});
+
+test('an optional body may be null', async () => {
+  expect(await send('POST /v1/cluster/balance', 'null')).toMatchObject({ status: 202, warning: null });
 });
 
 test('an operation that ignores a body warns about it', async () => {

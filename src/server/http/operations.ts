@@ -29,6 +29,7 @@ const WITHOUT_BODY: ReadonlySet<OperationName> = new Set([
   'startBalance',
   'createToken',
   'createSession',
+  'upgradeCluster',
 ]);
 
 /** Earlier versions ignored the body of these operations, so it is only read if it names one of their fields. */
@@ -135,11 +136,9 @@ const bytesOf = ({ body }: HttpRequest): Buffer => (body as Buffer | undefined) 
 const isBlank = (request: HttpRequest): boolean => BLANK_BODY.test(bytesOf(request).toString().trim());
 
 function readsBody(name: OperationName, request: HttpRequest): boolean {
-  // An upgrade cannot be undone, so a guessed option such as dryRun must stop it.
-  if (name === 'upgradeCluster') return !isBlank(request);
   const [names, bytes] = [namesOutsidePath(name, request), bytesOf(request)];
   if (OPTIONAL_BODY.has(name)) return names.some((field) => bytes.includes(`"${field}"`));
-  return names.length > 0 && (bytes.byteLength > 0 || !WITHOUT_BODY.has(name));
+  return names.length > 0 && !(WITHOUT_BODY.has(name) && isBlank(request));
 }
 
 /** Says what an operation does not honor in the body of a request, if anything. */

@@ -53,7 +53,10 @@ export function readSchemas(): Schemas {
   }
 }
 
+const isAny = (schema: Schema): boolean => Object.keys(schema).length === 0;
+
 export function nullable(schema: Schema): Schema {
+  if (isAny(schema)) return schema;
   if ('type' in schema && !('enum' in schema)) return { ...schema, type: [schema.type, 'null'] };
   return { oneOf: [...((schema.oneOf as Schema[] | undefined) ?? [schema]), { type: 'null' }] };
 }
@@ -63,7 +66,7 @@ export function nullable(schema: Schema): Schema {
  * a list that is not nullable, and null for the empty schema.
  */
 export function optional(schema: Schema): Schema {
-  if (Object.keys(schema).length === 0) return { allOf: [schema] };
+  if (isAny(schema)) return { allOf: [schema] };
   return schema.type === 'array' ? nullable(schema) : schema;
 }
 
@@ -114,7 +117,9 @@ class Converter {
     if (literals.length === members.length) return { type: 'string', enum: literals.sort() };
     const oneOf = members.map((member) => this.#single(member, path, table));
     if (oneOf.length === 1) return oneOf[0]!;
-    return oneOf.every((one): one is ObjectSchema => 'properties' in one) ? merged(oneOf) : { oneOf };
+    if (oneOf.every((one): one is ObjectSchema => 'properties' in one)) return merged(oneOf);
+    // Generated clients cannot decode unions: Go matches `{}` to no alternative, and Java reads `false` as text too.
+    return table === 'Requests' ? { oneOf } : {};
   }
 
   #single(type: Type, path: string, table: Table): Schema {

@@ -78,17 +78,11 @@ interface Content extends Value {
   key?: string | null;
   /** Replaces `key` for bytes that are not UTF-8. */
   keyBase64?: string;
-}
-
-/** Its headers have no type, because Go clients match `{}` to no alternative of a union. */
-interface StoredContent extends Content {
-  /** An object of strings, or a list of `RecordHeader` for repeated keys and binary values. */
-  headers?: unknown;
+  /** An object of strings, or a list for repeated keys and binary values. */
+  headers?: Record<string, string> | RecordHeader[];
 }
 
 interface NewRecord extends Content {
-  /** An object of strings, or a list for repeated keys and binary values. */
-  headers?: Record<string, string> | RecordHeader[];
   /** Milliseconds since the epoch. Default: the append time. */
   timestamp?: number;
 }
@@ -105,7 +99,7 @@ interface AppendRequest {
   records: NewRecord[];
 }
 
-interface StoredRecord extends ShownRecord, StoredContent {}
+interface StoredRecord extends ShownRecord, Content {}
 
 interface RecordPage {
   records: StoredRecord[];
@@ -179,7 +173,7 @@ interface TakeRequest {
   sequence?: number;
 }
 
-interface TakenJob extends JobLease, StoredContent {
+interface TakenJob extends JobLease, Content {
   id: string;
   /** An id that is also unique across clusters. */
   eventId: string;
