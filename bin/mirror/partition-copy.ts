@@ -86,6 +86,8 @@ export class PartitionCopy {
   #deletionAt: number | undefined;
   /** The copy does not reach this offset before its keys were compared with those of the source. */
   #checkAt: number | undefined;
+  /** The term of the last read from the source. */
+  #sourceTerm: number | undefined;
   #isClosed = false;
   #bytes = 0;
   #records = 0;
@@ -169,13 +171,11 @@ export class PartitionCopy {
   async #open(): Promise<Writer> {
     const { source, target, topic, partition, epoch: mirrorEpoch, isCompacted, state, slots } = this.#parts;
     const { earliest, offset } = await target.topic(topic).tail(partition);
-    const { offset: sourceTail } = await source.topic(topic).tail(partition);
+    const { offset: sourceTail, term } = await source.topic(topic).tail(partition);
     if (offset > sourceTail || (offset > earliest && (await differsAt(this.#parts, offset - 1)))) {
-      const what = `Partition ${partition} of topic "${topic}" has records that its source does not have`;
-      throw new LogError('INVALID', `${what}: delete the copy, and it is copied again.`, {
-        details: { topic, partition },
-      });
+      throw this.#diverged();
     }
+    this.#sourceTerm = term;
     if (isCompacted || this.#next === undefined) {
       await state.rows.refresh();
       const { before = 0, tail = 0 } = state.trimOf(topic, partition) ?? {};
@@ -189,6 +189,21 @@ export class PartitionCopy {
     return this.#parts.openWriter(appender, offset);
   }
 
+  /** A source that has lost records reuses their offsets, always in a later term. */
+  async #expectSameLog(term: number): Promise<void> {
+    if (term === this.#sourceTerm) return;
+    if (this.#next! > this.#earliest && (await differsAt(this.#parts, this.#next! - 1))) throw this.#diverged();
+    this.#sourceTerm = term;
+  }
+
+  #diverged(): LogError {
+    const { topic, partition } = this.#parts;
+    const what = `Partition ${partition} of topic "${topic}" has records that its source does not have`;
+    return new LogError('INVALID', `${what}: delete the copy, and it is copied again.`, {
+      details: { topic, partition },
+    });
+  }
+
   async #trim(offset: number): Promise<void> {
     const { target, topic, copyId, partition, epoch: mirrorEpoch } = this.#parts;
     const before = Math.min(offset, this.#next!);
@@ -200,6 +215,7 @@ export class PartitionCopy {
   async #copySome({ tail, deletionsTo }: Goal, mayCheck: boolean): Promise<Step> {
     const { from, read } = await this.#read(this.#next!);
     this.#parts.expectSource(read.topicId);
+    await this.#expectSameLog(read.term);
     const isOvertaken = from > this.#next!;
     // A trim that overtakes the copy, and the records that it relies on, may be newer than the polled tail.
     const wanted = isOvertaken ? read.tail : tail;

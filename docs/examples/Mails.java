@@ -75,6 +75,6 @@ public class Mails {
   }
 
   static RecordPage read(String offset, String token, long limit) throws ApiException {
-    return records.readRecords(TOPIC, null, offset, null, null, null, null, null, token, limit, null, null);
+    return records.readRecords(TOPIC, null, offset, null, null, null, null, null, token, limit, null, null, null);
   }
 }

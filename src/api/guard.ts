@@ -356,7 +356,8 @@ export class Guard implements BrokerApi {
       const topic = this.#context.routes.topic({ name });
       expectTopicId(topic, expectedId);
       const { id, partitions, queues } = topic;
-      return { clusterId: this.#context.host.catalog.clusterId, id, partitions: partitions.length, queues };
+      const originalId = topic.timelines?.[0]?.number ?? id;
+      return { clusterId: this.#context.host.catalog.clusterId, id, originalId, partitions: partitions.length, queues };
     });
   }
 

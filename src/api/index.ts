@@ -16,6 +16,7 @@ export type {
 } from '../broker/api.ts';
 export { ReadScheduler } from '../broker/read-scheduler.ts';
 export { checkRecordSize } from '../broker/record-check.ts';
+export { appendedSince } from '../broker/start-time.ts';
 export { ONLY_DUPLICATES } from '../broker/stream-producer.ts';
 export type { TopicUsage } from '../broker/topic-usage.ts';
 export { isUsedUp, type PeerDescription, type PeerHandler, type PeerMethod, type Peers } from '../cluster/index.ts';

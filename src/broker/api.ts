@@ -6,6 +6,7 @@ import type {
   PartlyKnown,
   ProducerTuple,
   ReadLevel,
+  SeenLog,
   StartAt,
   TopicRef,
   WantedLevel,
@@ -103,12 +104,16 @@ export interface ReadStamp {
   /** Records below it are applied on that node: its high watermark. */
   readonly appliedOffset: number;
   readonly term: number;
+  /** Names the log, for cursors. A tail has none. */
+  readonly lineage?: string | undefined;
 }
 
 export interface ReadRequest extends WantedLevel, StreamView {
   readonly topic: TopicRef;
   readonly partition: number;
   readonly start: StartAt;
+  /** The log in which the caller reached the start offset. */
+  readonly seen?: SeenLog | undefined;
   /** Limits the read to the records of this stream. */
   readonly stream?: string | undefined;
   /** A soft limit: at least one whole batch is returned if there is one. */
@@ -142,6 +147,8 @@ export interface SubscribeRequest extends WantedLevel {
   readonly topic: TopicRef;
   readonly partition: number;
   readonly start: StartAt;
+  /** The log in which the caller reached the start offset. */
+  readonly seen?: SeenLog | undefined;
   /** Limits the subscription to the records of this stream. */
   readonly stream?: string | undefined;
 }
@@ -182,6 +189,8 @@ export interface TailResult extends ReadStamp {
 export interface FoundTopic {
   readonly clusterId: string;
   readonly id: number;
+  /** The number of its first timeline, which copies and restores keep. */
+  readonly originalId?: number;
   /** The number of partitions. */
   readonly partitions: number;
   readonly queues?: readonly { readonly name: string; readonly holdMs: number }[] | undefined;

@@ -17,27 +17,33 @@ import {
 } from '../node/index.ts';
 import {
   describeLostEntry,
+  type OffsetOutcome,
   type ReadOutcome,
   type Replica,
   type StreamView,
   type Unreadable,
 } from '../partition/index.ts';
 import {
+  forked,
   LogError,
+  otherLog,
   READ_BYTES_MAX,
   READ_LEVEL_MS,
   type ReadLevel,
   readBatchHeader,
+  type SeenLog,
   splitBatches,
   type TopicRef,
   WAIT_MS_MAX,
   type WantedLevel,
 } from '../protocol/index.ts';
 import type { Caller, Reader, ReadRequest, ReadResult, ReadStamp, SubscribeRequest, TailResult } from './api.ts';
+import { forkFrom, isSameLog, lineageOf } from './lineage.ts';
 import { notIndexed, withoutStreams } from './produce.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { LocalReader, type LocalReads, type ReadSource, RemoteReader } from './readers.ts';
 import type { Shedding } from './shedding.ts';
+import { appendedSince } from './start-time.ts';
 import type { TopicUsages } from './topic-usage.ts';
 
 export interface FetchParts extends NodeContext {
@@ -63,7 +69,26 @@ export class Fetch implements LocalReads {
     this.scheduler = parts.scheduler;
   }
 
-  async read(request: ReadRequest, caller: Caller): Promise<ReadResult> {
+  read(request: ReadRequest, caller: Caller): Promise<ReadResult> {
+    const { start } = request;
+    return start.kind === 'timestamp'
+      ? this.#readSince(start.timestampMs, request, caller)
+      : this.#read(request, caller);
+  }
+
+  async #readSince(timeMs: number, request: ReadRequest, caller: Caller): Promise<ReadResult> {
+    const { clock } = this.#parts.env;
+    let waitMs = Math.min(request.waitMs, WAIT_MS_MAX);
+    const deadlineMs = clock.monotonicMs() + waitMs;
+    for (;;) {
+      const page = await this.#read({ ...request, waitMs }, caller);
+      const result = appendedSince(timeMs, page);
+      waitMs = Math.floor(deadlineMs - clock.monotonicMs());
+      if (result === page || result.batches.length > 0 || waitMs <= 0 || request.signal?.aborted) return result;
+    }
+  }
+
+  async #read(request: ReadRequest, caller: Caller): Promise<ReadResult> {
     const route = this.#parts.routes.partition(request.topic, request.partition);
     const waitMs = Math.min(Math.max(0, request.waitMs), WAIT_MS_MAX);
     const bytesMax = Math.min(request.bytesMax, READ_BYTES_MAX);
@@ -86,6 +111,7 @@ export class Fetch implements LocalReads {
     // This throws if the topic was deleted during the wait, instead of returning an empty result.
     const later = this.refresh(source);
     if (request.isFollowing && later.partition.reads.tail <= result.tail) this.#refuseIfStranded(later.partition);
+    if (later.partition !== source.partition) await this.checkReopened(source, later, from);
     // A replica that was reopened may have fewer records than the one that had reached the level.
     const laterLevel = later.partition === source.partition ? level : await this.#parts.levels.reach(later, request, 0);
     return this.scheduler.run(caller, () => this.readHere(later, from, bytesMax, laterLevel, stream, request));
@@ -119,7 +145,8 @@ export class Fetch implements LocalReads {
       const source = this.#source(route);
       const level = await levels.reach(source, wanted, 0);
       const { earliest, tail } = source.partition.reads;
-      return { topicId, earliest, tail, ...this.stamp(source.partition, level) };
+      const { lineage: _, ...stamp } = this.stamp(source, level);
+      return { topicId, earliest, tail, ...stamp };
     }
     const where = { topic: { id: topicId }, partition, start: { kind: 'latest' } } as const;
     const found = await this.#readThere(route, { ...where, ...wanted, bytesMax: 1, waitMs: 0 }, caller);
@@ -129,14 +156,16 @@ export class Fetch implements LocalReads {
 
   /** Serves a read that a node without a replica forwarded. */
   async onForwarded(call: CallOf<'read'>, caller: Caller): Promise<WithBytes<AnswerOf<'read'>>> {
-    const { topicId, unlessStranded, ...rest } = call;
+    const { topicId, unlessStranded, seenTerm: term, ...rest } = call;
     const { routes } = this.#parts;
     const route = routes.partition({ id: topicId }, rest.partition);
     // A read is forwarded only once, so this node refuses what it cannot serve itself.
     if (!routes.isHosted(route.partition)) throw routes.noLeader('The node asked has no replica of this partition.');
     const { partition } = this.#source(route);
     if (unlessStranded) this.#refuseIfStranded(partition);
-    const { batches, ...answer } = await this.read({ ...rest, topic: { id: topicId }, isFollowing: true }, caller);
+    const seen = term === undefined ? undefined : { lineage: this.#lineageOf(route), term };
+    const request = { ...rest, topic: { id: topicId }, seen, isFollowing: true };
+    const { batches, lineage: _, ...answer } = await this.read(request, caller);
     return new WithBytes(answer, batches);
   }
 
@@ -162,12 +191,12 @@ export class Fetch implements LocalReads {
     levels.check(route, request);
     const { partition } = route.partition;
     const where = { topicId: route.topic.id, partition, start, bytesMax, waitMs, level, token };
-    const call = { ...where, stream, isContinued, isSource };
+    const call = { ...where, stream, isContinued, isSource, seenTerm: this.#checkLineage(route, request) };
     const follower = routes.followerInZone(route.partition);
     if (follower !== undefined) {
       const startMs = env.clock.monotonicMs();
       try {
-        return await this.#readOn(follower, { ...call, unlessStranded: true }, caller);
+        return await this.#readOn(follower, route, { ...call, unlessStranded: true }, caller);
       } catch (error) {
         // The zone is only a preference, so after any failure of this follower the read goes to the leader.
         if (!LogError.is(error)) throw error;
@@ -180,7 +209,7 @@ export class Fetch implements LocalReads {
       const node = routes.replica(route.partition, failed);
       if (node === undefined) throw routes.withoutReplica(route);
       try {
-        return await this.#readOn(node, call, caller);
+        return await this.#readOn(node, route, call, caller);
       } catch (error) {
         failed.add(node);
         // The node is stopping or starting. A read has no effect, so it is retried on the next replica.
@@ -191,10 +220,19 @@ export class Fetch implements LocalReads {
     }
   }
 
-  async #readOn(node: string, call: CallOf<'read'>, caller: Caller): Promise<ReadResult> {
+  async #readOn(node: string, route: Route, call: CallOf<'read'>, caller: Caller): Promise<ReadResult> {
     const timeoutMs = call.waitMs + READ_LEVEL_MS + CALL_SLACK_MS;
     const { head, bytes } = await ask(this.#parts.peers, node, 'read', call, { timeoutMs });
-    return this.scheduler.run(caller, () => ({ ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) }));
+    // The topic may have been promoted during the wait.
+    const lineage = this.#lineageOf({
+      ...route,
+      topic: this.#parts.host.catalog.topicById(call.topicId) ?? route.topic,
+    });
+    return this.scheduler.run(caller, () => ({
+      ...head,
+      lineage,
+      batches: bytes.length === 0 ? [] : splitBatches(bytes),
+    }));
   }
 
   #source(route: Route): ReadSource {
@@ -212,10 +250,11 @@ export class Fetch implements LocalReads {
   /** Resolves a start position to an offset. An offset past this replica's tail is checked against the leader's. */
   async #resolve(
     source: ReadSource,
-    { start, stream }: Pick<ReadRequest, 'start' | 'stream'>,
+    { start, stream, seen }: Pick<ReadRequest, 'start' | 'stream' | 'seen'>,
     waitMs: number,
   ): Promise<number> {
-    const { partition } = source;
+    const { route, partition } = source;
+    const seenTerm = this.#checkLineage(route, { start, seen });
     const { tail } = partition.reads;
     const earliest = earliestIn(partition, stream);
     switch (start.kind) {
@@ -226,17 +265,59 @@ export class Fetch implements LocalReads {
       case 'last':
         return Math.max(earliest, tail - start.count);
       case 'timestamp':
-        return Math.max(earliest, await this.#offsetOfTime(source, start.timestampMs));
+        return Math.max(
+          earliest,
+          this.#offsetIn(route, `at time ${start.timestampMs}`, await partition.reads.offsetOfTime(start.timestampMs)),
+        );
       case 'offset':
-        if (start.offset > tail) await this.#waitForLeaderTail(source, start.offset, waitMs);
+        if (start.offset > tail) await this.#waitForLeaderTail(source, start.offset, waitMs, seenTerm !== undefined);
+        if (seenTerm !== undefined) await this.#checkTerm(source, start.offset, seenTerm);
         return start.offset;
       default:
         return start satisfies never;
     }
   }
 
-  async #offsetOfTime({ route, partition }: ReadSource, timestampMs: number): Promise<number> {
-    const outcome = await partition.reads.offsetOfTime(timestampMs);
+  #lineageOf({ topic, partition }: Route): string {
+    return lineageOf(topic, partition.partition, this.#parts.host.catalog.clusterId);
+  }
+
+  /**
+   * Checks a position from another log against the timelines. For a position from this log, it returns the term that a
+   * replica has to check. @throws LogError STALE_TOKEN, INVALID
+   */
+  #checkLineage(route: Route, { start, seen }: Pick<ReadRequest, 'start' | 'seen'>): number | undefined {
+    if (seen === undefined) return undefined;
+    if (start.kind !== 'offset') throw new LogError('INVALID', 'A read that names a log must start at an offset.');
+    if (isSameLog(seen.lineage, this.#lineageOf(route))) return seen.term === 0 ? undefined : seen.term;
+    const [{ topic }, { partition }] = [route, route.partition];
+    const fork = forkFrom(seen.lineage, topic, partition, this.#parts.host.catalog.clusterId);
+    if (fork === undefined) throw otherLog(topic.name, partition);
+    if (start.offset > fork) throw forked(topic.name, partition, start.offset, fork);
+    return undefined;
+  }
+
+  /**
+   * Detects that the log has lost records which a reader passed in `term` or earlier: their replacements have a higher
+   * term. The replica must have reached `offset`, or the leader's tail. @throws LogError STALE_TOKEN
+   */
+  async #checkTerm({ route, partition }: ReadSource, offset: number, term: number): Promise<void> {
+    const { reads } = partition;
+    if (partition.term <= term && offset <= reads.tail) return;
+    const end = this.#offsetIn(
+      route,
+      `below offset ${offset}`,
+      await reads.endOfTerm(term, Math.min(offset, reads.tail)),
+    );
+    if (end < offset) throw forked(route.topic.name, route.partition.partition, offset, end);
+  }
+
+  async checkReopened(before: ReadSource, after: ReadSource, offset: number): Promise<void> {
+    if (offset > after.partition.reads.tail) throw notYet(after.partition, offset);
+    await this.#checkTerm(after, offset, before.partition.term);
+  }
+
+  #offsetIn(route: Route, where: string, outcome: OffsetOutcome): number {
     switch (outcome.kind) {
       case 'offset':
         return outcome.offset;
@@ -244,20 +325,27 @@ export class Fetch implements LocalReads {
         throw this.#closed();
       case 'busy':
       case 'damaged':
-        throw this.#unreadable(route, `at time ${timestampMs}`, {}, outcome);
+        throw this.#unreadable(route, where, {}, outcome);
       default:
         return outcome satisfies never;
     }
   }
 
-  async #waitForLeaderTail({ route, partition }: ReadSource, offset: number, waitMs: number): Promise<void> {
+  /** @param wasReached The log once had this offset, so a lower tail is a fork, which the caller reports. */
+  async #waitForLeaderTail(
+    { route, partition }: ReadSource,
+    offset: number,
+    waitMs: number,
+    wasReached: boolean,
+  ): Promise<void> {
     const { clock, timers } = this.#parts.env;
     const deadlineMs = clock.monotonicMs() + waitMs;
     // The leadership is confirmed, because the client may have read further on a leader unknown to this node.
     const { tail, earliest } = await this.#parts.levels.confirmedIndex(route, false, deadlineMs);
-    if (offset > tail) throw this.#outOfRange(route, offset, earliest, tail);
-    await waitPast(timers, partition, offset - 1, deadlineMs - clock.monotonicMs(), undefined);
-    if (offset > partition.reads.tail) throw notYet(partition, offset);
+    if (offset > tail && !wasReached) throw this.#outOfRange(route, offset, earliest, tail);
+    const end = Math.min(offset, tail);
+    await waitPast(timers, partition, end - 1, deadlineMs - clock.monotonicMs(), undefined);
+    if (end > partition.reads.tail) throw notYet(partition, offset);
   }
 
   /** @throws LogError TRIMMED or OUT_OF_RANGE, with earliest and tail. */
@@ -353,12 +441,12 @@ export class Fetch implements LocalReads {
     const earliest = earliestIn(partition, stream);
     const { batches, appendTimes, nextOffset, isCompacted: compacted } = found;
     const range = { batches, appendTimes, fromOffset, nextOffset, compacted, earliest, tail };
-    return { topicId: route.topic.id, ...range, ...this.stamp(partition, level) };
+    return { topicId: route.topic.id, ...range, ...this.stamp({ route, partition }, level) };
   }
 
-  stamp(partition: Replica, level: ReadLevel): ReadStamp {
+  stamp({ route, partition }: ReadSource, level: ReadLevel): ReadStamp {
     const { term, reads } = partition;
-    return { level, node: this.#parts.nodeId, appliedOffset: reads.tail, term };
+    return { level, node: this.#parts.nodeId, appliedOffset: reads.tail, term, lineage: this.#lineageOf(route) };
   }
 
   /** Whether the replica receives no new records, because it has no leader or its disk is full. */
@@ -373,10 +461,14 @@ export class Fetch implements LocalReads {
   async #remoteReader(route: Route, request: SubscribeRequest, caller: Caller): Promise<Reader> {
     const { start, level, token, stream } = request;
     const from = { topic: { id: route.topic.id }, partition: route.partition.partition, stream } as const;
-    const first = await this.#readThere(route, { ...from, start, bytesMax: 1, waitMs: 0, level, token }, caller);
-    const ask = (offset: number, bytesMax: number): Promise<ReadResult> => {
+    const first = await this.#readThere(
+      route,
+      { ...from, start, seen: request.seen, bytesMax: 1, waitMs: 0, level, token },
+      caller,
+    );
+    const ask = (offset: number, bytesMax: number, seen: SeenLog | undefined): Promise<ReadResult> => {
       const rest = { waitMs: REMOTE_WAIT_MS, level: 'any', isContinued: offset > first.fromOffset } as const;
-      const next = { start: { kind: 'offset', offset }, bytesMax, ...rest } as const;
+      const next = { start: { kind: 'offset', offset }, seen, bytesMax, ...rest } as const;
       return this.#readThere(this.#parts.routes.partition(from.topic, from.partition), { ...from, ...next }, caller);
     };
     return new RemoteReader(ask, first, stream !== undefined);

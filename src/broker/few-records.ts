@@ -3,7 +3,7 @@
  * nodes and the user's quota.
  */
 import { crc32c } from '../partition/index.ts';
-import { type KeyedRecord, LogError, readBatchHeader, thinBatch, visitKeys } from '../protocol/index.ts';
+import { type KeyedRecord, LogError, readBatchHeader, seenIn, thinBatch, visitKeys } from '../protocol/index.ts';
 import type { ReadRequest, ReadResult } from './api.ts';
 
 /** The size of the first read, which is usually enough for a few records. */
@@ -22,7 +22,7 @@ export async function readFew(
   try {
     const start = { kind: 'offset', offset: first.nextOffset } as const;
     const { token: _, ...rest } = request;
-    const more = await read({ ...rest, start, level: 'any', bytesMax: bytesLeft, waitMs: 0 });
+    const more = await read({ ...rest, start, seen: seenIn(first), level: 'any', bytesMax: bytesLeft, waitMs: 0 });
     // Another replica may lag behind the first one.
     if (more.node !== page.node) return page;
     const { batches, appendTimes, compacted, ...second } = firstRecords(more, left).page;

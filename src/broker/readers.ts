@@ -5,7 +5,7 @@
 
 import type { Route } from '../node/index.ts';
 import type { FeedWaiter, Replica, StreamView } from '../partition/index.ts';
-import { LogError, type ReadLevel } from '../protocol/index.ts';
+import { LogError, type ReadLevel, type SeenLog, seenIn } from '../protocol/index.ts';
 import type { Caller, Reader, ReadResult, ReadStamp } from './api.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 
@@ -28,7 +28,9 @@ export interface LocalReads {
   ): Promise<ReadResult>;
   /** Looks up the replica again: it may have been reopened after a failure, or deleted with its topic. */
   refresh(source: ReadSource): ReadSource;
-  stamp(partition: Replica, level: ReadLevel): ReadStamp;
+  /** Checks that a reopened replica still has the records below `offset`. @throws LogError NOT_YET, STALE_TOKEN */
+  checkReopened(before: ReadSource, after: ReadSource, offset: number): Promise<void>;
+  stamp(source: ReadSource, level: ReadLevel): ReadStamp;
   isStranded(partition: Replica): boolean;
 }
 
@@ -104,7 +106,7 @@ export class LocalReader implements Reader {
   }
 
   stamp(): ReadStamp {
-    return this.#fetch.stamp(this.#source.partition, this.#level);
+    return this.#fetch.stamp(this.#source, this.#level);
   }
 
   async next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult> {
@@ -118,7 +120,9 @@ export class LocalReader implements Reader {
       }
       let tailBefore = 0;
       const read = (): Promise<ReadResult> => {
-        this.#source = this.#fetch.refresh(this.#source);
+        const source = this.#fetch.refresh(this.#source);
+        if (source.partition !== this.#source.partition) return this.#moveTo(source).then(read);
+        this.#source = source;
         tailBefore = this.tail;
         const view = { isContinued: this.#hasRead };
         return this.#fetch.readHere(this.#source, this.#position, bytesMax, 'any', this.#stream, view);
@@ -150,6 +154,11 @@ export class LocalReader implements Reader {
     this.#endStreamWait();
   }
 
+  async #moveTo(reopened: ReadSource): Promise<void> {
+    await this.#fetch.checkReopened(this.#source, reopened, this.#position);
+    this.#source = reopened;
+  }
+
   /** Resolves once there is a record at `offset`, which is the position or the end of a compaction gap. */
   #advance(offset: number): Promise<void> {
     const { reads } = this.#source.partition;
@@ -179,22 +188,20 @@ export class LocalReader implements Reader {
   }
 }
 
+type RemoteRead = (offset: number, bytesMax: number, seen: SeenLog | undefined) => Promise<ReadResult>;
+
 /** Long-polls the replica of another node. */
 export class RemoteReader implements Reader {
   /** A remote reader is never stranded, because each request chooses a replica again. */
   readonly isStranded = false;
-  readonly #ask: (offset: number, bytesMax: number) => Promise<ReadResult>;
+  readonly #ask: RemoteRead;
   readonly #isStreamReader: boolean;
   #last: ReadResult;
   #position: number;
   #isClosed = false;
   #close: (() => void) | undefined;
 
-  constructor(
-    ask: (offset: number, bytesMax: number) => Promise<ReadResult>,
-    first: ReadResult,
-    isStreamReader: boolean,
-  ) {
+  constructor(ask: RemoteRead, first: ReadResult, isStreamReader: boolean) {
     this.#ask = ask;
     this.#isStreamReader = isStreamReader;
     this.#last = first;
@@ -222,14 +229,14 @@ export class RemoteReader implements Reader {
   }
 
   stamp(): ReadStamp {
-    const { level, node, appliedOffset, term } = this.#last;
-    return { level, node, appliedOffset, term };
+    const { level, node, appliedOffset, term, lineage } = this.#last;
+    return { level, node, appliedOffset, term, lineage };
   }
 
   async next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult> {
     for (;;) {
       if (this.#isClosed) throw closedReader();
-      this.#last = await this.#unlessClosed(this.#ask(this.#position, bytesMax));
+      this.#last = await this.#unlessClosed(this.#ask(this.#position, bytesMax, seenIn(this.#last)));
       if (this.#last.batches.length > 0) {
         this.#position = this.#last.nextOffset;
         return this.#last;

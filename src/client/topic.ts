@@ -1,18 +1,26 @@
 /** A topic handle: a name and a codec. Creating one sends no request. */
 import {
+  cursorIn,
+  defaultPartition,
+  formatCursor,
   formatReadToken,
   isBytes,
   LogError,
   partitionOfKey,
   type ReadToken,
   readTopicNameProblem,
+  type SeenLog,
+  seenIn,
   shown,
+  startAtCursor,
   type TopicInfo,
+  withoutCursors,
+  withResumeCursor,
 } from '../protocol/index.ts';
 import { checkOptions, integer, type OptionNames } from './connection/options.ts';
 import { type ReadLevel, wantedLevel } from './connection/read-level.ts';
 import { checkData, type ReceivedBatch } from './connection/received-data.ts';
-import { type StartAt, wireStartAt } from './connection/start-at.ts';
+import { type Cursor, type StartAt, wireStartAt } from './connection/start-at.ts';
 import type { PartitionRef } from './connection/topic-directory.ts';
 import { ConsumerSubscription } from './consumer/group-subscription.ts';
 import { type EndAt, endOffsetIn, wireEndAt } from './consumer/partition-reader.ts';
@@ -49,10 +57,10 @@ import {
 import { ClientStream, type Stream } from './stream/stream.ts';
 
 export interface ReadOptions {
-  /** The partition to read. Default: 0. */
+  /** The partition to read, which a cursor of one partition implies. Default: 0. */
   readonly partition?: number;
   /** Where to start. Default: `'earliest'`. */
-  readonly from?: StartAt;
+  readonly from?: StartAt | Cursor | undefined;
   /** Where to end. A read that ends at a time waits no longer than until then. */
   readonly to?: EndAt;
   /** The approximate size limit. At least one batch is read if there is one. Default: 1 MiB. */
@@ -104,6 +112,8 @@ export interface ReadResult<V, K = Uint8Array> extends ReadStamp {
   readonly records: readonly LogRecord<V, K>[];
   /** Where the next read continues. */
   readonly nextOffset: number;
+  /** The position after this page, to save and pass as `from`. Nodes before 0.6.0 return none. */
+  readonly cursor?: Cursor;
   /** First offset still stored. */
   readonly earliest: number;
   /** The offset after the last committed record. */
@@ -347,7 +357,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     checkOptions('read()', options, READ_OPTIONS);
     const { maxRecords = Number.MAX_SAFE_INTEGER, ...where } = options;
     integer('maxRecords', maxRecords, 1, Number.MAX_SAFE_INTEGER);
-    const { batches, topicId, ...read } = await this.readBatches(where);
+    const { batches, topicId, seen, ...read } = await this.#readPage(where);
     const { partition } = read;
     const all = await inOrder(batches.flatMap((batch) => this.#decode(batch, partition, read.nextOffset)));
     const records = all.slice(0, maxRecords);
@@ -355,14 +365,23 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     const last = batches.find(({ nextOffset: end }) => offset !== undefined && offset < end);
     const token = tokenOf({ topicId, partition, offset, term: last?.term ?? 0 });
     const nextOffset = records.length < all.length ? records.at(-1)!.offset + 1 : read.nextOffset;
-    return { ...read, records, nextOffset, token };
+    const parts = seen && new Map(cursorIn(where.from)).set(partition, { offset: nextOffset, seen });
+    return { ...read, records, nextOffset, token, ...(parts && { cursor: formatCursor(parts) }) };
   }
 
   async readBatches(options: Omit<ReadOptions, 'maxRecords'> = {}): Promise<BatchReadResult> {
     checkOptions('readBatches()', options, BATCH_READ_OPTIONS);
+    const { seen: _, ...page } = await this.#readPage(options);
+    return page;
+  }
+
+  async #readPage(options: ReadOptions): Promise<BatchReadResult & { readonly seen: SeenLog | undefined }> {
     this.#host.checkOpen();
-    const partition = integer('partition', options.partition ?? READ_DEFAULTS.partition, 0, Number.MAX_SAFE_INTEGER);
-    const start = wireStartAt(options.from ?? READ_DEFAULTS.from);
+    const cursor = cursorIn(options.from);
+    const partition = integer('partition', options.partition ?? defaultPartition(cursor), 0, Number.MAX_SAFE_INTEGER);
+    const { start, seen } = cursor
+      ? startAtCursor(cursor, partition)
+      : { start: wireStartAt((options.from ?? READ_DEFAULTS.from) as StartAt), seen: undefined };
     const bytesMax = integer('maxBytes', options.maxBytes ?? READ_DEFAULTS.maxBytes, 1, READ_BYTES_LIMIT);
     const end = options.to === undefined ? undefined : wireEndAt(options.to);
     const { clock, crc32c } = this.#host.platform;
@@ -374,11 +393,13 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
       const oneOf = info.partitions[partition]?.replicas;
       let avoid: string | undefined;
       for (let faults = 1; ; faults++) {
-        const { body, payload } = await this.#host.requests.read(
-          { kind: 'read', topic: { id: info.id }, partition, start, bytesMax, waitMs, ...wanted },
+        const reading = this.#host.requests.read(
+          { kind: 'read', topic: { id: info.id }, partition, start, seen, bytesMax, waitMs, ...wanted },
           { prefer: { oneOf, avoid }, signal },
         );
+        const { body, payload } = await reading.catch((error) => Promise.reject(withResumeCursor(error, cursor)));
         try {
+          if (seen !== undefined && body.lineage === undefined) throw withoutCursors();
           const from = start.kind === 'offset' ? start.offset : body.fromOffset;
           const received = checkData(
             { ...body, compacted: body.compacted ?? false, filtered: false },
@@ -391,7 +412,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
           const nextOffset = Math.max(from, Math.min(body.nextOffset, endOffset));
           const batches = received.filter(({ fromOffset }) => fromOffset < nextOffset);
           const page = { topic: info.name, topicId: info.id, partition, batches, nextOffset, earliest, tail };
-          return { ...page, level, node, appliedOffset, term };
+          return { ...page, level, node, appliedOffset, term, seen: seenIn(body) };
         } catch (error) {
           if (faults >= FAULTS_MAX) throw error;
           avoid = body.node;

@@ -49,6 +49,7 @@ const ROWS = {
       stream: 'text?',
       isContinued: 'flag?', // see StreamView
       isSource: 'flag?',
+      seenTerm: 'count?', // the term of a cursor of this log; ignored before 0.6.0
       unlessStranded: 'flag?', // a replica that receives no new records refuses, because the caller has another one
     },
     answer: {

@@ -144,6 +144,10 @@ export class ReadLevels {
     const outcome = await partition?.readIndex(mayLease);
     if (partition === undefined || outcome?.kind !== 'confirmed') throw new LogError('NOT_LEADER');
     const { index, term, level } = outcome;
+    // A tail that is too low would be reported as a loss of records.
+    if (partition.reads.appliedIndex < index)
+      await waitApplied(this.#parts.env.timers, partition, index, READ_LEVEL_MS);
+    if (partition.reads.appliedIndex < index) throw notYet(partition, undefined);
     const { earliest, tail } = partition.reads;
     return { index, term, level, earliest, tail };
   }
@@ -185,13 +189,16 @@ export class ReadLevels {
   async #reachToken(route: Route, partition: Replica, token: ReadToken, deadlineMs: number): Promise<void> {
     const { offset } = token;
     if (partition.reads.tail <= offset && (await this.#isImpossible(route, partition, token, deadlineMs))) {
-      throw staleToken(`Offset ${offset} of term ${token.term} was never committed in topic "${route.topic.name}".`);
+      const what = `Offset ${offset} of term ${token.term} was never committed in topic "${route.topic.name}", or is lost.`;
+      throw await lostRecord({ route, partition }, token, what);
     }
     if (partition.reads.tail <= offset) throw notYet(partition, offset);
     const outcome = await partition.reads.termOf(offset);
     // 'trimmed': nothing is left to compare with, or to read. Closed or damaged: the read that follows reports it.
     if (outcome.kind !== 'term' || outcome.term % EPOCH_LIMIT === token.term % EPOCH_LIMIT) return;
-    throw staleToken(
+    throw await lostRecord(
+      { route, partition },
+      token,
       `Offset ${offset} of topic "${route.topic.name}" was appended in term ${outcome.term}, not ${token.term}: ` +
         'the read token belongs to a different history of the topic.',
     );
@@ -229,6 +236,19 @@ export function notYet(partition: Replica, offset: number | undefined): LogError
   const missing = offset === undefined ? 'but not all committed records yet' : `but not offset ${offset} yet`;
   const details = { ...(offset === undefined ? {} : { offset }), appliedOffset, retryAfterMs: NO_LEADER_RETRY_MS };
   return new LogError('NOT_YET', `This replica has applied offsets below ${appliedOffset}, ${missing}.`, { details });
+}
+
+/** The error for a token whose record is not in the log. It names the fork, if the log has one before that record. */
+async function lostRecord(
+  { route, partition: { reads } }: RoutedReplica,
+  token: ReadToken,
+  what: string,
+): Promise<LogError> {
+  const { partition, offset, term } = token;
+  const end = await reads.endOfTerm(term, Math.min(offset + 1, reads.tail));
+  if (end.kind !== 'offset' || end.offset > offset) return staleToken(what);
+  const details = { topic: route.topic.name, partition, offset, resumeOffset: end.offset };
+  return new LogError('STALE_TOKEN', `${what} Resume partition ${partition} at offset ${end.offset}.`, { details });
 }
 
 function staleToken(what: string): LogError {

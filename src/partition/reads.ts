@@ -619,6 +619,23 @@ export class Reads {
     });
   }
 
+  /**
+   * The first offset with a higher term than `term`, or `end` if there is none below it. After a log has lost its end,
+   * this is where a reader of that term has to resume. Trimmed records count as older.
+   * @param end At most the high watermark.
+   */
+  async endOfTerm(term: Term, end: Offset): Promise<OffsetOutcome> {
+    let [low, high] = [Math.min(this.#parts.log.firstOffset, end), end];
+    // The last record is probed first, because it decides the usual case.
+    for (let probe = end - 1; low < high; probe = low + Math.floor((high - low) / 2)) {
+      const outcome = await this.termOf(probe);
+      if (outcome.kind !== 'term' && outcome.kind !== 'trimmed') return outcome;
+      if (outcome.kind === 'term' && outcome.term > term) high = probe;
+      else low = probe + 1;
+    }
+    return { kind: 'offset', offset: high };
+  }
+
   async #readFromDisk(offset: Offset, bytesMax: number): Promise<ReadOutcome> {
     const { log } = this.#parts;
     try {

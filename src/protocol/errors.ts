@@ -98,7 +98,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   STORAGE_FULL: row('The node cannot write: its disk is full or read-only.', "Free disk space on the node, for example by shortening a topic's retention; appends then resume automatically.", true, 'none', 507, 4),
   STORAGE_CORRUPT: row('Stored bytes failed their checksum, and no other replica could supply them.', 'Run `logdrive wal verify` on the node: it names the file and what to do.', false, 'none', 500, 4),
   TRIMMED: row('The offset is below the first stored record.', 'Start at earliest, which the error names.', false, 'none', 410, 7),
-  STALE_TOKEN: row('This log does not contain the record that the token names.', 'Discard the token: read at another level, and take a new token from that response.', false, 'none', 412, 7),
+  STALE_TOKEN: row('This log does not contain the record that the token or cursor names.', 'Resume where the error says. If it names no offset, discard the token or cursor.', false, 'none', 412, 7),
   OUT_OF_RANGE: row('The offset is past the tail.', 'Start at or below the tail, which the error names.', false, 'none', 400, 7),
   TOPIC_NOT_FOUND: row('There is no such topic.', 'Create it, or check the name.', false, 'none', 404, 7),
   PARTITION_NOT_FOUND: row('The topic has no such partition.', 'Check the number: partitions count from 0.', false, 'none', 404, 7),
@@ -185,6 +185,10 @@ export interface ErrorDetails {
   readonly records?: string;
   /** The id of the job that has the name already. */
   readonly job?: string;
+  /** The offset at which to continue after a fork. Records that were read at or after it are lost. */
+  readonly resumeOffset?: number;
+  /** The cursor with which to continue after a fork. */
+  readonly resumeFrom?: string;
 }
 
 export interface LogErrorOptions {

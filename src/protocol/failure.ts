@@ -39,6 +39,8 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   version: 'number',
   records: 'string',
   job: 'string',
+  resumeOffset: 'number',
+  resumeFrom: 'string',
 };
 const DETAIL_NAMES = Object.keys(DETAIL_TYPES) as (keyof ErrorDetails)[];
 

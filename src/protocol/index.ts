@@ -8,6 +8,7 @@ export type * from './attempts.ts';
 export * from './balance.ts';
 export * from './bytes.ts';
 export * from './crc32c.ts';
+export * from './cursor.ts';
 export * from './errors.ts';
 export * from './failure.ts';
 export * from './feature-level.ts';

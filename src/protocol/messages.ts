@@ -106,6 +106,7 @@ export const MESSAGES = {
       level: [6, 'level'], // read level at the start of the subscription; empty means any
       token: [7, 'ReadToken?'], // read token, allowed only with the level atLeast
       stream: [8, 'text?'], // if set, only records with this key are returned
+      seen: [9, 'SeenLog?'], // the log in which the client reached the start offset
     },
   },
   // Payload: whole record batches as stored, in order. The first may begin below fromOffset; the client skips the
@@ -139,6 +140,7 @@ export const MESSAGES = {
       level: [7, 'level'], // read level in the first POSITION; later ones report any
       appliedOffset: [8, 'u64'], // the node has applied all records below it
       term: [9, 'u64'], // current term, as known to the node
+      lineage: [10, 'text?'], // names the log; a new POSITION precedes the next DATA if it or the term changes
     },
   },
   unsubscribe: {
@@ -254,6 +256,12 @@ export const PARTS = {
     offset: [3, 'u64'], // offset of the record itself, not of the next one
     term: [4, 'u64'], // term of the leader that appended the record; at least 1
   },
+  // The values of the last POSITION or ReadResult. The request fails with STALE_TOKEN unless this log has the same
+  // records below the start offset. A node before 0.6.0 ignores it, and sends no lineage.
+  SeenLog: {
+    lineage: [1, 'text'],
+    term: [2, 'u64'], // 0 if unknown
+  },
   // One of the operations in http.md, by name.
   Operation: {
     name: [1, 'text'], // such as setRetention
@@ -272,6 +280,7 @@ export const PARTS = {
     level: [7, 'level'], // read level; empty means any
     token: [8, 'ReadToken?'], // read token, allowed only with the level atLeast
     stream: [9, 'text?'], // if set, only records with this key are returned
+    seen: [10, 'SeenLog?'], // as in SUBSCRIBE
   },
   // Payload: zero or more record batches, as in DATA.
   ReadResult: {
@@ -286,6 +295,7 @@ export const PARTS = {
     topicId: [9, 'u64'],
     compacted: [10, 'flag'], // as in DATA
     appendTimes: [11, 'times?'], // as in DATA
+    lineage: [12, 'text?'], // as in POSITION
   },
   // Where a partition begins and ends. A node without a replica requests it from one that has it.
   Tail: {
@@ -486,6 +496,7 @@ export type RequestMessage = MessageOf<'request'>;
 export type ResponseMessage = MessageOf<'response'>;
 
 export type NodeInfo = MembersOf<Parts['Node']>;
+export type SeenLog = MembersOf<Parts['SeenLog']>;
 export type ReadToken = MembersOf<Parts['ReadToken']>;
 export type JobOptions = MembersOf<Parts['JobOptions']>;
 export type JobRange = MembersOf<Parts['JobRange']>;

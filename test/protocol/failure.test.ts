@@ -64,6 +64,8 @@ describe('an error between processes', () => {
       group: 'billing',
       owner: 'c1',
       version: 14,
+      resumeOffset: 5,
+      resumeFrom: '0.5.2.9f2c41d0-7',
       job: '7-0-1042',
       records: '0,2',
       line: 14,

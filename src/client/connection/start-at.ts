@@ -14,6 +14,9 @@ export type StartAt =
   /** This many records before the tail, or 'earliest' if there are fewer. */
   | { readonly last: number };
 
+/** The `cursor` of a subscription or a read: a position that names its log. Save it as it is. */
+export type Cursor = string & {};
+
 /** A subscription's `position`, or a copy of it as entries or as an object, possibly parsed from JSON. */
 export type SavedPosition =
   | ReadonlyMap<number, number>

@@ -123,12 +123,12 @@ class OwnedPartition implements Savable {
   }
 
   #progress(): Progress {
-    const { position, deliveredTerm } = this.reader;
-    let handled = position;
+    // A position that is saved before the start time would make the next consumer start too early.
+    let handled = this.reader.isEarly ? undefined : this.reader.position;
     for (const { reader, offset } of this.#loopStates) {
       if (reader === this.reader && handled !== undefined && offset < handled) handled = offset;
     }
-    return { handled, term: handled === position ? deliveredTerm : undefined };
+    return { handled, term: handled === undefined ? undefined : this.reader.termBefore(handled) };
   }
 }
 

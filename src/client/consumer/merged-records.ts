@@ -6,7 +6,7 @@
  * Several loops over the same subscription share its records.
  */
 
-import type { LogError } from '../../protocol/index.ts';
+import { type CursorParts, formatCursor, type LogError } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { closedError } from '../connection/operation.ts';
 import type { Decoder } from '../records/codec.ts';
@@ -48,6 +48,16 @@ export abstract class MergedRecords<V, K> implements RecordSource {
 
   get position(): Position {
     return this.byPartition((reader) => reader.position);
+  }
+
+  get cursor(): string | undefined {
+    // A cursor has no start time, so it would resume before that time.
+    if (this.readers.length > 0 && this.readers.every((reader) => reader.isEarly)) return undefined;
+    return formatCursor(this.cursorParts()) || undefined;
+  }
+
+  protected cursorParts(): CursorParts {
+    return this.byPartition((reader) => reader.cursor);
   }
 
   get tokens(): ReadonlyMap<number, string> {

@@ -12,11 +12,17 @@
 import type { TimerHandle } from '../../base/env.ts';
 import { Fifo } from '../../base/fifo.ts';
 import {
+  type CursorPart,
   type DataMessage,
+  forked,
   formatReadToken,
   LogError,
   type PositionMessage,
+  readBatchHeader,
+  type SeenLog,
+  seenIn,
   type StartAt as WireStartAt,
+  withoutCursors,
 } from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import type { Connection } from '../connection/connection.ts';
@@ -61,6 +67,16 @@ export function endOffsetIn(
     throw new LogError('UNSUPPORTED', `Node ${node} is too old to end a read at a timestamp.`);
   })?.fromOffset;
 }
+
+/** A start, with what is known if it continues an earlier read. */
+export type ReaderStart = WireStartAt & {
+  /** The log in which the offset was reached. */
+  readonly seen?: SeenLog | undefined;
+  /** `seen` comes from a saved cursor, so a node that ignores it must not serve the reader. */
+  readonly isUnchecked?: boolean;
+  /** The start time of the earlier read, if no record has reached it. */
+  readonly sinceMs?: number | undefined;
+};
 
 export interface ReaderHost extends SenderHost {
   readonly requests: Requests;
@@ -109,7 +125,16 @@ export class PartitionReader {
   readonly #backoff: Backoff;
   readonly #queue = new Fifo<ReceivedBatch>();
   #state: 'connecting' | 'open' | 'waiting' | 'stopped' = 'stopped';
-  #start: WireStartAt;
+  #start!: WireStartAt;
+  /** The log of the received records. A node checks it when the reader resumes. */
+  #seen: SeenLog | undefined;
+  #isUnchecked = false;
+  /** Whether the last node reported no lineage. */
+  #isOnOldNode = false;
+  /** The cluster of the first node. */
+  #clusterId: string | undefined;
+  /** The start time, until a record reaches it. A future time resolves to the tail, so earlier records may arrive. */
+  #sinceMs: number | undefined;
   #generation = 0;
   /** The next offset to receive; undefined until a node resolved the start. */
   #received: number | undefined;
@@ -121,6 +146,8 @@ export class PartitionReader {
   #begun: BegunBatch[] = [];
   /** The last batch taken. */
   #taken: BegunBatch | undefined;
+  /** The batch that was taken before it. */
+  #takenBefore: ReceivedBatch | undefined;
   #tail: number | undefined;
   /** Number of the current attempt; messages for earlier ones are ignored. */
   #attempt = 0;
@@ -142,10 +169,10 @@ export class PartitionReader {
   /** The monotonic time since which no node has had the current position. */
   #outOfRangeSinceMs: number | undefined;
 
-  constructor(host: ReaderHost, ref: PartitionRef, start: WireStartAt, options: ReaderOptions, events: ReaderEvents) {
+  constructor(host: ReaderHost, ref: PartitionRef, start: ReaderStart, options: ReaderOptions, events: ReaderEvents) {
     this.#host = host;
     this.#ref = ref;
-    this.#start = start;
+    this.#setStart(start);
     this.#options = options;
     const { end } = options;
     this.#endOffset = end !== 'tail' && end?.kind === 'offset' ? end.offset : undefined;
@@ -176,8 +203,25 @@ export class PartitionReader {
   }
 
   /** The start position that continues from here. */
-  get resumeAt(): WireStartAt {
-    return this.#delivered === undefined ? this.#start : { kind: 'offset', offset: this.#delivered };
+  get resumeAt(): ReaderStart {
+    const start = this.#delivered === undefined ? this.#start : ({ kind: 'offset', offset: this.#delivered } as const);
+    return { ...start, seen: this.#seen, isUnchecked: this.#isUnchecked, sinceMs: this.#sinceMs };
+  }
+
+  get seen(): SeenLog | undefined {
+    return this.#seen;
+  }
+
+  /** The position and its log, if both are known. @throws LogError UNSUPPORTED */
+  get cursor(): CursorPart | undefined {
+    const [at, seen] = [this.resumeAt, this.#seen];
+    if (seen === undefined && this.#isOnOldNode) throw withoutCursors();
+    return seen !== undefined && at.kind === 'offset' ? { offset: at.offset, seen } : undefined;
+  }
+
+  /** Whether the start time is still in the future. */
+  get isEarly(): boolean {
+    return this.#sinceMs !== undefined && this.#sinceMs > this.#host.platform.clock.nowMs();
   }
 
   /** One past the last committed record known; never decreases. */
@@ -208,6 +252,7 @@ export class PartitionReader {
     const batch = this.#queue.shift();
     if (batch === undefined) return undefined;
     this.#queuedBytes -= batch.bytes.length;
+    this.#takenBefore = this.#taken?.batch;
     this.#taken = { batch, next: batch.fromOffset, term: this.#taken?.batch.term };
     this.#begun.push(this.#taken);
     this.#grantCredit();
@@ -243,9 +288,14 @@ export class PartitionReader {
     this.#passGap();
   }
 
-  /** The term of the last delivered record. Undefined if none was delivered since the start. */
-  get deliveredTerm(): number | undefined {
-    return this.#deliveredTerm;
+  /** The term of the record before an offset, if that record is in a recent batch. */
+  termBefore(offset: number): number | undefined {
+    return [this.#taken?.batch, this.#takenBefore, this.#begun[0]?.batch].find((batch) => {
+      if (batch === undefined) return false;
+      // The batch's `nextOffset` may include compacted records of a later term.
+      const { baseOffset, lastOffsetDelta } = readBatchHeader(batch.bytes);
+      return offset > baseOffset && offset - 1 <= baseOffset + lastOffsetDelta;
+    })?.term;
   }
 
   /** The read token of the last delivered record. Undefined if none was delivered since the start. */
@@ -256,14 +306,15 @@ export class PartitionReader {
   }
 
   /** Discards the buffer and starts at another position, even after a failure. */
-  seek(start: WireStartAt): void {
+  seek(start: ReaderStart): void {
     this.stop();
-    this.#start = start;
+    this.#setStart(start);
     this.#received = undefined;
     this.#delivered = undefined;
     this.#deliveredTerm = undefined;
     this.#begun = [];
     this.#taken = undefined;
+    this.#takenBefore = undefined;
     this.#faults = 0;
     this.#outOfRangeSinceMs = undefined;
     this.#backoff.reset();
@@ -276,6 +327,13 @@ export class PartitionReader {
     this.#queue.takeAll();
     this.#queuedBytes = 0;
     this.#state = 'stopped';
+  }
+
+  #setStart({ seen, isUnchecked = false, sinceMs, ...start }: ReaderStart): void {
+    this.#start = start;
+    this.#seen = seen;
+    this.#isUnchecked = isUnchecked;
+    this.#sinceMs = start.kind === 'timestamp' ? start.timestampMs : sinceMs;
   }
 
   // Connecting.
@@ -320,6 +378,14 @@ export class PartitionReader {
   }
 
   #subscribe(connection: Connection, attempt: number): void {
+    const { clusterId = this.#clusterId } = connection.welcome;
+    this.#clusterId ??= clusterId;
+    // Below feature level 12, the other cluster may have a topic with the same id.
+    if (clusterId !== this.#clusterId) {
+      const what = `Topic "${this.#ref.topic}" was in cluster ${this.#clusterId}, but the node belongs to ${clusterId}.`;
+      this.#fail(new LogError('TOPIC_NOT_FOUND', what, { details: this.#errorDetails() }));
+      return;
+    }
     const isCurrent = (): boolean => attempt === this.#attempt;
     this.#connection = connection;
     this.#state = 'open';
@@ -332,7 +398,7 @@ export class PartitionReader {
         start: end ?? (this.#received === undefined ? this.#start : { kind: 'offset', offset: this.#received }),
         creditBytes: this.#grantedBytes,
         stream: this.#options.stream,
-        ...(end === undefined ? this.#options.wanted : { level: 'linearizable' as const }),
+        ...(end === undefined ? { ...this.#options.wanted, seen: this.#seen } : { level: 'linearizable' as const }),
       },
       {
         onPosition: (message) => {
@@ -404,6 +470,11 @@ export class PartitionReader {
       this.#reconnect();
       return;
     }
+    this.#isOnOldNode = message.lineage === undefined;
+    if (this.#isOnOldNode && this.#isUnchecked) {
+      this.#onFault(withoutCursors());
+      return;
+    }
     const expected = this.#received ?? (this.#start.kind === 'offset' ? this.#start.offset : undefined);
     // The stream is idle, and has no records below the offset in the message.
     const isPassed = this.stream !== undefined && this.#received !== undefined && message.offset > this.#received;
@@ -418,6 +489,9 @@ export class PartitionReader {
       this.#received = message.offset;
       this.#delivered = message.offset;
     }
+    // An old node does not report later terms.
+    this.#seen = seenIn(message) ?? (this.#seen && { ...this.#seen, term: 0 });
+    this.#isUnchecked = false;
     this.#outOfRangeSinceMs = undefined;
     this.#waitingSinceMs = undefined;
     this.#avoid = undefined;
@@ -443,10 +517,16 @@ export class PartitionReader {
       return;
     }
     for (const batch of batches) {
+      if (this.#sinceMs !== undefined && (batch.appendTime ?? this.#sinceMs) < this.#sinceMs) {
+        this.#delivered = batch.nextOffset;
+        continue;
+      }
+      this.#sinceMs = undefined;
       this.#queue.push(batch);
       this.#queuedBytes += batch.bytes.length;
     }
     this.#received = message.nextOffset;
+    if (this.#sinceMs !== undefined) this.#grantCredit();
     this.#onProgress(message.tail);
   }
 
@@ -464,7 +544,8 @@ export class PartitionReader {
   }
 
   #onEnd(error: LogError): void {
-    if (!this.#host.settings.retries) this.#fail(error);
+    if (error.details.resumeOffset !== undefined) this.#onFork(error, error.details.resumeOffset);
+    else if (!this.#host.settings.retries) this.#fail(error);
     else if (error.code === 'TRIMMED') this.#onTrimmed(error);
     else if (error.code === 'STORAGE_CORRUPT' || error.code === 'CRC') this.#onFault(error);
     // The received records exist, so this node only lags.
@@ -476,6 +557,13 @@ export class PartitionReader {
       this.#avoid = this.#connection?.nodeId ?? this.#avoid;
       this.#retryLater(error);
     } else this.#fail(error);
+  }
+
+  /** The failure discards the buffer, so the application may have to resume before the fork. */
+  #onFork(error: LogError, fork: number): void {
+    const { topic, partition } = this.#ref;
+    const delivered = this.#delivered ?? fork;
+    this.#fail(delivered < fork ? forked(topic, partition, this.#received ?? fork, delivered) : error);
   }
 
   #onTrimmed(error: LogError): void {
@@ -493,6 +581,7 @@ export class PartitionReader {
     this.#disconnect();
     // Records received before the gap are still delivered.
     this.#received = earliest;
+    this.#seen = undefined;
     this.#passGap();
     this.#connect();
   }

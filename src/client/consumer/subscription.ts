@@ -3,14 +3,14 @@
 import { REVOKE_MS_DEFAULT, SESSION_MS_DEFAULT } from '../../protocol/index.ts';
 import type { OptionNames } from '../connection/options.ts';
 import type { ReadLevel } from '../connection/read-level.ts';
-import type { SavedPosition, StartAt } from '../connection/start-at.ts';
+import type { Cursor, SavedPosition, StartAt } from '../connection/start-at.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { EndAt } from './partition-reader.ts';
 
 export interface SubscribeOptions {
-  /** Where to start. Partitions that a saved position omits use the default. Default: `'earliest'`. */
-  readonly from?: StartAt | SavedPosition;
+  /** Where to start. Partitions that a cursor or a saved position omits use the default. Default: `'earliest'`. */
+  readonly from?: StartAt | Cursor | SavedPosition | undefined;
   /** Where the iteration ends. `'tail'` is the leader's tail when the subscription starts. Default: never. */
   readonly to?: 'tail' | EndAt;
   /**
@@ -124,6 +124,11 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
   caughtUp(): Promise<Position>;
   /** The next offset to deliver, by partition. It omits partitions whose start is not known yet. */
   readonly position: Position;
+  /**
+   * The position as one string to save and pass as `from`. Unlike `position`, it never continues in another log. It is
+   * undefined until a partition has started.
+   */
+  readonly cursor: Cursor | undefined;
   /** Read token of the last delivered record, by partition: for other reads at level atLeast. */
   readonly tokens: ReadonlyMap<number, string>;
   /** The offset after the last known committed record, by partition. */

@@ -3,19 +3,29 @@
  * all are at their end.
  */
 import type { TimerHandle } from '../../base/env.ts';
-import { LogError, partitionOfKey, type TopicInfo, type StartAt as WireStartAt } from '../../protocol/index.ts';
+import {
+  type CursorParts,
+  checkCursorPartitions,
+  checkStreamCursor,
+  cursorIn,
+  LogError,
+  partitionOfKey,
+  type SeenLog,
+  type TopicInfo,
+  withResumeCursor,
+} from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { abortedError, closedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
 import { checkTokens, type WantedLevel, wantedLevels } from '../connection/read-level.ts';
 import { asLogError } from '../connection/requests.ts';
-import { checkedCount, type StartAt, savedPosition, wireStartAt } from '../connection/start-at.ts';
+import { checkedCount, type SavedPosition, type StartAt, savedPosition, wireStartAt } from '../connection/start-at.ts';
 import type { Ending } from '../ending.ts';
 import type { Failures } from '../failures.ts';
 import type { Decoder } from '../records/codec.ts';
 import { MergedRecords } from './merged-records.ts';
-import { PartitionReader, type ReadEnd, type ReaderHost, wireEndAt } from './partition-reader.ts';
+import { PartitionReader, type ReadEnd, type ReaderHost, type ReaderStart, wireEndAt } from './partition-reader.ts';
 import {
   type Position,
   SUBSCRIBE_DEFAULTS,
@@ -57,6 +67,8 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   readonly #end: ReadEnd | 'tail' | undefined;
   /** The saved position of each partition. Undefined if all start at #from. */
   #saved: Position | undefined;
+  /** The cursor in `from`. */
+  #cursor: CursorParts | undefined;
   /** Start positions from calls of seek() for single partitions before the metadata of the topic was known. */
   readonly #starts = new Map<number, StartAt>();
   /** The monotonic time since which the topic's metadata has been unavailable. */
@@ -77,8 +89,9 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     this.#options = options;
     const from = options.from ?? SUBSCRIBE_DEFAULTS.from;
     // Checked here, so that subscribe() itself throws for invalid options.
-    this.#saved = savedPosition(from);
-    this.#from = this.#saved === undefined ? (from as StartAt) : 'earliest';
+    this.#cursor = cursorIn(from);
+    this.#saved = savedPosition(from as StartAt | SavedPosition);
+    this.#from = (this.#cursor ?? this.#saved) === undefined ? (from as StartAt) : 'earliest';
     wireStartAt(this.#from);
     this.#wantedOf = wantedLevels(options.level, options.tokens);
     const { to, partitions, onTrimmed = SUBSCRIBE_DEFAULTS.onTrimmed } = options;
@@ -114,9 +127,10 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     if (this.isClosed) throw closedError('subscription');
     const hadFailed = this.failure !== undefined;
     this.failure = undefined;
+    if (partition === undefined) this.#from = at;
     if (!this.#isOpen) {
       if (partition === undefined) {
-        this.#from = at;
+        this.#cursor = undefined;
         this.#saved = undefined;
         this.#starts.clear();
       } else this.#starts.set(partition, at);
@@ -128,6 +142,11 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       reader.seek(partition === undefined || reader.partition === partition ? start : reader.resumeAt);
     }
     this.onChange();
+  }
+
+  /** The log that a subscription to one stream reads. */
+  get streamLog(): SeenLog | undefined {
+    return this.readers[0]?.seen;
   }
 
   close(): Promise<void> {
@@ -153,13 +172,23 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   /** Makes the iteration throw `error` until seek() is called. */
   fail(error: LogError): void {
     if (this.isClosed || this.failure !== undefined) return;
-    this.failure = error;
+    this.failure = error.details.resumeOffset === undefined ? error : withResumeCursor(error, this.cursorParts());
     for (const reader of this.readers) reader.stop();
     this.#unregister();
     this.onChange();
   }
 
   // Internal.
+
+  /** Keeps the partitions of `from` that this subscription does not read. */
+  protected override cursorParts(): CursorParts {
+    const parts = new Map(this.#cursor);
+    for (const { partition, cursor } of this.readers) {
+      if (cursor === undefined) parts.delete(partition);
+      else parts.set(partition, cursor);
+    }
+    return parts;
+  }
 
   protected hasStarted(): boolean {
     return this.#isOpen && this.readers.every((reader) => reader.position !== undefined);
@@ -233,6 +262,8 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       }
       const absent = [...(this.#saved?.keys() ?? [])].find((partition) => !all.includes(partition));
       if (absent !== undefined) throw noPartition(topic.name, absent);
+      if (this.#cursor !== undefined) checkCursorPartitions(this.#cursor, topic.name, all.length);
+      if (this.#stream !== undefined) checkStreamCursor(this.#cursor, topic.name, partitions[0]!);
       checkTokens(this.#options.tokens, topic);
       if (this.isClosed) return;
       const onFailure = (error: LogError): void => {
@@ -240,10 +271,9 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
         if (isOld) this.#reopen();
         else this.fail(error);
       };
-      this.readers = partitions.map((partition) => {
-        const start = wireStartAt(this.#starts.get(partition) ?? savedStart(this.#saved, partition) ?? this.#from);
-        return this.#newReader(topic, partition, start, onFailure);
-      });
+      this.readers = partitions.map((partition) =>
+        this.#newReader(topic, partition, this.#startOf(partition), onFailure),
+      );
       this.#isOpen = true;
       for (const reader of this.readers) reader.open();
     } catch (caught) {
@@ -266,6 +296,12 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     }
   }
 
+  #startOf(partition: number): ReaderStart {
+    const [sought, part] = [this.#starts.get(partition), this.#cursor?.get(partition)];
+    if (sought === undefined && part !== undefined) return { kind: 'offset', ...part, isUnchecked: true };
+    return wireStartAt(sought ?? savedStart(this.#saved, partition) ?? this.#from);
+  }
+
   /** The partitions to read, or undefined for all. A recreated topic may keep a stream in another partition. */
   #chosenIn({ partitions }: TopicInfo): readonly number[] | undefined {
     if (this.#stream === undefined) return this.#options.partitions;
@@ -275,7 +311,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   #newReader(
     topic: TopicInfo,
     partition: number,
-    start: WireStartAt,
+    start: ReaderStart,
     onFailure: (error: LogError) => void,
   ): PartitionReader {
     const windowBytes = (): number =>
@@ -292,9 +328,15 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     const [first] = this.readers;
     if (!this.#isOpen || first?.topicId !== topic.id) return;
     if (this.#chosenIn(topic) !== undefined || this.#options.to === 'tail') return;
+    const from = wireStartAt(this.#from);
     for (const { partition } of topic.partitions.slice(this.readers.length)) {
       const onFailure = (error: LogError): void => this.fail(error);
-      const reader = this.#newReader(topic, partition, { kind: 'earliest' }, onFailure);
+      const reader = this.#newReader(
+        topic,
+        partition,
+        from.kind === 'timestamp' ? from : { kind: 'earliest' },
+        onFailure,
+      );
       this.readers.push(reader);
       reader.open();
     }

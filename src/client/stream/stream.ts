@@ -5,21 +5,30 @@
 import {
   BATCH_OVERHEAD_BYTES,
   type NewRecord as BatchRecord,
+  type CursorParts,
+  checkStreamCursor,
   type DecodedRecord,
   firstLeftBy,
+  formatCursor,
   LogError,
   MARKER_HEADER,
   markerOf,
+  parseCursor,
   partitionOfKey,
   recordBytes,
+  type SeenLog,
   STREAM_NAME_BYTES_MAX,
   type StreamInfo,
+  seenIn,
   shown,
   type TopicInfo,
   textProblem,
+  withoutCursors,
+  withResumeCursor,
 } from '../../protocol/index.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
 import { checkData } from '../connection/received-data.ts';
+import type { Cursor, StartAt } from '../connection/start-at.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import { type SubscriptionHost, TopicSubscription } from '../consumer/topic-subscription.ts';
 import { type Later, type LaterOptions, laterOf, whenOf } from '../later.ts';
@@ -36,6 +45,7 @@ import {
   newScratch,
   whenChecked,
 } from '../records/record.ts';
+import { isPromise } from '../records/schema.ts';
 import { closingOf } from './closing.ts';
 import { type StreamWriter, WriterOfStream, type WriterOptions } from './writer.ts';
 
@@ -64,9 +74,17 @@ export interface StreamAck {
 export interface StreamReadOptions {
   /** Starts after this offset. Default: the first record. */
   readonly after?: number | undefined;
+  /** Continues at the `cursor` of an earlier read of this stream. It excludes `after`. */
+  readonly from?: Cursor | undefined;
   /** Waits for new records. With `false`, the read ends at the last record. Default: true. */
   readonly follow?: boolean;
   readonly signal?: AbortSignal | undefined;
+}
+
+/** The records of one read of a stream. */
+export interface StreamRecords<V> extends AsyncIterable<LogRecord<V, string>> {
+  /** The position after the last delivered record, to save and pass as `from`. */
+  readonly cursor?: Cursor | undefined;
 }
 
 export interface Folded<S> {
@@ -90,7 +108,7 @@ export interface Stream<V, In = V> {
   /** Appends a value after a delay or at a time, unless the stream is closed by then. Resolves once it is durable. */
   appendLater(value: In, options: LaterOptions): Promise<Later>;
   /** Reads the records in order, and then follows new ones until the stream is closed. */
-  read(options?: StreamReadOptions): AsyncIterable<LogRecord<V, string>>;
+  read(options?: StreamReadOptions): StreamRecords<V>;
   /** Reduces the stream's values to one state, and returns it with the matching version. */
   fold<S>(step: (state: S, value: V) => S, initial: S, options?: Pick<StreamReadOptions, 'signal'>): Promise<Folded<S>>;
   /** Returns a writer that batches many small values, such as the tokens of a language model. */
@@ -111,8 +129,15 @@ export interface StreamHost extends SubscriptionHost {
   checkOpen(): void;
 }
 
+interface ReadHooks {
+  readonly signal?: AbortSignal | undefined;
+  /** Called before a record is delivered, with its log if the node has named it. */
+  readonly onRecord?: (partition: number, offset: number, seen: SeenLog | undefined) => void;
+  readonly onMarker?: (marker: string, record: DecodedRecord) => void;
+}
+
 const APPEND_OPTIONS: OptionNames<StreamAppendOptions> = { ifVersion: true, headers: true, close: true, signal: true };
-const READ_OPTIONS: OptionNames<StreamReadOptions> = { after: true, follow: true, signal: true };
+const READ_OPTIONS: OptionNames<StreamReadOptions> = { after: true, from: true, follow: true, signal: true };
 const FOLD_OPTIONS: OptionNames<Pick<StreamReadOptions, 'signal'>> = { signal: true };
 const READ_BYTES = 1024 * 1024;
 const ENCODER = new TextEncoder();
@@ -164,7 +189,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const timeoutMs = Number.POSITIVE_INFINITY;
     return closingOf({
       describe: () => this.#host.requests.run('describeStream', { topic, stream }, { timeoutMs }),
-      follow: (after) => raw.#follow(after === undefined ? 0 : after + 1, after === undefined),
+      follow: (after) => raw.#follow(startAfter(after)),
     });
   }
 
@@ -239,54 +264,73 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     return scratch;
   }
 
-  read(options: StreamReadOptions = {}): AsyncIterable<LogRecord<V, string>> {
+  read(options: StreamReadOptions = {}): StreamRecords<V> {
     checkOptions('read()', options, READ_OPTIONS);
-    const { after, follow = true, signal } = options;
-    const from = after === undefined ? 0 : integer('after', after, 0, Number.MAX_SAFE_INTEGER) + 1;
+    const { after, from, follow = true, signal } = options;
+    const first = after === undefined ? 0 : integer('after', after, 0, Number.MAX_SAFE_INTEGER) + 1;
+    if (after !== undefined && from !== undefined) throw new LogError('INVALID', 'after and from exclude each other.');
+    const saved = from === undefined ? undefined : parseCursor(from);
     this.#host.checkOpen();
-    return follow ? this.#follow(from, after === undefined, signal) : this.#readAll(from, signal);
+    let cursor = (): string | undefined => from;
+    const onRecord: ReadHooks['onRecord'] = (partition, offset, seen) => {
+      cursor = () => {
+        if (seen === undefined) throw withoutCursors();
+        return formatCursor([[partition, { offset: offset + 1, seen }]]);
+      };
+    };
+    const hooks = { signal, onRecord };
+    const records = follow ? this.#follow(from ?? startAfter(after), hooks) : this.#readAll(first, hooks, saved);
+    return Object.defineProperty(records, 'cursor', { get: () => cursor() });
   }
 
   /** Returns true after the record that closes or deletes the stream, and false if the client was closed. */
   async *#follow(
-    from: number,
-    isFromStart: boolean,
-    signal?: AbortSignal,
+    from: StartAt | Cursor,
+    { signal, onRecord }: ReadHooks = {},
   ): AsyncGenerator<LogRecord<V, string>, boolean> {
     // This refuses a topic without streams.
     await this.#partitionRef();
-    const start = isFromStart ? 'earliest' : { offset: from };
-    const options = { from: start, signal } as const;
-    const records = new TopicSubscription(this.#host, this.#topic, this.#decoder, options, this.name);
+    const records = new TopicSubscription(this.#host, this.#topic, this.#decoder, { from, signal }, this.name);
     for await (const record of records) {
       // A marker has no value for the codec.
       const marker = record.value === undefined ? markerOf({ value: NOTHING, headers: record.headers }) : undefined;
       if (marker === 'close' || marker === 'delete') return true;
-      if (marker === undefined) yield record;
+      if (marker !== undefined) continue;
+      onRecord?.(record.partition, record.offset, records.streamLog);
+      yield record;
     }
     return false;
   }
 
   async *#readAll(
     from: number,
-    signal?: AbortSignal,
-    onMarker?: (marker: string, record: DecodedRecord) => void,
+    { signal, onRecord, onMarker }: ReadHooks,
+    saved?: CursorParts,
   ): AsyncGenerator<LogRecord<V, string>> {
     const { requests, directory, settings, platform, slicer } = this.#host;
     let target: PartitionRef | undefined;
     let steps = 0;
-    for (let offset = from; ; ) {
+    let [offset, seen] = [from, undefined as SeenLog | undefined];
+    for (let unchecked = saved; ; unchecked = undefined) {
       const read = (ref: PartitionRef): ReturnType<typeof requests.read> => {
         target = ref;
         const { topic, topicId: id, partition } = ref;
+        checkStreamCursor(unchecked, topic, partition);
+        if (unchecked !== undefined) ({ offset, seen } = unchecked.get(partition)!);
         // Without a zone the connected node is asked: it forwards the read, and the replicas may be out of reach.
         const prefer = { oneOf: settings.zone ? directory.known(topic)?.partitions[partition]?.replicas : undefined };
-        const start = offset === 0 ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
-        const where = { topic: { id }, partition, start, stream: this.name, bytesMax: READ_BYTES, waitMs: 0 };
+        const start =
+          offset === 0 && seen === undefined ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
+        const where = { topic: { id }, partition, start, seen, stream: this.name, bytesMax: READ_BYTES, waitMs: 0 };
         return requests.read({ kind: 'read', ...where, level: 'linearizable' }, { prefer, signal });
       };
       // All pages must come from the same topic.
-      const { body, payload } = await (target === undefined ? this.#withPartition(read) : read(target));
+      const reading = target === undefined ? this.#withPartition(read) : read(target);
+      const { body, payload } = await reading.catch((error) => {
+        throw withResumeCursor(error, seen && new Map([[target!.partition, { offset, seen }]]));
+      });
+      seen = seenIn(body);
+      if (unchecked !== undefined && seen === undefined) throw withoutCursors();
       const data = { ...body, compacted: true, filtered: true };
       const batches = checkData(data, payload, Math.max(offset, body.fromOffset), platform.crc32c);
       for (const batch of batches) {
@@ -301,7 +345,11 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
             ({ steps } = slicer);
           }
           steps -= 1;
-          yield decodeRecord(record, batch, this.#topic, target!.partition, this.#decoder);
+          const decoding = decodeRecord(record, batch, this.#topic, target!.partition, this.#decoder);
+          // A record that cannot be decoded must not move the cursor.
+          const decoded = isPromise(decoding) ? await decoding : decoding;
+          onRecord?.(target!.partition, record.offset, seen);
+          yield decoded;
         }
       }
       if (body.nextOffset >= body.tail) return;
@@ -323,7 +371,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
       if (marker === 'clear') version = firstLeftBy(record) - 1;
       else version = marker === 'delete' ? 'new' : record.offset;
     };
-    for await (const record of this.#readAll(0, options.signal, onMarker)) {
+    for await (const record of this.#readAll(0, { signal: options.signal, onMarker })) {
       state = step(state, record.value as V);
       version = record.offset;
     }
@@ -381,6 +429,10 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const partition = partitionOfKey(this.#key, topic.partitions.length);
     return { topic: topic.name, topicId: topic.id, partition };
   }
+}
+
+function startAfter(after: number | undefined): StartAt {
+  return after === undefined ? 'earliest' : { offset: after + 1 };
 }
 
 function markerHeader(what: 'close'): { readonly key: string; readonly value: Uint8Array } {

@@ -85,13 +85,14 @@ export async function createStream(stream: DurableStream, creation: Creation): P
     const settings = fork?.settings ?? wanted;
     const texts = { ...headersOf(settings), ...origin, ...(fork && textsOf(fork)) };
     const values = [...(fork?.copied ?? []), ...valuesOf(settings, body)];
+    const salt = await stream.salt();
     const appended = await stream.write(
       [marker('create', texts), ...values, ...(isClosing ? [marker('close')] : [])],
       'new',
     );
     if (appended === undefined) return undefined;
     const [began, offset] = [appended.baseOffset!, lastOffsetOf(appended)!];
-    return { isNew: true, settings, end: { segment: fork?.segments.length ?? 0, began, offset } };
+    return { isNew: true, settings, end: { segment: fork?.segments.length ?? 0, began, salt, offset } };
   });
 }
 

@@ -62,7 +62,7 @@ export async function readPage(
     isClosed ||= isLast && found.isClosed;
     if (found.isAtEnd && !isLast) {
       const { began } = state.segments[next.segment + 1]!;
-      next = { segment: next.segment + 1, began, offset: began };
+      next = { ...next, segment: next.segment + 1, began, offset: began };
     }
     const isAtEnd = found.isAtEnd && isLast;
     // One read may return only some of the records. Some clients send a single request and treat its page as complete.

@@ -45,7 +45,7 @@ import { appendBatch, type BatchDependencies, checkRecord, encode } from '../htt
 import type { IsCurrent, Preconditions } from '../http/preconditions.ts';
 import { idOf } from '../http/values.ts';
 import { jsonElements } from './json-elements.ts';
-import { endHeaders, type Position, tokenOf } from './position.ts';
+import { endHeaders, type Position, saltOf, tokenOf } from './position.ts';
 import { conflict, Refusal } from './refusal.ts';
 import { isJson, isSameType, type Settings, settingsOf } from './settings.ts';
 
@@ -68,6 +68,7 @@ export interface Segment {
 
 export interface StreamState extends StreamEnds {
   readonly settings: Settings;
+  readonly salt: number;
   /** The last segment has the stream's own records. */
   readonly segments: readonly Segment[];
   readonly first: HeaderTexts;
@@ -145,7 +146,11 @@ export class DurableStream {
     }
     const inherited = first[SEGMENTS] === undefined ? [] : segmentsIn(first[SEGMENTS]);
     const segments = [...inherited, { stream: this.name, began, end: Number.POSITIVE_INFINITY }];
-    return { ...ends, first, settings: settingsOf(first), segments };
+    return { ...ends, first, settings: settingsOf(first), segments, salt: await this.salt() };
+  }
+
+  async salt(): Promise<number> {
+    return saltOf((await this.world.broker.findTopic(this.world.topic)).originalId);
   }
 
   /** Whether it was deleted or its time has passed. It stays in the log until its path is used again. */
@@ -271,8 +276,8 @@ export class DurableStream {
   }
 }
 
-export function endOf({ began, version: offset, segments }: StreamState): Position {
-  return { segment: segments.length - 1, began, offset };
+export function endOf({ began, salt, version: offset, segments }: StreamState): Position {
+  return { segment: segments.length - 1, began, salt, offset };
 }
 
 /** The current entity tags of a stream: its Stream-Next-Offset, and the ETag of each read that reached its end. */
@@ -283,17 +288,19 @@ export function tagsOf(state: StreamState): IsCurrent {
 
 /** @throws LogError TRIMMED when the position is one of a stream that was deleted; INVALID after the end. */
 export function startOf(state: StreamState, wanted: Position | undefined): Position {
+  const { salt } = state;
   const first = state.segments[0]!;
   // The first record is the marker.
-  if (wanted === undefined) return { segment: 0, began: first.began, offset: first.began };
+  if (wanted === undefined) return { segment: 0, began: first.began, salt, offset: first.began };
   const segment = state.segments[wanted.segment];
-  if (segment?.began !== wanted.began) {
+  const began = wanted.began - salt;
+  if (segment?.began !== began) {
     throw new LogError('TRIMMED', 'the offset belongs to a stream that had this path before: read from the beginning');
   }
   if (segment === state.segments.at(-1) && wanted.offset > state.version) {
     throw new LogError('INVALID', 'the offset is past the end of the stream');
   }
-  return wanted;
+  return { ...wanted, began, salt };
 }
 
 export async function partitionOfStream({ broker, topic }: StreamWorld, name: string): Promise<number> {

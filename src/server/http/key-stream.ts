@@ -1,11 +1,13 @@
 /**
  * /v1/topics/{topic}/streams/{stream}: append to one stream, read it, or follow it as server-sent events. The id of
- * each event is the offset of its record, so that a browser that lost its connection goes on there by itself.
+ * each event is the offset of its record, or with `from` a cursor, so that a browser resumes there by itself.
  */
 import type { Readable } from 'node:stream';
 import { type BrokerApi, noStream, type Reader, type ReadResult } from '../../api/index.ts';
 import {
+  type CursorParts,
   checkNames,
+  checkStreamCursor,
   type DecodedRecord,
   type Fields,
   LogError,
@@ -20,10 +22,13 @@ import {
   READ_RECORDS_MAX,
   STREAM_NAME_BYTES_MAX,
   type StreamRight,
+  startAtCursor,
   WAIT_MS_MAX,
+  withResumeCursor,
 } from '../../protocol/index.ts';
 import { untilFirst } from '../durable-streams/stream.ts';
 import { appendBatch, type BatchDependencies, checkRecord, encode, recordsOfJson } from './append.ts';
+import { cursorAfter, cursorOf } from './cursors.ts';
 import { RETRY } from './events.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
@@ -140,35 +145,45 @@ function recordsOf({ isJson, bytes }: { readonly isJson: boolean; readonly bytes
   });
 }
 
-/** @returns JSON. */
+/** Returns a page as JSON, and the cursor after it. */
 export async function readOneStream(
   { broker, turns, onRead }: ReadDependencies,
   names: StreamNames,
   query: Fields,
   signal: AbortSignal,
-): Promise<string> {
-  checkNames(query, ['after', 'limit', 'waitMs'], 'parameter');
+): Promise<{ readonly body: string; readonly cursor: string }> {
+  checkNames(query, ['after', 'from', 'limit', 'waitMs'], 'parameter');
   const limit = Math.min(numberOf(query.limit, 'limit', READ_RECORDS_DEFAULT), READ_RECORDS_MAX);
   if (limit === 0) throw new LogError('INVALID', 'limit must be at least 1');
-  const after = afterOf(query.after);
+  const saved = cursorOf(query, ['after']);
+  const partition = await partitionOf(broker, names);
+  const { after, ...from } = startIn(names, partition, saved, query);
   const { topic, stream } = names;
   const where = {
     topic: { name: topic },
-    partition: await partitionOf(broker, names),
+    partition,
     stream,
     level: 'linearizable',
   } as const;
   const waitMs = Math.min(numberOf(query.waitMs, 'waitMs', 0), WAIT_MS_MAX);
-  const result = await broker.read({
+  const reading = broker.read({
     ...where,
-    start: startAfter(after),
+    ...from,
     bytesMax: READ_BYTES_MAX,
     recordsMax: limit,
     waitMs,
     signal,
   });
+  const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, saved)));
   onRead(result);
-  return await turns.run(undefined, () => JSON.stringify(pageOf(result, after, limit)));
+  return await turns.run(undefined, () => {
+    const page = pageOf(result, after, limit);
+    const unmoved = result.batches.length === 0 ? result.nextOffset : result.fromOffset;
+    const cursor = cursorAfter(undefined, [
+      { partition, offset: page.after === null ? unmoved : page.after + 1, stamp: result },
+    ]);
+    return { body: JSON.stringify(query.from === undefined ? page : { ...page, cursor }), cursor };
+  });
 }
 
 function pageOf(result: ReadResult, after: number | undefined, limit: number): StreamPage {
@@ -205,16 +220,15 @@ export async function followStream(
 ): Promise<Readable | undefined> {
   const { broker } = dependencies;
   const { lastEventId } = options;
-  checkNames(query, ['after'], 'parameter');
+  checkNames(query, ['after', 'from'], 'parameter');
   const isResumed = lastEventId !== undefined && lastEventId !== '';
-  // Last-Event-ID is the offset of the last record that the client received.
-  const after = afterOf(isResumed ? lastEventId : query.after);
+  const saved = cursorOf(query, ['after'], lastEventId);
   const { topic, stream } = names;
   const partition = await partitionOf(broker, names);
-  const start = startAfter(after);
+  const { after, ...from } = startIn(names, partition, saved, isResumed ? { after: lastEventId } : query);
   let reader: Reader | undefined;
   try {
-    reader = await broker.subscribe({ topic: { name: topic }, partition, start, stream, level: 'any' });
+    reader = await broker.subscribe({ topic: { name: topic }, partition, ...from, stream, level: 'any' });
     const isOver =
       after !== undefined &&
       ((await isClosedAt(broker, names, after)) || (isResumed && (await isDeletedAt(broker, names, partition, after))));
@@ -222,12 +236,13 @@ export async function followStream(
       return new StreamEvents(
         dependencies,
         [{ partition, reader, next: reader.position, end: Number.POSITIVE_INFINITY }],
-        options,
+        { ...options, cursor: saved === undefined && query.from === undefined ? undefined : new Map() },
+        from.start.kind === 'latest',
       );
     }
   } catch (error) {
     reader?.close();
-    throw error;
+    throw withResumeCursor(error, saved);
   }
   reader.close();
   return undefined;
@@ -262,35 +277,55 @@ async function isDeletedAt(broker: BrokerApi, names: StreamNames, partition: num
 class StreamEvents extends RecordEvents {
   readonly #start: number;
 
-  constructor(dependencies: ReadDependencies, followed: readonly Followed[], options: EventsOptions) {
+  constructor(
+    dependencies: ReadDependencies,
+    followed: readonly Followed[],
+    options: EventsOptions,
+    isFromTail: boolean,
+  ) {
     super(dependencies, followed, options);
     this.#start = followed[0]!.next;
-    this.begin(RETRY);
+    // Without this id, a reconnect before the first record would start at a later tail.
+    this.begin(isFromTail ? `${this.#idAfter(this.#start - 1)}${RETRY}` : RETRY);
+  }
+
+  #idAfter(offset: number): string {
+    return `id: ${this.cursor(() => offset + 1) ?? offset}\n`;
   }
 
   protected override eventOf(record: DecodedRecord, appendTime: number | undefined, one: Followed): string {
     const { offset } = record;
     const marker = markerOf(record);
-    if (marker === undefined) return `id: ${offset}\ndata: ${JSON.stringify(shownRecord(record, appendTime))}\n\n`;
+    if (marker === undefined)
+      return `${this.#idAfter(offset)}data: ${JSON.stringify(shownRecord(record, appendTime))}\n\n`;
     if (marker !== 'close' && marker !== 'delete') return '';
     one.end = offset + 1;
-    return `id: ${offset}\nevent: ${marker}\ndata: {}\n\n`;
+    return `${this.#idAfter(offset)}event: ${marker}\ndata: {}\n\n`;
   }
 
   /** An id alone is no event. It moves the client on, past what retention may remove until it connects again. */
   protected override pulse(): string {
     const restsAt = this.followed[0]!.reader.restsAt ?? 0;
     // The offset before the start may be that of a deletion, whose id would end the client's next request.
-    return restsAt <= this.#start ? ':\n\n' : `id: ${restsAt - 1}\n\n`;
+    return restsAt <= this.#start ? ':\n\n' : `${this.#idAfter(restsAt - 1)}\n`;
   }
 }
 
-function afterOf(after: unknown): number | undefined {
-  return after === undefined ? undefined : numberOf(after as string, 'after', 0);
-}
-
-function startAfter(after: number | undefined) {
-  return after === undefined ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset: after + 1 } as const);
+/** Where a read starts. `after` is the last offset that the client has passed. */
+function startIn(
+  { topic }: StreamNames,
+  partition: number,
+  saved: CursorParts | undefined,
+  query: Fields,
+): ReturnType<typeof startAtCursor> & { readonly after?: number } {
+  if (saved !== undefined) {
+    checkStreamCursor(saved, topic, partition);
+    const { offset } = saved.get(partition)!;
+    return { ...startAtCursor(saved, partition), ...(offset > 0 && { after: offset - 1 }) };
+  }
+  if (query.after === undefined) return { start: { kind: query.from === 'latest' ? 'latest' : 'earliest' } };
+  const after = numberOf(query.after, 'after', 0);
+  return { start: { kind: 'offset', offset: after + 1 }, after };
 }
 
 async function partitionOf(broker: BrokerApi, { topic, stream }: StreamNames): Promise<number> {

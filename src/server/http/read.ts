@@ -7,9 +7,11 @@ import type { BrokerApi, ReadResult, ReadScheduler } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
 import { withContent } from '../../base/json.ts';
 import {
+  type CursorParts,
   checkNames,
   type DecodedRecord,
   decodeRecords,
+  defaultPartition,
   type Fields,
   formatReadToken,
   LogError,
@@ -17,8 +19,11 @@ import {
   READ_RECORDS_DEFAULT,
   READ_RECORDS_MAX,
   readBatchHeader,
+  startAtCursor,
   WAIT_MS_MAX,
+  withResumeCursor,
 } from '../../protocol/index.ts';
+import { cursorAfter, cursorOf } from './cursors.ts';
 import { RecordJson } from './record-json.ts';
 import { levelOf, numberOf, STARTS, startOf, timeParameter } from './values.ts';
 
@@ -41,16 +46,21 @@ export async function readRecords(
   query: Fields,
   form: { readonly isNdjson: boolean; readonly signal: AbortSignal },
 ): Promise<ReadAnswer> {
-  checkNames(query, ['partition', ...STARTS, 'until', 'limit', 'maxBytes', 'waitMs', 'level', 'token'], 'parameter');
+  checkNames(
+    query,
+    ['partition', 'from', ...STARTS, 'until', 'limit', 'maxBytes', 'waitMs', 'level', 'token'],
+    'parameter',
+  );
   const limit = Math.min(numberOf(query.limit, 'limit', READ_RECORDS_DEFAULT), READ_RECORDS_MAX);
   if (limit === 0) throw new LogError('INVALID', 'limit must be at least 1');
-  const partition = numberOf(query.partition, 'partition', 0);
+  const from = cursorOf(query, STARTS);
+  const partition = numberOf(query.partition, 'partition', defaultPartition(from));
   const untilMs = untilOf(query);
   const leftMs = Math.max(0, untilMs - env.clock.nowMs());
-  const result = await broker.read({
+  const reading = broker.read({
     topic: { name: topic },
     partition,
-    start: startOf(query),
+    ...(from === undefined ? { start: startOf(query) } : startAtCursor(from, partition)),
     bytesMax: Math.min(numberOf(query.maxBytes, 'maxBytes', READ_BYTES_MAX), READ_BYTES_MAX),
     recordsMax: limit,
     waitMs: Math.min(numberOf(query.waitMs, 'waitMs', 0), WAIT_MS_MAX, leftMs),
@@ -58,8 +68,12 @@ export async function readRecords(
     ...levelOf(query),
     signal: form.signal,
   });
+  const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, from)));
   onRead(result);
-  return turns.run(undefined, () => answerOf(appendedBefore(untilMs, result), partition, limit, form.isNdjson));
+  const cursors = { from, isInBody: query.from !== undefined };
+  return turns.run(undefined, () =>
+    answerOf(appendedBefore(untilMs, result), partition, limit, form.isNdjson, cursors),
+  );
 }
 
 /** The parameter `until`: only records appended before that time are read. */
@@ -81,11 +95,24 @@ export function appendedBefore(timeMs: number, result: ReadResult): ReadResult {
   return { ...result, batches: batches.slice(0, end), nextOffset: Math.max(fromOffset, baseOffset) };
 }
 
-export function answerOf(result: ReadResult, partition: number, limit: number, isNdjson: boolean): ReadAnswer {
+interface PageCursors {
+  readonly from?: CursorParts | undefined;
+  /** Only a request with `from` gets the field, because generated clients of 0.5.0 refuse unknown ones. */
+  readonly isInBody?: boolean;
+}
+
+export function answerOf(
+  result: ReadResult,
+  partition: number,
+  limit: number,
+  isNdjson: boolean,
+  { from, isInBody }: PageCursors = {},
+): ReadAnswer {
   const page = new RecordJson(isNdjson);
   if (!isNdjson) page.addText('{"records":[');
   const { nextOffset, token } = addRecords(page, result, partition, limit);
   const { compacted, earliest, tail, level, node, appliedOffset, term } = result;
+  const cursor = cursorAfter(from, [{ partition, offset: nextOffset, stamp: result }]);
   const facts = {
     nextOffset,
     compacted,
@@ -96,13 +123,17 @@ export function answerOf(result: ReadResult, partition: number, limit: number, i
     appliedOffset,
     term,
     ...(token !== undefined && { token }),
+    ...((isInBody || isNdjson) && { cursor }),
   };
   if (isNdjson) {
     const body = page.finish();
     return { headers: { 'content-type': 'application/x-ndjson; charset=utf-8', ...headersOf(facts) }, body };
   }
   page.addText(`],${JSON.stringify(facts).slice(1)}`);
-  return { headers: { 'content-type': 'application/json; charset=utf-8' }, body: page.finish() };
+  return {
+    headers: { 'content-type': 'application/json; charset=utf-8', 'logdrive-cursor': cursor },
+    body: page.finish(),
+  };
 }
 
 export interface ShownRecord {

@@ -7,7 +7,14 @@
 import { Readable } from 'node:stream';
 import type { Reader, ReadResult, ReadScheduler } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
-import { type DecodedRecord, LogError, RecordDecoder, readBatchHeader } from '../../protocol/index.ts';
+import {
+  type CursorParts,
+  type DecodedRecord,
+  LogError,
+  RecordDecoder,
+  readBatchHeader,
+} from '../../protocol/index.ts';
+import { cursorAfter } from './cursors.ts';
 import { problemEvent } from './events.ts';
 import { type ReadDependencies, unreadableBatch } from './read.ts';
 
@@ -23,6 +30,8 @@ const HEARTBEAT_MS = 15_000;
 export interface EventsOptions {
   /** The Last-Event-ID header: the id of the last event that the client received. */
   readonly lastEventId: string | undefined;
+  /** Set if event ids are cursors: the one at which the request starts, which may be empty. */
+  readonly cursor?: CursorParts | undefined;
   /** Aborted when the client hangs up or the node drains. */
   readonly signal: AbortSignal;
   readonly toLogError: (error: unknown) => LogError;
@@ -67,6 +76,18 @@ export abstract class RecordEvents extends Readable {
   /** The part of a result that is sent. */
   protected partOf(result: ReadResult, _one: Followed): ReadResult {
     return result;
+  }
+
+  /** The cursor after the last event, if the client wants cursors as ids. */
+  protected cursor(offsetOf: (one: Followed) => number = ({ next }) => next): string | undefined {
+    const { cursor } = this.#options;
+    if (cursor === undefined) return undefined;
+    const reached = this.followed.map((one) => ({
+      partition: one.partition,
+      offset: offsetOf(one),
+      stamp: one.reader.stamp(),
+    }));
+    return cursorAfter(cursor, reached);
   }
 
   /** @param text Sent first. */

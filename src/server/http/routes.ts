@@ -278,7 +278,8 @@ export class Routes {
     const query = request.query;
     const world = this.#readDependencies(broker);
     if (!isForEvents(request)) {
-      return sendPage(reply.type(JSON_TYPE), await readOneStream(world, names, query, signal));
+      const { body, cursor } = await readOneStream(world, names, query, signal);
+      return sendPage(reply.type(JSON_TYPE).header('logdrive-cursor', cursor), body);
     }
     const events = await followStream(world, names, query, this.#eventsOptions(request, signal, broker));
     return sendEvents(reply, events);

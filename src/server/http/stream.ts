@@ -1,8 +1,17 @@
 /** GET /v1/topics/{t}/records as server-sent events, for `EventSource` and curl. */
 import type { Readable } from 'node:stream';
-import type { ReadResult } from '../../api/index.ts';
+import { appendedSince, type ReadResult } from '../../api/index.ts';
 import type { TimerHandle } from '../../base/env.ts';
-import { checkNames, type DecodedRecord, type Fields, LogError } from '../../protocol/index.ts';
+import {
+  checkCursorPartitions,
+  checkNames,
+  type DecodedRecord,
+  type Fields,
+  LogError,
+  startAtCursor,
+  withResumeCursor,
+} from '../../protocol/index.ts';
+import { cursorOf } from './cursors.ts';
 import { RETRY } from './events.ts';
 import { appendedBefore, type ReadDependencies, shownRecord, untilOf } from './read.ts';
 import { type EventsOptions, type Followed, RecordEvents } from './record-events.ts';
@@ -24,10 +33,11 @@ export async function streamRecords(
   options: EventsOptions,
 ): Promise<Readable | undefined> {
   const { broker, env } = dependencies;
-  checkNames(query, ['partition', ...STARTS, 'until', 'level', 'token'], 'parameter');
+  checkNames(query, ['partition', 'from', ...STARTS, 'until', 'level', 'token'], 'parameter');
   const untilMs = untilOf(query);
   const level = levelOf(query);
-  const start = startOf(query);
+  const saved = cursorOf(query, STARTS, options.lastEventId);
+  const start = startOf(saved === undefined ? query : {});
   const { id, partitions: count } = await broker.findTopic(topic);
   const partitions =
     query.partition === undefined
@@ -36,9 +46,13 @@ export async function streamRecords(
   if (partitions.length > PARTITIONS_MAX) {
     throw new LogError('INVALID', `topic "${topic}" has ${count} partitions, and a stream ${PARTITIONS_MAX}: name one`);
   }
-  const resumed = resumedAt(options.lastEventId, partitions.length);
+  if (saved !== undefined) checkCursorPartitions(saved, topic, count);
+  const resumed = saved === undefined ? resumedAt(options.lastEventId, partitions.length) : undefined;
   if (resumed !== undefined && resumed.topicId !== id) {
-    throw new LogError('TOPIC_NOT_FOUND', `Last-Event-ID names a topic that was deleted, not this "${topic}"`);
+    throw new LogError(
+      'TOPIC_NOT_FOUND',
+      `Last-Event-ID names a topic that was deleted or is in another cluster, not this "${topic}"`,
+    );
   }
   if (resumed === undefined && start.kind === 'offset' && partitions.length > 1) {
     throw new LogError('INVALID', 'an offset belongs to one partition: name it');
@@ -57,7 +71,8 @@ export async function streamRecords(
       // A partition that Last-Event-ID lacks was added since, so none of its records was sent.
       const missing = resumed === undefined ? start : ({ kind: 'earliest' } as const);
       const from = offset === undefined ? missing : ({ kind: 'offset', offset } as const);
-      const reader = await broker.subscribe({ topic: { name: topic }, partition, start: from, ...level });
+      const where = saved === undefined ? { start: from } : startAtCursor(saved, partition);
+      const reader = await broker.subscribe({ topic: { name: topic }, partition, ...where, ...level });
       return { partition, reader, next: reader.position, end };
     }),
   );
@@ -67,10 +82,12 @@ export async function streamRecords(
   const isOutdated = async (): Promise<boolean> => {
     return query.partition === undefined && (await broker.findTopic(topic)).partitions > count;
   };
-  const end = { untilMs, findEnd, isOutdated };
-  if (refused === undefined && !isOver) return new TopicEvents(dependencies, followed, end, options);
+  const sinceMs = resumed === undefined && start.kind === 'timestamp' ? start.timestampMs : 0;
+  const end = { sinceMs, untilMs, findEnd, isOutdated };
+  const cursor = saved ?? (query.from === undefined ? undefined : new Map());
+  if (refused === undefined && !isOver) return new TopicEvents(dependencies, followed, end, { ...options, cursor });
   for (const { reader } of followed) reader.close();
-  if (refused !== undefined) throw refused.reason;
+  if (refused !== undefined) throw withResumeCursor(refused.reason, saved);
   return undefined;
 }
 
@@ -86,6 +103,8 @@ function resumedAt(
 }
 
 interface StreamEnd {
+  /** Records appended before that time are skipped. */
+  readonly sinceMs: number;
   /** Only records appended before that time are sent; Infinity: all. */
   readonly untilMs: number;
   /** The offset that this means in a partition; Infinity: the time has not come yet. */
@@ -102,7 +121,8 @@ class TopicEvents extends RecordEvents {
     super(dependencies, followed, options);
     this.#end = end;
     // A connection that breaks before the first record must not make a stream from the latest one begin again.
-    this.begin(`${this.#id()}${RETRY}`);
+    // A stream from a future time must begin again, because an id does not have that time.
+    this.begin(end.sinceMs > this.env.clock.nowMs() ? RETRY : `${this.#id()}${RETRY}`);
     if (followed.some((one) => one.end === Number.POSITIVE_INFINITY)) this.#awaitEnd();
   }
 
@@ -125,7 +145,7 @@ class TopicEvents extends RecordEvents {
   }
 
   protected override partOf(result: ReadResult, one: Followed): ReadResult {
-    const part = appendedBefore(this.#end.untilMs, result);
+    const part = appendedBefore(this.#end.untilMs, appendedSince(this.#end.sinceMs, result));
     if (part.nextOffset < result.nextOffset) one.end = part.nextOffset;
     return part;
   }
@@ -135,6 +155,8 @@ class TopicEvents extends RecordEvents {
   }
 
   #id(): string {
+    const cursor = this.cursor();
+    if (cursor !== undefined) return `id: ${cursor}\n`;
     const offsets = this.followed.map(({ next }) => next);
     return `id: ${this.followed[0]?.reader.topicId}:${offsets.join(',')}\n`;
   }

@@ -37,9 +37,9 @@ export function timeParameter(value: unknown, name: string): number | undefined 
 /** The parameters of startOf(). */
 export const STARTS = ['offset', 'timestamp', 'last'] as const;
 
-/** Where a read begins: at most one of STARTS says it. */
+/** Where a read begins: at most one of STARTS says it, or a `from` that is no cursor. */
 export function startOf(query: Fields): StartAt {
-  const { offset, timestamp, last } = query;
+  const { offset = query.from, timestamp, last } = query;
   if (STARTS.filter((name) => query[name] !== undefined).length > 1) {
     throw new LogError('INVALID', 'offset, timestamp and last exclude each other');
   }

@@ -515,7 +515,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   #onSubscribe(channel: number, message: SubscribeMessage): void {
     if (this.#subscriptions.has(channel))
       throw new LogError('INVALID', `channel ${channel} has a subscription already`);
-    const { topic, partition, start, level, token, stream } = message;
+    const { topic, partition, start, level, token, stream, seen } = message;
     const isOfStream = stream !== undefined;
     const count = isOfStream ? this.#streamReaders : this.#subscriptions.size - this.#streamReaders;
     const max = isOfStream ? STREAM_READERS_PER_CONNECTION_MAX : SUBSCRIPTIONS_PER_CONNECTION_MAX;
@@ -535,7 +535,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     const subscription = new Subscription(this, channel, message.creditBytes, isOfStream);
     this.#subscriptions.set(channel, subscription);
     if (isOfStream) this.#streamReaders++;
-    void subscription.run({ topic, partition, start, level, token, stream });
+    void subscription.run({ topic, partition, start, level, token, stream, seen });
   }
 
   #closeIfAnswered(): void {

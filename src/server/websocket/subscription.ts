@@ -6,7 +6,7 @@
  * it waits for credit, when the tail moves, END last and once. While a stream is idle, POSITION moves its client on
  * before retention removes the records of other streams there: else it could not subscribe again at its position.
  */
-import type { BrokerApi, Reader, ReadResult, SubscribeRequest } from '../../api/index.ts';
+import type { BrokerApi, Reader, ReadResult, ReadStamp, SubscribeRequest } from '../../api/index.ts';
 import {
   BATCH_BYTES_MAX,
   CREDIT_BYTES_MAX,
@@ -52,6 +52,7 @@ export class Subscription {
   #sentTail = 0;
   /** What the client expects next. */
   #sentPosition = 0;
+  #sentStamp: ReadStamp | undefined;
 
   constructor(host: SubscriptionHost, channel: number, creditBytes: number, isOfStream: boolean) {
     this.isOfStream = isOfStream;
@@ -142,6 +143,8 @@ export class Subscription {
       try {
         result = await reader.next(bytes, onReadEnded);
         if (this.#ending !== undefined) return;
+        // The client's cursor needs a term and a lineage that cover these records.
+        if (this.#isOutdated(reader.stamp())) this.#sendPosition(reader, this.#sentPosition);
         this.#sendData(result);
       } finally {
         onReadEnded();
@@ -154,10 +157,15 @@ export class Subscription {
     }
   }
 
+  #isOutdated({ term, lineage }: ReadStamp): boolean {
+    return term !== this.#sentStamp?.term || lineage !== this.#sentStamp.lineage;
+  }
+
   #sendPosition(reader: Reader, position: number = reader.position): void {
     const { tail, earliest, topicId } = reader;
     this.#sentTail = tail;
     this.#sentPosition = position;
+    this.#sentStamp = reader.stamp();
     this.#isCaughtUp = position >= tail;
     this.#host.send(this.#channel, {
       kind: 'position',
@@ -166,7 +174,7 @@ export class Subscription {
       earliest,
       caughtUp: this.#isCaughtUp,
       topicId,
-      ...reader.stamp(),
+      ...this.#sentStamp,
     });
   }
 

@@ -82,6 +82,7 @@ const PRODUCER = [
     'The number of earlier records in this partition, or of earlier requests to this stream.',
   ),
 ];
+const FROM = query('from', TEXT, 'A saved `cursor`, `earliest` or `latest`. It excludes the other starts.');
 const PAGING = [
   query('limit', COUNT, `The number of records, capped at ${protocol.READ_RECORDS_MAX}.`),
   query('waitMs', NUMBER, `How long to wait for a record at the tail, at most ${protocol.WAIT_MS_MAX}.`),
@@ -179,6 +180,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         query('level', choice('any', 'atLeast', 'linearizable', 'lease'), 'The read level.'),
         query('token', TEXT, 'The token of an append or a read that this read must see.'),
         ...PAGING,
+        FROM,
       ],
       responses: { 200: json(responses.page) },
     },
@@ -242,6 +244,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         query('after', NUMBER, 'Starts after this offset.'),
         ...PAGING,
         IF_MATCH,
+        FROM,
       ],
       responses: { 200: json(responses.streamPage) },
     },

@@ -671,6 +671,23 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       body: { kind: 'taken', taken: [], notHeld: [], holdMs: 1_000, topicId: 7, hasHistory: true },
     },
   },
+  {
+    name: 'read at a cursor',
+    message: {
+      kind: 'request',
+      requestId: 27,
+      body: {
+        kind: 'read',
+        topic: { id: 7 },
+        partition: 0,
+        start: { kind: 'offset', offset: 1043 },
+        bytesMax: 1,
+        waitMs: 0,
+        level: 'any',
+        seen: { lineage: '9f2c41d0-7', term: 3 },
+      },
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

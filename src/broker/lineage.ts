@@ -1,0 +1,63 @@
+/**
+ * The lineage in a cursor names the log that was read. For a copied or restored topic, it also lists the timelines of
+ * the partition, so that another cluster can tell which records the two have in common:
+ *
+ *   cluster-topic [. cluster-timeline . first offset]...        a cluster is the hash of its id
+ */
+import type { CatalogTopic } from '../machines/index.ts';
+import { clusterHashOf, forkOf, historyOf, LogError, type Timeline } from '../protocol/index.ts';
+
+/** A lineage has only the newest timelines, so that cursors stay short. */
+const LISTED_MAX = 8;
+const LINEAGE = /^[0-9a-f]{8}-\d{1,16}(\.[0-9a-f]{8}-\d{1,16}\.\d{1,16})*$/;
+
+/** Every read reports its lineage. The catalog replaces a topic when it changes. */
+const CACHE = new WeakMap<CatalogTopic, string[]>();
+
+export function lineageOf(topic: CatalogTopic, partition: number, clusterId: string): string {
+  let known = CACHE.get(topic);
+  if (known === undefined) {
+    known = [];
+    CACHE.set(topic, known);
+  }
+  known[partition] ??= format(topic, partition, clusterId, LISTED_MAX);
+  return known[partition];
+}
+
+/** Whether two lineages are of one topic in one cluster. Terms can be compared only then. */
+export function isSameLog(a: string, b: string): boolean {
+  return a.split('.', 1)[0] === b.split('.', 1)[0];
+}
+
+/**
+ * The offset below which a partition has the records of a lineage, or undefined if the two are unrelated.
+ * @throws LogError INVALID
+ */
+export function forkFrom(
+  lineage: string,
+  topic: CatalogTopic,
+  partition: number,
+  clusterId: string,
+): number | undefined {
+  if (!LINEAGE.test(lineage)) throw new LogError('INVALID', 'The cursor is malformed.');
+  return forkOf(parse(lineage), parse(format(topic, partition, clusterId, Number.POSITIVE_INFINITY)), 0);
+}
+
+function format(topic: CatalogTopic, partition: number, clusterId: string, listedMax: number): string {
+  const log = nameOf({ clusterId, number: topic.id });
+  const history = historyOf(topic, clusterId).slice(-listedMax);
+  const listed = history.map((timeline) => `${nameOf(timeline)}.${timeline.firstOffsets[partition] ?? 0}`).join('.');
+  return listed === `${log}.0` ? log : `${log}.${listed}`;
+}
+
+function nameOf({ clusterId, number }: Pick<Timeline, 'clusterId' | 'number'>): string {
+  return `${clusterHashOf(clusterId).toString(16).padStart(8, '0')}-${number}`;
+}
+
+/** Returns the history of a topic with this one partition. */
+function parse(lineage: string): readonly Timeline[] {
+  const listed = lineage.includes('.') ? lineage : `.${lineage}.0`;
+  return [...listed.matchAll(/\.(\w+)-(\d+)\.(\d+)/g)].map(([, clusterId, number, firstOffset]) => {
+    return { clusterId: clusterId!, number: Number(number), firstOffsets: [Number(firstOffset)] };
+  });
+}

@@ -1,0 +1,105 @@
+/**
+ * A cursor is a read position that names its log. It has one part per partition, and `~` joins the parts:
+ *
+ *   partition . next offset . term . lineage        for example 0.1043.3.9f2c41d0-483920117
+ *
+ * No record below the offset has a higher term than the part's, where 0 means unknown. A part therefore stays true
+ * when its offset is lowered. Only nodes interpret the lineage (src/broker/lineage.ts).
+ */
+import { LogError, shown } from './errors.ts';
+import type { SeenLog, StartAt } from './messages.ts';
+
+export interface CursorPart {
+  readonly offset: number;
+  readonly seen: SeenLog;
+}
+
+/** The parts of a cursor, by partition. */
+export type CursorParts = ReadonlyMap<number, CursorPart>;
+
+const PART = /^(\d{1,9})\.(\d{1,16})\.(\d{1,15})\.([0-9a-f]{8}-[0-9a-f.-]{1,500})$/;
+
+export function formatCursor(parts: Iterable<readonly [partition: number, part: CursorPart]>): string {
+  return [...parts]
+    .map(([partition, { offset, seen }]) => `${partition}.${offset}.${seen.term}.${seen.lineage}`)
+    .join('~');
+}
+
+/** @throws LogError INVALID */
+export function parseCursor(text: unknown): CursorParts {
+  const parts = new Map<number, CursorPart>();
+  for (const part of typeof text === 'string' ? text.split('~') : ['']) {
+    const [, partition, offset, term, lineage] = PART.exec(part) ?? [];
+    if (lineage === undefined || !Number.isSafeInteger(Number(offset)) || parts.has(Number(partition))) {
+      throw new LogError('INVALID', `A start is 'earliest', 'latest' or the cursor of a read, not ${shown(text)}.`);
+    }
+    parts.set(Number(partition), { offset: Number(offset), seen: { lineage, term: Number(term) } });
+  }
+  return parts;
+}
+
+/** The cursor in an option `from`, or undefined if that is another kind of start. @throws LogError INVALID */
+export function cursorIn(from: unknown): CursorParts | undefined {
+  return typeof from !== 'string' || from === 'earliest' || from === 'latest' ? undefined : parseCursor(from);
+}
+
+/** The fields with which a request continues at a cursor. A partition that the cursor omits has not been read. */
+export function startAtCursor(parts: CursorParts, partition: number): { start: StartAt; seen?: SeenLog } {
+  const part = parts.get(partition);
+  return part ? { start: { kind: 'offset', offset: part.offset }, seen: part.seen } : { start: { kind: 'earliest' } };
+}
+
+/** The partition of a read that names none: that of its cursor, if the cursor has only one. */
+export function defaultPartition(parts: CursorParts | undefined): number {
+  return parts?.size === 1 ? [...parts.keys()][0]! : 0;
+}
+
+/** What a reader knows of the log after this response. Nodes before 0.6.0 send no lineage. */
+export function seenIn({
+  lineage,
+  term,
+}: {
+  readonly lineage?: string | undefined;
+  readonly term: number;
+}): SeenLog | undefined {
+  return lineage === undefined ? undefined : { lineage, term };
+}
+
+/** @throws LogError STALE_TOKEN if the cursor has read records of a partition that the topic lacks. */
+export function checkCursorPartitions(parts: CursorParts, topic: string, count: number): void {
+  const [partition] = [...parts].find(([each, { offset }]) => each >= count && offset > 0) ?? [];
+  if (partition === undefined) return;
+  const what = `The cursor has read partition ${partition}, which topic "${topic}" does not have.`;
+  throw new LogError('STALE_TOKEN', what, { details: { topic, partition } });
+}
+
+/** @throws LogError STALE_TOKEN if the cursor omits the partition of a stream. */
+export function checkStreamCursor(parts: CursorParts | undefined, topic: string, partition: number): void {
+  if (parts?.has(partition) === false) throw otherLog(topic, partition);
+}
+
+export function otherLog(topic: string, partition: number): LogError {
+  const what = `The position belongs to another log than topic "${topic}": another topic or cluster, or a deleted topic.`;
+  return new LogError('STALE_TOKEN', what, { details: { topic, partition } });
+}
+
+export function forked(topic: string, partition: number, offset: number, resumeOffset: number): LogError {
+  const what =
+    `Partition ${partition} of topic "${topic}" has lost records below offset ${offset}, and reuses their offsets. ` +
+    `Resume at offset ${resumeOffset}.`;
+  return new LogError('STALE_TOKEN', what, { details: { topic, partition, offset, resumeOffset } });
+}
+
+/** Adds `resumeFrom` to the error of a fork: the reader's cursor, moved back to the fork. Returns others unchanged. */
+export function withResumeCursor<E>(error: E, parts: CursorParts | undefined): E | LogError {
+  if (!LogError.is(error)) return error;
+  const { partition = -1, resumeOffset } = error.details;
+  const part = parts?.get(partition);
+  if (resumeOffset === undefined || part === undefined) return error;
+  const resumeFrom = formatCursor(new Map(parts).set(partition, { ...part, offset: resumeOffset }));
+  return new LogError(error.code, error.message, { details: { ...error.details, resumeFrom } });
+}
+
+export function withoutCursors(): LogError {
+  return new LogError('UNSUPPORTED', 'The node is too old for cursors: upgrade it to version 0.6.0.');
+}

@@ -1,0 +1,173 @@
+/** A position names its log: no way to resume continues silently in another one (P4). */
+// @module-tag slow
+import { describe, expect, test } from 'vitest';
+import { type LogError, utf8 } from '../../src/client/index.ts';
+import { Scene } from '../bin/backup/support/scene.ts';
+import { copy, Region } from '../bin/mirror/support.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
+import { ReplaceableNode } from './support/replaceable-node.ts';
+import { events, take, WAYS } from './support/resuming.ts';
+
+function failure(promise: Promise<unknown>): Promise<LogError> {
+  return promise.then(
+    (result) => expect.unreachable(`continued with ${JSON.stringify(result)}`),
+    (error) => error,
+  );
+}
+
+function forkAt(resumeOffset: number): object {
+  return { code: 'STALE_TOKEN', details: { resumeOffset } };
+}
+
+describe.each(Object.entries(WAYS))('the cursor of %s', (_, read) => {
+  test('survives a restart, names the fork after a loss, and fails in another cluster', async () => {
+    // Both clusters assign the same topic id.
+    foundClustersAt(11);
+    await using node = await ReplaceableNode.start();
+    await node.append('a', 'b');
+    node.saveImage();
+    await node.append('c', 'd');
+    const kept = await read(node, undefined, 2);
+    const lost = await read(node, kept.cursor, 2);
+    expect([kept.values, lost.values]).toEqual([
+      ['a', 'b'],
+      ['c', 'd'],
+    ]);
+    await node.restart('kept', 'e');
+    expect((await read(node, lost.cursor, 1)).values).toEqual(['e']);
+
+    await node.restart('image', 'x');
+    expect(await failure(read(node, lost.cursor, 1))).toMatchObject(forkAt(2));
+    await node.append('y', 'z');
+    const error = await failure(read(node, lost.cursor, 1));
+    expect(error).toMatchObject(forkAt(2));
+    for (const from of [kept.cursor, error.details.resumeFrom])
+      expect((await read(node, from, 3)).values).toEqual(['x', 'y', 'z']);
+
+    await node.restart('empty', '0', '1', '2');
+    const { code, details } = await failure(read(node, kept.cursor, 1));
+    expect([code, details.resumeOffset]).toEqual(['STALE_TOKEN', undefined]);
+  });
+
+  test('continues after a promotion that kept its records, and fails in a recreated topic', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    const [source, target] = [eu, us].map(({ client, url }) => ({ client, address: new URL(url).host }));
+    const append = ({ client }: Region, ...values: string[]) =>
+      client.topic('orders', utf8).stream('s').appendBatch(values);
+    await eu.admin.createTopic({ name: 'orders', streams: true });
+    await append(eu, 'a', 'b');
+    await copy(eu, us, ['orders']);
+    await append(eu, 'c');
+    const [early, kept, lost] = await Promise.all(
+      [1, 2, 3].map(async (count) => (await read(source!, undefined, count)).cursor),
+    );
+    await us.promote();
+    await append(us, 'x', 'y');
+    expect((await read(target!, early, 2)).values).toEqual(['b', 'x']);
+    expect(await failure(read(target!, lost, 1))).toMatchObject(forkAt(2));
+    const moved = await read(target!, kept, 1);
+    expect(moved.values).toEqual(['x']);
+    expect(await failure(read(source!, moved.cursor, 1))).toMatchObject(forkAt(2));
+
+    await eu.admin.deleteTopic('orders');
+    await eu.admin.createTopic({ name: 'orders', streams: true });
+    await append(eu, '0', '1', '2');
+    expect((await failure(read(source!, early, 1))).code).toBe('STALE_TOKEN');
+  });
+});
+
+test('a cursor of several partitions resumes after each of two restores of one backup', async () => {
+  await using scene = await Scene.start();
+  await scene.source.admin.createTopic({ name: 'orders', partitions: 2 });
+  const [source, target] = [scene.source.topic('orders', utf8), scene.target.topic('orders', utf8)];
+  for (const partition of [0, 1]) await source.append({ partition, value: 'kept' });
+  await scene.save();
+  const { cursor: kept } = await take(source.subscribe(), 2);
+  await scene.restore();
+  await target.append({ partition: 1, value: 'lost' });
+  const { values, cursor } = await take(target.subscribe({ from: kept, partitions: [1] }), 1);
+  expect(values).toEqual(['lost']);
+
+  await scene.target.admin.deleteTopic('orders');
+  await scene.restore();
+  await target.append({ partition: 1, value: 'new' });
+  const { details } = await failure(take(target.subscribe({ from: cursor }), 1));
+  expect(details).toMatchObject({ partition: 1, resumeOffset: 1 });
+  expect((await take(target.subscribe({ from: details.resumeFrom, to: 'tail' }), 9)).values).toEqual(['new']);
+});
+
+describe('a running subscription', () => {
+  test.each([11, 12])('ends when its node returns empty, at feature level %i', async (level) => {
+    foundClustersAt(level);
+    await using node = await ReplaceableNode.start();
+    await node.append('a');
+    const subscription = node.client.topic('orders').subscribe({ from: 'latest' });
+    await subscription.started();
+    const next = failure(subscription[Symbol.asyncIterator]().next());
+    await node.restart('empty', '0', '1');
+    expect((await next).code).toBe('TOPIC_NOT_FOUND');
+  });
+
+  test.each([
+    [3, ['x', 'y']],
+    [1, ['b', 'x']],
+  ])('that has delivered %i records resumes after a loss without a gap', async (count, rest) => {
+    await using node = await ReplaceableNode.start();
+    await node.append('a', 'b');
+    node.saveImage();
+    await node.append('c');
+    const subscription = node.client.topic('orders', utf8).subscribe();
+    const records = subscription[Symbol.asyncIterator]();
+    for (let at = 0; at < count; at++) await records.next();
+    subscription.pause();
+    const next = failure(records.next());
+    await node.restart('image', 'x', 'y');
+    const { resumeOffset, partition } = (await next).details;
+    subscription.seek({ offset: resumeOffset! }, partition);
+    subscription.resume();
+    expect((await take(subscription, 2)).values).toEqual(rest);
+  });
+});
+
+test('a group saves the term of its position while a record is in flight', async () => {
+  await using node = await ReplaceableNode.start();
+  await node.append('a', 'b');
+  await take(node.client.topic('orders', utf8).subscribe({ group: 'billing' }), 2);
+  const { partitions } = await node.client.admin.describeGroup('billing');
+  expect(partitions).toMatchObject([{ next: 1, term: expect.any(Number) }]);
+});
+
+test('a read token names the fork after a loss', async () => {
+  await using node = await ReplaceableNode.start();
+  await node.append('a');
+  node.saveImage();
+  await node.append('b', 'c');
+  const orders = node.client.topic('orders');
+  const { token } = await orders.read();
+  await node.restart('image', 'x', 'y');
+  expect(await failure(orders.read({ token }))).toMatchObject(forkAt(1));
+});
+
+test('another cluster refuses read tokens, event ids and the offsets of Durable Streams', async () => {
+  await using node = await ReplaceableNode.start();
+  const create = () => node.fetch('stream/chat', { method: 'PUT', body: 'hello' });
+  await node.append('a');
+  const { token } = await node.client.topic('orders').read();
+  const { cursor: id } = await events(node.address, 'records', undefined, 1);
+  const offset = (await create()).headers.get('stream-next-offset');
+  expect(`${token} ${id} ${offset}`).toMatch(/^\d+\.0\.0\.\d+ \d+:1 \d{18}_\d{16}$/);
+  await node.restart('empty', '0', '1');
+  await create();
+  expect((await node.fetch(`topics/orders/records?token=${token}`)).status).toBe(412);
+  expect((await failure(events(node.address, 'records', id, 1))).code).toBe('TOPIC_NOT_FOUND');
+  expect((await node.fetch(`stream/chat?offset=${offset}`)).status).toBe(410);
+});
+
+test('a malformed cursor, or one beside another start, is refused', async () => {
+  await using node = await ReplaceableNode.start();
+  const { cursor } = await node.client.topic('orders').read();
+  for (const from of ['', '7', '7.0.1042.3', `${cursor}~${cursor}`, '0.1.1.00000000-a', `${cursor}&offset=0`]) {
+    expect((await node.fetch(`topics/orders/records?from=${from}`)).status, from).toBe(400);
+  }
+});
