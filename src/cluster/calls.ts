@@ -78,7 +78,8 @@ const ROWS = {
   status: {
     fields: {
       leads: 'leadership[]',
-      mayLead: 'flag', // false while it accepts no leadership: it is drained, or its disk is full
+      mayLead: 'flag', // false while it wants no leadership: it is drained, or its disk is slow or full
+      isOnlySlow: 'flag?', // it could lead, but its flushes are slow; since 0.6.0
       isFull: 'flag?', // it has no space for appends; not from 0.2.0
       groups: 'count[]', // whose offsets are requested
       isNews: 'flag?', // `leads` has only new leaderships, and the answer may leave its own out
@@ -88,6 +89,7 @@ const ROWS = {
     answer: {
       leads: 'leadership[]',
       mayLead: 'flag',
+      isOnlySlow: 'flag?',
       isFull: 'flag?',
       groups: 'groupStatus[]',
       members: 'address[]?',
