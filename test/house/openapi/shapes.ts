@@ -118,6 +118,8 @@ interface RecordPage {
   term: number;
   /** The read token of the last record. */
   token?: string;
+  /** The `from` of the next request. Only a request with `from` returns it. */
+  cursor?: string;
 }
 
 interface StreamPage {
@@ -125,6 +127,8 @@ interface StreamPage {
   /** The `after` of the next request, unless it is null. */
   after: number | null;
   isClosed: boolean;
+  /** The `from` of the next request. Only a request with `from` returns it. */
+  cursor?: string;
 }
 
 interface JobLease {
