@@ -1,7 +1,7 @@
 /** The Queues screen: the list of work queues, and the page of one queue with its jobs. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { JobState, QueueInfo } from '../client/browser.ts';
+import type { JobState, QueueInfo, QueueSettings } from '../client/browser.ts';
 import { capitalized, count, counted, duration, short } from './format.ts';
 import { Job } from './job.tsx';
 import { JobFinder, JobOfName, JobsOfKey } from './job-search.tsx';
@@ -178,7 +178,7 @@ function Stalls({ queue: { partitions, missing = [] } }: { queue: QueueInfo }): 
 }
 
 function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
-  const { partitions, workers, maxDeliveries, holdMs, ratePerSecond, expiresAfterMs, deadLetters } = queue;
+  const { partitions, workers } = queue;
   return (
     <div class="cards">
       <section class="card">
@@ -193,24 +193,37 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
       </section>
       <section class="card">
         <h2>Settings</h2>
-        <Facts
-          rows={[
-            ['Max. attempts', count(maxDeliveries)],
-            ['Backoff', backoff(queue)],
-            ['Lease', duration(holdMs)],
-            ['Rate limit', ratePerSecond == null ? 'none' : `${count(ratePerSecond)} per second`],
-            ['Concurrency', queue.concurrency == null ? 'unlimited' : count(queue.concurrency)],
-            ['History', queue.history === true ? 'on' : 'off'],
-            ['Expires when idle', expiresAfterMs == null ? 'never' : `after ${duration(expiresAfterMs)}`],
-            ['Dead letters', deadLetterTopic(deadLetters)],
-          ]}
-        />
+        <Facts rows={Object.values(settingRows(queue))} />
       </section>
     </div>
   );
 }
 
-function backoff({ backoffMs, jitterPercent }: QueueInfo): string {
+/** The jitter is shown with the backoff, and a pause in the heading. */
+type ListedSetting = Exclude<keyof QueueSettings, 'name' | 'jitterPercent' | 'paused'>;
+
+function settingRows(queue: QueueSettings): Record<ListedSetting, readonly [string, JSX.Element | string]> {
+  const rate = (limit: number | undefined): string => (limit == null ? 'none' : `${count(limit)} per second`);
+  const running = (limit: number | undefined): string => (limit == null ? 'unlimited' : count(limit));
+  const { expiresAfterMs, order } = queue;
+  return {
+    from: ['Started from', queue.from],
+    maxDeliveries: ['Max. attempts', count(queue.maxDeliveries)],
+    backoffMs: ['Backoff', backoff(queue)],
+    holdMs: ['Lease', duration(queue.holdMs)],
+    order: ['Order', order == null ? 'none' : 'by key'],
+    share: ['Fair share', queue.share == null ? 'none' : 'by key'],
+    ratePerSecond: ['Rate limit', rate(queue.ratePerSecond)],
+    ratePerKey: ['Rate per key', rate(queue.ratePerKey)],
+    concurrency: ['Concurrency', running(queue.concurrency)],
+    perKey: ['Concurrency per key', running(order == null ? queue.perKey : 1)],
+    history: ['History', queue.history === true ? 'on' : 'off'],
+    expiresAfterMs: ['Expires when idle', expiresAfterMs == null ? 'never' : `after ${duration(expiresAfterMs)}`],
+    deadLetters: ['Dead letters', deadLetterTopic(queue.deadLetters)],
+  };
+}
+
+function backoff({ backoffMs, jitterPercent }: QueueSettings): string {
   if (backoffMs.length === 0) return 'none';
   const delays = backoffMs.map(duration).join(', ');
   return jitterPercent ? `${delays}; ${jitterPercent}% jitter` : delays;
