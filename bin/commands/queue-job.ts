@@ -136,9 +136,11 @@ function describeWait(wait: JobWait): string {
       return `an answer to ${names}${wait.untilMs === undefined ? '' : `, until ${timeOf(wait.untilMs)}`}`;
     }
     case 'worker':
-      return wait.isPaused
-        ? 'the queue, which is paused'
-        : `a worker (${countOf(wait.workers, 'worker')} connected, ${countOf(wait.ahead, 'job')} ahead)`;
+      if (wait.isPaused) return 'the queue, which is paused';
+      if (wait.blockedBy !== undefined) {
+        return `${wait.behind === undefined ? 'its turn' : `job ${wait.behind}`} (${wait.blockedBy}: ${wait.reason})`;
+      }
+      return `a worker (${countOf(wait.workers, 'worker')} connected, ${countOf(wait.ahead, 'job')} ahead)`;
   }
 }
 

@@ -96,9 +96,10 @@ function summaryOf({ state, waitsFor, worker, deadSinceMs, deliveries, outcome, 
   }
   if (waitsFor?.kind === 'time') return `Due at ${dateTime(waitsFor.untilMs)}.`;
   if (waitsFor?.kind === 'worker') {
-    const { isPaused, workers, ahead } = waitsFor;
+    const { isPaused, workers, ahead, reason, behind } = waitsFor;
     const position = ahead === 0 ? '' : `, behind ${counted(ahead, 'job')} in its partition`;
     if (isPaused) return `Waits for the paused queue to resume${position}.`;
+    if (reason != null) return `Waits${behind == null ? '' : ` for job ${behind}`} because ${reason}.`;
     return `Waits for a worker${position}. ${workers === 0 ? 'No worker is' : `${counted(workers, 'worker')} ${workers === 1 ? 'is' : 'are'}`} connected.`;
   }
   if (state === 'running') return `Attempt ${count(deliveries)} is running${worker == null ? '' : ` on ${worker}`}.`;

@@ -1,7 +1,7 @@
 /** The results of the operations `getJob` and `findJobs`. */
 import type { FailedAttempt } from './attempts.ts';
 import type { FinishedState, JobOutput } from './job-history.ts';
-import type { JobInfo, JobOutcome, JobState } from './queues.ts';
+import type { JobBlocker, JobInfo, JobOutcome, JobState } from './queues.ts';
 
 /** A job that may be settled already. */
 export interface ListedJob extends Omit<JobInfo, 'state'> {
@@ -59,6 +59,12 @@ export type JobWait =
       /** How many earlier jobs of the partition have never been delivered. */
       readonly ahead: number;
       readonly isPaused: boolean;
+      /** The rule that keeps the job from a free worker. Absent if there is none. */
+      readonly blockedBy?: JobBlocker | undefined;
+      /** Explains `blockedBy` to an operator. The wording may change. */
+      readonly reason?: string | undefined;
+      /** With `'order'`, the id of the job that must be settled before its key continues. */
+      readonly behind?: string | undefined;
     };
 
 /** One event in the timeline of a job. */

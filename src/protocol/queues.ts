@@ -182,6 +182,8 @@ export interface JobInfo {
   readonly deliveries: number;
   /** The timestamp of the job's record, in ms since the epoch. Only listJobs() sets it, if it can read the record. */
   readonly createdMs?: number | undefined;
+  /** The rule that holds back a waiting job. Only listJobs() sets it: getJob() has it in `waitsFor`. */
+  readonly blockedBy?: JobBlocker | undefined;
   /** When a postponed job is delivered again, in ms since the epoch. */
   readonly dueMs?: number | undefined;
   /** When a dead job was dead-lettered, in ms since the epoch. */

@@ -119,44 +119,29 @@ async function observeQueue({ client, tasks, isListening }: ActivityParts, queue
     countOf(queue, 'postponed') === 0 ? [] : await collect(client.admin.listJobs(topic, name, { state: 'postponed' }));
   // The cluster does not know a worker that is still connecting, and counts a closed one until its lease expires.
   const hasWorker = tasks.hasWorker(topic, name) ?? (isListening && workers > 0);
-  if (hasWorker && paused !== true && (await hasUnblockedJob(client, queue, postponed))) return busy;
+  if (hasWorker && paused !== true && !(await waitsOnlyForTime(client, queue, postponed))) return busy;
   const nextDueMs = postponed.reduce((first, { dueMs = Infinity }) => Math.min(first, dueMs), Infinity);
   return { state: `${state}, and ${postponed.length} postponed until ${nextDueMs}`, isBusy: false, nextDueMs };
 }
 
-/** Whether a job waits that is not behind a postponed job of its key. */
-async function hasUnblockedJob(client: Client, queue: QueueInfo, postponed: readonly JobInfo[]): Promise<boolean> {
+/** Whether every waiting job is held behind a postponed one. All other blockers end without advance(). */
+async function waitsOnlyForTime(client: Client, queue: QueueInfo, postponed: readonly JobInfo[]): Promise<boolean> {
   const waiting = countOf(queue, 'waiting');
-  if (waiting === 0 || queue.order !== 'key' || postponed.length === 0) return waiting > 0;
-  const firstByKey = new Map<string | undefined, JobInfo>();
-  for (const job of postponed.toReversed()) firstByKey.set(await orderingKeyOf(client, queue.topic, job), job);
-  let blocked = 0;
-  for await (const job of client.admin.listJobs(queue.topic, queue.name, { state: 'waiting' })) {
-    const key = await orderingKeyOf(client, queue.topic, job);
-    const first = key === undefined ? undefined : firstByKey.get(key);
-    if (first === undefined || (first.partition === job.partition && first.offset >= job.offset)) return true;
-    blocked += 1;
+  if (waiting === 0 || postponed.length === 0) return waiting === 0;
+  let held = 0;
+  for await (const { blockedBy, key, partition } of client.admin.listJobs(queue.topic, queue.name, {
+    state: 'waiting',
+  })) {
+    // A leader polls the other partitions, so this blocker briefly outlasts its cause.
+    const isHeldElsewhere =
+      blockedBy === 'added-partition' &&
+      key !== undefined &&
+      postponed.some((job) => job.key === key && job.partition !== partition);
+    if (blockedBy !== 'order' && !isHeldElsewhere) return false;
+    held += 1;
   }
   // A job that has started since the count is missing from the list.
-  return blocked < waiting;
-}
-
-/** Returns the whole key in hex, or undefined if the job is unordered: it has no key, or was redriven. */
-async function orderingKeyOf(client: Client, topic: string, job: JobInfo): Promise<string | undefined> {
-  const { key, partition, offset, deadLetter } = job;
-  if (key === undefined || deadLetter !== undefined) return undefined;
-  // A list truncates long keys, and replaces bytes that are not UTF-8.
-  if (!/…$|\ufffd/.test(key)) return Buffer.from(key).toString('hex');
-  try {
-    const from = { offset };
-    const { records } = await client.topic(topic).read({ partition, from, maxBytes: 1, level: 'linearizable' });
-    const whole = records.find((record) => record.offset === offset)?.key;
-    return whole && Buffer.from(whole).toString('hex');
-  } catch (error) {
-    // Retention has removed the job since it was listed.
-    if (LogError.is(error) && error.code === 'TRIMMED') return undefined;
-    throw error;
-  }
+  return held >= waiting;
 }
 
 function countOf({ partitions }: QueueInfo, state: JobState): number {

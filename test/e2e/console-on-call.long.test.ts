@@ -206,6 +206,23 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     expect(await jobsOf('mails', 'waiting')).toEqual([]);
   });
 
+  test('shows the key rules of a queue, and why a job is held', async () => {
+    await client.admin.createTopic({ name: 'ordered' });
+    await client.admin.ensureQueue({ topic: 'ordered', name: 'work', order: 'key', ratePerKey: 7 });
+    const ordered = client.topic('ordered', utf8);
+    await ordered.appendBatch(['first', 'second'].map((value) => ({ key: 'k', value })));
+    const [first, second] = await jobsOf('ordered', 'waiting');
+    for await (const job of ordered.queue('work').jobs()) {
+      await job.postpone({ afterMs: 3_600_000 });
+      break;
+    }
+    const page = await open('queues/ordered/work', PHONE);
+    await page.getByText('7 per second').waitFor();
+    await expectUsable(page);
+    const held = await open(`queues/ordered/work/${second}`);
+    await held.getByText(`Waits for job ${first} because an earlier job of its key is not settled.`).waitFor();
+  });
+
   test('runs a postponed job now, answers it, and shows its steps', async () => {
     await client.admin.createTopic({ name: 'refunds' });
     await client.admin.ensureQueue({ topic: 'refunds', name: 'work', steps: true, backoffMs: [3_600_000] });

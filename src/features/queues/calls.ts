@@ -87,10 +87,11 @@ const ROWS = {
     answer: { count: 'count', waitMs: 'number' },
     isRepeatable: false,
   },
+  // A node before 0.6.0 sends no `withBlockers`. It would pass blockers on to HTTP clients that refuse new fields.
   'list-jobs': {
     method: 'take',
     form: 'list',
-    fields: { groupId: 'count', queue: 'text', list: 'jobPage' },
+    fields: { groupId: 'count', queue: 'text', list: 'jobPage', withBlockers: 'flag?' },
     answer: { jobs: 'partitionJob[]' },
     isRepeatable: true,
   },
@@ -98,7 +99,7 @@ const ROWS = {
   'inspect-jobs': {
     method: 'take',
     form: 'inspect',
-    fields: { groupId: 'count', queue: 'text', inspect: 'count[]' },
+    fields: { groupId: 'count', queue: 'text', inspect: 'count[]', withBlockers: 'flag?' },
     answer: { jobs: 'inspectedJob[]?' },
     isRepeatable: true,
   },

@@ -87,7 +87,8 @@ export async function inspectJobs(
   await jobsLevel.raise();
   const { groupId } = topic.partitions[partition]!;
   const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;
-  const { jobs } = (await ask(groupId, 'inspect-jobs', { groupId, queue, inspect }, deadlineMs)).head;
+  const call = { groupId, queue, inspect, withBlockers: inspect.length === 1 };
+  const { jobs } = (await ask(groupId, 'inspect-jobs', call, deadlineMs)).head;
   if (jobs !== undefined) return jobs;
   const what = `The leader of partition ${partition} of topic "${topic.name}" cannot describe single jobs.`;
   throw new LogError('UNSUPPORTED', `${what} Upgrade it to 0.4.0, or list the jobs by state.`);

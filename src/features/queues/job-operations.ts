@@ -104,7 +104,7 @@ export class JobOperations {
     let { partition: at, from } = parseCursor(after);
     for (; at < topic.partitions.length && next === undefined; at += 1, from = 0) {
       const { partition } = topic.partitions[at]!;
-      const call = { queue, list: { state: wanted, from, max: limit - rows.length } };
+      const call = { queue, list: { state: wanted, from, max: limit - rows.length }, withBlockers: true };
       const answers = await this.#ask('list-jobs', topic.partitions[at]!, call, deadlineMs, missing);
       for (const job of answers.flatMap((answer) => answer.jobs)) rows.push({ partition, job });
       if (rows.length >= limit) next = `${at}-${rows.at(-1)!.job.offset + 1}`;

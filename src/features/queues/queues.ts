@@ -86,10 +86,10 @@ export class Queues implements Feature {
     this.#leaders = new LocalLeaders<PartitionLeader, QueueCalls>(context, QUEUE_CALLS, ({ groupId }) => groupId, {
       'close-queue': (leader, { queue, deletedBy }) => leader.closeDeleted(queue, deletedBy),
       'queue-slots': (leader, { queue }) => leader.expectQueue(queue).allocateSlots(),
-      'list-jobs': (leader, { queue, list }) => leader.listJobs(queue, list),
-      'inspect-jobs': async (leader, { queue, inspect }) => {
-        const { jobs = [] } = await leader.inspectJobs(queue, inspect);
-        return { jobs: await withoutEarlierRecords(context, leader, queue, jobs) };
+      'list-jobs': (leader, request) => leader.listJobs(request),
+      'inspect-jobs': async (leader, request) => {
+        const { jobs = [] } = await leader.inspectJobs(request);
+        return { jobs: await withoutEarlierRecords(context, leader, request.queue, jobs) };
       },
       'await-job': async (leader, request) => {
         const { jobs } = await leader.awaitJob(request);

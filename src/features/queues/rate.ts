@@ -74,6 +74,11 @@ export class RateLimit {
     return 0;
   }
 
+  /** Whether a dispatch waits for its time slot. Unlike `allowed`, this requests none. */
+  get isWaiting(): boolean {
+    return this.#isAsking && this.#parts.rate() !== undefined;
+  }
+
   /** Set for a short time after slots were requested. When it resolves, those that are free now can be used. */
   get asking(): Promise<void> | undefined {
     return this.#asking;

@@ -10,6 +10,8 @@ import {
   type ClusterInfo,
   checkNames,
   type Fields,
+  type JobDetails,
+  type JobList,
   LogError,
   OPERATIONS,
   type OperationName,
@@ -59,8 +61,17 @@ export async function runOperation(
   signal: AbortSignal,
 ): Promise<string> {
   const result = await runIfConditionsHold(broker, name, request, signal);
-  const answer = name === 'cluster' ? clusterAnswer(result as ClusterInfo) : result;
+  const answer = name === 'cluster' ? clusterAnswer(result as ClusterInfo) : withoutBlockers(name, result);
   return JSON.stringify(answer, (_, value) => (value === undefined ? null : value));
+}
+
+/** Clients that were generated from the OpenAPI document of 0.5.0 fail on fields that it lacks. */
+function withoutBlockers(name: OperationName, result: object): object {
+  if (name === 'listJobs') return { ...result, jobs: (result as JobList).jobs.map(({ blockedBy: _, ...job }) => job) };
+  const wait = name === 'getJob' ? (result as JobDetails).waitsFor : undefined;
+  if (wait?.kind !== 'worker') return result;
+  const { blockedBy: _blockedBy, reason: _reason, behind: _behind, ...waitsFor } = wait;
+  return { ...result, waitsFor };
 }
 
 /** If-Match and If-None-Match become the `ifVersion` of an operation that has one. */

@@ -262,6 +262,7 @@ describe('the history', () => {
     await sleep(5_000);
     const [partition] = (await admin.describeQueue('mails', 'send')).partitions;
     expect(partition).toMatchObject({ held: 0, blocked: expect.stringContaining('TOPIC_NOT_FOUND') });
+    expect((await admin.getJob('mails', 'send', ids.at(-1)!)).waitsFor).toMatchObject({ blockedBy: 'history' });
     expect(partition!.lag).toBeGreaterThan(0);
     await admin.snapshot('mails', 0);
     await broker.kill('n1');

@@ -49,6 +49,8 @@ test('a new leader gives a worker no second one while the first may end it', () 
   const poisonJobs = poisonJobsOf(queue, clock);
   poisonJobs.admit(BUSY, LEASE_MS, 1, queue.open.get(1)!);
   expect(poisonJobs.take(C, LEASE_MS, always)).toBeUndefined();
+  expect(poisonJobs.holds(1, queue.open.get(1)!, LEASE_MS)).toBe(true);
   clock.ms = LEASE_MS;
+  expect(poisonJobs.holds(1, queue.open.get(1)!, LEASE_MS)).toBe(false);
   expect(poisonJobs.take(C, LEASE_MS, always)).toBe(1);
 });

@@ -295,6 +295,8 @@ describe('a work queue', () => {
     }
     expect((await cluster.wait(take(cluster, A))).values).toEqual([]);
     expect(await blocked()).toEqual([true, QUEUE_OPEN_MAX, 10]);
+    const waiting = cluster.broker('n1').run('listJobs', { topic: 'mails', queue: 'send', state: 'waiting' });
+    expect((await cluster.wait(waiting)).jobs[0]!.blockedBy).toBe('open-limit');
     await cluster.wait(take(cluster, '0'.repeat(32), { isLeaving: true }));
     const again = await cluster.wait(take(cluster, A, { max: 20 }));
     expect(again.values).toHaveLength(20);

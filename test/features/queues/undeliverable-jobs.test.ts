@@ -48,4 +48,6 @@ test.each([
   await append('az');
   expect((await cluster.wait(take(cluster, A, { waitMs: 1_000 }))).values).toEqual(values);
   expect((await describeQueue(cluster)).partitions[0]!.blocked).toEqual(blocked);
+  const { jobs } = await cluster.wait(cluster.broker('n1').run('listJobs', { ...PLACE, state: 'waiting' }));
+  expect(jobs.at(-1)!.blockedBy).toBe(blocked === undefined ? 'order' : 'read-ahead');
 });

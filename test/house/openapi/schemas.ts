@@ -27,6 +27,9 @@ const FRACTIONAL = [
   /^BalancePlan\.seconds$/,
 ];
 
+/** The properties that src/server/http/operations.ts removes from results. */
+const NOT_OVER_HTTP = /^(ListedJob|JobDetails)\.blockedBy$|\.waitsFor\.(blockedBy|reason|behind)$/;
+
 export function readSchemas(): Schemas {
   const api = new API({ cwd: ROOT });
   try {
@@ -156,6 +159,7 @@ class Converter {
     const required: string[] = [];
     for (const property of checker.getPropertiesOfType(type)) {
       const { name, flags } = property;
+      if (NOT_OVER_HTTP.test(`${path}.${name}`)) continue;
       const own = checker.getTypeOfSymbol(property)!;
       const converted = this.convert(own, `${path}.${name}`, table);
       const schema = table === 'Requests' && flags & SymbolFlags.Optional ? optional(converted) : converted;

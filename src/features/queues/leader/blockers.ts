@@ -1,6 +1,16 @@
-/** The texts that explain to operators why jobs are held back. */
+/** Why a waiting job is held back, and the texts that explain it to operators. */
 import type { JobBlocker } from '../../../protocol/index.ts';
 import type { QueueLimits } from './limits.ts';
+
+export interface Block {
+  readonly blockedBy: JobBlocker;
+  /** With `'order'`, the offset of the job that holds the key. */
+  readonly behind?: number | undefined;
+}
+
+export function blockBy(blocker: JobBlocker | undefined): Block | undefined {
+  return blocker && { blockedBy: blocker };
+}
 
 export function reasonOf(blocker: JobBlocker, limits: QueueLimits): string {
   switch (blocker) {

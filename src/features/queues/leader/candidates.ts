@@ -12,6 +12,7 @@ import {
   type Queue,
   type WantedRange,
 } from '../machine/index.ts';
+import type { Block } from './blockers.ts';
 
 export interface CandidatesParts {
   /** Yields to the event loop, because many queues may read at the same time. See onePerTick(). */
@@ -234,6 +235,11 @@ export class Candidates {
 
   /** Why waiting jobs are not found, for operators. */
   get blockedReason(): string | undefined {
+    return undefined;
+  }
+
+  /** The key rule that holds back a waiting job. It is unknown until the leader has read ahead to the job. */
+  blockOf(_offset: number, _queue: Queue): Block | undefined {
     return undefined;
   }
 

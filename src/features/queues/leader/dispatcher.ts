@@ -27,7 +27,7 @@ import {
   type WantedRange,
 } from '../machine/index.ts';
 import { RateLimit } from '../rate.ts';
-import { reasonOf } from './blockers.ts';
+import { type Block, blockBy, reasonOf } from './blockers.ts';
 import { Candidates } from './candidates.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import { letterCopies } from './letter-copies.ts';
@@ -169,6 +169,29 @@ export class Dispatcher {
     if (this.#isFull()) return reasonOf('open-limit', this.#limits);
     if (hasTooManyGaps(this.#log.state, this.#limits)) return reasonOf('gap-limit', this.#limits);
     return this.candidates.blockedReason;
+  }
+
+  /**
+   * What keeps a waiting job from a free worker. The rules of its key come before the limits of the queue, because
+   * raising those would not start it. Asking uses no turn and no time slot.
+   */
+  blockOf(offset: number): (Block & { readonly reason: string }) | undefined {
+    const { state, settings } = this.#log;
+    if (state === undefined || settings === undefined) return undefined;
+    const block =
+      blockBy(this.#blockerOfAll(settings)) ??
+      this.candidates.blockOf(offset, state) ??
+      blockBy(this.#reachedLimit(offset, state, settings));
+    return block && { ...block, reason: reasonOf(block.blockedBy, this.#limits) };
+  }
+
+  #reachedLimit(offset: number, state: Queue, settings: CatalogQueue): JobBlocker | undefined {
+    const record = state.find(offset);
+    if (record === undefined && this.#isFull()) return 'open-limit';
+    if (record?.copy !== undefined && this.#lacksDeadLetters) return 'dead-letter';
+    if (this.#freeSlots(settings) <= 0) return 'concurrency';
+    if (record !== undefined && this.#poisonJobs.holds(offset, record, settings.holdMs)) return 'isolation';
+    return this.#rate.isWaiting ? 'rate' : undefined;
   }
 
   /** Ends the long polls. The log must have been ended first. */

@@ -93,16 +93,17 @@ export function describe({ queue, nameOf }: JobsView, offset: number, state: Job
   };
 }
 
-/** What keeps the waiting jobs of a partition from running. */
-type Staffing = Pick<Extract<JobWait, { kind: 'worker' }>, 'workers' | 'isPaused'>;
+/** What the leader knows about a waiting job beyond the state of its queue. */
+export type WorkerWait = Omit<Extract<JobWait, { kind: 'worker' }>, 'kind' | 'ahead'>;
 
 /** Describes a job in any state, with what it waits for. @param offset Below the tail. */
-export function inspect(view: JobsView, offset: number, staffing: Staffing): InspectedJob {
+export function inspect(view: JobsView, offset: number, waitOf: (offset: number) => WorkerWait): InspectedJob {
   const state = stateOf(view, offset);
   if (state === undefined) return describeFinished(view.queue, offset);
   const { queue } = view;
   const job = describe(view, offset, state);
-  if (state === 'waiting') return { ...job, waitsFor: { kind: 'worker', ...staffing, ahead: newBelow(queue, offset) } };
+  if (state === 'waiting')
+    return { ...job, waitsFor: { kind: 'worker', ...waitOf(offset), ahead: newBelow(queue, offset) } };
   if (state !== 'postponed') return job;
   const names = awaitedNames(queue, offset);
   const { dueMs: untilMs } = job;

@@ -10,6 +10,7 @@ import { Fifo } from '../../../base/fifo.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { firstLeftBy, type JobBlocker, markerIn } from '../../../protocol/index.ts';
 import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from '../machine/index.ts';
+import { type Block, blockBy } from './blockers.ts';
 import { Candidates, type CandidatesParts, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { unsettledOffsets } from './jobs.ts';
@@ -137,6 +138,34 @@ export class KeyedCandidates extends Candidates {
   override get blockedReason(): string | undefined {
     if (!this.#isIndexFull || this.#hasNew || this.#from() >= this.#parts.reads.tail) return undefined;
     return `${this.#indexed} jobs of ${this.#keys.size} blocked keys fill the read-ahead: later jobs wait for them`;
+  }
+
+  override blockOf(offset: number, queue: Queue): Block | undefined {
+    if (this.#chosen.has(offset) || this.#inherited.isLoading) return undefined;
+    if (queue.isDispatched(offset)) return this.#blockOfRetry(offset);
+    const key = this.#keysByOffset.get(offset);
+    if (key === undefined) return this.blockedReason === undefined ? undefined : { blockedBy: 'read-ahead' };
+    const block = key.keyHash === 0 ? undefined : this.#blockOfNew(key, offset, queue);
+    return block ?? (this.#isBehindGaps(offset, queue) ? { blockedBy: 'gap-limit' } : undefined);
+  }
+
+  #blockOfNew(key: KeyState, offset: number, queue: Queue): Block | undefined {
+    const blocker = this.#blockerOfNew(key, offset, queue);
+    if (blocker === 'added-partition' || !this.#parts.rules.isOrdered) return blockBy(blocker);
+    const behind = this.#jobInFront(key, queue) ?? this.#firstOf(key, queue) ?? offset;
+    return behind === offset ? blockBy(blocker) : { blockedBy: 'order', behind };
+  }
+
+  #blockOfRetry(offset: number): Block | undefined {
+    const keyHash = this.#keyHashOf(offset);
+    const behind = this.#inherited.holds(offset, keyHash) ? this.#inherited.oldest(keyHash) : offset;
+    if (behind !== offset) return { blockedBy: 'order', behind };
+    return blockBy(this.#reachedLimit(this.#keys.get(keyHash) ?? newKeyState(keyHash)));
+  }
+
+  /** With too many gaps, only the oldest record is certain to be chosen. */
+  #isBehindGaps(offset: number, queue: Queue): boolean {
+    return offset !== queue.next && hasTooManyGaps(queue, this.#limits);
   }
 
   override unfinishedKeys(from: number, before: number): KeyPage {
@@ -521,18 +550,7 @@ export class KeyedCandidates extends Candidates {
   #keyState(keyHash: number): KeyState {
     let key = this.#keys.get(keyHash);
     if (key === undefined) {
-      key = {
-        keyHash,
-        offsets: [],
-        at: 0,
-        last: -1,
-        chosen: 0,
-        removed: 0,
-        retries: undefined,
-        throttledUntilMs: 0,
-        throttledBy: -1,
-        favorsNew: false,
-      };
+      key = newKeyState(keyHash);
       this.#keys.set(keyHash, key);
     }
     return key;
@@ -609,8 +627,7 @@ export class KeyedCandidates extends Candidates {
     if (!key.favorsNew || queue === undefined || this.#freeSlots(key) !== 1) return false;
     const offset = this.#firstOf(key, queue);
     if (offset === undefined || queue.open.size >= this.#limits.open || !this.#mayDispatch(key, queue)) return false;
-    // With too many gaps, only the oldest record is certain to be chosen.
-    if (hasTooManyGaps(queue, this.#limits) && offset !== queue.next) return false;
+    if (this.#isBehindGaps(offset, queue)) return false;
     this.#ready.add(key);
     // The next tick offers the retry again, in case the new job is dropped meanwhile.
     this.#touched.add(key);
@@ -673,6 +690,21 @@ export class KeyedCandidates extends Candidates {
     if (hasRetries(key)) this.#retrying.add(key);
     if (key.at < key.offsets.length) this.#ready.add(key);
   }
+}
+
+function newKeyState(keyHash: number): KeyState {
+  return {
+    keyHash,
+    offsets: [],
+    at: 0,
+    last: -1,
+    chosen: 0,
+    removed: 0,
+    retries: undefined,
+    throttledUntilMs: 0,
+    throttledBy: -1,
+    favorsNew: false,
+  };
 }
 
 function hasRetries({ retries }: KeyState): boolean {

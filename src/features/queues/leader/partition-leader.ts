@@ -13,6 +13,7 @@ import { LogError } from '../../../protocol/index.ts';
 import type { InspectedJob, JobChange, QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { DeadJobArchive, readDeadLetter } from '../dead-letters/index.ts';
+import { jobIdAt } from '../job-ids.ts';
 import { summaryOf } from '../job-records.ts';
 import {
   ARCHIVE_PREFIX,
@@ -31,7 +32,16 @@ import { CatalogCheck } from './catalog-check.ts';
 import { changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand, importOutcomes } from './job-export.ts';
 import { endsWait } from './job-waiters.ts';
-import { describe, describeFinished, dueCountOf, inspect, type JobsView, jobsOf, stateOf } from './jobs.ts';
+import {
+  describe,
+  describeFinished,
+  dueCountOf,
+  inspect,
+  type JobsView,
+  jobsOf,
+  stateOf,
+  type WorkerWait,
+} from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand } from './queue-log.ts';
@@ -155,17 +165,19 @@ export class PartitionLeader implements Leader {
     return {};
   }
 
-  async listJobs(
-    name: string,
-    { state, from, max }: CallOf<'list-jobs', QueueCalls>['list'],
-  ): Promise<AnswerOf<'list-jobs', QueueCalls>> {
+  async listJobs(request: CallOf<'list-jobs', QueueCalls>): Promise<AnswerOf<'list-jobs', QueueCalls>> {
+    const { queue: name, list, withBlockers } = request;
+    const { state, from, max } = list;
     const leader = this.expectQueue(name);
     if (state === 'dead') await this.#adopt(name);
     await expectLeading(this.log);
-    return { jobs: jobsOf(this.#viewOf(leader, name), state, from, max) };
+    const jobs = jobsOf(this.#viewOf(leader, name), state, from, max);
+    if (state !== 'waiting' || withBlockers !== true) return { jobs };
+    return { jobs: jobs.map((job) => ({ ...job, blockedBy: leader.dispatcher.blockOf(job.offset)?.blockedBy })) };
   }
 
-  async inspectJobs(name: string, offsets: readonly number[]): Promise<AnswerOf<'inspect-jobs', QueueCalls>> {
+  async inspectJobs(request: CallOf<'inspect-jobs', QueueCalls>): Promise<AnswerOf<'inspect-jobs', QueueCalls>> {
+    const { queue: name, inspect: offsets, withBlockers } = request;
     const leader = this.expectQueue(name);
     await this.#adopt(name);
     if (offsets.length === 1) await leader.dispatcher.marked.examine(offsets[0]!);
@@ -174,7 +186,12 @@ export class PartitionLeader implements Leader {
     const view = this.#viewOf(leader, name);
     const isPaused = queueIn(this.#context.host.catalog.topicOfGroup(this.groupId), name)?.paused === true;
     const staffing = { workers: [...leader.workerIds].length, isPaused };
-    const jobs = offsets.filter((offset) => offset < view.tail).map((offset) => inspect(view, offset, staffing));
+    const waitOf = (offset: number): WorkerWait => {
+      const block = withBlockers === true ? leader.dispatcher.blockOf(offset) : undefined;
+      if (block === undefined) return staffing;
+      return { ...staffing, ...block, behind: block.behind === undefined ? undefined : this.#jobIdAt(block.behind) };
+    };
+    const jobs = offsets.filter((offset) => offset < view.tail).map((offset) => inspect(view, offset, waitOf));
     // The results of many jobs would not fit into the answer.
     return { jobs: jobs.map((job) => (offsets.length === 1 ? withProgress(leader, job) : summaryOf(job))) };
   }
@@ -336,6 +353,12 @@ export class PartitionLeader implements Leader {
   #isOutdated(name: string): boolean {
     const rules = rulesOf(this.#context.host.catalog.topicOfGroup(this.groupId), name);
     return JSON.stringify(this.expectQueue(name).rules) !== JSON.stringify(rules);
+  }
+
+  #jobIdAt(offset: number): string | undefined {
+    const topic = this.#context.host.catalog.topicOfGroup(this.groupId);
+    const placed = topic?.partitions.find(({ groupId }) => groupId === this.groupId);
+    return topic && placed && jobIdAt(topic, placed.partition, offset);
   }
 
   #viewOf(leader: QueueLeader, name: string): JobsView {

@@ -60,6 +60,14 @@ export class PoisonJobs {
     return isAdmitted;
   }
 
+  /** Whether the job is suspected, and some worker may not get it because it runs another such job. */
+  holds(offset: number, record: OpenRecord, leaseMs: number): boolean {
+    if (!isSuspected(record, this.#parts.deliveriesMax())) return false;
+    for (const [worker, trial] of this.#trials)
+      if (trial.offset !== offset && !this.mayGoTo(worker, leaseMs)) return true;
+    return false;
+  }
+
   /** Whether the worker runs no suspected job, or has run it for a whole lease period. */
   mayGoTo(worker: string, leaseMs: number): boolean {
     const trial = this.#trials.get(worker);
