@@ -6,6 +6,7 @@ import { DELETED_QUEUES } from './deleted-queues.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
 import { FAILED_ATTEMPTS } from './failed-attempts.ts';
 import { GROWING_ORDER } from './growing-order.ts';
+import { HELD_JOBS } from './held-jobs.ts';
 import { HISTORY } from './history.ts';
 import { LEASES } from './leases.ts';
 import { ON_CALL } from './on-call.ts';
@@ -30,4 +31,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   NAMED_JOBS,
   DELETED_QUEUES,
   HISTORY,
+  HELD_JOBS,
 ];

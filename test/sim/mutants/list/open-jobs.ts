@@ -71,4 +71,9 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'A wait that has lost a nested race still blocks its job.',
     edits: [{ file: 'src/client/queue/attempt.ts', from: 'group.hasLostNestedRace(races)', to: 'false' }],
   },
+  {
+    id: 'held-job-names-no-blocker',
+    mistake: 'A job that a rule of its key holds back claims to wait for a worker.',
+    edits: [{ file: `${QUEUES}/leader/dispatcher.ts`, from: 'this.candidates.blockOf(offset, state) ??', to: '' }],
+  },
 ];
