@@ -12,8 +12,6 @@ export function parseEditedJson(path: string, text: string, warn: (line: string)
     for (const key of replaced) warn(`logdrive: ${replacedKeyWarning(path, key)}`);
     return value;
   } catch (error) {
-    // Some messages quote part of the input after a comma.
-    const reason = (error as Error).message.replace(/, (\.\.\.)?".*$/s, '');
-    throw new UsageError(`${path} is not valid JSON: ${reason}`);
+    throw new UsageError(`${path} is not valid JSON: ${(error as Error).message}`);
   }
 }

@@ -2,6 +2,7 @@
  * Parses text in configurations: encodings, sizes and durations with units, comments. Also patterns for values, and
  * suggestions for mistyped names.
  */
+import { describeSyntaxError } from '../base/json-text.ts';
 
 export const NODE_ID = '^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$';
 /** Allows the length of a DNS name, which is also the limit for the name of a Kubernetes node. */
@@ -175,7 +176,11 @@ export interface ParsedJson {
  */
 export function parseWithRepeatedKeys(json: string, isMerged: (path: string) => boolean = () => false): ParsedJson {
   // Syntax errors must name positions in the original text.
-  JSON.parse(json);
+  try {
+    JSON.parse(json);
+  } catch {
+    throw new SyntaxError(describeSyntaxError(json));
+  }
   let count = 0;
   const withUniqueKeys = json.replace(/"(?:[^"\\]|\\.)*"(\s*:)?/g, (text, colon?: string) =>
     colon === undefined ? text : `"${count++}:${text.slice(1)}`,

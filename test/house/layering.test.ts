@@ -85,7 +85,7 @@ const MODULES: readonly Module[] = [
     packages: ['typebox'],
   },
   { name: 'config-keys', at: 'src/config/keys.ts', modules: ['config-text'], packages: ['typebox'] },
-  { name: 'config-text', at: 'src/config/text.ts', modules: [], packages: [] },
+  { name: 'config-text', at: 'src/config/text.ts', modules: ['base'], packages: [] },
   { name: 'pem', at: 'src/config/pem.ts', modules: ['config-text'], packages: ['node:crypto'] },
   {
     name: 'text-file',

@@ -186,7 +186,11 @@ describe('errors', () => {
       '"constructor" must be true or false',
     ],
     ['an unknown storage', { flags: { storage: 'tape' } }, 'allowed values: disk, memory'],
-    ['a file that is not JSON', { file: { path: 'f', text: '{' } }, 'f: not JSON'],
+    [
+      'a file that is not JSON',
+      { file: { path: 'f', text: '{ // one\n"nodeId": n1}' } },
+      'f: not JSON: unexpected character at line 2, column 11',
+    ],
     ['a group that is not an object', { file: file({ raft: 3 }) }, 'logdrive.json: raft must be an object'],
     [
       'a node id with a slash',
