@@ -1,5 +1,12 @@
 /** Decodes checked batches to records of the application. */
-import { type DecodedRecord, formatReadToken, LogError, markerOf, RecordDecoder } from '../../protocol/index.ts';
+import {
+  type DecodedRecord,
+  formatReadToken,
+  jobMarkIn,
+  LogError,
+  markerOf,
+  RecordDecoder,
+} from '../../protocol/index.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import type { Decoder } from './codec.ts';
 import type { LogRecord } from './record.ts';
@@ -113,7 +120,7 @@ export function decodeRecord<V, K>(
 ): LogRecord<V, K> | Promise<LogRecord<V, K>> {
   const { offset, timestampMs: timestamp, headers } = record;
   try {
-    const key = record.key === undefined ? undefined : (codec.decodeKey?.(record.key) ?? (record.key as unknown as K));
+    const key = keyOf(record, codec);
     const isMarker = markerOf(record) !== undefined;
     const value = isMarker
       ? undefined
@@ -130,6 +137,17 @@ export function decodeRecord<V, K>(
     );
   } catch (cause) {
     throw notRead({ topic, partition, offset }, codec, cause);
+  }
+}
+
+function keyOf({ key, headers }: DecodedRecord, codec: Decoder<unknown, unknown>): unknown {
+  if (key === undefined) return undefined;
+  try {
+    return codec.decodeKey?.(key) ?? key;
+  } catch (error) {
+    // The name of a job is stored as UTF-8, which need not be a key in the codec's format.
+    if (jobMarkIn(headers)?.isNamed === true) return new TextDecoder('utf-8', { ignoreBOM: true }).decode(key);
+    throw error;
   }
 }
 

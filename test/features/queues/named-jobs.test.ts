@@ -42,6 +42,24 @@ async function setUp(settings: Partial<QueueSettings> = {}, options: TestBrokerO
 }
 
 describe('a name', () => {
+  test('that decodeKey() refuses arrives as text, also after a redrive, but such a key is still an error', async () => {
+    const { broker, client, admin, mails } = await setUp();
+    const topic = client.topic('mails', { ...utf8, decodeKey: (key) => JSON.parse(Buffer.from(key).toString()) });
+    const keys: unknown[] = [];
+    const handler = ({ key }: Job<string, string>): void => {
+      if (keys.push(key) === 1) throw new Reject('not yet');
+    };
+    topic.queue('send').work(handler, { onFailed: () => {} });
+    await topic.enqueue({ name, value: 'a' });
+    await broker.idle();
+    await admin.redriveQueue('mails', 'send');
+    await broker.idle();
+    expect(keys).toEqual([name, name]);
+    expect((await topic.read()).records[0]!.key).toBe(name);
+    await mails.append({ key: 'no JSON', value: 'b' });
+    await expect(topic.read()).rejects.toMatchObject({ code: 'INVALID' });
+  });
+
   test('gives one job to concurrent calls, and stays taken after the job has finished', async () => {
     const { mails, work, drained } = await setUp();
     const seen: unknown[] = [];
