@@ -11,7 +11,7 @@ export interface FaultWorld {
   readonly harm: Harm;
   readonly nodeIds: readonly string[];
   readonly clientNames: readonly string[];
-  /** A workload of this run relies on the wall clocks, so no fault may move one. */
+  /** The oracles of this run rely on the wall clocks, so no fault may move one. */
   readonly needsClocks: boolean;
   /** Runs `act` later, unless the faults have ended by then. Healing undoes what is left. */
   later(ms: number, act: () => void): void;
@@ -30,7 +30,7 @@ export function jumpClock({ scheduler }: SimCluster, { faults, process }: SimNod
   faults.wallSkewMs = skewMs;
   if (process !== undefined) process.wallSkewMs = skewMs;
   scheduler.hasClockJumped = true;
-  scheduler.wasClockAhead ||= skewMs > 0;
+  scheduler.aheadMs = Math.max(scheduler.aheadMs, skewMs);
 }
 
 /** A random duration, mostly short and sometimes long, ms. */

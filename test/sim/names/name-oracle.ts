@@ -6,6 +6,8 @@ import type { Committed } from '../regions/committed-records.ts';
 
 /** After a skip of time, the cluster clock of a node lags until its peers have reported their new time. */
 export interface ClusterClocks {
+  /** Whether a clock has jumped, so that due times say nothing about the true time. */
+  hasJumped(): boolean;
   /** The latest time that a leader of the topic has read. */
   leaderMs(): number;
   /** Whether a node has read `timeMs` from its clock since the true time `sinceMs`. */
@@ -89,10 +91,12 @@ export class NameOracle {
     const key = keyOf(job);
     const { beganMs, afterMs } = this.#calls.get(job.value)!;
     const dueMs = afterMs === 0 ? 0 : this.#dueMsOf(job, beganMs, afterMs);
-    const earlyMs = dueMs - Math.min(nowMs(), clocks?.leaderMs() ?? nowMs());
+    const hasJumped = clocks?.hasJumped() === true;
+    const leaderMs = clocks?.leaderMs() ?? nowMs();
+    const earlyMs = dueMs - (hasJumped ? leaderMs : Math.min(nowMs(), leaderMs));
     if (earlyMs > 0) report('early-job', `${key} starts ${earlyMs} ms early`);
     // This delivery cannot have been dispatched earlier.
-    const sinceMs = Math.max(beganMs, dueMs, workerSinceMs, this.#startedMs.get(key) ?? 0);
+    const sinceMs = Math.max(beganMs, hasJumped ? 0 : dueMs, workerSinceMs, this.#startedMs.get(key) ?? 0);
     this.#startedMs.set(key, nowMs());
     const successor = this.#successorOf(job);
     if (successor !== undefined && successor.atMs < sinceMs)

@@ -4,7 +4,7 @@ import { retry } from '../clients/operators.ts';
 import { LeaderTime } from '../delayed/leader-time.ts';
 import { Members } from '../groups/members.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
-import { settle, untilOver } from '../queues/settling.ts';
+import { settleDelayed, untilOver } from '../queues/settling.ts';
 import type { Committed } from '../regions/committed-records.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
 import type { Workload } from '../workloads/workload.ts';
@@ -14,19 +14,21 @@ import { Notices, TOPIC, WORKERS } from './notices.ts';
 export const NAMED_JOBS: Workload = {
   name: 'named-jobs',
   chance: 0.08,
-  // Due times rely on the wall clocks of the nodes, and workers measure their leases.
-  excludes: ['clock-jump', 'clock-drift'],
+  // Workers measure their leases.
+  excludes: ['clock-drift'],
   levelMin: NAMES_LEVEL,
   shape: () => ({ chaosMsMin: 6_000 }),
   create({ random, logged, view, newClient, fail }) {
     const records: Committed[] = [];
     const appliedIndexes = new Map<number, number>();
     let nowMs = (): number => 0;
+    let hasJumped = (): boolean => false;
     const leaderTime = new LeaderTime(view, TOPIC);
     /** When a node last read each time from its cluster clock. */
     const readAtMs = new Map<number, number>();
     const timeRead: Invariant['timeRead'] = (_, timeMs) => void readAtMs.set(timeMs, nowMs());
     const clocks: ClusterClocks = {
+      hasJumped: () => hasJumped(),
       leaderMs: () => leaderTime.latestMs,
       wasRead: (timeMs, sinceMs) => (readAtMs.get(timeMs) ?? 0) >= sinceMs,
     };
@@ -53,11 +55,12 @@ export const NAMED_JOBS: Workload = {
       prepare: (it) => retry(it, [], () => notices.setUp(it)),
       async run(it) {
         nowMs = () => trueTimeMs(it.process.scheduler);
+        hasJumped = () => it.process.scheduler.hasClockJumped;
         const members = new Members({ it, slots: WORKERS, newClient, workOf: (own) => notices.workOf(own) });
         members.startAll();
         await Promise.all([notices.produce(it), members.disturbUntilHealed()]);
         await untilOver(it);
-        await settle(it, () => {
+        await settleDelayed(it, () => {
           members.startAll();
           return notices.oracle.remaining() ?? notices.problemInQueue(it);
         });

@@ -11,7 +11,7 @@ import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
 import { DropOracle } from './drop-oracle.ts';
-import { none, settle, untilOver } from './settling.ts';
+import { none, settleDelayed, untilOver } from './settling.ts';
 
 const TOPIC = 'backlog';
 const QUEUE = 'imports';
@@ -23,8 +23,6 @@ const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 1_000, backoffMs: [1_500] 
 export const DROP_JOBS: Workload = {
   name: 'drop-jobs',
   chance: 0.04,
-  // Ages rely on the wall clocks of the nodes.
-  excludes: ['clock-jump'],
   create: (context) => ({ run: (it) => dropJobs(it, context) }),
 };
 
@@ -53,7 +51,7 @@ async function dropJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
   await failing?.drain().catch(none);
   await untilOver(it);
   const worker = queue.work((job) => oracle.done(job.id));
-  await settle(it, async () => {
+  await settleDelayed(it, async () => {
     await sdk.admin.redriveQueue(TOPIC, QUEUE).catch(none);
     const { partitions } = (await sdk.admin.describeQueue(TOPIC, QUEUE).catch(none)) ?? {};
     const isEmpty = partitions?.every(({ held, waiting, leaving, lag, dead = 0 }) => {

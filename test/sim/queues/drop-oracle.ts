@@ -92,10 +92,10 @@ export class DropOracle {
     if ((state === 'dead' && !hasDied) || (state === 'postponed' && begun === undefined)) return false;
     // The age of a dead job counts from its death. No other job is younger than its record.
     const since = state === 'dead' ? rejected! : append!.began;
-    // Nodes notice skipped time one after the other, so that no age is certain.
-    const hasSkipped = this.#scheduler.skippedMs > 0;
+    // Nodes notice skipped time one after the other, and a jump changes ages too.
+    const isAgeUnknown = this.#scheduler.skippedMs > 0 || this.#scheduler.hasClockJumped;
     const youngestMs = hasDied && (state ?? 'dead') === 'dead' ? 0 : began - append!.ended;
-    return hasSkipped || (youngestMs - ROUNDING_MS <= newerThanMs && ended - since + ROUNDING_MS >= olderThanMs);
+    return isAgeUnknown || (youngestMs - ROUNDING_MS <= newerThanMs && ended - since + ROUNDING_MS >= olderThanMs);
   }
 
   #storyOf(id: string): JobStory {

@@ -7,7 +7,7 @@ import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
 import { AttemptOracle } from './attempt-oracle.ts';
-import { none, settle, untilOver } from './settling.ts';
+import { none, settleDelayed, untilOver } from './settling.ts';
 
 const TOPIC = 'failing';
 const QUEUE = 'charges';
@@ -18,8 +18,6 @@ const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 3, backoffMs: [50] };
 export const FAILED_ATTEMPTS: Workload = {
   name: 'failed-attempts',
   chance: 0.04,
-  // Retention and backoff rely on the wall clocks of the nodes.
-  excludes: ['clock-jump'],
   create: (context) => ({ run: (it) => failJobs(it, context) }),
 };
 
@@ -50,7 +48,7 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
     if (random.chance(0.1)) await read();
   }
   await untilOver(it);
-  await settle(it, async () => {
+  await settleDelayed(it, async () => {
     if (hasLevel()) return undefined;
     await topic.append({ value: 'charge' }).catch(none);
     return 'thrown errors have not raised the feature level';
@@ -59,7 +57,7 @@ async function failJobs(it: SimClient, { fail }: WorkloadContext): Promise<void>
   await retry(it, [], async () => {
     last = (await topic.append({ value: 'last' })).offset ?? 0;
   });
-  await settle(it, async () => {
+  await settleDelayed(it, async () => {
     const jobs = (await read()) ?? [];
     const isOver = jobs.length > last && jobs.every(({ state }) => state === 'dead');
     if (!isOver) return 'some jobs are not dead';

@@ -14,7 +14,7 @@ import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
-import { none, settle, untilOver } from './settling.ts';
+import { none, settleDelayed, untilOver } from './settling.ts';
 
 const TOPIC = 'accounts';
 const QUEUE = 'book';
@@ -34,8 +34,6 @@ interface Booking {
 export const GROWING_ORDER: Workload = {
   name: 'growing-order',
   chance: 0.04,
-  // A delay that begins while the clocks are ahead ends late.
-  excludes: ['clock-jump'],
   options: () => ({ keyIndexMax: KEY_INDEX_MAX }),
   create: (context) => ({ run: (it) => new Accounts(it, context).run() }),
 };
@@ -88,7 +86,7 @@ class Accounts {
     this.#bookings.delete('stray');
     if (hasStray) await this.#append('stray', 1);
     await this.#append('last', 0);
-    await settle(it, () => {
+    await settleDelayed(it, () => {
       const left = [...this.#owed].find((number) => !this.#finished.has(number));
       return left === undefined ? undefined : `job ${left} of an ordered queue has not finished`;
     });

@@ -15,7 +15,7 @@ import { type Invariant, Violation } from '../invariants/view.ts';
 import { repeat, runMembers } from '../regions/applications/application.ts';
 import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
 import type { QueueStep } from '../world/observer.ts';
-import { listOf, none, settle } from './settling.ts';
+import { listOf, none, settleDelayed } from './settling.ts';
 
 const TOPIC = 'renders';
 const QUEUE = 'renderer';
@@ -23,8 +23,6 @@ const QUEUE = 'renderer';
 export const HISTORY: Workload = {
   name: 'job-history',
   chance: 0.08,
-  // Backoff and the expiry of history rely on the wall clocks of the nodes.
-  excludes: ['clock-jump'],
   levelMin: HISTORY_LEVEL,
   settleMs: 90_000,
   create(context) {
@@ -87,12 +85,12 @@ class Renders implements WorkloadRun {
     ]);
     const last = workOf(it);
     const working = last.run();
-    await settle(it, () =>
+    await settleDelayed(it, () =>
       this.#awaited.size > 0 ? `result() still waits for offsets ${[...this.#awaited]}` : undefined,
     );
     last.drain();
     await working;
-    await settle(it, async () => {
+    await settleDelayed(it, async () => {
       const listed = await listOf(sdk.admin.listJobs(TOPIC, QUEUE, { state: 'finished' })).catch(none);
       const wrong = [...this.#completedBy.keys()].find(
         (offset) => listed?.filter((job) => job.offset === offset).length !== 1,

@@ -43,8 +43,6 @@ const MODES = ['crashing', 'crashing', 'crashing', 'steady', 'steady', 'flood'] 
 export const LEASES: Workload = {
   name: 'worker-leases',
   chance: 0.1,
-  // Backoff relies on the wall clocks of the nodes.
-  excludes: ['clock-jump'],
   levelMin: LEASES_LEVEL,
   settleMs: 2 * SETTLE_MS,
   shape: () => ({ chaosMsMin: 6_000 }),

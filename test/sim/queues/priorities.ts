@@ -9,7 +9,7 @@ import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
-import { none, settle, untilOver } from './settling.ts';
+import { none, settleDelayed, untilOver } from './settling.ts';
 
 const TOPICS = ['urgent', 'bulk'] as const;
 const QUEUE = 'send';
@@ -29,8 +29,6 @@ type TopicName = (typeof TOPICS)[number];
 export const PRIORITIES: Workload = {
   name: 'prioritized-worker',
   chance: 0.04,
-  // Backoff relies on the wall clocks of the nodes.
-  excludes: ['clock-jump'],
   settleMs: 60_000,
   create: (context) => ({ run: (it) => new Mailer(it, context).run() }),
 };
@@ -109,7 +107,7 @@ class Mailer {
 
   /** Waits until every acknowledged job of these topics has been handled. */
   #untilHandled(topics: readonly TopicName[]): Promise<void> {
-    return settle(this.#it, () => {
+    return settleDelayed(this.#it, () => {
       const open = topics.flatMap((topic) => [...this.#open[topic]]).find((value) => !this.#completed.has(value));
       return open && `a worker with priorities has not handled job "${open}"`;
     });
@@ -162,7 +160,9 @@ class Mailer {
   async #workOffBacklog(): Promise<readonly string[]> {
     this.#isBlocked = true;
     await this.#fill('urgent', this.#concurrency);
-    await settle(this.#it, () => (this.#running < this.#concurrency ? 'a worker leaves slots unused' : undefined));
+    await settleDelayed(this.#it, () =>
+      this.#running < this.#concurrency ? 'a worker leaves slots unused' : undefined,
+    );
     for (const topic of TOPICS) await this.#fill(topic, BACKLOG[topic]);
     await this.#it.sleep(BUSY_MS);
     const first = this.#started.length;

@@ -22,8 +22,8 @@ const IDLE_MS_MIN = 0.7 * Math.min(...PERIODS_MS);
 export const QUEUE_EXPIRY: Workload = {
   name: 'queue-expiry',
   chance: 0.04,
-  // Expiry relies on the wall clocks of the nodes.
-  excludes: ['clock-jump', 'clock-drift'],
+  // Leaders measure the time between two uses.
+  excludes: ['clock-drift'],
   create: (context) => ({ run: (it) => new ExpiringQueue(it, context).run() }),
 };
 
@@ -56,7 +56,8 @@ class ExpiringQueue {
     await untilOver(it);
     await settle(it, async () => {
       // After a jump of its clock, a node deletes nothing by the new time for an hour.
-      if (!this.#exists() || it.process.scheduler.skippedMs > 0) return undefined;
+      const { skippedMs, hasClockJumped } = it.process.scheduler;
+      if (!this.#exists() || skippedMs > 0 || hasClockJumped) return undefined;
       await sdk.admin.setQueue(TOPIC, QUEUE, { expiresAfterMs: PERIODS_MS[0]! }).catch(none);
       await it.sleep(2 * PERIODS_MS[0]!);
       return 'a queue without workers has not expired';

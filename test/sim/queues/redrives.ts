@@ -14,7 +14,7 @@ import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
-import { listOf, none, settle, untilOver } from './settling.ts';
+import { listOf, none, settleDelayed, untilOver } from './settling.ts';
 
 const [TOPIC, LETTERS, FAN_OUT] = ['claims', 'claims.dead', 'payouts'];
 const QUEUE = 'pay';
@@ -25,8 +25,6 @@ const WAIT_MS = 4_000;
 export const REDRIVES: Workload = {
   name: 'redrives',
   chance: 0.04,
-  // A delay that begins while the clocks are ahead ends late.
-  excludes: ['clock-jump'],
   options: () => ({ eraseMs: 400, compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 } }),
   create: (context) => ({ run: (it) => new Claims(it, context).run() }),
 };
@@ -80,7 +78,7 @@ class Claims {
     await it.sleep(WAIT_MS);
     this.#isApproved = true;
     await untilOver(it);
-    await settle(it, () => {
+    await settleDelayed(it, () => {
       const left = [...this.#owed].find((value) => !this.#finished.has(value));
       return left && `job "${left}" has not finished`;
     });

@@ -3,6 +3,8 @@ import { failure, type SimClient } from '../clients/client-world.ts';
 import { Violation } from '../invariants/view.ts';
 
 const SETTLE_MS = 25_000;
+/** How long work may remain before it is taken for a delay that a wrong clock has begun. */
+const PATIENCE_MS = 8_000;
 const POLL_MS = 100;
 
 /** Ignores the failure of a request. @throws an error that is a defect. */
@@ -27,6 +29,20 @@ export async function settle(
     if (scheduler.nowMs >= endMs) throw new Violation(`${problem}, ${withinMs} ms after all nodes recovered`);
     await it.sleep(POLL_MS);
   }
+}
+
+/** Like settle(), for delayed jobs. A delay that began while the clocks were ahead is longer by their error. */
+export async function settleDelayed(
+  it: SimClient,
+  problemOf: Parameters<typeof settle>[1],
+  withinMs?: number,
+): Promise<void> {
+  const { scheduler } = it.process;
+  const skip = it.process.env.timers.after(PATIENCE_MS, () => {
+    scheduler.skippedMs += scheduler.aheadMs;
+  });
+  await settle(it, problemOf, withinMs);
+  skip.cancel();
 }
 
 export async function listOf<T>(items: AsyncIterable<T>): Promise<readonly T[]> {

@@ -48,7 +48,7 @@ export async function useQueue(
   const { scheduler } = it.process;
   const horizonMs = EPOCH_MS + scheduler.nowMs + RETRY_WAIT_MS;
   // One clock that is ahead can be enough: a node uses its own until it has heard from two others.
-  oracle.horizonMs = () => (scheduler.wasClockAhead ? horizonMs + scheduler.skippedMs : Number.POSITIVE_INFINITY);
+  oracle.horizonMs = () => (scheduler.aheadMs > 0 ? horizonMs + scheduler.skippedMs : Number.POSITIVE_INFINITY);
   const settle = async (): Promise<void> => {
     while (!(await isSettled(it, oracle))) {
       members.startAll();

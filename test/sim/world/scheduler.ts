@@ -34,8 +34,8 @@ export class Scheduler {
   skippedMs = 0;
   /** Whether the wall clock of a single node has jumped in this run. */
   hasClockJumped = false;
-  /** Whether such a jump has put a clock ahead of the true time. */
-  wasClockAhead = false;
+  /** How far such a jump has put a clock ahead of the true time, at most. */
+  aheadMs = 0;
   /** The process whose event is running. */
   current: SimProcess | undefined;
   /** A hash of all events: equal for two equal runs. */
