@@ -13,6 +13,7 @@ export type { JournalEvent, JournalOptions } from './journal/options.ts';
 export * from './log/chain.ts';
 export { COMPACTED_PREFIX_BYTES, compactEntry } from './log/compacted-entry.ts';
 export * from './log/data-directory.ts';
+export { describeLoss, entriesIn, type Loss } from './log/doubt.ts';
 export * from './log/flush-guard.ts';
 export * from './log/format.ts';
 export * from './log/incoming-snapshot.ts';

@@ -1,10 +1,11 @@
 /**
- * `logdrive wal accept-end`: declares that the logs of a stopped node have lost nothing at their ends, so that its
- * votes count in full again. It can be interrupted and run again.
+ * `logdrive wal accept-end`: accepts the ends of a stopped node's logs as they are, so that its votes count in full
+ * and its stopped partitions continue. It can be interrupted and run again.
  */
 import { acceptEnd } from '../../storage/index.ts';
 import type { Command } from '../cli/command.ts';
 import { renderDocument } from '../cli/render.ts';
+import { CATALOG_LOG, CATALOG_WARNING } from './cluster-accept-end.ts';
 import { LOG_FLAG, lockDirectory, openDirectory, rejectRunning, selectLogs, writingDisk } from './wal-directory.ts';
 
 export const walAcceptEnd: Command = {
@@ -12,7 +13,7 @@ export const walAcceptEnd: Command = {
   examples: [['$0 wal accept-end ./data --log 7', 'let group 7 elect a leader without its lost replica']],
   run: async (invocation) => {
     const path = invocation.argument('data-dir');
-    await rejectRunning(path, 'stop the node first');
+    await rejectRunning(path, 'use `logdrive cluster accept-end --data-dir DIR`, or stop the node first');
     const logs = selectLogs(invocation, await openDirectory(invocation, path));
     const disk = writingDisk(path);
     const lock = await lockDirectory(invocation, disk, path);
@@ -22,6 +23,7 @@ export const walAcceptEnd: Command = {
     } finally {
       await lock.release();
     }
+    if (accepted.includes(CATALOG_LOG)) invocation.terminal.warn(CATALOG_WARNING);
     invocation.terminal.out.writeText(renderDocument(invocation.output, { path, accepted }, () => describe(accepted)));
   },
 };

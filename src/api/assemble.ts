@@ -11,6 +11,7 @@ import { availableUpgrade, pendingInitialLevel } from '../broker/feature-level.t
 import { Fetch } from '../broker/fetch.ts';
 import { IncomingCalls } from '../broker/incoming-calls.ts';
 import { Invitations } from '../broker/invitations.ts';
+import { LogEndOperations } from '../broker/log-end-operations.ts';
 import { NodeOperations } from '../broker/nodes.ts';
 import { Produce } from '../broker/produce.ts';
 import { ReadScheduler } from '../broker/read-scheduler.ts';
@@ -149,7 +150,7 @@ export class Broker {
     const broker = new Broker(options, dependencies, scheduler);
     dependencies.peers.attach(broker.#peerHandler());
     await broker.#diskHealth.measure();
-    await broker.#replicaCreation.look();
+    broker.#host.forgottenTopics.found(await broker.#replicaCreation.look());
     if (dependencies.directory.clusterId !== undefined) void broker.#join();
     else if (!options.bootstrap) {
       dependencies.env.logger.warn({}, 'this node belongs to no cluster: add it to one, or start it with --bootstrap');
@@ -357,6 +358,7 @@ export class Broker {
       ...context,
       features: this.features,
       nodes: this.#nodeOperations,
+      logEnds: new LogEndOperations(node, () => this.#followCatalog()),
       access,
       overviews,
       audit: this.#audit,
@@ -441,7 +443,10 @@ export class Broker {
 
   async #openAll(): Promise<void> {
     await this.#host.openCatalog();
-    if (this.#host.get(CATALOG_GROUP) === undefined) return;
+    if (this.#host.get(CATALOG_GROUP) !== undefined) this.#followCatalog();
+  }
+
+  #followCatalog(): void {
     this.#applied(CATALOG_GROUP);
     void this.#replicaCreation.untilCurrent().then(() => this.#reconcile());
   }

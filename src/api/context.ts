@@ -1,6 +1,7 @@
 /** The dependencies that the API shares between all callers. */
 
 import type { Context } from '../broker/feature.ts';
+import type { LogEndOperations } from '../broker/log-end-operations.ts';
 import type { NodeOperations } from '../broker/nodes.ts';
 import type { TopicUsages } from '../broker/topic-usage.ts';
 import type { Groups } from '../features/groups/index.ts';
@@ -26,6 +27,7 @@ export interface ApiContext extends Context {
     readonly streams: Streams;
   };
   readonly nodes: NodeOperations;
+  readonly logEnds: LogEndOperations;
   readonly access: Access;
   readonly overviews: Overviews;
   readonly audit: Audit;

@@ -71,7 +71,7 @@ export function operationTable(context: ApiContext, featureHandlers: readonly Op
 }
 
 function rulesOf(context: ApiContext): Rules {
-  const { access, nodes, overviews } = context;
+  const { access, nodes, overviews, logEnds } = context;
   const { queues, later } = context.features;
   // These change a group without naming its topics. A group also answers to the name of a lock.
   const changesGroup = {
@@ -92,6 +92,8 @@ function rulesOf(context: ApiContext): Rules {
   return {
     cluster: { handle: (_, _signal, { principal }) => nodes.clusterFor(principal.identity) },
     overview: { handle: (fields) => overviews.overview(fields) },
+    listLogEnds: { handle: () => logEnds.list() },
+    acceptLogEnd: { handle: (fields, _signal, { principal }) => logEnds.accept(fields, principal.kind === 'owner') },
     whoami: { handle: (_, _signal, { principal }) => principal.info() },
     createSession: { handle: (fields, _signal, { principal }) => access.createSession(principal, fields) },
     endSession: { handle: (_, _signal, { principal }) => access.endSession(principal) },

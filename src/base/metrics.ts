@@ -60,6 +60,7 @@ export type MetricName =
   | 'logdrive_wal_journal_bytes_total'
   | 'logdrive_wal_checkpoints_total'
   | 'logdrive_wal_torn_ends_total'
+  | 'logdrive_wal_lost_entries_total'
   | 'logdrive_wal_damage_total'
   | 'logdrive_wal_repairs_total'
   | 'logdrive_wal_lost_logs_total'
@@ -176,6 +177,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_wal_journal_bytes_total: { kind: 'counter', help: 'Bytes flushed to the journal.', labels: [] },
   logdrive_wal_checkpoints_total: { kind: 'counter', help: 'Completed checkpoints of the journal.', labels: [] },
   logdrive_wal_torn_ends_total: { kind: 'counter', help: 'Incomplete writes truncated during log recovery.', labels: [] },
+  logdrive_wal_lost_entries_total: { kind: 'counter', help: 'Flushed entries that recovery found missing at the ends of logs. Check the disk.', labels: [] },
   logdrive_wal_damage_total: { kind: 'counter', help: 'Damaged regions found in stored data.', labels: [] },
   logdrive_wal_repairs_total: { kind: 'counter', help: 'Damaged entries repaired from a peer.', labels: [] },
   logdrive_wal_lost_logs_total: { kind: 'counter', help: 'Unreadable logs set aside to be recreated from other replicas.', labels: [] },

@@ -66,7 +66,9 @@ const PORT_MAX = 65_535;
 /** The suffix in the id of a node that lost its disk, as in `n1.2`. */
 const DISK_SUFFIX = /\.\d+$/;
 
-export class NodeOperations implements Handlers<Omit<typeof NODE_OPERATIONS, 'overview'>> {
+export class NodeOperations
+  implements Handlers<Omit<typeof NODE_OPERATIONS, 'overview' | 'listLogEnds' | 'acceptLogEnd'>>
+{
   readonly #parts: NodeOperationsParts;
   /** Nodes that are being added through this one: they may connect before the catalog has them. */
   readonly #invited = new Set<string>();

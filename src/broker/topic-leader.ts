@@ -131,6 +131,10 @@ export class TopicLeader {
         await catalog.proposeCommand({ kind: 'raise-level', level }, COMMAND_TRAITS[command.kind].makesRoom),
       );
     }
+    if (COMMAND_TRAITS[command.kind].places === 'partitions') {
+      const preparing = this.#parts.host.forgottenTopics.prepare(catalog);
+      if (preparing !== undefined) await preparing;
+    }
     const append = async (): Promise<AnswerOf<'catalog'>> => {
       const appended = expectAppended(await this.placement.propose(catalog, command));
       return { outcome: appended.result as CatalogOutcome, index: appended.index };

@@ -19,6 +19,8 @@ import {
   type LaterInfo,
   type ListedJob,
   type ListedStream,
+  type LogEndInfo,
+  type LogEndList,
   LogError,
   type MirrorMark,
   type MissingPartition,
@@ -340,6 +342,10 @@ export interface Admin {
   replaceNode(id: string, by: string, options?: { readonly peerAddress?: string } & AdminCallOptions): Promise<void>;
   /** Drains a node, or ends the drain with `false`. A drained node leads nothing and receives no new replicas. */
   drainNode(id: string, isDrained?: boolean, options?: AdminCallOptions): Promise<void>;
+  /** Lists the logs of one node whose end is lost or in doubt. Connect to that node alone, with `discover: false`. */
+  listLogEnds(options?: AdminCallOptions): Promise<LogEndList>;
+  /** Accepts an end that `listLogEnds()` has returned. Acknowledged records after it may be lost for good. */
+  acceptLogEnd(end: { node: string; log: number; lostEntries: number }, options?: AdminCallOptions): Promise<void>;
   /**
    * Raises the feature level to that of the nodes' release. Afterward, no node can go back to an older release.
    * @throws LogError UNSUPPORTED while a member is down, is too old, or has a lower `featureLevelMax`
@@ -485,6 +491,8 @@ export type {
   JobState,
   LaterInfo,
   ListedStream,
+  LogEndInfo,
+  LogEndList,
   MirrorMark,
   MissingPartition,
   NewToken,
@@ -710,6 +718,14 @@ export class ClientAdmin implements Admin {
     const fields = checkedFields('replaceNode', { node: id, by, peerAddress });
     // The node waits until the new one has joined.
     await this.#requests.run('replaceNode', fields, { signal, extraMs: JOIN_MS });
+  }
+
+  async listLogEnds(options?: AdminCallOptions): Promise<LogEndList> {
+    return await this.#run('listLogEnds', {}, options);
+  }
+
+  async acceptLogEnd(end: FieldsOf<'acceptLogEnd'>, options?: AdminCallOptions): Promise<void> {
+    await this.#run('acceptLogEnd', end, options);
   }
 
   async drainNode(id: string, isDrained = true, options?: AdminCallOptions): Promise<void> {

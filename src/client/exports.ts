@@ -45,6 +45,8 @@ export type {
   LaterInfo,
   ListedStream,
   ListJobsOptions,
+  LogEndInfo,
+  LogEndList,
   MirrorMark,
   MissingPartition,
   MoveOptions,

@@ -26,6 +26,7 @@ import {
   SnapshotPace,
   type StreamsSize,
   type TickRate,
+  UnacceptedLoss,
   type WantedEntry,
 } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
@@ -33,6 +34,7 @@ import { CopyRate } from './copy-rate.ts';
 import type { DiskHealth } from './disk-health.ts';
 import { EarlyMessages } from './early-messages.ts';
 import { ElectionLimit } from './election-limit.ts';
+import { ForgottenTopics } from './forgotten-topics.ts';
 import { type InternalTopic, logOfTerm, MachineLeaders } from './internal-topics.ts';
 import { LogEnds } from './log-ends.ts';
 import { reportLogEvent } from './log-events.ts';
@@ -73,6 +75,7 @@ export class Host {
   readonly #partitionDependencies: PartitionDependencies;
   readonly diskHealth: DiskHealth;
   readonly logEnds: LogEnds;
+  readonly forgottenTopics: ForgottenTopics;
   readonly #events: HostEvents;
   readonly #currentCatalog = new CurrentCatalog();
   readonly #hosted = new Map<number, Hosted>();
@@ -112,6 +115,11 @@ export class Host {
       Math.max(this.catalog.level, transport.list.find(({ id }) => id === peer)?.featureLevel ?? 0);
     this.#partitionDependencies = { ...shared, diskSpace: diskHealth, featureLevelOf, fetchEntry };
     this.logEnds = new LogEnds(dependencies, () => this.open());
+    this.forgottenTopics = new ForgottenTopics({
+      nodeId: options.nodeId,
+      hasAssigned: (groupId) => this.catalog.hasAssigned(groupId),
+      setAside: (groupId) => this.#forgetLog(groupId),
+    });
     const { logger } = env;
     const remove = (groupId: number): Promise<void> => this.#remove(groupId);
     const isStopping = (): boolean => this.#isClosed;
@@ -325,6 +333,7 @@ export class Host {
   reconcile(creation: { readonly isCurrent: boolean; mayOpen(groupId: number): boolean }): void {
     if (this.#isClosed) return;
     this.#isCatalogCurrent = creation.isCurrent;
+    if (creation.isCurrent) this.forgottenTopics.sweep();
     const wanted = new Set<number>([CATALOG_GROUP]);
     for (const topic of this.catalog.topics()) {
       for (const placed of topic.partitions) {
@@ -342,6 +351,19 @@ export class Host {
     }
     this.#earlyMessages.dropIf((groupId) => this.catalog.hasAssigned(groupId) && !wanted.has(groupId));
     this.#orphanedLogs.sweep(creation.isCurrent);
+  }
+
+  /** Accepts the end of an open log, or of one that an UnacceptedLoss has stopped, which is then opened. */
+  async acceptEnd(groupId: number): Promise<void> {
+    const partition = this.get(groupId);
+    if (partition !== undefined) return await partition.rejoining.acceptEnd();
+    const { replicas = [], founders = replicas } = this.catalog.partitionOf(groupId) ?? {};
+    void this.#enqueue(groupId, () => this.#dependencies.directory.acceptEnd(groupId));
+    await this.#open(groupId, founders);
+    this.#countStopped();
+    if (this.get(groupId) !== undefined) return;
+    const why = this.breakage(groupId)?.message ?? 'it was closed meanwhile';
+    throw new LogError('STORAGE_CORRUPT', `Log ${groupId} did not open: ${why}.`, { outcome: 'unknown' });
   }
 
   /** Resolves when nothing is being opened or closed. */
@@ -390,6 +412,12 @@ export class Host {
       if (isGivenUp()) {
         await partition.close();
         return;
+      }
+      const { foundEnd } = partition.rejoining;
+      if (foundEnd.isSoleVoter && foundEnd.loss !== undefined) {
+        await partition.close();
+        if (isGivenUp()) return;
+        throw new UnacceptedLoss(foundEnd, foundEnd.loss);
       }
       if (machine !== undefined) this.#currentCatalog.opened(machine);
       if (this.#isResigned) partition.resign();
@@ -454,6 +482,8 @@ export class Host {
 
   #applied(groupId: number): void {
     if (groupId === CATALOG_GROUP) this.#currentCatalog.applied(this.get(groupId)?.reads.appliedIndex ?? 0);
+    const catalog = groupId === CATALOG_GROUP ? this.get(groupId) : undefined;
+    if (catalog !== undefined) this.forgottenTopics.applied(catalog);
     this.#events.onApplied(groupId);
   }
 
@@ -573,7 +603,20 @@ export class Host {
     void this.#enqueue(groupId, async () => partition?.close());
   }
 
+  /** @returns false if it has failed, which leaves the group stopped. */
+  async #forgetLog(groupId: number): Promise<boolean> {
+    const { directory, env } = this.#dependencies;
+    let isDone = false;
+    await this.#enqueue(groupId, async () => {
+      const path = await directory.forgetLog(groupId);
+      env.logger.error({ log: groupId, path }, 'the catalog has lost the topic of a log: its files are set aside');
+      isDone = true;
+    });
+    return isDone;
+  }
+
   #remove(groupId: number): Promise<void> {
+    if (this.forgottenTopics.owns(groupId)) return Promise.resolve();
     const hosted = this.#hosted.get(groupId);
     this.#hosted.delete(groupId);
     this.#lostEntryChanged(groupId, undefined);

@@ -10,8 +10,9 @@ const PERIOD_MS = 500;
 const REPORT_AFTER_MS = 2_000;
 const GROUPS_LISTED_MAX = 10;
 const REMEDY =
-  'start or reconnect the other replicas; if one is lost for good or cannot use its log, stop each node in doubt ' +
-  'and run `logdrive wal accept-end DIR` on it, which may lose acknowledged records';
+  'start or reconnect the other replicas; if one is lost for good or cannot use its log, run ' +
+  '`logdrive cluster accept-end` on each node in doubt, or `logdrive wal accept-end DIR` while it is stopped, ' +
+  'which may lose acknowledged records';
 
 interface Wait {
   readonly sinceMs: number;
@@ -43,6 +44,12 @@ export class LogEnds {
       ([group, { inDoubt, replicas }]) => `${group} (in doubt on ${inDoubt.join(', ')} of ${replicas.join(', ')})`,
     );
     return `groups whose log may have lost its end, and for which this node reaches no leader: ${shortList(groups)}: ${REMEDY}`;
+  }
+
+  /** Whether the group is reported as waiting because of the doubt of `node`. */
+  waitsFor(groupId: number, node: string): boolean {
+    const wait = this.#waits.get(groupId);
+    return wait?.isReported === true && wait.inDoubt.includes(node);
   }
 
   /** Which of this node's open logs are in doubt. Undefined if none is. */

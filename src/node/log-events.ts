@@ -1,5 +1,5 @@
 /** Reports the events of a node's logs as metrics and log lines. */
-import type { LogEvent } from '../partition/index.ts';
+import { entriesIn, type LogEvent } from '../partition/index.ts';
 import type { BrokerDependencies } from './options.ts';
 
 export function reportLogEvent(
@@ -18,6 +18,10 @@ export function reportLogEvent(
     case 'torn-end':
       metrics.add('logdrive_wal_torn_ends_total');
       env.logger.warn(fields, 'removed an incomplete write at the end of a log');
+      return;
+    case 'lost-end':
+      metrics.add('logdrive_wal_lost_entries_total', entriesIn(event));
+      env.logger.error({ ...fields, entries: entriesIn(event) }, 'a log has lost flushed entries at its end');
       return;
     case 'repaired':
       env.logger.warn(fields, 'repaired a damaged file from data on the same disk');

@@ -8,7 +8,7 @@
 
 import { describeLinkError, type Peers } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
-import { type DataDirectory, describeLostEntry } from '../partition/index.ts';
+import { type DataDirectory, describeLoss, describeLostEntry } from '../partition/index.ts';
 import type { ErrorCode } from '../protocol/index.ts';
 import type { CatalogLag } from './catalog-lag.ts';
 import type { CatalogPeers } from './catalog-peers.ts';
@@ -97,6 +97,8 @@ export class Readiness {
       const state = `is behind, at entry ${lag.appliedIndex} of ${lag.knownIndex}, so clients must use other nodes`;
       return { name: 'catalog', isOk: false, detail: `${state}; check this node's disk and links${linkError}` };
     }
+    const breakage = host.breakage(CATALOG_GROUP);
+    if (breakage !== undefined) return { name: 'catalog', isOk: false, detail: `is stopped: ${breakage.message}` };
     const replica = host.get(CATALOG_GROUP);
     const leader = replica && (replica.leader ?? catalogPeers.indirectLeader);
     if (leader !== undefined && this.#parts.awaitsInitialLevel()) {
@@ -136,6 +138,13 @@ function damageReport(host: Host): string | undefined {
   const elsewhere = [...host.open()].flatMap(({ groupId, rejoining }) =>
     rejoining.lostPeers.map((peer) => `${groupId} (${peer})`),
   );
+  const shortened = [...host.open()].flatMap(({ groupId, rejoining: { foundEnd, isInDoubt, isUnrestored } }) => {
+    if (foundEnd.loss === undefined || !(isInDoubt || isUnrestored)) return [];
+    const state = isUnrestored
+      ? 'the other replica did not restore them, see `logdrive cluster accept-end`'
+      : 'other replicas may restore them';
+    return `${groupId} (${describeLoss(foundEnd.loss)}; ${state})`;
+  });
   const broken = host.broken.map((groupId) => `${groupId} (${host.breakage(groupId)?.message})`);
   const named = host.lostEntries.map(({ groupId, lost }) => ({
     ...lost,
@@ -145,6 +154,7 @@ function damageReport(host: Host): string | undefined {
   const waiting = named.filter(({ unreachable }) => unreachable.length > 0).map(({ line }) => line);
   const parts = [
     { what: 'damaged groups', list: damaged },
+    { what: 'groups with lost entries', list: shortened },
     { what: 'rejoining groups', list: rejoining },
     { what: 'groups led from here whose followers rejoin', list: elsewhere },
     { what: 'waiting groups', list: waiting },

@@ -40,8 +40,9 @@ export class ReplicaCreation {
   }
 
   /** Reads which logs are on the disk. To be called before any log is opened. */
-  async look(): Promise<void> {
+  async look(): Promise<ReadonlySet<number>> {
     this.#found = new Set(await this.#parts.directory.groups());
+    return this.#found;
   }
 
   /** The catalog is at least as new as anything that this node has ever followed. */

@@ -57,8 +57,11 @@ export class Routes {
 
   /** @throws LogError NO_LEADER before the catalog is available, or when this node has left the cluster. */
   expectMember(): void {
-    if (this.#host.get(CATALOG_GROUP) === undefined)
+    if (this.#host.get(CATALOG_GROUP) === undefined) {
+      const breakage = this.#host.breakage(CATALOG_GROUP);
+      if (breakage !== undefined) throw this.noLeader(`The catalog is stopped on this node: ${breakage.message}.`);
       throw this.noLeader('This node is still recovering, or belongs to no cluster yet: --bootstrap creates one.');
+    }
     if (this.hasLeft) throw this.noLeader('This node was removed from the cluster: connect to another node.');
   }
 

@@ -4,7 +4,9 @@ export {
   crc32c,
   type DataDirectory,
   decodeEntries,
+  describeLoss,
   type EntryId,
+  entriesIn,
   entryBytes,
   type JournalEvent,
   type LogEntry,
@@ -40,6 +42,7 @@ export type {
   Unreadable,
 } from './reads.ts';
 export type { OneSupply, SuppliedEntry, Supply, WantedEntry } from './repair/entry-supply.ts';
+export { type FoundEnd, UnacceptedLoss } from './repair/found-end.ts';
 export { describeLostEntry, type LostEntry } from './repair/lost-entries.ts';
 export type { Replica } from './repair/readable-part.ts';
 export type { RecoveringLog } from './repair/recovering-log.ts';

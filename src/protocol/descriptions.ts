@@ -26,6 +26,8 @@ export const DESCRIPTIONS: Readonly<Record<OperationName, string>> = {
   addNode: 'Add a running node with an empty data directory to the cluster.',
   removeNode: 'Move the replicas of a node to other nodes, then remove it.',
   replaceNode: 'Move all replicas of a node to another node, then remove it.',
+  listLogEnds: 'List the logs of this node whose end is lost or in doubt, and can be accepted.',
+  acceptLogEnd: 'Accept the end of a log on this node, and give up what it has lost.',
   drainNode: 'Move all leaderships away from a node, or allow them again.',
   upgradeCluster: 'Raise the feature level to that of this release, which rules out a rollback.',
   planBalance: 'Show what balancing would move.',

@@ -14,7 +14,7 @@ import type { FoundJobs, JobDetails, ListedJob } from './job-details.ts';
 import type { JobStatus } from './job-history.ts';
 import type { LaterList } from './later.ts';
 import type { Decided, OpenTransactions, PreparedInfo, PreparedList } from './outbox.ts';
-import type { Overview } from './overview.ts';
+import type { LogEndList, Overview } from './overview.ts';
 import type { Answered, JobExport, JobList, QueueInfo, QueueSettings } from './queues.ts';
 import type { StreamInfo, StreamList } from './streams.ts';
 import type { ClusterInfo, MissingPartition, TopicInfo } from './topics.ts';
@@ -79,6 +79,7 @@ interface ResultTypes {
   readonly cluster: ClusterInfo;
   readonly time: { readonly nowMs: number };
   readonly overview: Overview;
+  readonly logEnds: LogEndList;
   readonly balance: BalanceStatus;
   readonly balancePlan: BalancePlan;
   /** The last log index that it covers, and the offset after the last one. */
@@ -324,6 +325,24 @@ export const NODE_OPERATIONS = {
     permission: 'admin',
     fields: { node: 'text', drained: 'flag?' },
     result: 'done',
+  },
+  listLogEnds: {
+    http: 'GET /v1/cluster/log-ends',
+    status: 200,
+    effect: 'none',
+    permission: 'admin',
+    fields: {},
+    result: 'logEnds',
+    level: 12,
+  },
+  acceptLogEnd: {
+    http: 'POST /v1/cluster/log-ends/accept',
+    status: 200,
+    effect: 'once',
+    permission: 'admin',
+    fields: { node: 'text', log: 'number', lostEntries: 'number' },
+    result: 'done',
+    level: 12,
   },
   clusterTime: {
     http: 'GET /v1/cluster/time',

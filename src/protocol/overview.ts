@@ -94,3 +94,33 @@ export interface Overview {
   /** The queues with the most jobs. */
   readonly queues: readonly QueueOverview[];
 }
+
+/** A replica whose end an administrator can accept. */
+export interface LogEndInfo {
+  /** The number of the log, which is its Raft group. The catalog has number 0. */
+  readonly log: number;
+  /** Absent for the catalog. */
+  readonly topic?: string | undefined;
+  readonly partition?: number | undefined;
+  /**
+   * `stopped`: the only voter has lost entries. `waiting`: no leader is elected without the absent voters.
+   * `continued`: neither of two voters had the lost entries, and the partition runs without them.
+   */
+  readonly state: 'stopped' | 'waiting' | 'continued';
+  /** How many flushed entries are provably missing. An entry is a batch of records or a command. More may be lost. */
+  readonly lostEntries: number;
+  /** The last entry that the log had when it was opened. The highest term, then index, marks the best replica. */
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  /** The offset after the records that it had then. New records may reuse the offsets from here on. */
+  readonly nextOffset: number;
+  readonly voters: readonly string[];
+  /** The voters that this node cannot reach. They may have the missing entries. */
+  readonly absent: readonly string[];
+}
+
+/** The log ends of one node. */
+export interface LogEndList {
+  readonly node: string;
+  readonly logs: readonly LogEndInfo[];
+}

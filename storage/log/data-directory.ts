@@ -13,7 +13,8 @@
  *
  * A log is created in '<group>.new' and renamed when it is complete. It is removed by renaming it to '<group>.removed'
  * first. So a log directory is either complete or ignored, and the next open removes ignored ones. A log that cannot be
- * used is renamed to '<group>.lost' while its replica rejoins, and removed afterwards.
+ * used is renamed to '<group>.lost' while its replica rejoins, and removed afterwards. The log of a topic that the
+ * catalog has lost is renamed to '<group>.forgotten-<n>', and stays until an operator deletes it.
  */
 import assert from 'node:assert/strict';
 import { DirectorySync } from '../disk/directory-sync.ts';
@@ -27,6 +28,7 @@ import { RESERVE_BYTES_MIN, SpaceReserve } from '../disk/space-reserve.ts';
 import { Journal, usesJournal } from '../journal/journal.ts';
 import type { JournalHome, JournalOptions } from '../journal/options.ts';
 import type { GroupId, Offset } from '../types.ts';
+import { removeDoubt } from './doubt.ts';
 import type { FlushGuard } from './flush-guard.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
 import { HARD_STATE_NAME, readHardState } from './hard-state.ts';
@@ -77,6 +79,7 @@ const LOGS_NAME = 'logs';
 const NEW_SUFFIX = '.new';
 const REMOVED_SUFFIX = '.removed';
 const LOST_SUFFIX = '.lost';
+export const FORGOTTEN_INFIX = '.forgotten-';
 export const STANDING_NAME = 'standing';
 export const ADMIN_NAME = 'admin.json';
 
@@ -335,6 +338,34 @@ export class DataDirectory {
     await removeStanding(this.#disk, this.#path, groupId);
     for (const path of removed) await removeTree(this.#disk, path);
     await this.#journal.purge(groupId).catch(leaveToRetry);
+  }
+
+  /**
+   * Frees the group id of a closed log, and keeps its files under a new name. The standing goes last, so after a crash
+   * groups() still lists the group, and the call can be repeated.
+   * @returns the new path, unless the log had no directory.
+   */
+  async forgetLog(groupId: GroupId): Promise<string | undefined> {
+    this.#assertOpen();
+    assert(!this.#logs.has(groupId), `log ${groupId} is open`);
+    await this.#journal.recover();
+    await this.#journal.purge(groupId);
+    const names = (await this.#disk.list(logsPath(this.#path))).map(({ name }) => name);
+    const name = groupName(groupId);
+    let number = 1;
+    while (names.includes(name + FORGOTTEN_INFIX + number)) number += 1;
+    const kept = names.includes(name) ? await this.#rename(name, name + FORGOTTEN_INFIX + number) : undefined;
+    await this.#logsSync.sync();
+    await this.#witness.clear([groupId]);
+    await this.removeLog(groupId);
+    return kept;
+  }
+
+  /** Accepts the end of a log that was opened and closed again. An older witness would prove the same loss again. */
+  async acceptEnd(groupId: GroupId): Promise<void> {
+    assert(!this.#logs.has(groupId), `log ${groupId} is open`);
+    await this.saveWitness();
+    await removeDoubt(this.#contextOf(groupId, this.clusterId ?? ''));
   }
 
   /** Whether the witness has a slot for this group. */

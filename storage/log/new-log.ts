@@ -11,6 +11,7 @@ import { NO_CONTINUATION } from '../journal/continuation.ts';
 import type { Offset } from '../types.ts';
 import { ActiveSegment } from './active-segment.ts';
 import { DamageList } from './damage.ts';
+import { NO_DOUBT } from './doubt.ts';
 import { encodeFirstHardState, HARD_STATE_NAME, HardStateFile } from './hard-state.ts';
 import type { LogContext } from './log-context.ts';
 import { START_POINT } from './log-point.ts';
@@ -53,7 +54,7 @@ export async function openNewLog(context: LogContext, manifest: Manifest): Promi
       snapshotIndexes: [],
       journaled: NO_CONTINUATION,
       torn: undefined,
-      isEndInDoubt: false,
+      doubt: NO_DOUBT,
       repaired: [],
       missing: [],
     };

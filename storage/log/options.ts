@@ -7,6 +7,8 @@ import type { ByteCount, EntryId, Ms, Offset } from '../types.ts';
 export type LogEvent =
   | { readonly kind: 'flush'; readonly entries: number; readonly bytes: ByteCount }
   | { readonly kind: 'torn-end'; readonly file: string; readonly position: ByteCount; readonly bytes: ByteCount }
+  /** The witness proves that these flushed entries are missing. Repeated at each opening until the doubt has ended. */
+  | { readonly kind: 'lost-end'; readonly firstIndex: number; readonly lastIndex: number }
   /** A copy or a derived part was damaged, and was written again from other data. */
   | { readonly kind: 'repaired'; readonly file: string }
   /** A sealed segment was missing when the log was opened. Its entries are reported as damage too. */

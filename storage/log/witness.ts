@@ -5,7 +5,7 @@
  *   one slot of 64 bytes per log: envelope 'LDWITNS ', body: u32 group id, u64 segment id, u64 index; empty if free
  *
  * A log keeps its slot, and no slot crosses a sector, so an interrupted write leaves each slot old or new. An outdated
- * slot can at worst raise a needless doubt (doubt.ts), so no append waits for this file. A damaged slot may have
+ * slot only proves less than it could (doubt.ts), so no append waits for this file. A damaged slot may have
  * belonged to any log that has no intact one, so all of those are in doubt.
  *
  * A log gets its slot after its standing is durable, so the slot also reveals the loss of both. A crash can leave the
@@ -18,6 +18,7 @@ import { FieldReader, FieldWriter } from '../disk/fields.ts';
 import { Semaphore } from '../disk/semaphore.ts';
 import { readWhole, replaceFile } from '../disk/small-file.ts';
 import type { GroupId, LogIndex } from '../types.ts';
+import type { Loss } from './doubt.ts';
 
 export const WITNESS_NAME = 'witness';
 const KIND: EnvelopeKind = { magic: 'LDWITNS ', version: 1, bodyBytesMax: 20 };
@@ -33,6 +34,16 @@ const EMPTY_END: LogEnd = { segmentId: 0, index: 0 };
 export interface LogEnd {
   readonly segmentId: number;
   readonly index: LogIndex;
+}
+
+export function isBefore(end: LogEnd, other: LogEnd): boolean {
+  return end.segmentId === other.segmentId ? end.index < other.index : end.segmentId < other.segmentId;
+}
+
+/** The entries that a log which ends at `end` has provably lost. A slot that replaces a damaged one proves nothing. */
+export function provenLoss(end: LogEnd, witnessed: LogEnd | undefined): Loss | undefined {
+  if (witnessed === undefined || !isBefore(end, witnessed) || witnessed.index <= end.index) return undefined;
+  return { firstIndex: end.index + 1, lastIndex: witnessed.index };
 }
 
 interface Witnessed {

@@ -1,14 +1,14 @@
 /** Declares the end of a log complete, for `logdrive wal accept-end`. The caller must hold the lock. */
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { groupName, loadWitness, logsPath } from '../log/data-directory.ts';
-import { hasDoubt, removeDoubt } from '../log/doubt.ts';
+import { loadDoubt, removeDoubt } from '../log/doubt.ts';
 import type { GroupId } from '../types.ts';
 import { replayJournal } from './replay-journal.ts';
 
 /** Removes the doubt that a start has recorded, durably. Returns false if there is none. */
 export async function acceptEnd(disk: Disk, path: string, groupId: GroupId): Promise<boolean> {
   const home = { disk, directory: joinPath(logsPath(path), groupName(groupId)) };
-  if (!(await hasDoubt(home))) return false;
+  if ((await disk.stat(home.directory)) === undefined || !(await loadDoubt(home)).isInDoubt) return false;
   // The journal and the witness change first, or they could raise the same doubt at the next start.
   await replayJournal(disk, path);
   const witness = await loadWitness(disk, path);

@@ -11,10 +11,12 @@ import { isStorageError, isUnreadable } from '../disk/errors.ts';
 import { readOrNothing } from '../disk/file-window.ts';
 import { isTemporary, readWhole } from '../disk/small-file.ts';
 import { RESERVE_NAME } from '../disk/space-reserve.ts';
+import { continuationOf } from '../journal/continuation.ts';
 import { usesJournal } from '../journal/journal.ts';
 import { generationOf, journalName } from '../journal/journal-file.ts';
 import {
   ADMIN_NAME,
+  FORGOTTEN_INFIX,
   groupIdOf,
   groupName,
   isLeftover,
@@ -22,7 +24,7 @@ import {
   lostGroupIdOf,
   STANDING_NAME,
 } from '../log/data-directory.ts';
-import { DOUBT_NAME } from '../log/doubt.ts';
+import { describeLoss, isDoubtFile, joinLosses, type Loss, loadDoubt } from '../log/doubt.ts';
 import type { SegmentSummary } from '../log/footer.ts';
 import { decodeHardStateSlot, HARD_STATE_NAME } from '../log/hard-state.ts';
 import { decodeIdentity, IDENTITY_NAME, type Identity } from '../log/identity.ts';
@@ -42,7 +44,7 @@ import {
 import { scanFrames } from '../log/segment-scan.ts';
 import { decodeSnapshot, snapshotIndexOf } from '../log/snapshot.ts';
 import { segmentIdOf, segmentPath } from '../log/stored-segment.ts';
-import { WITNESS_NAME } from '../log/witness.ts';
+import { provenLoss, WITNESS_NAME, Witness } from '../log/witness.ts';
 import type { ByteCount, GroupId, LogIndex } from '../types.ts';
 import {
   FETCHED,
@@ -58,7 +60,7 @@ import {
   type Unrepaired,
   uncountedFile,
 } from './file-report.ts';
-import { inspectJournal } from './inspect-journal.ts';
+import { inspectJournal, NO_JOURNAL } from './inspect-journal.ts';
 import { repairReplica } from './offline-repair.ts';
 import { reportSetAside, verifyStandings } from './verify-standings.ts';
 
@@ -71,12 +73,26 @@ export interface LogVerdict {
   readonly unmended: readonly Unrepaired[];
 }
 
+/** Returns the entries that a log has provably lost, given the last entry of its active segment. */
+type LossAfter = (segmentId: number, last: LogPoint) => Promise<Loss | undefined>;
+
+const LOST_END =
+  'a node copies them from other replicas; without any, it stops this partition until `logdrive cluster accept-end`';
+const FORGOTTEN: Finding = {
+  state: 'leftover',
+  what: 'the log of a topic that the catalog has lost',
+  remedy: 'no node uses it; delete it when you no longer need its records',
+};
+
 /** Reports on every file of a data directory, or on those with entries of group `only`. */
 export async function* verifyFiles(disk: Disk, path: string, only?: GroupId): AsyncGenerator<FileReport> {
   const identity = await identityOf(disk, path);
   if (only === undefined) yield* verifyTop(disk, path, identity);
-  if (identity !== undefined && (only === undefined || usesJournal(only)))
-    yield* (await inspectJournal(disk, path)).files;
+  // On a running node, a witnessed entry moves from the journal to its segment. Reading in this order cannot miss it.
+  const witness = await Witness.load(disk, path, []);
+  const hasJournal = identity !== undefined && (only === undefined || usesJournal(only));
+  const journal = hasJournal ? await inspectJournal(disk, path) : NO_JOURNAL;
+  yield* journal.files;
   const logs = logsPath(path);
   if ((await disk.stat(logs)) === undefined) {
     yield missing(logs, 'logs', undefined, REFUSES_NODE);
@@ -87,7 +103,16 @@ export async function* verifyFiles(disk: Disk, path: string, only?: GroupId): As
     const groupId = groupIdOf(name);
     if (only !== undefined && groupId !== only) continue;
     const file = joinPath(logs, name);
-    if (groupId !== undefined && kind === 'directory') yield* verifyLog(disk, file, groupId, identity);
+    if (groupId !== undefined && kind === 'directory') {
+      yield* verifyLog(disk, file, groupId, identity, async (segmentId, last) => {
+        const records = journal.records.filter((record) => record.groupId === groupId);
+        const index = last.index + continuationOf(records, segmentId, last).entries.length;
+        // Without the identity, the journal cannot be read.
+        const found = identity && provenLoss({ segmentId, index }, witness.endOf(groupId));
+        return joinLosses([found, (await loadDoubt({ disk, directory: file })).loss]);
+      });
+    } else if (name.includes(FORGOTTEN_INFIX))
+      yield reportOn({ file, kind: 'leftover', groupId, bytes: 0 }, [FORGOTTEN]);
     else if (lostGroupIdOf(name) !== undefined) yield reportSetAside(file, lostGroupIdOf(name));
     else yield uncountedFile(file, isLeftover(name), undefined, (await disk.stat(file))?.bytes ?? 0);
   }
@@ -146,6 +171,7 @@ async function* verifyLog(
   path: string,
   groupId: GroupId,
   identity: Identity | undefined,
+  lossAfter: LossAfter,
 ): AsyncGenerator<FileReport> {
   const items = await disk.list(path);
   const manifestFile = joinPath(path, MANIFEST_NAME);
@@ -163,9 +189,9 @@ async function* verifyLog(
     const segmentId = segmentIdOf(name);
     if (name === MANIFEST_NAME) continue;
     if (name === HARD_STATE_NAME) yield await verifyHardState(disk, facts, manifest);
-    else if (segmentId !== undefined) yield await verifySegment(disk, facts, segmentId, manifest);
+    else if (segmentId !== undefined) yield await verifySegment(disk, facts, segmentId, manifest, lossAfter);
     else if (snapshotIndexOf(name) !== undefined) yield await verifySnapshot(disk, facts, manifest);
-    else if (name === DOUBT_NAME) yield reportOn({ ...facts, kind: 'doubt' }, []);
+    else if (isDoubtFile(name)) yield reportOn({ ...facts, kind: 'doubt' }, []);
     else if (name === INCOMING_NAME) yield await verifyIncoming(disk, facts, manifest);
     else yield uncountedFile(file, isTemporary(name), groupId, bytes);
   }
@@ -239,6 +265,7 @@ async function verifySegment(
   facts: Omit<FileFacts, 'kind'>,
   segmentId: number,
   manifest: Manifest | undefined,
+  lossAfter: LossAfter,
 ): Promise<FileReport> {
   const whole: FileFacts = { ...facts, kind: 'segment' };
   if (manifest === undefined) return reportOn(whole, []);
@@ -265,9 +292,12 @@ async function verifySegment(
         entries += next.value.entries.length;
         continue;
       }
-      const { faults, tornBytes, dataEnd } = next.value;
+      const { faults, tornBytes, dataEnd, last } = next.value;
       for (const fault of faults) findings.push(damageOf(fault.position, fault.before.index, fault.after.index));
-      if (tornBytes > 0) {
+      const loss = end === undefined ? await lossAfter(segmentId, last) : undefined;
+      if (loss !== undefined) {
+        findings.push({ state: 'damaged', position: dataEnd, ...loss, what: describeLoss(loss), remedy: LOST_END });
+      } else if (tornBytes > 0) {
         const what = `${tornBytes} bytes of a write that was never confirmed`;
         findings.push({ state: 'torn end', position: dataEnd, what, remedy: 'a start cuts them' });
       }

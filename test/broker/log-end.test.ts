@@ -231,6 +231,12 @@ test.each(['intact', 'damaged'])('growth waits for a seal on a full disk, and re
   // The last entry that names another node is the one that makes it a voter.
   if (end === 'damaged') await change(cluster, first, (bytes) => bytes.fill(0, Buffer.from(bytes).lastIndexOf(other)));
   await cluster.start(first);
+  if (end === 'damaged') {
+    // Without that entry it is the sole voter, and its witness proves the loss.
+    await cluster.until(() => cluster.damageOn(first).includes('stopped groups'), 'the partition has stopped');
+    const { logs } = await cluster.wait(cluster.broker(first).run('listLogEnds', {}));
+    await cluster.run('acceptLogEnd', { node: first, log: 1, lostEntries: logs[0]!.lostEntries }, first);
+  }
   await cluster.time.advance(5_000);
   expect(isGrowthCommitted()).toBe(true);
   await cluster.append();

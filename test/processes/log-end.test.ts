@@ -1,5 +1,5 @@
 /** Elections after torn writes, with real processes. */
-import { appendFile } from 'node:fs/promises';
+import { appendFile, readFile, truncate } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { listedSegments } from '../../bin/crash-lab/files.ts';
 import { connect, utf8 } from '../../src/client/index.ts';
@@ -54,6 +54,38 @@ test.runIf(hasReleased)(
     expect(await append(cluster, ['n1', 'n3'], 'e')).toEqual(['a', 'b', 'c', 'd', 'e']);
   },
 );
+
+test('`cluster accept-end` ends the wait of running nodes', async () => {
+  await using cluster = await TestCluster.create();
+  await append(cluster, ALL, 'a');
+  await tear(cluster, ALL);
+  const nodes = [cluster.node('n1'), cluster.node('n2')];
+  for (const node of nodes) node.start();
+  for (const log of ['0', '1']) {
+    for (const { dataDir } of nodes) {
+      const accept = () => logdrive(['cluster', 'accept-end', '--data-dir', dataDir, '--log', log, '--yes']);
+      await eventually(async () => (await accept()).stderr.includes('accepted the end'), { what: 'the acceptance' });
+    }
+  }
+  expect(await append(cluster, ['n1', 'n2'], 'b')).toEqual(['a', 'b']);
+});
+
+test('`cluster accept-end` shows the loss of a catalog, and needs a confirmation and the data directory', async () => {
+  await using cluster = await TestCluster.create({ nodes: 1 });
+  await append(cluster, ['n1'], 'a');
+  const node = cluster.node('n1');
+  await node.drain();
+  const { path } = (await listedSegments(node.dataDir, 0)).at(-1)!;
+  await truncate(path, (await readFile(path)).indexOf('orders'));
+  node.start();
+  const local = ['cluster', 'accept-end', '--data-dir', node.dataDir];
+  const preview = async (): Promise<string> => (await logdrive([...local, '--dry-run'])).stdout.toString();
+  await eventually(async () => /catalog: stopped.*at least \d+/s.test(await preview()), { what: 'the preview' });
+  expect((await logdrive(local)).stderr).toMatch(/revocations.*requires --yes/s);
+  expect((await logdrive(['cluster', 'accept-end', '-s', node.address, '--yes'])).stderr).toContain('--data-dir');
+  expect((await logdrive([...local, '--yes'])).stderr).toContain('accepted the end of log 0');
+  expect(await append(cluster, ['n1'], 'b')).toEqual(['b']);
+});
 
 test('`cluster info` explains a waiting catalog, and `wal accept-end` ends the wait', async () => {
   await using cluster = await TestCluster.create();

@@ -1,6 +1,7 @@
 // @module-tag slow
 /** docs/openapi.json against real nodes: every operation succeeds at least once, with the documented response. */
 import { generateKeyPairSync } from 'node:crypto';
+import { readFile, truncate } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { createBroker } from '../../src/index.ts';
@@ -95,9 +96,29 @@ test('every operation responds as documented', async () => {
     await use(call);
   expect((await client.send('readRecords', { topic, offset: '999' })).json.code).toBe('OUT_OF_RANGE');
   await call('deleteTopic', { topic });
+  for (const name of await acceptLoss()) client.succeeded.add(name);
   const untested = ENDPOINTS.map(({ operationId }) => operationId).filter((name) => !client.succeeded.has(name));
   expect(untested, 'add a request for each new operation').toEqual([]);
 });
+
+/** Needs a node with files. @returns the operations that have succeeded. */
+async function acceptLoss(): Promise<ReadonlySet<string>> {
+  const cluster = await LiveCluster.start({ nodes: ['n1'], storage: 'disk' });
+  closeLater(() => cluster.stop());
+  const client = new CheckedClient(cluster.httpUrl('n1'));
+  await client.send('createTopic', { name: topic });
+  await client.send('appendRecords', { topic, records: [{ value: 'acknowledged' }] });
+  await cluster.stopNode('n1');
+  const path = `${cluster.dataDir('n1')}/logs/0000000001/0000000000000001.segment`;
+  await truncate(path, (await readFile(path)).indexOf('acknowledged'));
+  await cluster.startNode('n1');
+  await cluster.ready();
+  const [{ log, lostEntries }] = (await client.send('listLogEnds')).json.logs;
+  const metrics = await (await fetch(`${cluster.httpUrl('n1')}/metrics`)).text();
+  expect(metrics).toMatch(/^logdrive_wal_lost_entries_total\S* 1$/m);
+  await client.send('acceptLogEnd', { node: 'n1', log, lostEntries });
+  return client.succeeded;
+}
 
 async function useTopics(call: Call): Promise<void> {
   await call('createTopic', { name: topic, partitions: 2, retention: { maxAgeMs: 3_600_000 } });

@@ -1,11 +1,11 @@
 /**
- * Counts the doubts that crashes raise, and acts as the operator who runs `logdrive wal accept-end` when a partition
+ * Counts the doubts that crashes raise, and acts as the operator who runs `cluster accept-end` when a partition
  * reports that it waits for a replica that will not return. While all its voters run, it must elect a leader by itself.
  */
-import { acceptEnd, type Log } from '../../storage/index.ts';
-import type { Harm } from './faults/harm.ts';
+import { type FieldsOf, LogError, type OperationName, type ResultOf } from '../../src/protocol/index.ts';
+import type { Log } from '../../storage/index.ts';
 import { type GroupView, type Invariant, type ReplicaView, type View, Violation } from './invariants/view.ts';
-import { DATA_PATH, type SimCluster } from './world/cluster.ts';
+import type { SimCluster } from './world/cluster.ts';
 import type { LogLine } from './world/process.ts';
 
 const WAITS = 'a partition waits for more replicas, because a log may have lost its end';
@@ -13,7 +13,6 @@ const OPERATOR_MS = 1_000;
 
 export interface DoubtsParts {
   cluster(): SimCluster;
-  harm(): Harm;
   view(): View;
   fail(error: unknown): void;
 }
@@ -25,8 +24,6 @@ export class Doubts {
   readonly #counted = new Set<string>();
   /** The number of a node's crashes when it last opened a log, by node and group. */
   readonly #crashesAtOpen = new Map<string, number>();
-  /** Replicas whose end the operator has accepted, as their last process knew them. */
-  readonly #accepted = new WeakSet<ReplicaView>();
   readonly #watched = new Set<number>();
 
   constructor(parts: DoubtsParts) {
@@ -39,6 +36,8 @@ export class Doubts {
       const since = crashes.slice(this.#crashesAtOpen.get(`${node} ${group.id}`));
       this.#crashesAtOpen.set(`${node} ${group.id}`, crashes.length);
       if (before !== undefined && !faults.hasLostFlushedData) this.#expectDoubt(group, before, observed.log);
+      if (observed.log.foundDoubt.loss !== undefined && !faults.mayLackData)
+        throw new Violation(`${node} reports lost entries of group ${group.id} without a disk fault`);
       // The last process may have ended before it removed an earlier doubt.
       if (before === undefined || before.observed.log.isEndInDoubt || faults.mayLackData) return;
       // A kill during recovery leaves the torn bytes of an earlier crash.
@@ -53,7 +52,7 @@ export class Doubts {
 
   /** A log opens in doubt if it has lost committed entries, or if its last process was still in doubt. */
   #expectDoubt({ id }: GroupView, before: ReplicaView, log: Log): void {
-    if (log.isEndInDoubt || this.#accepted.has(before) || before.core?.isRejoining !== false) return;
+    if (log.isEndInDoubt || before.isEndAccepted || before.core?.isRejoining !== false) return;
     const held = Math.min(before.durableIndex, before.commit);
     if (log.lastIndex < held)
       throw new Violation(`${before.node} lost entries ${log.lastIndex + 1} to ${held} of group ${id} without a doubt`);
@@ -72,33 +71,42 @@ export class Doubts {
   #watch(groupId: number): void {
     this.#watched.add(groupId);
     this.#parts.cluster().scheduler.in(OPERATOR_MS, 'world', undefined, () => {
-      for (const node of this.#toAccept(groupId)) this.#accept(node, groupId).catch(this.#parts.fail);
+      this.#attend(groupId).catch(this.#parts.fail);
       this.#watch(groupId);
     });
   }
 
-  /** The operator knows which disks are intact, so accepting an end never excuses a loss. */
-  #toAccept(groupId: number): string[] {
-    const { nodes } = this.#parts.cluster();
-    const group = this.#parts.view().groups.get(groupId);
-    if (group === undefined) return [];
-    const isAway = (node: string): boolean => nodes.get(node)?.isKeptDown !== false;
-    const isWaiting = ({ node }: { readonly node: string }): boolean =>
-      nodes.get(node)?.partitions.get(groupId)?.blockingDoubts.includes(node) === true;
-    return [...group.replicas.values()]
-      .filter(isWaiting)
-      .filter(({ membership }) => membership && [...membership.voters, ...membership.votersOutgoing].some(isAway))
-      .map(({ node }) => node)
-      .filter((node) => !this.#parts.harm().damagedNodes(groupId).includes(node));
+  /**
+   * Follows docs/operations.md with what the nodes list: it gives up only nodes that will not return, and accepts one
+   * end at a time, the most complete first. No invariant is relaxed for it.
+   */
+  async #attend(log: number): Promise<void> {
+    const cluster = this.#parts.cluster();
+    const isAway = (node: string): boolean => cluster.nodes.get(node)?.isKeptDown !== false;
+    const lists = await Promise.all([...cluster.running()].map(({ id }) => this.#call(id, 'listLogEnds', {})));
+    const [best] = lists
+      .flatMap((list) => list?.logs.map((end) => ({ ...end, node: list.node })) ?? [])
+      .filter((end) => end.log === log && end.absent.length > 0 && end.absent.every(isAway))
+      .sort((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex);
+    const replica = best && this.#parts.view().groups.get(log)?.replicas.get(best.node);
+    if (best === undefined || replica === undefined) return;
+    const { node, lostEntries } = best;
+    replica.isEndAccepted = true;
+    if ((await this.#call(node, 'acceptLogEnd', { node, log, lostEntries })) !== undefined)
+      this.#count('end accepted', `${node} ${cluster.node(node).crashes.length}`);
   }
 
-  async #accept(id: string, groupId: number): Promise<void> {
-    const cluster = this.#parts.cluster();
-    this.#accepted.add(this.#parts.view().groups.get(groupId)!.replicas.get(id)!);
-    cluster.restart(id, 'kill', 10);
-    const { disk, crashes } = cluster.node(id);
-    disk.capacityBytes = Number.MAX_SAFE_INTEGER;
-    if (await acceptEnd(disk, DATA_PATH, groupId)) this.#count('end accepted', `${id} ${crashes.length}`);
+  /** Resolves with undefined if the node refuses, and never if its process ends first. */
+  #call<Name extends OperationName>(
+    id: string,
+    name: Name,
+    fields: FieldsOf<Name>,
+  ): Promise<ResultOf<Name> | undefined> {
+    const { process, broker } = this.#parts.cluster().node(id);
+    return new Promise((resolve, reject) => {
+      const refused = (error: unknown): void => (LogError.is(error) ? resolve(undefined) : reject(error));
+      process?.in(0, 'client', () => broker?.api.run(name, fields).then(resolve, refused));
+    });
   }
 
   #count(effect: string, occasion: string): void {

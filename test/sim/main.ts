@@ -7,6 +7,7 @@ import { execFileSync, fork } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { onStopSignal } from '../../bin/cli/signals.ts';
 import { addTally, appendToLedger, NO_TALLY, type Tally, tallyOf } from './ledger.ts';
+import { LOSS_KINDS } from './losses/plan.ts';
 import { KINDS } from './plan.ts';
 import { REGION_KINDS } from './regions/plan.ts';
 import { EXIT_CODES, type FailureKind, type Outcome, planOf, replayCommand, runSeed } from './run-seed.ts';
@@ -58,6 +59,7 @@ function settings(): Settings {
       ledger: { type: 'boolean', default: false },
       shrink: { type: 'boolean', default: true },
       regions: { type: 'boolean', default: false },
+      losses: { type: 'boolean', default: false },
       nodes: { type: 'string' },
       with: { type: 'string' },
       without: { type: 'string' },
@@ -65,10 +67,10 @@ function settings(): Settings {
     },
     allowNegative: true,
   });
-  const { regions, nodes, 'chaos-ms': chaosMs } = values;
+  const { regions, losses, nodes, 'chaos-ms': chaosMs } = values;
   const without = values.without?.split(',');
   const needed = values.with?.split(',') ?? [];
-  const kinds = regions ? REGION_KINDS : KINDS;
+  const kinds = losses ? LOSS_KINDS : regions ? REGION_KINDS : KINDS;
   const unknown = [...needed, ...(without ?? [])].filter((name) => !kinds.includes(name));
   if (unknown.length > 0) {
     console.error(`unknown kinds: ${unknown.join(', ')}; known: ${kinds.join(', ')}`);
@@ -88,6 +90,7 @@ function settings(): Settings {
     needed,
     options: {
       regions,
+      losses,
       ...(nodes === undefined ? {} : { nodes: Number(nodes) }),
       ...(chaosMs === undefined ? {} : { chaosMs: Number(chaosMs) }),
       ...(without === undefined ? {} : { without }),
@@ -191,7 +194,7 @@ async function main(): Promise<number> {
   };
   const code = all.jobs === 1 ? await many(all, onMessage) : await shared(all, onMessage);
   printProgress();
-  if (all.options.regions !== true) printDoubts(tally);
+  if (all.options.regions !== true && all.options.losses !== true) printDoubts(tally);
   if (all.hasLedger) appendToLedger(LEDGER_PATH, { commit, from: all.from, failures, ...tally });
   return code;
 }

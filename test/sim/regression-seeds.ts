@@ -16,7 +16,7 @@ export function readSeeds(path: string): RegressionSeed[] {
 }
 
 function parse(line: string, number: number): RegressionSeed {
-  const match = /^(\d+)((?: +--regions| +--[a-z-]+ \S+)*) +# (\S.*)$/.exec(line);
+  const match = /^(\d+)((?: +--regions| +--losses| +--[a-z-]+ \S+)*) +# (\S.*)$/.exec(line);
   if (match === null) throw new Error(`${SEEDS}, line ${number}: not "seed [options] # reason": ${line}`);
   const [, seed, flags = '', reason] = match;
   const flag = (name: string): string | undefined => new RegExp(`--${name} (\\S+)`).exec(flags)?.[1];
@@ -25,6 +25,7 @@ function parse(line: string, number: number): RegressionSeed {
     options: {
       seed: Number(seed),
       ...(flags.includes('--regions') && { regions: true }),
+      ...(flags.includes('--losses') && { losses: true }),
       ...(without === undefined ? {} : { without: without.split(',') }),
       ...(chaosMs === undefined ? {} : { chaosMs: Number(chaosMs) }),
       ...(nodes === undefined ? {} : { nodes: Number(nodes) }),

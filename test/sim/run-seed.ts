@@ -1,5 +1,7 @@
 /** Runs one seed to its end, for the tests and for the command line. */
 import { Violation } from './invariants/view.ts';
+import { LossesPlan } from './losses/plan.ts';
+import { simulateLosses } from './losses/simulation.ts';
 import { Plan } from './plan.ts';
 import { RegionsPlan } from './regions/plan.ts';
 import { simulateRegions } from './regions/simulation.ts';
@@ -18,6 +20,7 @@ export type Outcome =
 
 /** What a seed switches on, without running it. */
 export function planOf(options: SimulationOptions): Pick<Plan, 'kinds' | 'chaosMs'> {
+  if (options.losses === true) return new LossesPlan(options);
   return options.regions === true ? new RegionsPlan(options) : new Plan(options);
 }
 
@@ -33,7 +36,8 @@ function attempt(options: SimulationOptions, hasStacks: boolean): Promise<Outcom
     const { stackTraceLimit } = Error;
     if (!hasStacks) Error.stackTraceLimit = 0;
     try {
-      return { kind: 'ok', report: options.regions === true ? simulateRegions(options) : simulate(options) } as const;
+      const run = options.losses === true ? simulateLosses : options.regions === true ? simulateRegions : simulate;
+      return { kind: 'ok', report: run(options) } as const;
     } catch (error) {
       return { kind: kindOf(error), error };
     } finally {
@@ -48,9 +52,10 @@ function kindOf(error: unknown): FailureKind {
 }
 
 /** The command that repeats this run. */
-export function replayCommand({ seed, regions, chaosMs, nodes, without = [] }: SimulationOptions): string {
+export function replayCommand({ seed, regions, losses, chaosMs, nodes, without = [] }: SimulationOptions): string {
   const parts = [`npm run sim -- --seed ${seed}`];
   if (regions === true) parts.push('--regions');
+  if (losses === true) parts.push('--losses');
   if (nodes !== undefined) parts.push(`--nodes ${nodes}`);
   if (chaosMs !== undefined) parts.push(`--chaos-ms ${chaosMs}`);
   if (without.length > 0) parts.push(`--without ${without.join(',')}`);

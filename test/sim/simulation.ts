@@ -59,6 +59,8 @@ import { quietProcess } from './world/unhandled-rejections.ts';
 export interface SimulationOptions extends PlanOptions {
   /** Runs two clusters instead of one (regions/simulation.ts). */
   readonly regions?: boolean;
+  /** Damages groups of one and two replicas instead (losses/simulation.ts). */
+  readonly losses?: boolean;
   /** Receives each line of the trace. */
   readonly onTrace?: (line: string) => void;
 }
@@ -134,7 +136,6 @@ class Simulation {
   );
   readonly #doubts = new Doubts({
     cluster: () => this.#cluster,
-    harm: () => this.#harm,
     view: () => this.view,
     fail: (error) => this.#failed(error),
   });

@@ -82,6 +82,10 @@ export class LiveCluster {
     return broker;
   }
 
+  dataDir(id: string): string {
+    return join(this.#directory, id);
+  }
+
   httpUrl(id: string): string {
     return `http://${this.#configs.get(id)!.listen}`;
   }

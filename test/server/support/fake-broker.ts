@@ -37,7 +37,8 @@ import {
 } from '../../../src/protocol/index.ts';
 
 type Operations = Handlers<
-  typeof TOPIC_OPERATIONS & Omit<typeof NODE_OPERATIONS, 'overview' | 'clusterTime' | 'upgradeCluster'>
+  typeof TOPIC_OPERATIONS &
+    Omit<typeof NODE_OPERATIONS, 'overview' | 'clusterTime' | 'upgradeCluster' | 'listLogEnds' | 'acceptLogEnd'>
 >;
 
 interface FakeTopic {

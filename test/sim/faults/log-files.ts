@@ -72,7 +72,7 @@ export function loseReplica(node: SimNode, groupId: number): void {
   node.disk.lose(standingFile(groupId));
 }
 
-function manifestBeside({ disk }: SimNode, file: string): Manifest | undefined {
+export function manifestBeside({ disk }: SimNode, file: string): Manifest | undefined {
   const path = `${dirname(file)}/${MANIFEST_NAME}`;
   return disk.files().includes(path) ? decodeManifest(disk.peek(path), path)?.manifest : undefined;
 }
@@ -151,7 +151,7 @@ export function damageWitness(harm: Harm, node: SimNode, random: Prng): void {
 }
 
 /** Where the chain of intact frame headers ends, and the index of the last entry before that position. */
-function endOfFrames(
+export function endOfFrames(
   bytes: Uint8Array,
   diskUuid: string,
   { segmentId, before }: Manifest['active'],

@@ -19,6 +19,7 @@ export function doubtsAreReported(): Invariant {
       const { node } = replica;
       const start = starts.get(replica);
       if (start && (log.lastTerm > start.term || commit > start.commit || isRejoining)) starts.delete(replica);
+      if (isAccepted(replica)) starts.delete(replica);
       if (starts.has(replica) && campaign?.doubtful.has(node) === false)
         throw new Violation(`group ${id}: ${node} is in doubt, and counts its own vote in full`);
       if (role !== 'candidate' || lastTerms.has(`${id}/${term}/${node}`)) return;
@@ -29,10 +30,14 @@ export function doubtsAreReported(): Invariant {
     sending({ id }, replica, message) {
       const start = starts.get(replica);
       if (start === undefined || message.kind !== 'vote-reply' || !message.granted || message.isDoubtful) return;
-      if (lastTerms.get(`${id}/${message.term}/${message.to}`)! <= start.term)
+      if (!isAccepted(replica) && lastTerms.get(`${id}/${message.term}/${message.to}`)! <= start.term)
         throw new Violation(`group ${id}: ${replica.node} hides its doubt from ${message.to}`);
     },
   };
+}
+
+function isAccepted({ isEndAccepted, observed }: ReplicaView): boolean {
+  return isEndAccepted === true && !observed.log.isEndInDoubt;
 }
 
 /** No candidate with a majority waits if its log is known to be complete, or if every voter has replied. */

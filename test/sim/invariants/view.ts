@@ -35,6 +35,8 @@ export interface ReplicaView {
   core: Readonly<RaftState> | undefined;
   /** The producer table of this replica. */
   producers: ProducerTable | undefined;
+  /** The operator has asked this process to accept the end of the log. */
+  isEndAccepted?: true;
 }
 
 /** A forged entry that a replica receives instead of the true one. */

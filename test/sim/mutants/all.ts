@@ -17,6 +17,7 @@ import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
 import { NAME_MUTANTS, TESTED_NAME_MUTANTS } from './list/names.ts';
 import { OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
+import { PROVEN_LOSS_MUTANTS, TESTED_PROVEN_LOSS_MUTANTS } from './list/proven-loss.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
 import { READ_MUTANTS } from './list/reads.ts';
@@ -40,6 +41,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_NAME_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
   ...TESTED_REGION_MUTANTS,
+  ...TESTED_PROVEN_LOSS_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */
@@ -48,6 +50,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...JOURNAL_MUTANTS,
   ...RAFT_MUTANTS,
   ...LOG_END_MUTANTS,
+  ...PROVEN_LOSS_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
   ...BALANCING_MUTANTS,
   ...LEVEL_MUTANTS,

@@ -18,6 +18,8 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** Only runs with two clusters can find it, and only those that have these kinds are tried. */
   readonly regions?: readonly string[];
+  /** Likewise for runs that damage groups of one and two replicas. */
+  readonly losses?: readonly string[];
 }
 
 /** One that the simulation cannot show. */

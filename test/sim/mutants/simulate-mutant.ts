@@ -84,7 +84,11 @@ export async function simulateMutant(
 }
 
 /** Runs a bundle over seeds, at low priority. */
-function run(bundleFile: string, { regions }: Mutant, { firstSeed, seeds, minutes, kinds }: Limits): Promise<Verdict> {
+function run(
+  bundleFile: string,
+  { regions, losses }: Mutant,
+  { firstSeed, seeds, minutes, kinds }: Limits,
+): Promise<Verdict> {
   return new Promise((resolve, reject) => {
     const args = [
       '-n',
@@ -94,8 +98,8 @@ function run(bundleFile: string, { regions }: Mutant, { firstSeed, seeds, minute
       bundleFile,
       String(firstSeed),
       String(seeds),
-      regions === undefined ? '1' : '2',
-      ...(regions ?? []),
+      losses !== undefined ? 'losses' : regions !== undefined ? 'regions' : 'cluster',
+      ...(losses ?? regions ?? []),
       ...(kinds?.split(',') ?? []),
     ];
     const child = spawn('nice', args, { stdio: ['ignore', 'pipe', 'pipe'] });

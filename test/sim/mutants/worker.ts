@@ -2,7 +2,7 @@
  * The process that simulates a mutant: this file is bundled with the mistake in it. It runs one seed after the other
  * and prints one JSON line for each, until a seed fails or there are no more.
  *
- *   node worker.js <first seed> <seeds> <clusters> [kind...]
+ *   node worker.js <first seed> <seeds> <cluster|regions|losses> [kind...]
  *
  * With kinds of faults or clients, it skips the seeds that do not have all of them. It exits with 0 if all passed, with
  * 1 if one failed, and with another code if it crashed.
@@ -27,10 +27,10 @@ function describeError(error: unknown): string {
   return `${error.name}: ${error.message}${cause}`;
 }
 
-const [first, count, clusters] = process.argv.slice(2).map(Number) as [number, number, number];
-const needed = process.argv.slice(5);
+const [first, count] = process.argv.slice(2).map(Number) as [number, number];
+const [mode, ...needed] = process.argv.slice(4);
 for (let seed = first; seed < first + count; seed += 1) {
-  const options = { seed, regions: clusters === 2 };
+  const options = { seed, regions: mode === 'regions', losses: mode === 'losses' };
   const { kinds } = planOf(options);
   const outcome = needed.every((kind) => kinds.includes(kind)) ? await runSeed(options) : undefined;
   if (outcome !== undefined && outcome.kind !== 'ok') {

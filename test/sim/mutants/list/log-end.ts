@@ -36,8 +36,8 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/log/recovery.ts',
-        from: 'await storeDoubt(context);',
-        to: "await storeDoubt(context);\nelse if (await hasDoubt(context)) await disk.remove(joinPath(directory, 'doubt'));",
+        from: 'provenLoss(end, witnessed));',
+        to: "provenLoss(end, witnessed));\nelse if (await disk.stat(joinPath(directory, 'doubt'))) await disk.remove(joinPath(directory, 'doubt'));",
       },
     ],
   },

@@ -1,0 +1,89 @@
+/**
+ * A catalog that has lost its end forgets the topics that were created there, and would assign their ids again. This
+ * keeps new topics apart from them, whether or not the witness proves the loss:
+ *
+ * - A log that was on the disk at the start, and whose group the complete catalog has not assigned, is set aside with
+ *   its files. The catalog's leader assigns no group before that is durable on its disk, so a crash only repeats it.
+ * - Topic ids derive from the catalog's indexes, so the leader first fills the indexes that it is known to have lost.
+ */
+import { CATALOG_GROUP } from '../machines/index.ts';
+import type { Partition } from '../partition/index.ts';
+import { LogError } from '../protocol/index.ts';
+
+export interface ForgottenTopicsParts {
+  readonly nodeId: string;
+  hasAssigned(groupId: number): boolean;
+  /** Runs before any later opening of the group. Resolves with false if it has failed. */
+  setAside(groupId: number): Promise<boolean>;
+}
+
+const FILLERS_PER_ROUND = 1_000;
+
+export class ForgottenTopics {
+  readonly #parts: ForgottenTopicsParts;
+  /** The groups that had files at the start, until they are compared with the catalog. */
+  #unchecked: readonly number[] = [];
+  /** The logs that are not set aside yet. */
+  readonly #remaining = new Map<number, Promise<void>>();
+
+  constructor(parts: ForgottenTopicsParts) {
+    this.#parts = parts;
+  }
+
+  /** To be called once, before the catalog opens. */
+  found(groups: Iterable<number>): void {
+    this.#unchecked = [...groups].filter((groupId) => groupId !== CATALOG_GROUP);
+  }
+
+  /** Whether the group's files belong to a forgotten topic. */
+  owns(groupId: number): boolean {
+    return this.#remaining.has(groupId);
+  }
+
+  /** To be called once the catalog has every surviving entry from before this node's start. */
+  sweep(): void {
+    const { hasAssigned, setAside } = this.#parts;
+    for (const groupId of this.#unchecked.filter((id) => !hasAssigned(id))) {
+      const work = setAside(groupId).then((isDone) => {
+        if (isDone) this.#remaining.delete(groupId);
+      });
+      this.#remaining.set(groupId, work);
+    }
+    this.#unchecked = [];
+  }
+
+  /**
+   * Sweeps at the first entry of a new term, because a follower learns too late that its catalog is current. One of two
+   * voters has stored every term that had a leader, so all entries from before its start precede that entry.
+   */
+  applied({ rejoining, committed, reads }: Partition): void {
+    const { term, voters } = rejoining.foundEnd;
+    const isNeededVoter = voters.length <= 2 && voters.includes(this.#parts.nodeId) && rejoining.reason === undefined;
+    const isInNewTerm = committed !== undefined && committed.term > term && reads.appliedIndex >= committed.index;
+    if (rejoining.isInDoubt && isNeededVoter && isInNewTerm) this.sweep();
+  }
+
+  /** For the catalog's ready leader, before it creates partitions. Undefined if there is nothing to wait for. */
+  prepare(catalog: Partition): Promise<void> | undefined {
+    this.sweep();
+    return this.#remaining.size > 0 || lostIndexes(catalog) > 0 ? this.#prepare(catalog) : undefined;
+  }
+
+  async #prepare(catalog: Partition): Promise<void> {
+    await Promise.all(this.#remaining.values());
+    if (this.#remaining.size > 0) {
+      const what = `The logs ${[...this.#remaining.keys()].join(', ')} of forgotten topics cannot be set aside`;
+      throw new LogError('STORAGE_CORRUPT', `${what}: check the disk of node ${this.#parts.nodeId}, and restart it.`);
+    }
+    while (lostIndexes(catalog) > 0) {
+      const length = Math.min(lostIndexes(catalog), FILLERS_PER_ROUND);
+      // These trims delete nothing.
+      const outcomes = await Promise.all(Array.from({ length }, () => catalog.proposeTrim(0)));
+      if (outcomes.some(({ kind }) => kind !== 'appended')) throw new LogError('NOT_LEADER');
+    }
+  }
+}
+
+function lostIndexes({ rejoining, reads }: Partition): number {
+  return rejoining.foundEnd.formerEnd - reads.appliedIndex;
+}

@@ -1,0 +1,119 @@
+/** A single node loses the end of a log, and its witness proves that. */
+import { afterEach, expect, test, vi } from 'vitest';
+import { isBad, StorageError, verifyFiles } from '../../storage/index.ts';
+import { started, valuesOn } from './support/clients.ts';
+import { crashAll } from './support/endings.ts';
+import { fileBytes, putFile, segmentsOf } from './support/files.ts';
+import { append } from './support/records.ts';
+import type { SimCluster } from './support/sim-cluster.ts';
+
+afterEach(crashAll);
+
+/** Stops a node with the topics `t` and `salaries`, and zeroes one of its logs from this text on. */
+async function damaged(log: number, from: string): Promise<SimCluster> {
+  const cluster = await started(['n1'], { anonymous: 'yes' });
+  for (const name of ['t', 'salaries']) await cluster.createTopic(name, { replicas: 1 });
+  for (const value of ['early', 'paid', 'shipped']) await append(cluster, 'n1', value);
+  await append(cluster, 'n1', 'secret', 'salaries');
+  await cluster.stop('n1');
+  const path = (await segmentsOf(cluster, 'n1', `/data/logs/000000000${log}`)).at(-1)!;
+  const bytes = await fileBytes(cluster, 'n1', path);
+  await putFile(cluster, 'n1', path, bytes.fill(0, Buffer.from(bytes).indexOf(from)));
+  return cluster;
+}
+
+async function start(cluster: SimCluster): Promise<void> {
+  await cluster.start('n1');
+  await cluster.time.advance(1_500);
+}
+
+async function findings(cluster: SimCluster): Promise<string[]> {
+  const found: string[] = [];
+  for await (const file of verifyFiles(cluster.node('n1').disk, '/data'))
+    if (isBad(file.state)) found.push(...file.findings.map(({ what }) => what));
+  return found;
+}
+
+async function accept(cluster: SimCluster, fields = {}, api = cluster.broker('n1')): Promise<object> {
+  const { node, logs } = await cluster.wait(api.run('listLogEnds', {}));
+  const { log, lostEntries } = logs[0]!;
+  return await cluster.wait(api.run('acceptLogEnd', { node, log, lostEntries, ...fields }));
+}
+
+test('every report has the number of entries, also after a restart, until the loss is accepted', async () => {
+  const cluster = await damaged(1, 'paid');
+  const what = 'the log has lost at least 2 flushed entries at its end (3..4)';
+  expect(await findings(cluster)).toEqual([what]);
+  await start(cluster);
+  expect(cluster.node('n1').lines.find(({ message }) => message.includes('has lost'))?.fields).toMatchObject({
+    entries: 2,
+  });
+  await cluster.stop('n1');
+  expect(await findings(cluster)).toEqual([what]);
+  await start(cluster);
+  expect(cluster.damageOn('n1')).toContain(`stopped groups: 1 (${what}`);
+  await expect(append(cluster, 'n1', 'new')).rejects.toMatchObject({ code: 'STORAGE_CORRUPT' });
+  await append(cluster, 'n1', 'unaffected', 'salaries');
+  const { logs } = await cluster.wait(cluster.broker('n1').run('listLogEnds', {}));
+  expect(logs).toMatchObject([{ log: 1, topic: 't', partition: 0, state: 'stopped', lostEntries: 2, nextOffset: 1 }]);
+  await accept(cluster);
+  await append(cluster, 'n1', 'new');
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
+  expect(cluster.node('n1').metrics.get('logdrive_partitions_stopped')).toBe(0);
+  expect(await findings(cluster)).toEqual([]);
+});
+
+test('only the listed loss is accepted, and only once', async () => {
+  const cluster = await damaged(1, 'paid');
+  await start(cluster);
+  await expect(accept(cluster, { lostEntries: 1 })).rejects.toMatchObject({ code: 'VERSION_CONFLICT' });
+  await expect(accept(cluster, { node: 'n2' })).rejects.toMatchObject({ code: 'INVALID' });
+  await expect(accept(cluster, { log: 2 })).rejects.toMatchObject({ code: 'INVALID' });
+  const twice = [1, 2].map(() => cluster.broker('n1').run('acceptLogEnd', { node: 'n1', log: 1, lostEntries: 2 }));
+  expect(await cluster.wait(Promise.allSettled(twice))).toMatchObject([
+    { status: 'fulfilled' },
+    { status: 'rejected' },
+  ]);
+});
+
+test('deleting a stopped topic ends the report', async () => {
+  const cluster = await damaged(1, 'paid');
+  await start(cluster);
+  await cluster.wait(cluster.broker('n1').run('deleteTopic', { topic: 't' }));
+  expect(cluster.damageOn('n1')).toBe('no damage known');
+});
+
+test('only the owner of the data directory accepts the end of the catalog', async () => {
+  const cluster = await damaged(0, 'salaries');
+  await start(cluster);
+  const credential = { token: undefined, isForwarded: false, address: '127.0.0.1', protocol: 'http' } as const;
+  await expect(accept(cluster, {}, await cluster.broker('n1').login(credential))).rejects.toThrow('--data-dir');
+  await expect(append(cluster, 'n1', 'new')).rejects.toThrow('The catalog is stopped');
+  await accept(cluster);
+  await cluster.createTopic('news', { replicas: 1 });
+  await append(cluster, 'n1', 'first', 'news');
+  expect(await valuesOn(cluster, 'n1', 'news')).toEqual(['0:first']);
+  const [kept] = await segmentsOf(cluster, 'n1', '/data/logs/0000000002.forgotten-1');
+  expect(Buffer.from(await fileBytes(cluster, 'n1', kept!)).includes('secret')).toBe(true);
+});
+
+test('no topic is created while the log of a forgotten one cannot be set aside', async () => {
+  const cluster = await damaged(0, 'salaries');
+  const { disk } = cluster.node('n1');
+  const rename = disk.rename.bind(disk);
+  vi.spyOn(disk, 'rename').mockImplementation((from, to) =>
+    to.includes('forgotten') ? Promise.reject(new StorageError('IO', 'failed')) : rename(from, to),
+  );
+  await start(cluster);
+  await accept(cluster);
+  await expect(cluster.createTopic('news', { replicas: 1 })).rejects.toThrow('cannot be set aside');
+  await cluster.wait(cluster.broker('n1').run('deleteTopic', { topic: 't' }));
+  await cluster.time.advance(1_000);
+  expect(await disk.stat('/data/logs/0000000002')).toBeDefined();
+});
+
+test('a catalog without any entry is not accepted', async () => {
+  const cluster = await damaged(0, 'birth');
+  await start(cluster);
+  await expect(accept(cluster)).rejects.toThrow('restore a backup');
+});

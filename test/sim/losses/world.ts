@@ -1,0 +1,85 @@
+/** The cluster of a run with losses, and the means to call its nodes. */
+import type { BrokerApi } from '../../../src/api/index.ts';
+import { LogError } from '../../../src/protocol/index.ts';
+import { lineText } from '../end/describe-cluster.ts';
+import { LivenessFailure, type SimulationOptions } from '../simulation.ts';
+import { SimCluster } from '../world/cluster.ts';
+import { Scheduler } from '../world/scheduler.ts';
+import { LossesPlan } from './plan.ts';
+
+const LOST = 'a log has lost flushed entries at its end';
+const STEP_MS = 20_000;
+/** A call to a process that has ended never returns. */
+const CALL_MS = 3_000;
+const POLL_MS = 20;
+
+export class World {
+  readonly scheduler: Scheduler = new Scheduler();
+  readonly effects: Record<string, number> = {};
+  readonly plan: LossesPlan;
+  readonly cluster: SimCluster;
+  /** The losses that nodes have logged. */
+  readonly reports: { readonly node: string; readonly log: number; readonly entries: number }[] = [];
+  /** The first error, which ends the run. */
+  failure: { readonly error: unknown } | undefined;
+  readonly #onTrace: SimulationOptions['onTrace'];
+
+  constructor(options: SimulationOptions) {
+    this.#onTrace = options.onTrace;
+    this.plan = new LossesPlan(options);
+    this.cluster = new SimCluster(this.scheduler, this.plan.random.below(2 ** 31), this.plan.cluster, {
+      onLine: ({ name: node }, line) => {
+        this.trace(() => `${node} ${lineText(line)}`);
+        const { group: log, entries } = line.fields as { group: number; entries: number };
+        if (line.message === LOST) this.reports.push({ node, log, entries });
+      },
+      onUnexpectedEnd: (_, error) => this.fail(error),
+      onGone: () => undefined,
+    });
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.scheduler.in(ms, 'world', undefined, resolve));
+  }
+
+  /** Sends one request. Resolves with undefined if it is refused or not answered. */
+  async call<T>(id: string, request: (api: BrokerApi) => Promise<T>): Promise<T | undefined> {
+    const { broker } = this.cluster.node(id);
+    if (broker === undefined) return undefined;
+    try {
+      return await Promise.race([request(broker.api), this.sleep(CALL_MS).then(() => undefined)]);
+    } catch (error) {
+      if (!LogError.is(error) || error.code === 'INTERNAL') throw error;
+      this.trace(() => `${id} refuses: ${error.message}`);
+      return undefined;
+    }
+  }
+
+  /** Repeats an attempt until it has a result. @throws LivenessFailure */
+  async until<T>(what: string, attempt: () => Promise<T | undefined>): Promise<T> {
+    for (const endMs = this.scheduler.nowMs + STEP_MS; this.scheduler.nowMs < endMs; await this.sleep(POLL_MS)) {
+      const result = await attempt();
+      if (result !== undefined) return result;
+    }
+    const health = this.plan.cluster.nodeIds.map((id) => `${id}: ${this.healthOf(id)}`);
+    throw new LivenessFailure([`waited ${STEP_MS} ms for ${what}`, ...health].join('\n'));
+  }
+
+  /** The check `partitions` of /readyz?verbose. */
+  healthOf(id: string): string | undefined {
+    const checks = this.cluster.node(id).broker?.api.readiness();
+    return checks?.find(({ name }) => name === 'partitions')?.detail;
+  }
+
+  count(effect: string): void {
+    this.effects[effect] = (this.effects[effect] ?? 0) + 1;
+  }
+
+  fail(error: unknown): void {
+    this.failure ??= { error };
+  }
+
+  trace(line: () => string): void {
+    this.#onTrace?.(`${this.scheduler.nowMs.toFixed(3).padStart(10)} ${line()}`);
+  }
+}
