@@ -402,3 +402,23 @@ async def test_requests_do_not_wait_for_the_threads_of_the_application(node, cli
             assert (await own.append(create_topic(client), "x" * 300_000)).offset == 0
     finally:
         release.set()
+
+
+@on_loop
+async def test_many_waits_for_results_start_in_turn_poll_rarely_and_stop_without_a_response(node, monkeypatch):
+    waits_ms, stop = [], asyncio.Event()
+
+    async def hang(_pool, attempt):
+        waits_ms.append(int(attempt.path.split("waitMs=")[1]))
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(aio._connections.SessionPool, "exchange", hang)
+    async with connect(node.servers) as own:
+        calls = [own.result("t", "q", name="n", stop=stop) for _ in range(2_000)]
+        results = asyncio.gather(*calls, return_exceptions=True)
+        while (started := len(waits_ms)) < len(calls):
+            await asyncio.sleep(0)
+            assert len(waits_ms) <= started + 10
+        assert 19_000 < min(waits_ms) < max(waits_ms) < 30_000
+        stop.set()
+        assert {error.code for error in await results} == {"ABORTED"}

@@ -59,7 +59,11 @@ class JobRef:
                 if status["state"] in _FINAL_STATES:
                     return _result_in(status)
             limits.check_timeout("result")
-        raise LogError("ABORTED", "The wait for the result was stopped. The job continues.")
+        raise stopped()
+
+
+def stopped() -> LogError:
+    return LogError("ABORTED", "The wait for the result was stopped. The job continues.")
 
 
 def _result_in(status: Json) -> Any:

@@ -21,6 +21,7 @@ from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from .._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 from ._handover import Handover
 from ._iterator import Records
+from ._results import Results
 from ._runtime import AsyncioRuntime
 from ._slots import AppendSlots
 from ._subscription import Subscription
@@ -111,6 +112,7 @@ class Client:
         self._producers = Producers(self._transport)
         self._topics = Topics(self._transport, self._producers)
         self._append_slots = AppendSlots(self._topics)
+        self._results = Results()
         self._consumers: weakref.WeakSet[Subscription | Supervisor] = weakref.WeakSet()
         self._reads: weakref.WeakSet[Records] = weakref.WeakSet()
 
@@ -264,7 +266,7 @@ class Client:
 
         `on_progress` may be an `async def` function. Canceling this call does not cancel the job.
         """
-        return await JobRef(self._transport, topic, queue, job, name).result(on_progress, Limits(stop, timeout_ms))
+        return await self._results.wait(JobRef(self._transport, topic, queue, job, name), on_progress, stop, timeout_ms)
 
     async def get_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> Json:
         """Describe the job with this id or name, as the HTTP API does. Fails with NOT_FOUND if there is none."""
