@@ -16,6 +16,7 @@ const RECOVERY_FLUSHES = 150;
 const REQUEST_FLUSHES = 6;
 /** Long enough for every follower to give up its leader. */
 const CUT_MS = 1_000;
+const STEP_DOWN_MS = 5_000;
 
 interface Run {
   readonly cluster: SimCluster;
@@ -56,10 +57,15 @@ export class SlowDisks {
     for (const id of ids) {
       if (id === slowest || random.chance(share)) cluster.node(id).faults.lastingDelay = { ms: this.flushMs, spread };
     }
-    const terms = groups.map(({ commitTerm }) => commitTerm);
+    const replicated = groups.filter(({ replicas }) => replicas.size > 1);
+    const hasLeader = ({ replicas }: GroupView): boolean =>
+      [...replicas.values()].some(({ core }) => core?.role === 'leader');
+    const terms = replicated.map(({ commitTerm }) => commitTerm);
     const cutAll = (): void => {
       for (const from of ids) for (const to of ids) if (from !== to) cluster.network.cut(from, to);
       runFor(CUT_MS);
+      // A flush on the main thread may have paused a leader.
+      until(() => !replicated.some(hasLeader), 'isolated leaders step down', this.flushMs + STEP_DOWN_MS);
       cluster.network.heal();
     };
     cutAll();
@@ -69,7 +75,7 @@ export class SlowDisks {
       cutAll();
     }
     until(
-      () => groups.every(({ replicas, commitTerm }, at) => replicas.size === 1 || commitTerm > terms[at]!),
+      () => replicated.every(({ commitTerm }, at) => commitTerm > terms[at]!),
       `every group elects a leader and commits, with flushes of ${this.flushMs} ms`,
       ELECTION_FLUSHES * this.flushMs + 1_000,
     );
