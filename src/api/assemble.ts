@@ -229,13 +229,15 @@ export class Broker {
     const isFull = (): boolean => this.#diskHealth.isFull;
     const fetch = new Fetch({ ...node, levels, isFull, usages, shedding, scheduler });
     this.#replicaCreation = new ReplicaCreation({ env, directory, host, levels, isStopping: () => this.#isStopping });
+    const isInService = (): boolean => !this.#isDraining && !lag.isBehind && host.catalog.mayLead(nodeId);
     this.#gossip = new Gossip({
       nodeId,
       env,
       clock,
       peers,
       leaders: this.#leaders,
-      mayLead: () => !this.#isDraining && !lag.isBehind && this.#diskHealth.isFitToLead && host.catalog.mayLead(nodeId),
+      mayLead: () => this.#diskHealth.isFitToLead && isInService(),
+      isOnlySlow: () => this.#diskHealth.isOnlySlow && isInService(),
       isFull,
       members: () => this.#nodeOperations.addresses(),
       onMembers: (nodes) => this.#nodeOperations.heardOf(nodes),

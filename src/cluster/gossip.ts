@@ -23,6 +23,8 @@ export interface GossipParts {
   readonly leaders: Leaders;
   /** False while this node wants no leadership: it drains, or its disk is full. */
   mayLead(): boolean;
+  /** Only slow flushes keep this node from leading, and they still end. */
+  isOnlySlow(): boolean;
   /** This node has no space for appends. */
   isFull(): boolean;
   members(): readonly NodeAddress[];
@@ -33,7 +35,7 @@ export interface GossipParts {
   followedLeader(groupId: number): string | undefined;
 }
 
-type Status = Pick<CallOf<'status'>, 'leads' | 'mayLead' | 'isFull' | 'members' | 'clockMs' | 'isNews'>;
+type Status = Pick<CallOf<'status'>, 'leads' | 'mayLead' | 'isOnlySlow' | 'isFull' | 'members' | 'clockMs' | 'isNews'>;
 
 const PERIOD_MS = 5_000;
 const CALL_TIMEOUT_MS = 2_000;
@@ -42,6 +44,9 @@ export class Gossip {
   readonly #parts: GossipParts;
   /** Peers that accept no leadership at the moment. */
   readonly #unwilling = new Set<string>();
+  readonly #onlySlow = new Set<string>();
+  /** The state of this node at the last tick. */
+  #wasOnlySlow = false;
   /** Whether a peer has no space for appends, as it reported last. */
   readonly #full = new Map<string, boolean>();
   /** Peers whose messages failed with INTERNAL, such as nodes of another version; logged once for each link. */
@@ -65,6 +70,10 @@ export class Gossip {
     return !this.#unwilling.has(peer);
   }
 
+  isOnlySlow(peer: string): boolean {
+    return this.#onlySlow.has(peer);
+  }
+
   /** Whether the peer has no space for appends; undefined when it has not reported that. */
   isFull(peer: string): boolean | undefined {
     return this.#full.get(peer);
@@ -74,12 +83,16 @@ export class Gossip {
     // The peer may have space again once it is back.
     if (this.#full.has(peer)) this.#full.set(peer, false);
     this.#unwilling.delete(peer);
+    this.#onlySlow.delete(peer);
     this.#incompatible.delete(peer);
   }
 
   tick(): void {
     const nowMs = this.#parts.env.clock.monotonicMs();
     const isDue = nowMs >= this.#dueMs;
+    const isOnlySlow = this.#parts.isOnlySlow();
+    if (isOnlySlow !== this.#wasOnlySlow) this.#hasNews = true;
+    this.#wasOnlySlow = isOnlySlow;
     if (!isDue && !this.#hasNews) return;
     const news = isDue ? undefined : this.news();
     this.#hasNews = false;
@@ -90,12 +103,12 @@ export class Gossip {
 
   /** The groups that this node leads since the last status, and whether it accepts more. */
   news(): CallOf<'status'> {
-    const { leaders, nodeId, mayLead, isFull, clock } = this.#parts;
+    const { leaders, nodeId } = this.#parts;
     const leads = [...this.#newlyLed].flatMap((groupId) => {
       const known = leaders.get(groupId);
       return known?.leader === nodeId ? [{ groupId, term: known.term }] : [];
     });
-    return { leads, mayLead: mayLead(), isFull: isFull(), groups: [], isNews: true, clockMs: clock.ownMs() };
+    return { leads, ...this.#own(), groups: [], isNews: true };
   }
 
   /** Resolves when every connected peer has answered, or its timeout has passed. */
@@ -131,17 +144,23 @@ export class Gossip {
 
   /** The whole status of this node. */
   call(): CallOf<'status'> {
-    const { leaders, nodeId, mayLead, isFull, members, clock } = this.#parts;
+    const { leaders, nodeId, members } = this.#parts;
     const leads = leaders.ledBy(nodeId);
-    const own = { mayLead: mayLead(), isFull: isFull(), clockMs: clock.ownMs() };
-    return { leads, ...own, groups: [], members: members() };
+    return { leads, ...this.#own(), groups: [], members: members() };
   }
 
-  learnFrom(peer: string, { leads, mayLead, isFull, members, clockMs, isNews }: Status): void {
+  #own(): Pick<Status, 'mayLead' | 'isOnlySlow' | 'isFull' | 'clockMs'> {
+    const { mayLead, isOnlySlow, isFull, clock } = this.#parts;
+    return { mayLead: mayLead(), ...(isOnlySlow() && { isOnlySlow: true }), isFull: isFull(), clockMs: clock.ownMs() };
+  }
+
+  learnFrom(peer: string, { leads, mayLead, isOnlySlow, isFull, members, clockMs, isNews }: Status): void {
     if (clockMs !== undefined) this.#parts.clock.learn(peer, clockMs);
     if (members !== undefined) this.#parts.onMembers(members);
     if (mayLead) this.#unwilling.delete(peer);
     else this.#unwilling.add(peer);
+    if (isOnlySlow === true) this.#onlySlow.add(peer);
+    else this.#onlySlow.delete(peer);
     if (isFull !== undefined) this.#full.set(peer, isFull);
     for (const { groupId, term } of leads) this.learn(groupId, { term, leader: peer });
     if (isNews !== true) this.#endUnlisted(peer, this.#parts.leaders.ledBy(peer), leads);

@@ -115,6 +115,11 @@ export class DiskHealth implements DiskSpace {
     return !this.isFull && !this.flushes.isSlow;
   }
 
+  /** The disk is slow, but it has space and completes its flushes. */
+  get isOnlySlow(): boolean {
+    return !this.isFull && this.flushes.isSlow && !this.flushes.isOverdue;
+  }
+
   /** Describes the free space for the health checks. */
   get spaceDetail(): string {
     if (this.isFull) return 'no space for appends; reads continue';

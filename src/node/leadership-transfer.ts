@@ -18,6 +18,8 @@ const DRAIN_MS = 5_000;
  * and meanwhile the partition accepts nothing.
  */
 const ATTEMPT_TIMEOUTS = 2.5;
+/** A slow successor is silent until it has stored its vote. Offers to other nodes would meanwhile split the election. */
+const ATTEMPTS_PER_SLOW_SUCCESSOR = 15;
 
 export interface LeadershipTransferParts {
   readonly options: Pick<BrokerOptions, 'nodeId' | 'tickMs' | 'timing'>;
@@ -66,29 +68,41 @@ export class LeadershipTransfer {
   /** Called every tick while this node's disk is too slow, or too full, to lead. Where no other node can take over,
    *  this one keeps leading: a late append is better than none. */
   leaveDisk({ isHanging }: Pick<SlowDiskDetector, 'isHanging'>): void {
-    if (!isHanging) {
-      this.attempt();
-      return;
+    if (isHanging && this.#hasTaker()) {
+      // No successor took over in time, and the flush may never return: the others elect a leader by themselves. If
+      // they needed a slow disk for that, it might win and step down in turn, again and again.
+      for (const partition of this.#led()) {
+        if (isMajority(partition, (node) => this.wouldTake(node))) partition.stepDown();
+      }
     }
-    if (!this.#hasTaker()) return;
-    // No successor took over in time, and the flush may never return: the others elect a leader by themselves.
-    for (const partition of this.#led()) {
-      if (partition.membership.voters.some((node) => this.wouldTake(node))) partition.stepDown();
-    }
+    this.attempt();
   }
 
   /** Called regularly while this node should not lead: its disk is slow or full, or it is behind or drained. */
   attempt(): void {
-    const { options, dependencies } = this.#parts;
+    const { options, dependencies, host } = this.#parts;
     const { tickMs, timing } = options;
+    const { isFull } = host.diskHealth;
     const nowMs = dependencies.env.clock.monotonicMs();
-    if (nowMs < this.#dueMs || !this.#hasTaker()) return;
+    if (nowMs < this.#dueMs || !(isFull || this.#hasTaker())) return;
     this.#dueMs = nowMs + ATTEMPT_TIMEOUTS * timing.electionTicksMax * tickMs;
     for (const partition of this.#led()) {
-      const takers = this.#successors(partition).filter((node) => this.wouldTake(node));
-      this.#offer(partition, takers, this.#attempts);
+      if (partition.membership.voters.some((node) => this.wouldTake(node))) {
+        const takers = this.#successors(partition).filter((node) => this.wouldTake(node));
+        this.#offer(partition, takers, this.#attempts);
+      } else if (isFull) this.#offerToSlow(partition);
     }
     this.#attempts += 1;
+  }
+
+  /**
+   * A full leader refuses all appends, so it settles for a slow successor, provided that a majority is merely slow.
+   * Otherwise the successor could not commit, and trims would wait behind its records.
+   */
+  #offerToSlow(partition: Partition): void {
+    const slow = partition.membership.voters.filter((node) => this.#parts.gossip.isOnlySlow(node));
+    if (!isMajority(partition, (node) => slow.includes(node) && partition.isInStep(node))) return;
+    this.#offer(partition, slow, Math.floor(this.#attempts / ATTEMPTS_PER_SLOW_SUCCESSOR));
   }
 
   /**
@@ -125,4 +139,8 @@ export class LeadershipTransfer {
     const successor = successors[round % successors.length];
     if (successor !== undefined) partition.transferTo(successor);
   }
+}
+
+function isMajority({ membership: { voters } }: Partition, counts: (node: string) => boolean): boolean {
+  return 2 * voters.filter(counts).length > voters.length;
 }

@@ -20,6 +20,8 @@ export interface Flushing {
  */
 const CHECK_TICKS_MAX = 2;
 const SLOW_FLUSHES = 3;
+/** A vote consists of two writes, so it takes twice as long as other flushes. */
+const OVERDUE_FACTOR = 3;
 const WINDOW_MS = 10_000;
 const FAST_AGAIN_MS = 30_000;
 
@@ -34,8 +36,8 @@ export class SlowDiskDetector {
   /** When #flush was first seen, moved forward by the time that does not count. */
   #sinceMs = 0;
   #nowMs: number;
-  /** When the last slow flushes ended. */
-  #slowAtMs: number[] = [];
+  /** When the last slow flushes ended, and how long they took. */
+  #slowFlushes: { readonly atMs: number; readonly tookMs: number }[] = [];
   #lastSlowMs = 0;
   #isSlow = false;
 
@@ -79,6 +81,11 @@ export class SlowDiskDetector {
     return this.flushMs >= this.#stalledMs;
   }
 
+  /** A flush is stalled, and takes much longer than the last slow ones, so the disk may have stopped. */
+  get isOverdue(): boolean {
+    return this.isStalled && this.#slowFlushes.every(({ tookMs }) => this.flushMs > OVERDUE_FACTOR * tookMs);
+  }
+
   /** Describes the flushes for the health checks. */
   get detail(): string {
     if (!this.#isSlow) return 'flushes are fast enough';
@@ -98,7 +105,7 @@ export class SlowDiskDetector {
       this.#sinceMs = this.#nowMs;
     }
     const { isStalled } = this;
-    const recent = this.#slowAtMs.filter((atMs) => this.#nowMs - atMs < WINDOW_MS);
+    const recent = this.#slowFlushes.filter(({ atMs }) => this.#nowMs - atMs < WINDOW_MS);
     if (isStalled || recent.length >= SLOW_FLUSHES) this.#lastSlowMs = this.#nowMs;
     const isSlow =
       isStalled || recent.length >= SLOW_FLUSHES || (this.#isSlow && this.#nowMs - this.#lastSlowMs < FAST_AGAIN_MS);
@@ -113,6 +120,6 @@ export class SlowDiskDetector {
 
   #ended(): void {
     this.#dependencies.metrics.add('logdrive_wal_slow_flushes_total');
-    this.#slowAtMs = [...this.#slowAtMs, this.#nowMs].slice(-SLOW_FLUSHES);
+    this.#slowFlushes = [...this.#slowFlushes, { atMs: this.#nowMs, tookMs: this.flushMs }].slice(-SLOW_FLUSHES);
   }
 }

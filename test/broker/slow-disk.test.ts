@@ -1,12 +1,12 @@
 /** Slow and hanging disks: their effect on leadership and on producers (F40, F41). */
 // @module-tag slow
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { SlowDiskDetector } from '../../src/node/slow-disk.ts';
 import type { LogError } from '../../src/protocol/index.ts';
 import { killAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';
 import { type LogLine, SimTime, simEnv } from './support/sim-env.ts';
-import { append, IDS, NEVER, slowCluster } from './support/slow-cluster.ts';
+import { append, IDS, NEVER, type Slow, slowCluster, unstartedCluster } from './support/slow-cluster.ts';
 
 const ELECTION_MS = 400;
 afterEach(killAll);
@@ -71,6 +71,17 @@ describe('a slow disk', () => {
     expect(await appendFor(cluster, 'n3', 5_000)).toContainEqual(expect.toSatisfy((ms) => ms <= 20));
   });
 
+  test('on every node lets a new cluster form, and a topic be created', async () => {
+    const { cluster, flushMs } = unstartedCluster();
+    for (const id of IDS) flushMs.set(id, 5_000);
+    await cluster.wait(Promise.all(IDS.map((id) => cluster.launch(id))), 100_000);
+    await cluster.ready(300_000);
+    // The request ends before the logs exist.
+    await expect(cluster.createTopic('t')).rejects.toMatchObject({ outcome: 'unknown' });
+    await cluster.time.advance(100_000);
+    expect(await cluster.wait(append(cluster, 'n1', 'x'))).toMatchObject({ baseOffset: 0 });
+  });
+
   test('on every node causes no early acknowledgment and no needless leader change', async () => {
     const { cluster, flushMs } = await slowCluster();
     for (const id of IDS) flushMs.set(id, 1_000);
@@ -79,6 +90,46 @@ describe('a slow disk', () => {
     // One flush at least lies between an append and its ack.
     for (const ms of took) if (ms !== undefined) expect(ms).toBeGreaterThanOrEqual(1_000);
     expect(took.filter((ms) => ms !== undefined).length).toBeGreaterThan(took.length / 2);
+  });
+});
+
+describe('a full leader with slow followers', () => {
+  async function withSlowFollowers(ms: number, ids = IDS): Promise<Slow> {
+    const slow = await slowCluster({ ids, quiesceTicks: 100 });
+    for (const id of ids.slice(1)) slow.flushMs.set(id, ms);
+    await appendFor(slow.cluster, 'n1', 4 * ms);
+    expect(await leaderAsSeenBy(slow.cluster, 'n1')).toBe('n1');
+    return slow;
+  }
+
+  function fill(cluster: SimCluster): void {
+    vi.spyOn(cluster.node('n1').disk, 'space').mockResolvedValue({ freeBytes: 1, totalBytes: 1e12 });
+  }
+
+  test.each([
+    [300, IDS],
+    [3_000, IDS],
+    [5_000, IDS],
+    [3_000, [...IDS, 'n4', 'n5']],
+  ])('hands over, and appends continue with flushes of %i ms on %j', async (ms, ids) => {
+    const { cluster } = await withSlowFollowers(ms, ids);
+    fill(cluster);
+    await cluster.time.advance(2_000 + 5 * ms);
+    expect(await appendFor(cluster, 'n1', 12 * ms)).not.toContain(undefined);
+    expect(await leaderAsSeenBy(cluster, 'n1')).not.toBe('n1');
+  });
+
+  test.each(['hangs', 'stops'])('keeps leading and trims while one of them %s', async (fault) => {
+    const { cluster, flushMs } = await withSlowFollowers(300);
+    if (fault === 'hangs') {
+      flushMs.set('n3', NEVER);
+      await cluster.wait(cluster.broker('n1').run('setRetention', { topic: 't', maxRecords: 1_000 }));
+      await cluster.time.advance(1_000);
+    } else await cluster.wait(cluster.node('n3').broker!.drain());
+    fill(cluster);
+    await cluster.time.advance(5_000);
+    await expect(cluster.wait(append(cluster, 'n1', 'x'))).rejects.toMatchObject({ code: 'STORAGE_FULL' });
+    await cluster.wait(cluster.broker('n1').run('trim', { topic: 't', partition: 0, before: 1 }));
   });
 });
 

@@ -30,6 +30,7 @@ async function told(): Promise<{ gossip: Gossip; leaders: Leaders; time: SimTime
     peers,
     leaders,
     mayLead: () => true,
+    isOnlySlow: () => false,
     isFull: () => false,
     members: () => [],
     onMembers: () => undefined,

@@ -8,10 +8,14 @@ const HANGING = { isHanging: true };
 interface Peer {
   readonly isUp: boolean;
   readonly isWilling: boolean;
+  readonly isOnlySlow?: boolean;
 }
 
 /** Node a, which leads one group of a, b and c, and what it does with it. */
-function leading(peers: { readonly b: Peer; readonly c: Peer }): {
+function leading(
+  peers: { readonly b: Peer; readonly c: Peer },
+  isFull = false,
+): {
   transfer: LeadershipTransfer;
   did: string[];
   time: { nowMs: number };
@@ -23,7 +27,10 @@ function leading(peers: { readonly b: Peer; readonly c: Peer }): {
     membership: { voters: ['a', 'b', 'c'] },
     isInStep: () => true,
     transferTo: (node: string) => did.push(`to ${node}`),
-    stepDown: () => did.push('steps down'),
+    stepDown: () => {
+      partition.role = 'follower';
+      did.push('steps down');
+    },
   };
   const ofPeer = (id: string): Peer | undefined => Object.entries(peers).find(([name]) => name === id)?.[1];
   const parts = {
@@ -33,18 +40,23 @@ function leading(peers: { readonly b: Peer; readonly c: Peer }): {
       peers: { list: [{ id: 'b' }, { id: 'c' }], isUp: (id: string) => ofPeer(id)?.isUp === true },
     },
     host: {
+      diskHealth: { isFull },
       open: () => {
         did.push('goes through its groups');
         return [partition];
       },
     },
-    gossip: { isWilling: (id: string) => ofPeer(id)?.isWilling !== false },
+    gossip: {
+      isWilling: (id: string) => ofPeer(id)?.isWilling !== false,
+      isOnlySlow: (id: string) => ofPeer(id)?.isOnlySlow === true,
+    },
   };
   return { transfer: new LeadershipTransfer(parts as unknown as LeadershipTransferParts), did, time };
 }
 
 const TAKES: Peer = { isUp: true, isWilling: true };
 const UNWILLING: Peer = { isUp: true, isWilling: false };
+const ONLY_SLOW: Peer = { ...UNWILLING, isOnlySlow: true };
 const DOWN: Peer = { isUp: false, isWilling: true };
 
 describe('a node that should not lead', () => {
@@ -86,9 +98,22 @@ describe('a node that should not lead', () => {
     expect(did.filter((what) => what.startsWith('to '))).toEqual(['to b', 'to c', 'to b', 'to c']);
   });
 
-  test('steps down when a flush hangs and another node would lead', () => {
-    const { transfer, did } = leading({ b: DOWN, c: TAKES });
+  test.each([
+    ['steps down if the others are a willing majority', TAKES, 'steps down'],
+    ['only transfers if a node is down', DOWN, 'to c'],
+    ['only transfers if a node is slow', ONLY_SLOW, 'to c'],
+  ])('and whose flush hangs %s', (_, b, action) => {
+    const { transfer, did } = leading({ b, c: TAKES });
     transfer.leaveDisk(HANGING);
-    expect(did).toEqual(['goes through its groups', 'steps down']);
+    expect(did.filter((what) => !what.startsWith('goes'))).toEqual([action]);
+  });
+
+  test('gives a slow successor time for its election if its own disk is full', () => {
+    const { transfer, did, time } = leading({ b: ONLY_SLOW, c: ONLY_SLOW }, true);
+    for (let attempt = 0; attempt < 16; attempt += 1) {
+      transfer.leaveDisk(SLOW);
+      time.nowMs += 1_000;
+    }
+    expect(did.filter((what) => what.startsWith('to '))).toEqual([...Array(15).fill('to b'), 'to c']);
   });
 });

@@ -3,14 +3,13 @@ import { rm, statfs, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ImageDisk } from '../disks.ts';
 import { eventually } from '../eventually.ts';
-import { type Lab, type LabNode, TOPIC } from '../lab.ts';
+import { type Lab, TOPIC } from '../lab.ts';
 import type { Fault } from './fault.ts';
 
 const CHUNK = Buffer.alloc(1024 * 1024, 0x6c);
 /** Less than the 5 % of free space below which a node refuses appends. */
 const LEFT_BYTES = 6 * CHUNK.length;
 const DETECTED_WITHIN_MS = 15_000;
-const CONTINUED_WITHIN_MS = 30_000;
 const ACKS_WHILE_FULL = 400;
 
 export const FULL_DISKS: readonly Fault[] = [
@@ -43,19 +42,9 @@ export const FULL_DISKS: readonly Fault[] = [
         what: `${leader.node.id} to report its full disk`,
         timeoutMs: DETECTED_WITHIN_MS,
       });
-      const target = lab.load.acked + ACKS_WHILE_FULL;
-      const outcome = await eventually(
-        async () => {
-          if (lab.load.acked >= target) return 'appends continued';
-          // The images share one real disk, so filling one can slow down the others, which then do not take over.
-          return (
-            (await Promise.all(lab.others(leader).map(isSlow))).every(Boolean) && 'its followers were too slow to lead'
-          );
-        },
-        { what: 'appends to continue', timeoutMs: CONTINUED_WITHIN_MS },
-      );
+      await lab.moreAcks(ACKS_WHILE_FULL);
       await rm(filler);
-      return { tookEffect: true, detail: `${leader.node.id} reported its full disk, and ${outcome}` };
+      return { tookEffect: true, detail: `${leader.node.id} reported its full disk, and appends continued` };
     },
   },
 ];
@@ -68,11 +57,6 @@ async function fill(disk: unknown): Promise<string> {
     if (bavail * bsize <= LEFT_BYTES) return filler;
     await writeFile(filler, CHUNK, { flag: 'a' });
   }
-}
-
-async function isSlow({ node }: LabNode): Promise<boolean> {
-  const metrics = await (await fetch(`http://${node.address}/metrics`)).text();
-  return /^logdrive_wal_flush_stalled\S* 1$/m.test(metrics);
 }
 
 /** The id of the leader if it refuses a record with STORAGE_FULL; otherwise undefined. */

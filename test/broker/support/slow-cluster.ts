@@ -19,8 +19,8 @@ interface Shape {
   readonly quiesceTicks?: number;
 }
 
-export async function slowCluster(shape: Shape = {}): Promise<Slow> {
-  const { ids = IDS, seed = 1, partitions = 1, quiesceTicks = 0 } = shape;
+export function unstartedCluster(shape: Shape = {}): Slow {
+  const { ids = IDS, seed = 1, quiesceTicks = 0 } = shape;
   const space = { warnBelowBytes: 2_000, warnBelowPercent: 50, rejectBelowBytes: 1_000, rejectBelowPercent: 20 };
   const timing = { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4, quiesceTicks };
   // A server with its default thread pool allows as many flushes at once.
@@ -36,9 +36,14 @@ export async function slowCluster(shape: Shape = {}): Promise<Slow> {
       });
     cluster.node(id).disk = new SlowDisk(cluster.node(id).disk, { flushTakes: takes, isTorn: () => false });
   }
+  return { cluster, flushMs };
+}
+
+export async function slowCluster(shape: Shape = {}): Promise<Slow> {
+  const { cluster, flushMs } = unstartedCluster(shape);
   await cluster.startAll();
   await cluster.ready();
-  await cluster.createTopic('t', { partitions, replicas: ids.length });
+  await cluster.createTopic('t', { partitions: shape.partitions ?? 1, replicas: cluster.nodes.size });
   await cluster.time.advance(200);
   return { cluster, flushMs };
 }
