@@ -32,7 +32,7 @@ test('visitors need a token, with which WebSockets work', async (context) => {
     await eventually(async () => (await fetch(`http://${proxy}/readyz`)).ok, { what: 'nginx' });
     expect((await fetch(`http://${proxy}/v1/topics/orders`, { method: 'DELETE' })).status).toBe(401);
     await expect(connect(proxy, { discover: false })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' });
-    await using visitor = await connect(proxy, { discover: false, token });
+    await using visitor = await connect(proxy, { discover: false, auth: { token } });
     expect(await visitor.topic('orders', utf8).append({ value: 'a' })).toMatchObject({ offset: 0 });
   } finally {
     nginx.kill('SIGKILL');

@@ -428,7 +428,7 @@ class Simulation {
         return [...cluster.nodes.keys()];
       },
       clientNames: this.#clientNames,
-      needsClocks: this.#plan.workloads.some(({ workload }) => workload.excludes?.includes('clock-jump')),
+      needsClocks: false,
       later: (ms: number, act: () => void) => {
         scheduler.in(ms, 'world', undefined, () => {
           if (this.#isChaos) act();
