@@ -2,6 +2,7 @@
 export type {
   Answered,
   DecodedHeader as RecordHeader,
+  JobBlocker,
   JobCounts,
   JobDetails,
   JobRecord,
