@@ -235,6 +235,12 @@ export class Host {
     this.logEnds.tick();
   }
 
+  #mayCampaignNow(groupId: number): boolean {
+    // Another vote would only lengthen the queue, and may replace an election whose votes are queued on other nodes.
+    if (this.diskHealth.flushes.isSlow && this.#dependencies.directory.hasQueuedHardStates) return false;
+    return this.#electionLimit.take(groupId);
+  }
+
   /** The number of open partitions that get no ticks. */
   get quiescent(): number {
     let open = 0;
@@ -527,7 +533,7 @@ export class Host {
       groupId,
       clusterId,
       heartbeatPhase: () => this.#tickRates.phase,
-      mayCampaignNow: () => this.#electionLimit.take(groupId),
+      mayCampaignNow: () => this.#mayCampaignNow(groupId),
       ...(firstOffset !== undefined && { firstOffset }),
       streamSpan: this.#options.streamSpan,
       streamsFrom: this.catalog.streamsFromOf(groupId),

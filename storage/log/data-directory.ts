@@ -214,6 +214,11 @@ export class DataDirectory {
     return this.#identity.initialLevel ?? 0;
   }
 
+  /** Whether terms or votes wait for their turn to be flushed. */
+  get hasQueuedHardStates(): boolean {
+    return this.#scheduler.hasQueuedHardStates;
+  }
+
   /** Number of the flush that has been running longest. The same number later means the same flush. */
   get oldestFlush(): number | undefined {
     return this.#scheduler.oldest;

@@ -60,6 +60,10 @@ export class FlushScheduler {
     return this.#running.length;
   }
 
+  get hasQueuedHardStates(): boolean {
+    return this.#waitingHardStates.length > 0;
+  }
+
   /** Number of flushes begun so far, of all logs. The difference between two calls shows how busy the disk is. */
   get begun(): number {
     return this.#begun;
