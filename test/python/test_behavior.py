@@ -6,20 +6,22 @@ A client takes part through a program in `DRIVERS`, which is run as `DRIVER COMM
 - `follow` prints each value of the topic, from the earliest on.
 - `work` runs up to 40 jobs of the queue "jobs" at a time, and stops gracefully at SIGTERM. For a job
   `{name, waitFor?, errorChars?}` it prints "began NAME", waits until the file `waitFor` exists, and fails with a
-  message of `errorChars` characters.
+  message of `errorChars` characters. If the job is taken from it meanwhile, it prints "lost NAME". A client that can
+  interrupt handlers closes at SIGUSR2, without waiting for them.
 
 The client reads LOGDRIVE_CA and LOGDRIVE_TOKEN. With TOKEN_FILE, its token function reads that file, or prints
 "no token" and throws. Each test runs all drivers at once, each with its own topic, so that they share the waiting.
 """
 
 import contextlib
+import signal
 import ssl
 import sys
 import time
 
 import pytest
 
-from support.calls import create_queue, create_topic, is_settled, jobs_in, values
+from support.calls import create_queue, create_topic, dead_reasons, is_settled, jobs_in, values
 from support.cluster import Cluster
 from support.processes import ROOT, eventually, running
 from support.relay import Relay
@@ -74,7 +76,7 @@ def start(tmp_path):
             process = running(*DRIVERS[name], command, topic, *servers, env=env, stdout=out, stderr=err)
             return Run(name, topic, stack.enter_context(process), tmp_path)
 
-        yield lambda *arguments, **options: Runs(start_one(name, *arguments, **options) for name in DRIVERS)
+        yield lambda *arguments, only=DRIVERS, **options: Runs(start_one(name, *arguments, **options) for name in only)
 
 
 @contextlib.contextmanager
@@ -185,6 +187,31 @@ def test_a_stop_signal_that_arrives_twice_lets_the_running_job_finish(node, clie
         # After a stall, the copy rightly counts as a second signal.
         if run.process.returncode != 143 or ended_after[run.name] < 0.5:
             assert (run.name, run.process.returncode, is_settled(client, run.topic)) == (run.name, 0, True)
+
+
+def test_a_worker_without_a_free_slot_learns_that_a_job_was_canceled(node, client, start, tmp_path):
+    runs = start("work", lambda: create_queue(client, holdMs=600_000), *node.servers)
+    runs.feed(client, *[{"name": "job", "waitFor": str(tmp_path / "never")}] * 40)
+    runs.until(lambda run: len(run.lines()) == 40)
+    for run in runs:
+        assert client.drop_job(run.topic, "jobs", jobs_in(client, run.topic, "running")[0]["job"])
+    runs.expect("lost job")
+
+
+@pytest.mark.parametrize("deliveries", [1, 5])
+def test_closing_returns_a_running_job_unless_it_may_run_only_once(node, client, start, tmp_path, deliveries):
+    settings = {"holdMs": 600_000, "maxDeliveries": deliveries}
+    runs = start("work", lambda: create_queue(client, **settings), *node.servers, only=["typescript", "asyncio"])
+    runs.feed(client, {"name": "job", "waitFor": str(tmp_path / "never")})
+    runs.expect("began job")
+    for run in runs:
+        run.process.send_signal(signal.SIGUSR2)
+    runs.expect_exit()
+    for run in runs:
+        if deliveries == 1:
+            eventually(lambda run=run: dead_reasons(client, run.topic))
+        else:
+            assert [job["deliveries"] for job in jobs_in(client, run.topic, "waiting")] == [0]
 
 
 def test_every_spelling_of_an_address_works(node, client, start):

@@ -9,6 +9,7 @@ import sys
 import threading
 from concurrent.futures import Future
 from multiprocessing.pool import ThreadPool
+from unittest.mock import ANY
 
 import pytest
 
@@ -48,7 +49,7 @@ def test_a_value_that_a_node_would_change_or_refuse_is_neither_a_result_nor_prog
     cycle = []
     cycle.append(cycle)
     for value in ({"id": 2**53 + 1}, float("nan"), "\ud800", object(), cycle, json.loads("[" * 101 + "]" * 101)):
-        assert settle(lambda _, value=value: value) == {"resultOmitted": "not JSON"}
+        assert settle(lambda _, value=value: value) == {"resultOmitted": "not JSON", "omissionCause": ANY}
         assert "INVALID" in settle(lambda job, value=value: job.progress(value))["reason"]
     assert "TOO_LARGE" in settle(lambda job: job.progress("é" * 512))["reason"]
 

@@ -5,6 +5,7 @@ import inspect
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from datetime import date
 
 import pytest
 
@@ -138,6 +139,15 @@ def test_progress_arrives_long_before_the_next_renewal(either):
     assert seen == [0, None, {"page": 2}, "last"]
     with pytest.raises(KeyError):
         either.result(topic, "jobs", job.id, on_progress={}.pop)
+
+
+def test_the_worker_logs_once_why_results_are_omitted(either, caplog):
+    topic = create_queue(either)
+    with working(either, topic, lambda _: {"day": date(2026, 5, 1)}):
+        for _ in range(2):
+            with fails_with("RESULT_UNAVAILABLE"):
+                either.result(topic, "jobs", either.enqueue(topic, 0).id)
+    assert caplog.text.count("type date is not JSON") == 1
 
 
 def test_a_result_that_cannot_be_stored_completes_its_job_and_says_so(either):

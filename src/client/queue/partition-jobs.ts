@@ -74,6 +74,8 @@ const LEAVE_MS = 1_000;
 const HOLD_MS_MIN = 1_000;
 /** Changes of progress are collected for this long, and then share a request. */
 const PROGRESS_MS = 100;
+/** A worker with jobs sends a request at least this often, because the response tells which were canceled. */
+const CANCEL_CHECK_MS = 1_000;
 /** The settlement of a started job that the worker has given up. Like an expired lease, it counts as a delivery. */
 const GIVEN_UP = { how: 'retry', delayMs: 0, reason: LEASE_EXPIRED_REASON } as const;
 
@@ -108,6 +110,7 @@ export class PartitionJobs implements JobHolder {
   /** Whether the last response had jobs. That is assumed before the first one. */
   #hadJobs = true;
   #lastCount = 0;
+  #answeredMs = 0;
   #askedMs = Number.NEGATIVE_INFINITY;
   /** The monotonic time of the first failure since the last response. */
   #silentSinceMs: number | undefined;
@@ -201,6 +204,13 @@ export class PartitionJobs implements JobHolder {
     job.settled.catch(() => undefined);
     this.#events.onChange();
     return job.settled;
+  }
+
+  /** Renews early if jobs run without a request in flight, as when the worker is full or draining. */
+  checkForCancellations(nowMs: number): void {
+    if (this.#held.size === 0 || this.#inFlight.size > 0 || nowMs - this.#answeredMs < CANCEL_CHECK_MS) return;
+    this.#isRenewalDue = true;
+    this.#events.onChange();
   }
 
   reportProgress(): void {
@@ -467,6 +477,7 @@ export class PartitionJobs implements JobHolder {
   /** Renews the lease after a response. @returns whether the leases in the response are certainly still valid. */
   #answered(sentMs: number, holdMs: number): boolean {
     this.#backoff.reset();
+    this.#answeredMs = this.#host.platform.clock.monotonicMs();
     this.#silentSinceMs = undefined;
     this.#holdMs = holdMs;
     this.#events.onAnswer();

@@ -376,6 +376,7 @@ export class TakenJobs<V, K> {
 
   #tick(): void {
     const nowMs = this.#host.platform.clock.monotonicMs();
+    for (const partition of this.#partitions) partition.checkForCancellations(nowMs);
     const waiting = this.#partitions.filter(({ isWaiting }) => isWaiting);
     const busyMs = nowMs - (this.#busySinceMs ?? Number.POSITIVE_INFINITY);
     if (busyMs >= BUSY_MS) for (const partition of waiting) void partition.ask({ slots: 0, ahead: 0, waits: false });

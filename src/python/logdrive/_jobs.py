@@ -19,6 +19,8 @@ from ._transport import logger
 
 _PROGRESS_BYTES_MAX = 1024
 _RESULT_BYTES_MAX = 16 * 1024
+#: The field of a settlement that says why its result was omitted. The worker logs it, and does not send it.
+OMISSION_CAUSE = "omissionCause"
 
 
 class Reject(Exception):
@@ -150,8 +152,9 @@ def settle(job: Job, result: object, error: BaseException | None) -> Json:
     try:
         return job._progress | {"result": portable_copy(result, _RESULT_BYTES_MAX)}
     except Exception as refusal:
+        cause = refusal.message if isinstance(refusal, LogError) else type(refusal).__name__
         is_large = isinstance(refusal, LogError) and refusal.code == "TOO_LARGE"
-        return job._progress | {"resultOmitted": "too large" if is_large else "not JSON"}
+        return job._progress | {"resultOmitted": "too large" if is_large else "not JSON", OMISSION_CAUSE: cause}
 
 
 def unfinished(result: object) -> TypeError:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from ._errors import check_range, milliseconds
-from ._jobs import Job, Reporting, progress_of, settle_failure
+from ._jobs import OMISSION_CAUSE, Job, Reporting, progress_of, settle_failure
 from ._records import Json
 from ._runtime import Mailbox, Stop
 from ._takes import JOBS_MAX, Lease, Takes
@@ -24,6 +24,10 @@ _LONGEST_POLL = 0.25
 _LINGER = 0.001
 #: New progress is sent within this many seconds.
 _PROGRESS_INTERVAL = 0.1
+#: Leases are renewed at least this often, in seconds, because the response tells which jobs were canceled.
+_RENEWAL_INTERVAL_MAX = 1.0
+#: Omitted results are logged at most once in this many seconds.
+_WARNING_INTERVAL = 60.0
 #: The fraction of a lease that the worker relies on, so that a handler ends before another worker gets its job.
 _LEASE_FRACTION = 0.9
 
@@ -76,6 +80,7 @@ class Worker:
         self._renewal_interval = _LONGEST_POLL
         #: How many jobs the request in flight may bring. If it is canceled, they are requested again, to be returned.
         self._requested = 0
+        self._next_warning = 0.0
 
     async def run(self) -> None:
         """Work until told to stop, then settle the jobs that are running. A second call continues a canceled one."""
@@ -128,7 +133,7 @@ class Worker:
         if response is None:
             return False
         # The rest of the lease suffices to give up one node and wait for a leaderless partition on the next.
-        self._renewal_interval = response["holdMs"] / 4_000
+        self._renewal_interval = min(response["holdMs"] / 4_000, _RENEWAL_INTERVAL_MAX)
         lease_end = self._takes.confirmed_at + _LEASE_FRACTION * response["holdMs"] / 1000
         for fields in response["notHeld"]:
             if lost := self._running.pop(Lease(fields["partition"], fields["offset"], fields["grant"]), None):
@@ -186,11 +191,18 @@ class Worker:
         while finished := await self._finished.get(timeout):
             job, settlement = finished
             self._free_slots += 1
+            if OMISSION_CAUSE in settlement:
+                self._warn_of_omission(job, settlement.pop(OMISSION_CAUSE))
             if self._running.pop(lease := _lease_of(job), None) is not None:
                 self._takes.settlements[lease] = settlement
             linger_end = linger_end or time.monotonic() + _LINGER
             timeout = max(0, linger_end - time.monotonic()) if self._running else 0
         return linger_end is not None
+
+    def _warn_of_omission(self, job: Job, cause: str) -> None:
+        if self._reporting.has_history and time.monotonic() >= self._next_warning:
+            self._next_warning = time.monotonic() + _WARNING_INTERVAL
+            logger.warning("Job %s of %s has completed, but its result is not stored: %s", job.id, self._topic, cause)
 
     def _expire(self, is_active: Callable[[Job], bool]) -> None:
         now = time.monotonic()

@@ -22,6 +22,7 @@ async function workerWith(taker: Pick<Taker, 'freeSlots' | 'ahead'>) {
   const host = {
     platform: world.platform,
     requests: { send },
+    slicer: { next: () => undefined },
     directory: { known: () => undefined, watch, refresh: async () => undefined },
     settings: { retries: true, requestTimeoutMs: 10_000, backoff: { minDelayMs: 1, maxDelayMs: 1, factor: 1 } },
   } as unknown as StreamHost;
@@ -107,4 +108,17 @@ test('a buffered job does not start after a pause that has outlasted its lease',
   vi.spyOn(clock, 'monotonicMs').mockReturnValue(resumedMs);
   expect(jobs.hasBuffered).toBe(true);
   expect(jobs.beginNext()?.offset).toBeUndefined();
+});
+
+test('a full worker asks the partitions of its jobs for cancellations every second', async () => {
+  let freeSlots = 3;
+  const { world, jobs, answer, requestTo } = await workerWith({ freeSlots: () => freeSlots, ahead: () => 0 });
+  const started = jobs.next().then(() => (freeSlots = 0));
+  for (const partition of PARTITIONS) answer(partition, partition === 0 ? 1 : 0);
+  await world.run(started);
+  await world.advance(900);
+  expect(requestTo(0)).toBeUndefined();
+  await world.advance(400);
+  expect(requestTo(0)).toMatchObject({ recordsMax: 0, held: [{ first: 0, last: 0 }] });
+  expect([requestTo(1), requestTo(2)]).toEqual([undefined, undefined]);
 });

@@ -2,7 +2,6 @@
 
 import os
 import sys
-import time
 from pathlib import Path
 
 import logdrive
@@ -28,7 +27,9 @@ def options(command, token):
 def handle(job):
     say(f"began {job.value['name']}")
     while not Path(job.value.get("waitFor", ".")).exists():
-        time.sleep(0.02)
+        if job.lost.wait(0.02):
+            say(f"lost {job.value['name']}")
+            return
     if "errorChars" in job.value:
         raise RuntimeError("x" * job.value["errorChars"])
 

@@ -1,6 +1,7 @@
 """The asyncio client as a driver of test_behavior.py."""
 
 import asyncio
+import contextlib
 import signal
 import sys
 from pathlib import Path
@@ -16,8 +17,12 @@ async def fetch_token():
 
 async def handle(job):
     say(f"began {job.value['name']}")
-    while not Path(job.value.get("waitFor", ".")).exists():
-        await asyncio.sleep(0.02)
+    try:
+        while not Path(job.value.get("waitFor", ".")).exists():
+            await asyncio.sleep(0.02)
+    except asyncio.CancelledError:
+        say(f"lost {job.value['name']}")
+        raise
     if "errorChars" in job.value:
         raise RuntimeError("x" * job.value["errorChars"])
 
@@ -33,7 +38,11 @@ async def main(command, topic, *servers):
             else:
                 stop = asyncio.Event()
                 asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+                asyncio.get_running_loop().add_signal_handler(signal.SIGUSR2, asyncio.current_task().cancel)
                 await client.work(topic, "jobs", handle, concurrency=40, stop=stop)
 
 
-asyncio.run(main(*sys.argv[1:]))
+# The handover must outlast a stall of the machine.
+logdrive.aio._handover.HANDOVER_TIME = 60
+with contextlib.suppress(asyncio.CancelledError):
+    asyncio.run(main(*sys.argv[1:]))

@@ -11,9 +11,13 @@ function token() {
   return readFileSync(TOKEN_FILE, 'utf8');
 }
 
-async function handle({ value }) {
+async function handle({ value, signal }) {
   console.log(`began ${value.name}`);
-  while (value.waitFor && !existsSync(value.waitFor)) await setTimeout(20);
+  while (value.waitFor && !existsSync(value.waitFor)) {
+    if (signal.aborted) console.log(`lost ${value.name}`);
+    signal.throwIfAborted();
+    await setTimeout(20);
+  }
   if (value.errorChars) throw new Error('x'.repeat(value.errorChars));
 }
 
@@ -27,6 +31,7 @@ for (const server of servers) {
     for await (const { value } of topic.subscribe({ from: 'earliest' })) console.log(value);
   } else {
     process.on('SIGTERM', () => client.drain());
+    process.on('SIGUSR2', () => client.drain({ timeoutMs: 0 }));
     await topic.queue('jobs').work(handle, { concurrency: 40 }).closed;
   }
   await client.drain();
