@@ -248,7 +248,7 @@ describe('the outcome of a record stays unknown', () => {
     expect(it.partition.values()).toEqual(['before', 'a', 'b']);
   });
 
-  test('later sends are refused with outcome none until resume(), which continues in the next epoch', async () => {
+  test('later sends are refused with outcome none until resume(), which continues in a later epoch', async () => {
     const it = await scene();
     const { world, cluster, partition } = it;
     const { producer } = await halted(it);
@@ -263,8 +263,9 @@ describe('the outcome of a record stays unknown', () => {
       [0, 0],
       [0, 1],
       [0, 2],
-      [1, 0],
+      [expect.toSatisfy((epoch: number) => epoch > 0), 0],
     ]);
+    expect(partition.producers.size).toBe(1);
   });
 
   test('the new epoch fences a late copy of an abandoned batch', async () => {

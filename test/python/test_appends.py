@@ -186,7 +186,8 @@ def test_threads_share_a_client_without_losing_records(client):
     assert len(stored) == 200
 
 
-def test_each_sequence_has_its_own_producer(client, proxy, proxied):
+def test_each_sequence_has_its_own_producer(client, proxy, proxied, monkeypatch):
+    monkeypatch.setattr(_producers, "_SNAPSHOT_TIME", 3_600)
     topic = create_topic(client, partitions=2, streams=True)
     for _ in range(2):
         for partition in (0, 1):
@@ -201,6 +202,7 @@ def test_each_sequence_has_its_own_producer(client, proxy, proxied):
 
 def test_the_least_recently_used_producers_are_forgotten(client, proxy, proxied, monkeypatch):
     monkeypatch.setattr(_producers, "_SCOPES_MAX", 2)
+    monkeypatch.setattr(_producers, "_SNAPSHOT_TIME", 3_600)
     topic = create_topic(client, streams=True)
     for name in "abacab":
         proxied.stream(topic, name).append(name)

@@ -187,7 +187,7 @@ class SlotPool {
 
   #newSender(): PartitionSender | undefined {
     if (this.#senders.length >= SLOTS_MAX) return undefined;
-    const identity = { producerId: randomProducerId(this.#host.platform), epoch: 0 };
+    const identity = { producerId: randomProducerId(this.#host.platform), epoch: 0, isAnonymous: true };
     const sender = new PartitionSender(this.#host, this.#ref, identity, 1, () => {});
     this.#senders.push(sender);
     return sender;

@@ -16,6 +16,9 @@
  *   could match them.
  * - If the outcome of a batch stays unknown, the batches after it are not sent: the sender is halted until the
  *   application calls resume().
+ * - Clones of a memory snapshot inherit a random id, and their batches would pass for duplicates of each other. An ack
+ *   cannot reveal that, because nodes resend batches too. So the numbering diverges whenever the process may have been
+ *   restored: after a pause, and after a lost connection.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { type AckMessage, assert, type LogError, withoutFirst } from '../../protocol/index.ts';
@@ -29,6 +32,7 @@ import { asLogError } from '../connection/requests.ts';
 import type { PartitionRef, TopicDirectory } from '../connection/topic-directory.ts';
 import type { CircuitBreaker } from './circuit-breaker.ts';
 import { isWithoutLeader, type LeaderlessPartitions } from './leaderless.ts';
+import { randomProducerId } from './producer-options.ts';
 import { ackProblem, needsOtherNode, notSent, skippedAck, timeoutError, wholeAck } from './responses.ts';
 import { type Pending, type SealedBatch, SendQueue } from './send-queue.ts';
 
@@ -46,6 +50,8 @@ export interface SenderIdentity {
   /** 32 hex digits. */
   readonly producerId: string;
   readonly epoch: number;
+  /** The id is random and means nothing to the application, so the sender may replace it. */
+  readonly isAnonymous?: boolean;
 }
 
 type SenderState = 'idle' | 'connecting' | 'sending' | 'settling' | 'waiting' | 'halted' | 'closed';
@@ -57,6 +63,8 @@ type SenderState = 'idle' | 'connecting' | 'sending' | 'settling' | 'waiting' | 
 const ATTEMPT_SHARE = 1 / 2;
 /** Attempts after which a producer that the leader does not know is a failure. */
 const GAPS_MAX = 3;
+/** A pause of this length may have been a snapshot and its restore. */
+const SNAPSHOT_MS = 5_000;
 
 export class PartitionSender {
   readonly #host: SenderHost;
@@ -65,6 +73,9 @@ export class PartitionSender {
   readonly #onProgress: () => void;
   readonly #backoff: Backoff;
   readonly #queue: SendQueue;
+  readonly #isAnonymous: boolean;
+  /** The wall-clock time of the last batch. The monotonic clock may stand still while a process is a snapshot. */
+  #submittedMs: number;
   #state: SenderState = 'idle';
   #connection: Connection | undefined;
   /** Wait for the batches in flight, then connect to the leader again. */
@@ -102,6 +113,8 @@ export class PartitionSender {
     this.#host = host;
     this.#ref = ref;
     this.#queue = new SendQueue(identity.producerId, identity.epoch, maxInFlight);
+    this.#isAnonymous = identity.isAnonymous === true;
+    this.#submittedMs = host.platform.clock.nowMs();
     this.#onProgress = onProgress;
     const { backoff, requestTimeoutMs } = host.settings;
     this.#backoff = operationBackoff(host.platform.random, backoff, requestTimeoutMs);
@@ -130,6 +143,9 @@ export class PartitionSender {
       return;
     }
     if (this.#queue.length === 0) this.#lastProgressMs = deadlineMs - this.#host.settings.requestTimeoutMs;
+    const wallMs = this.#host.platform.clock.nowMs();
+    if (Math.abs(wallMs - this.#submittedMs) >= SNAPSHOT_MS) this.#diverge();
+    this.#submittedMs = wallMs;
     this.#queue.push(batch, deadlineMs);
     if (this.#deadline === undefined) this.#armDeadline();
     if (this.#state === 'idle') this.#connect();
@@ -139,9 +155,11 @@ export class PartitionSender {
   /** Continues after an unknown outcome, in the next epoch, which fences late copies of abandoned batches. */
   resume(): void {
     if (this.#state !== 'halted') return;
+    const isTakenByClone = this.#isAnonymous && this.#halt?.code === 'PRODUCER_FENCED';
     this.#halt = undefined;
     this.#state = 'idle';
-    this.#queue.restartEpoch();
+    if (isTakenByClone) this.#queue.changeId(randomProducerId(this.#host.platform));
+    else this.#queue.restartEpoch();
   }
 
   /** Abandons a batch whose caller no longer waits. The outcome stays 'none' only if it was never sent. */
@@ -167,9 +185,16 @@ export class PartitionSender {
     return this.#host.platform.clock.monotonicMs();
   }
 
+  #diverge(): void {
+    if (!this.#isAnonymous) return;
+    for (const { wasSent, mayBeInLog } of this.#queue) if (wasSent || mayBeInLog) return;
+    this.#queue.diverge(randomProducerId(this.#host.platform));
+  }
+
   // Connection.
 
   #connect(): void {
+    if (this.#connection?.isReady === false) this.#diverge();
     this.#state = 'connecting';
     this.#connection = undefined;
     const { pool, directory } = this.#host;

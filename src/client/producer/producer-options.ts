@@ -114,8 +114,10 @@ export async function producerIdOf(id: string | undefined, platform: Platform): 
   return hex(digest.subarray(0, ID_BYTES));
 }
 
-export function randomProducerId(platform: Platform): string {
-  return hex(platform.random.bytes(ID_BYTES));
+/** The time is mixed in, because clones of a memory snapshot may share the state of their random generator. */
+export function randomProducerId({ random, clock, crc32c }: Platform): string {
+  const time = crc32c(new Uint8Array(Float64Array.of(clock.nowMs(), clock.monotonicMs()).buffer));
+  return hex(random.bytes(ID_BYTES).map((byte, at) => byte ^ (time >>> (8 * (at % 4)))));
 }
 
 function hex(bytes: Uint8Array): string {

@@ -58,9 +58,13 @@ export interface Pending {
 }
 
 const NONE: readonly Pending[] = Object.freeze([]);
+const EPOCH_STEP_MAX = 2 ** 22;
+/** Epochs have 32 bits. diverge() takes a new id between these two. */
+const EPOCH_HIGH = 2 ** 31;
+const EPOCH_LAST = 4_000_000_000;
 
 export class SendQueue implements Iterable<Pending> {
-  readonly #producerId: string;
+  #producerId: string;
   readonly #maxInFlight: number;
   /** The unfinished batches, oldest first. */
   #pending: Pending[] = [];
@@ -212,6 +216,27 @@ export class SendQueue implements Iterable<Pending> {
       pending.mayBeInLog = false;
     }
     this.#renumberFrom(0);
+  }
+
+  /**
+   * Continues with numbers that no clone of this process uses. The queued batches are certainly not in the log.
+   *
+   * Each id needs a row in the partition, so only the first call, which usually follows the snapshot, takes the new id.
+   * Later calls take a random epoch. The clone with the highest one fences the others, which then change their ids.
+   */
+  diverge(randomId: string): void {
+    // Until a batch of a restarted epoch is acknowledged, only the old id can fence late copies of abandoned batches.
+    const hasAck = (this.head?.sequence ?? this.#nextSequence) > 0;
+    if (this.#epoch === 0 || this.#epoch >= (hasAck ? EPOCH_HIGH : EPOCH_LAST)) this.changeId(randomId);
+    this.#epoch += Number.parseInt(randomId.slice(0, 8), 16) % EPOCH_STEP_MAX;
+    this.restartEpoch();
+  }
+
+  /** Continues as another producer. The queued batches are certainly not in the log. */
+  changeId(producerId: string): void {
+    this.#producerId = producerId;
+    this.#epoch = 0;
+    this.restartEpoch();
   }
 
   /** Removes and returns all batches; those in flight have an unknown outcome. */

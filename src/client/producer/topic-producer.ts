@@ -229,7 +229,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     if (this.#isClosed) throw closedError('producer');
     const halt = this.#halt();
     // The fenced producer has a successor, which a new epoch would fence in turn.
-    if (halt?.code === 'PRODUCER_FENCED') throw notSent(halt);
+    if (halt?.code === 'PRODUCER_FENCED' && this.#settings.id !== undefined) throw notSent(halt);
     this.#haltFailure = undefined;
     for (const { sender } of this.#partitions) sender.resume();
   }
@@ -422,7 +422,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   /** Opens the partitions that are not open yet: at first all, later those that were added to the topic. */
   #openPartitions(topic: TopicInfo, producerId: string): void {
     if (topic.id !== this.#topic?.id) return;
-    const identity = { producerId, epoch: this.#settings.epoch };
+    const identity = { producerId, epoch: this.#settings.epoch, isAnonymous: this.#settings.id === undefined };
     for (const { partition } of topic.partitions.slice(this.#partitions.length)) {
       const ref = { topic: topic.name, topicId: topic.id, partition };
       const sender = new PartitionSender(this.#host, ref, identity, this.#settings.maxInFlight, () =>

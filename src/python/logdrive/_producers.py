@@ -3,22 +3,41 @@
 import contextlib
 import os
 import secrets
+import time
 from collections import OrderedDict
 from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
 
 from ._errors import LogError
-from ._records import Json
-from ._transport import Request, Transport
+from ._records import Json, Record
+from ._transport import Request, Transport, logger, route
 
 _SCOPES_MAX = 10_000
+#: After this many seconds without an append, the process may be one of several clones of a memory snapshot.
+_SNAPSHOT_TIME = 5.0
+_EPOCH_STEP_MAX = 2**22
+_EPOCH_MAX = 2**31
+#: The time limit in seconds for reading the original of a duplicate.
+_CHECK_TIME = 1.0
 
 
 @dataclass(slots=True)
 class _Producer:
     id: str = field(default_factory=lambda: secrets.token_hex(16))
     pid: int = field(default_factory=os.getpid)
+    epoch: int = 0
     sequence: int = 0
+    #: The number of the client's pauses before this producer's last append.
+    pauses: int = 0
+
+    def diverged(self) -> "_Producer":
+        """Return a successor whose numbers no clone uses.
+
+        Each id needs a row in the partition, so only the first pause, which is the usual time of a snapshot, gets a new
+        one. Later pauses get a random epoch. The clone with the highest fences the others, which then take new ids.
+        """
+        step = 1 + secrets.randbelow(_EPOCH_STEP_MAX)
+        return _Producer(self.id, epoch=self.epoch + step) if 0 < self.epoch < _EPOCH_MAX else _Producer(epoch=step)
 
 
 class Producers:
@@ -31,26 +50,44 @@ class Producers:
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._idle: OrderedDict[Hashable, list[_Producer]] = OrderedDict()
+        self._used_at = time.time()
+        self._pauses = 0
 
     async def send(self, scope: Hashable, request: Request, count: int = 1) -> Json:
         """Send an append that uses up `count` sequence numbers."""
-        return await self.resume(scope, request, count) or await self._send_as(_Producer(), scope, request, count)
+        if producer := self._acquire(scope):
+            producer = producer if producer.pauses == self._pauses else producer.diverged()
+            if result := await self._try_as(producer, scope, request, count):
+                return result
+        return await self._send_as(_Producer(), scope, request, count)
 
     async def resume(self, scope: Hashable, request: Request, count: int) -> Json | None:
-        """Like `send`, but only as a producer that was used before. Return None, with nothing stored, if none is."""
-        producer = self._acquire(scope)
-        if producer is None:
-            return None
+        """Like `send`, but only to continue a sequence. Return None, with nothing stored, if that is impossible."""
+        if producer := self._acquire(scope):
+            if producer.sequence and producer.pauses == self._pauses:
+                return await self._try_as(producer, scope, request, count)
+            self._release(scope, producer)
+        return None
+
+    async def _try_as(self, producer: _Producer, scope: Hashable, request: Request, count: int) -> Json | None:
         try:
             return await self._send_as(producer, scope, request, count)
         except LogError as error:
+            if error.code == "PRODUCER_FENCED":
+                # A clone has inherited the other producers too.
+                self._idle.clear()
             if error.code != "SEQUENCE_GAP" or error.outcome != "none":
                 raise
-        # The cluster has forgotten the producer: it was idle for a week, or its topic or stream was deleted.
+        # The cluster has forgotten the producer, or its topic or stream was deleted.
         return None
 
     async def _send_as(self, producer: _Producer, scope: Hashable, request: Request, count: int) -> Json:
-        numbering = {"Producer-Id": producer.id, "Producer-Epoch": "0", "Producer-Seq": str(producer.sequence)}
+        producer.pauses = self._pauses
+        numbering = {
+            "Producer-Id": producer.id,
+            "Producer-Epoch": str(producer.epoch),
+            "Producer-Seq": str(producer.sequence),
+        }
         request = replace(request, headers={**request.headers, **numbering}, idempotent=True)
         try:
             result: Json = await self._transport.send(request)
@@ -60,15 +97,43 @@ class Producers:
             if error.code == "VERSION_CONFLICT" and error.outcome == "none":
                 self._release(scope, producer)
             raise
+        if producer.sequence and await self._is_foreign(request, result):
+            message = "A clone of this process has used its producer, so records may be missing. Append them again."
+            raise LogError("PRODUCER_FENCED", message, outcome="unknown")
         if result.get("isNew", True):
             producer.sequence += count
             self._release(scope, producer)
-        elif producer.sequence and request.attempts == 1:
+        elif request.attempts == 1:
             # The job's name was taken, so the number is unused, and no earlier attempt can still use it.
             self._release(scope, producer)
         return result
 
+    async def _is_foreign(self, request: Request, result: Json) -> bool:
+        """Tell whether the node has provably taken records for duplicates of other ones.
+
+        A duplicate proves nothing by itself, even at the first attempt: nodes and proxies repeat requests too.
+        """
+        if not (result.get("duplicate") and "offset" in result):
+            return "duplicates" in result
+        topic, partition, first, sent = result["topic"], result["partition"], result["offset"], request.body["records"]
+        # A node remembers the offset of a producer's latest batch.
+        if first is None:
+            return request.attempts == 1
+        path = route("topics", topic, "records", partition=partition, offset=first, limit=len(sent))
+        try:
+            page = await self._transport.send(Request("GET", path, cutoff=time.monotonic() + _CHECK_TIME))
+        except LogError as error:
+            logger.debug("Could not compare a duplicate with its original: %s", error)
+            return False
+        stored = {fields["offset"]: _value_of(fields) for fields in page["records"]}
+        return any(stored[at] != _value_of(fields) for at, fields in enumerate(sent, first) if at in stored)
+
     def _acquire(self, scope: Hashable) -> _Producer | None:
+        # The monotonic clock may stand still while a process is a snapshot.
+        now = time.time()
+        if abs(now - self._used_at) >= _SNAPSHOT_TIME:
+            self._pauses += 1
+        self._used_at = now
         with contextlib.suppress(LookupError):
             self._idle.move_to_end(scope)
             producer = self._idle[scope].pop()
@@ -81,3 +146,7 @@ class Producers:
         self._idle.setdefault(scope, []).append(producer)
         if len(self._idle) > _SCOPES_MAX:
             self._idle.popitem(last=False)
+
+
+def _value_of(fields: Json) -> bytes:
+    return Record("", None, {"offset": 0, **fields}).data
