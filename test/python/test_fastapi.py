@@ -8,7 +8,7 @@ import sys
 import time
 from http.client import HTTPConnection
 
-from support.processes import DEADLINE, MANUAL, eventually, running, save_examples
+from support.processes import DEADLINE, MANUAL, eventually, output_of, running, save_examples
 
 
 def test_the_service_streams_progress_outlasts_its_visitors_and_stops(client, relay, tmp_path):
@@ -56,3 +56,16 @@ def test_the_service_streams_progress_outlasts_its_visitors_and_stops(client, re
             service.wait(DEADLINE)
             print(f"uvicorn exited {time.monotonic() - signaled:.2f} s after SIGTERM")
     assert "Application shutdown complete" in (tmp_path / "log").read_text()
+
+
+def test_the_service_starts_again_in_another_event_loop_as_in_its_tests(node, tmp_path):
+    save_examples(tmp_path)
+    source = """if True:
+        import asyncio, service
+        async def visit():
+            async with service.lifespan(service.app):
+                print(await service.cancel("unknown"))
+        for _ in range(2):
+            asyncio.run(visit())
+    """
+    assert output_of(sys.executable, "-c", source, cwd=tmp_path, env=node.env) == "{'canceled': False}\n" * 2
