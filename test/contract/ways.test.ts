@@ -165,39 +165,45 @@ describe('the ways', { tags: 'slow' }, () => {
       expect(await until(largest)).toEqual([{ value: largest, headers: {} }]);
     });
 
-    test.runIf(way.isBatch)('accepts a batch up to the limit, with or without a trace, and none beyond', async () => {
-      const { append, traced, until } = await begin(way);
-      const values = (count: number): string[] => Array.from({ length: count }, () => digits(990));
-      expect(await append(values(5))).toBe('TOO_LARGE');
-      expect(await traced(values(4))).toBe('ok');
-      expect(await until(digits(990))).toHaveLength(4);
-    });
+    if (way.isBatch) {
+      test('accepts a batch up to the limit, with or without a trace, and none beyond', async () => {
+        const { append, traced, until } = await begin(way);
+        const values = (count: number): string[] => Array.from({ length: count }, () => digits(990));
+        expect(await append(values(5))).toBe('TOO_LARGE');
+        expect(await traced(values(4))).toBe('ok');
+        expect(await until(digits(990))).toHaveLength(4);
+      });
+    }
 
-    test.runIf(way.conditions)('appends nothing under a false condition', async () => {
-      const { key, append, until } = await begin(way);
-      const version = async (): Promise<number | string> => {
-        if (way.conditions === 'refused') return 0;
-        return way.isDurable
-          ? await ensureDurable(callers.member, key)
-          : (await owner.topic(STREAMS).stream(key).info())!.version;
-      };
-      await append(['1']);
-      await until('1');
-      const ifVersion = await version();
-      expect(await append(['2'], way.conditions === 'compared' ? { ifVersion } : {})).toBe('ok');
-      expect(await append(['3'], { ifVersion })).toBe('VERSION_CONFLICT');
-      expect((await until('2')).map(({ value }) => value)).toEqual(['1', '2']);
-    });
+    if (way.conditions) {
+      test('appends nothing under a false condition', async () => {
+        const { key, append, until } = await begin(way);
+        const version = async (): Promise<number | string> => {
+          if (way.conditions === 'refused') return 0;
+          return way.isDurable
+            ? await ensureDurable(callers.member, key)
+            : (await owner.topic(STREAMS).stream(key).info())!.version;
+        };
+        await append(['1']);
+        await until('1');
+        const ifVersion = await version();
+        expect(await append(['2'], way.conditions === 'compared' ? { ifVersion } : {})).toBe('ok');
+        expect(await append(['3'], { ifVersion })).toBe('VERSION_CONFLICT');
+        expect((await until('2')).map(({ value }) => value)).toEqual(['1', '2']);
+      });
+    }
 
-    test.runIf(way.hasProducers)('stores a repeated append once, and fences an older epoch', async () => {
-      const { key: id, append, until } = await begin(way);
-      const send = (value: string, epoch: number): Promise<string> => append([value], { producer: { id, epoch } });
-      expect(await send('1', 1)).toBe('ok');
-      await until('1');
-      expect(await growthOf(['duplicates_total'], async () => expect(await send('1', 1)).toBe('ok'))).toEqual([1]);
-      expect([await send('2', 2), await send('3', 1)]).toEqual(['ok', 'PRODUCER_FENCED']);
-      expect((await until('2')).map(({ value }) => value)).toEqual(['1', '2']);
-    });
+    if (way.hasProducers) {
+      test('stores a repeated append once, and fences an older epoch', async () => {
+        const { key: id, append, until } = await begin(way);
+        const send = (value: string, epoch: number): Promise<string> => append([value], { producer: { id, epoch } });
+        expect(await send('1', 1)).toBe('ok');
+        await until('1');
+        expect(await growthOf(['duplicates_total'], async () => expect(await send('1', 1)).toBe('ok'))).toEqual([1]);
+        expect([await send('2', 2), await send('3', 1)]).toEqual(['ok', 'PRODUCER_FENCED']);
+        expect((await until('2')).map(({ value }) => value)).toEqual(['1', '2']);
+      });
+    }
 
     test('needs the permission to append, and no other', async () => {
       const { append, until } = await begin(way);

@@ -39,7 +39,7 @@ async function expectPassed(program: string, words: readonly string[], count = 1
 }
 
 describe('an example runs', () => {
-  // Jest is not installed, because it has install scripts. Its example works with vitest too.
+  // The example for Jest works with vitest too. other-runtimes.long.test.ts runs it with Jest.
   test('with vitest, and the one for Jest', async () => {
     writeFileSync(join(project, 'order.test.ts'), exampleOf('vitest'));
     const globals = "import { afterEach, beforeEach, expect, test } from 'vitest';\n";

@@ -1,7 +1,7 @@
 /**
  * Prints a last line for programs: `N passed, N failed`, and `, N skipped` when there are any. Errors outside of tests
  * count as failures too: a file that cannot be loaded, a failing hook, an unhandled error. So the line shows a failure
- * whenever the exit code does.
+ * whenever the exit code does. With TEST_LIST_SKIPS, a line for each skipped test comes first, for .ci/check-skips.
  */
 import { writeSync } from 'node:fs';
 import type { Reporter, TestModule, TestSuite } from 'vitest/node';
@@ -34,11 +34,20 @@ export function countTests(modules: readonly TestModule[], errors: readonly unkn
   return { passed, failed, skipped };
 }
 
+function skipLines({ children, relativeModuleId }: TestModule): string[] {
+  return [...children.allTests()].flatMap((test) => {
+    const result = test.result();
+    if (result.state !== 'skipped') return [];
+    return `SKIPPED ${relativeModuleId} > ${test.fullName}${result.note ? `: ${result.note}` : ''}`;
+  });
+}
+
 export default class CountReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], errors: readonly unknown[]): void {
     const counts = countTests(modules, errors);
-    const line = `${describeCounts(counts)}\n`;
+    const skips = process.env.TEST_LIST_SKIPS === undefined ? [] : modules.flatMap(skipLines);
+    const text = [...skips, describeCounts(counts), ''].join('\n');
     // At the exit of the process, after all other reporters. Synchronous, because nothing else runs there.
-    process.once('exit', () => writeSync(1, line));
+    process.once('exit', () => writeSync(1, text));
   }
 }
