@@ -68,16 +68,17 @@ class Stream(BaseStream):
         self,
         *,
         after: int | None = None,
+        from_: str | None = None,
         follow: bool = True,
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
     ) -> Iterator[Record]:
-        """Yield the records after an offset, then new ones until the stream is closed.
+        """Yield the records after an offset or a saved cursor, then new ones until the stream is closed.
 
         With `follow=False`, stop at the last record instead of waiting. `stop` and `timeout_ms` work as in
         `Client.read`.
         """
-        return _Records(self._reader(after, follow, Limits(stop, timeout_ms)))
+        return _Records(self._reader(after, from_, follow, Limits(stop, timeout_ms)))
 
     def version(self) -> Version:
         """Return the current version, for `if_version`: the offset of the last record, or "new"."""
@@ -199,19 +200,25 @@ class Client:
     def read(
         self,
         topic: str,
-        partition: int = 0,
+        partition: int | None = None,
         offset: Start = "earliest",
         *,
+        from_: str | None = None,
         follow: bool = False,
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
     ) -> Iterator[Record]:
         """Yield the records of a partition from an offset on, through the last one acknowledged when the loop begins.
 
+        `from_` continues at the saved `cursor` of a record, and raises STALE_TOKEN in another log. The partition
+        defaults to that of the cursor, or to 0.
+
         With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
         It raises TIMEOUT when it has waited `timeout_ms` for the next record.
         """
-        return _Records(partition_reader(self._transport, topic, partition, offset, follow, Limits(stop, timeout_ms)))
+        return _Records(
+            partition_reader(self._transport, topic, partition, offset, from_, follow, Limits(stop, timeout_ms))
+        )
 
     def subscribe(
         self,

@@ -36,7 +36,8 @@ class Connection:
         with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
             self._http.request(attempt.method, attempt.path, attempt.body, attempt.headers)
         with self._http.getresponse() as response:
-            return Response(response.status, response.getheader("content-type", ""), response.read())
+            cursor = response.getheader("logdrive-cursor")
+            return Response(response.status, response.getheader("content-type", ""), response.read(), cursor)
 
     def is_reusable(self) -> bool:
         """Tell whether this process opened the connection and the node has not closed it since."""

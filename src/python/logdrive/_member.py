@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from ._errors import LogError, milliseconds
-from ._readers import POLL_MS, FollowingCursor, Limits, Start
+from ._readers import POLL_MS, FollowingPager, Limits, Start
 from ._records import Json, Record
 from ._runtime import Mailbox, Task
 from ._transport import Request, Transport, logger, route
@@ -47,6 +47,16 @@ class _Claim:
     #: The caller's loop is handling a record of this partition.
     is_busy: bool = False
     is_revoked: bool = False
+    #: A term, and positions whose preceding record has it. A saved term lets the next consumer detect a fork.
+    known_term: tuple[int, range] = (0, range(0))
+
+    def term_before(self, position: int | None) -> int | None:
+        term, positions = self.known_term
+        return term if position is not None and position in positions else None
+
+    def learn_term(self, position: int, term: int) -> None:
+        known, positions = self.known_term
+        self.known_term = (term, range(positions.start if term == known else position, position + 1))
 
     def revoke(self) -> None:
         self.is_revoked = True
@@ -193,32 +203,38 @@ class Member:
             claim.position = record.offset + 1
             claim.is_busy = False
 
-    async def _fetch(self, claim: _Claim, start: Start) -> None:
-        cursor = FollowingCursor(self._transport, self._topic, claim.partition, start)
+    async def _fetch(self, claim: _Claim, topic_id: int, start: Start) -> None:
+        pager = FollowingPager(self._transport, self._topic, claim.partition, start)
+        if isinstance(start, int) and (term := claim.term_before(start)):
+            pager.token = f"{topic_id}.{claim.partition}.{start - 1}.{term}"
         has_backlog = False
         try:
             while not claim.is_revoked:
                 if has_backlog:
                     await self._page_permits.get()
                     try:
-                        has_backlog = not claim.is_revoked and await self._fetch_page(claim, cursor, 0, None)
+                        has_backlog = not claim.is_revoked and await self._fetch_page(claim, pager, 0, None)
                     finally:
                         self._page_permits.put(None)
                 else:
                     # A long poll holds no permit, because idle partitions would starve the others.
                     limit = 1 if len(self._claims) > _PAGES_AHEAD else None
-                    has_backlog = await self._fetch_page(claim, cursor, POLL_MS, limit)
+                    has_backlog = await self._fetch_page(claim, pager, POLL_MS, limit)
         except Exception as error:
             if not claim.is_revoked:
                 self._inbox.put(error)
 
-    async def _fetch_page(self, claim: _Claim, cursor: FollowingCursor, wait_ms: int, limit: int | None) -> bool:
+    async def _fetch_page(self, claim: _Claim, pager: FollowingPager, wait_ms: int, limit: int | None) -> bool:
         """Fetch a page, wait until the caller's loop begins it, and tell whether more records follow."""
-        path, wait_ms = cursor.next_path(wait_ms, limit)
-        page = await cursor.send(Request("GET", path, wait_ms=wait_ms, is_canceled=lambda: claim.is_revoked))
+        request = pager.next_request(wait_ms, limit)
+        request.is_canceled = lambda: claim.is_revoked
+        page = await pager.send(request)
         if page is None:
             return False
-        self._inbox.put(_Page(claim, deque(cursor.records_of(page)), page["nextOffset"]))
+        if token := page.get("token"):
+            _, _, offset, term = map(int, token.split("."))
+            claim.learn_term(offset + 1, term)
+        self._inbox.put(_Page(claim, deque(pager.records_of(page)), page["nextOffset"]))
         await claim.demand.get()
         return bool(page["nextOffset"] < page["tail"])
 
@@ -271,9 +287,9 @@ class Member:
             self._claims.pop(key).revoke()
         added = {key: self._claim(row) for key, row in owned.items() if key not in self._claims}
         self._claims |= added
-        for claim in added.values():
+        for (topic_id, _, _), claim in added.items():
             start = self._start if claim.position is None else claim.position
-            claim.fetcher = self._runtime.spawn("logdrive-fetch", self._fetch(claim, start))
+            claim.fetcher = self._runtime.spawn("logdrive-fetch", self._fetch(claim, topic_id, start))
         for key, row in owned.items():
             if row["isLeaving"]:
                 self._claims[key].revoke()
@@ -281,6 +297,8 @@ class Member:
     def _claim(self, row: Json) -> _Claim:
         saved = None if row["position"] is None else row["position"]["next"]
         claim = _Claim(row["partition"], row["grant"], self._runtime.mailbox(), position=saved, saved=saved, sent=saved)
+        if saved and (term := row["position"].get("term")):
+            claim.learn_term(saved, term)
         # If nobody has moved the position, the handled records still count. Otherwise one that stalls the process for
         # longer than the session would be repeated forever.
         expired = self._expired.get((row["topicId"], row["partition"]))
@@ -292,7 +310,7 @@ class Member:
         unsaved = [(claim, claim.position) for claim in self._claims.values() if claim.position != claim.saved]
         for first in range(0, len(unsaved), _POSITIONS_PER_REQUEST):
             some = unsaved[first : first + _POSITIONS_PER_REQUEST]
-            positions = [{**self._identify(claim), "next": position} for claim, position in some]
+            positions = [self._update(claim, position) for claim, position in some]
             for claim, position in some:
                 claim.sent = position
             body = {"consumer": self._name, "positions": positions}
@@ -300,6 +318,10 @@ class Member:
             await self._transport.send(Request("PUT", path, body, idempotent=True, patience=self._patience))
             for claim, position in some:
                 claim.saved = position
+
+    def _update(self, claim: _Claim, position: int | None) -> Json:
+        term = claim.term_before(position)
+        return {**self._identify(claim), "next": position, **({"term": term} if term else {})}
 
     def _identify(self, claim: _Claim) -> Json:
         return {"topic": self._topic, "partition": claim.partition, "grant": claim.grant}

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from itertools import takewhile
 from typing import Literal, Protocol
 
+from ._cursors import partitions_of
 from ._errors import LogError, milliseconds
 from ._records import Json, Record
 from ._runtime import Stop
@@ -45,13 +46,17 @@ class Limits:
         return math.ceil(min(left_ms, POLL_MS if self._stop is None else _STOP_POLL_MS))
 
     def request(self, path: str, wait_ms: int = 0) -> Request:
-        return Request("GET", path, wait_ms=wait_ms, is_canceled=self.is_stopped, cutoff=self._deadline + _GRACE)
+        return self.limit(Request("GET", path, wait_ms=wait_ms))
+
+    def limit(self, request: Request) -> Request:
+        request.is_canceled, request.cutoff = self.is_stopped, self._deadline + _GRACE
+        return request
 
     def until_stopped(self, records: Iterable[Record]) -> Iterable[Record]:
         return records if self._stop is None else takewhile(lambda _: not self.is_stopped(), records)
 
 
-class Cursor(Protocol):
+class Pager(Protocol):
     is_at_end: bool
 
     async def fetch(self, limits: Limits) -> list[Record]:
@@ -59,110 +64,152 @@ class Cursor(Protocol):
 
 
 class Reader:
-    def __init__(self, cursor: Cursor, limits: Limits) -> None:
-        self._cursor = cursor
+    def __init__(self, pager: Pager, limits: Limits) -> None:
+        self._pager = pager
         self._limits = limits
 
     async def next_records(self) -> Iterable[Record] | None:
         """Wait for more records. Return None at the end."""
         self._limits.begin_wait()
-        while not (self._cursor.is_at_end or self._limits.is_stopped()):
+        while not (self._pager.is_at_end or self._limits.is_stopped()):
             try:
-                if records := await self._cursor.fetch(self._limits):
+                if records := await self._pager.fetch(self._limits):
                     return self._limits.until_stopped(records)
             except LogError as error:
                 if not (error.retriable and self._limits.is_stopped()):
                     raise
-            if not self._cursor.is_at_end:
+            if not self._pager.is_at_end:
                 self._limits.check_timeout()
         return None
 
 
 def partition_reader(
-    transport: Transport, topic: str, partition: int, start: Start, follow: bool, limits: Limits
+    transport: Transport,
+    topic: str,
+    partition: int | None,
+    start: Start,
+    saved: str | None,
+    follow: bool,
+    limits: Limits,
 ) -> Reader:
-    return Reader((FollowingCursor if follow else _BoundedCursor)(transport, topic, partition, start), limits)
+    named = [] if saved is None else partitions_of(saved)
+    if saved is not None and start != "earliest":
+        raise LogError("INVALID", "offset and from_ exclude each other.")
+    if partition is None:
+        partition = named[0] if len(named) == 1 else 0
+    return Reader((FollowingPager if follow else _BoundedPager)(transport, topic, partition, start, saved), limits)
 
 
-class _PartitionCursor:
-    def __init__(self, transport: Transport, topic: str, partition: int, start: Start) -> None:
+class _Position:
+    """Continues each page at the cursor of the last one, so that the node detects another log."""
+
+    def __init__(self, saved: str | None, *segments: str) -> None:
+        self._segments = segments
+        self._cursor = saved
+        #: A saved cursor must not fall back to an offset.
+        self._is_checked = False
+
+    def request(self, by_offset: Json, wait_ms: int, **query: object) -> Request:
+        """`by_offset` names the start without a cursor, and for nodes before 0.6.0."""
+        plain = route(*self._segments, **by_offset, **query, waitMs=wait_ms)
+        if self._cursor is None:
+            return Request("GET", plain, wait_ms=wait_ms)
+        path = route(*self._segments, **{"from": self._cursor}, **query, waitMs=wait_ms)
+        return Request("GET", path, wait_ms=wait_ms, fallback_path=plain if self._is_checked else None)
+
+    def move_past(self, page: Json) -> None:
+        self._cursor, self._is_checked = page.get("cursor"), True
+
+
+class _PartitionPager:
+    def __init__(
+        self, transport: Transport, topic: str, partition: int, start: Start, saved: str | None = None
+    ) -> None:
         self.is_at_end = False
         self._transport = transport
         self._topic = topic
         self._partition = partition
         self._next = start
+        self._position = _Position(saved, "topics", topic, "records")
 
-    def _path(self, **query: object) -> str:
-        return route("topics", self._topic, "records", partition=self._partition, offset=self._next, **query)
+    def records_of(self, page: Json) -> list[Record]:
+        cursor = page.get("cursor")
+        return [Record(self._topic, self._partition, fields, cursor) for fields in page["records"]]
 
 
-class _BoundedCursor(_PartitionCursor):
+class _BoundedPager(_PartitionPager):
     """Reads a partition up to the leader's tail at the time of the first request."""
 
     _end: int | None = None
     _topic_id: int | None = None
 
     async def fetch(self, limits: Limits) -> list[Record]:
-        topic, partition = self._topic, self._partition
-        page = await self._transport.send(limits.request(self._path(level="linearizable")))
+        request = self._position.request({"offset": self._next}, 0, partition=self._partition, level="linearizable")
+        page = await self._transport.send(limits.limit(request))
         end = self._end = page["tail"] if self._end is None else self._end
-        # A linearizable read takes no token, so the node cannot tell that the topic was recreated.
+        # A linearizable read takes no token, so a node before 0.6.0 cannot tell that the topic was recreated.
         topic_id = topic_id_of(page)
         self._topic_id = self._topic_id or topic_id
         if page["tail"] < end or topic_id not in (None, self._topic_id):
-            raise LogError("STALE_TOKEN", f'Topic "{topic}" was recreated during the read.')
+            raise LogError("STALE_TOKEN", f'Topic "{self._topic}" was recreated during the read.')
         self._next = page["nextOffset"]
+        self._position.move_past(page)
         self.is_at_end = page["nextOffset"] >= end
-        return [Record(topic, partition, fields) for fields in page["records"] if fields["offset"] < end]
+        return [record for record in self.records_of(page) if record.offset < end]
 
 
-class FollowingCursor(_PartitionCursor):
+class FollowingPager(_PartitionPager):
     """Reads a partition indefinitely, across outages."""
 
-    #: The token of the last record makes the read fail if the topic is recreated, instead of skipping records.
-    _token: str | None = None
+    #: The token of the last record. Without a cursor, it makes the read fail in another log.
+    token: str | None = None
     _has_begun = False
 
     async def fetch(self, limits: Limits) -> list[Record]:
-        page = await self.send(limits.request(*self.next_path(limits.wait_ms())))
+        page = await self.send(limits.limit(self.next_request(limits.wait_ms())))
         return self.records_of(page) if page else []
 
-    def next_path(self, wait_ms: int, limit: int | None = None) -> tuple[str, int]:
-        """Return the path and wait of the next request. The first does not wait, so that "latest" is fixed at once."""
+    def next_request(self, wait_ms: int, limit: int | None = None) -> Request:
+        """Return the next request. The first does not wait, so that "latest" is fixed at once."""
         wait_ms = wait_ms if self._has_begun else 0
-        return self._path(token=self._token, waitMs=wait_ms, limit=limit), wait_ms
+        by_offset = {"offset": self._next, "token": self.token}
+        return self._position.request(by_offset, wait_ms, partition=self._partition, limit=limit)
 
     async def send(self, request: Request) -> Json | None:
         """Return the page and move past it, or return None during an outage."""
         page: Json | None = await self._transport.try_send(request)
         if page:
-            self._next, self._token, self._has_begun = page["nextOffset"], page.get("token") or self._token, True
+            self._next, self.token, self._has_begun = page["nextOffset"], page.get("token") or self.token, True
+            self._position.move_past(page)
         return page
 
-    def records_of(self, page: Json) -> list[Record]:
-        return [Record(self._topic, self._partition, fields) for fields in page["records"]]
 
-
-class StreamCursor:
+class StreamPager:
     """Reads a stream until it is closed, or without `follow` up to its last record."""
 
-    def __init__(self, transport: Transport, topic: str, name: str, after: int | None, follow: bool) -> None:
+    def __init__(
+        self, transport: Transport, topic: str, name: str, after: int | None, saved: str | None, follow: bool
+    ) -> None:
+        if saved is not None and partitions_of(saved) and after is not None:
+            raise LogError("INVALID", "after and from_ exclude each other.")
         self.is_at_end = False
         self._send = transport.try_send if follow else transport.send
         self._topic = topic
-        self._name = name
+        self._position = _Position(saved, "topics", topic, "streams", name)
         self._after = after
         self._follow = follow
         self._was_empty = False
 
     async def fetch(self, limits: Limits) -> list[Record]:
         wait_ms = limits.wait_ms() if self._follow else 0
-        path = route("topics", self._topic, "streams", self._name, after=self._after, waitMs=wait_ms)
-        page = await self._send(limits.request(path, wait_ms))
+        page = await self._send(limits.limit(self._position.request({"after": self._after}, wait_ms)))
         if page is None:
             return []
         # An empty page that moves on may have held only a hidden record, such as that of a trim.
         is_at_tail = not page["records"] and (self._was_empty or page["after"] == self._after)
         self.is_at_end = page["isClosed"] or (is_at_tail and not self._follow)
         self._after, self._was_empty = page["after"], not page["records"]
-        return [Record(self._topic, None, fields) for fields in page["records"]]
+        # Before its first record, a reader stays at the start of the stream, wherever retention moves that.
+        if self._after is not None:
+            self._position.move_past(page)
+        return [Record(self._topic, None, fields, page.get("cursor")) for fields in page["records"]]

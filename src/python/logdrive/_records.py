@@ -9,6 +9,7 @@ from decimal import Decimal
 from json.scanner import make_scanner
 from typing import Any
 
+from ._cursors import moved_back
 from ._errors import LogError
 
 Json = dict[str, Any]
@@ -51,18 +52,24 @@ class NewRecord:
 class Record:
     """A record that was read. Its value is decoded on first use, so a malformed one does not end the loop."""
 
-    __slots__ = ("_fields", "_value", "offset", "partition", "topic")
+    __slots__ = ("_fields", "_page_cursor", "_value", "offset", "partition", "topic")
 
-    def __init__(self, topic: str, partition: int | None, fields: Json) -> None:
+    def __init__(self, topic: str, partition: int | None, fields: Json, page_cursor: str | None = None) -> None:
         self.topic = topic
         #: None for a record that was read through its stream.
         self.partition = partition
         self.offset: int = fields["offset"]
         self._fields = fields
+        self._page_cursor = page_cursor
         self._value = _UNDECODED
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} of {self.topic}, partition {self.partition}, offset {self.offset}>"
+
+    @property
+    def cursor(self) -> str | None:
+        """The position after this record, to save and pass as `from_`. Jobs and nodes before 0.6.0 have none."""
+        return self._page_cursor and moved_back(self._page_cursor, self.partition, self.offset + 1)
 
     @property
     def value(self) -> Any:

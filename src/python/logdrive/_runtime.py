@@ -27,6 +27,8 @@ class Response(NamedTuple):
     status: int
     content_type: str
     body: bytes
+    #: The header logdrive-cursor.
+    cursor: str | None = None
 
 
 class Pool(Protocol):

@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from ._errors import LogError
 from ._producers import Producers
-from ._readers import Limits, Reader, StreamCursor
+from ._readers import Limits, Reader, StreamPager
 from ._records import Headers, check_batch, encode_record
 from ._transport import Request, Transport, route
 
@@ -53,8 +53,8 @@ class BaseStream:
         result = await self._producers.send(("stream", self.topic, self.name), request)
         return StreamAck(result["version"], result["count"], result["timestamp"])
 
-    def _reader(self, after: int | None, follow: bool, limits: Limits) -> Reader:
-        return Reader(StreamCursor(self._transport, self.topic, self.name, after, follow), limits)
+    def _reader(self, after: int | None, saved: str | None, follow: bool, limits: Limits) -> Reader:
+        return Reader(StreamPager(self._transport, self.topic, self.name, after, saved, follow), limits)
 
     async def _version(self) -> Version:
         try:

@@ -206,12 +206,14 @@ class Transport:
 
 
 def _parse(response: Response, request: Request) -> Any:
-    status, content_type, body = response
+    status, content_type, body, cursor = response
     try:
         content = json.loads(body) if body and "json" in content_type else body.decode(errors="replace") or None
     except ValueError as error:
         raise LogError("CONNECTION", "The response is not valid JSON.", outcome="unknown", retriable=True) from error
     if 200 <= status < 300 and (isinstance(content, dict) or status == 204 or request.accepts_any):
+        if cursor and isinstance(content, dict) and not request.accepts_any:
+            content["cursor"] = cursor
         return content
     if isinstance(content, dict) and content.keys() >= _PROBLEM_FIELDS:
         details = {name: value for name, value in content.items() if name not in _PROBLEM_FIELDS}

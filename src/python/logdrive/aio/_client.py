@@ -76,12 +76,13 @@ class Stream(BaseStream):
         self,
         *,
         after: int | None = None,
+        from_: str | None = None,
         follow: bool = True,
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
     ) -> AsyncIterator[Record]:
-        """Yield the records after an offset, then new ones until the stream is closed."""
-        return self._iterate(self._reader(after, follow, Limits(stop, timeout_ms)))
+        """Yield the records after an offset or a saved cursor, then new ones until the stream is closed."""
+        return self._iterate(self._reader(after, from_, follow, Limits(stop, timeout_ms)))
 
     async def version(self) -> Version:
         """Return the current version, for `if_version`: the offset of the last record, or "new"."""
@@ -203,16 +204,17 @@ class Client:
     def read(
         self,
         topic: str,
-        partition: int = 0,
+        partition: int | None = None,
         offset: Start = "earliest",
         *,
+        from_: str | None = None,
         follow: bool = False,
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
     ) -> AsyncIterator[Record]:
         """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
         return self._iterate(
-            partition_reader(self._transport, topic, partition, offset, follow, Limits(stop, timeout_ms))
+            partition_reader(self._transport, topic, partition, offset, from_, follow, Limits(stop, timeout_ms))
         )
 
     def subscribe(

@@ -82,7 +82,8 @@ class SessionPool:
             allow_redirects=False,
             timeout=aiohttp.ClientTimeout(total=total, connect=connect_timeout, sock_read=read_timeout),
         ) as response:
-            return Response(response.status, response.headers.get("content-type", ""), await response.read())
+            cursor = response.headers.get("logdrive-cursor")
+            return Response(response.status, response.headers.get("content-type", ""), await response.read(), cursor)
 
 
 async def _send_once(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:

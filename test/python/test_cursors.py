@@ -1,0 +1,68 @@
+"""Saved cursors, and reads that must not continue in another log."""
+
+import asyncio
+
+import pytest
+
+from logdrive import aio
+from support.calls import create_topic, fails_with, values
+
+READS = {
+    "bounded": lambda client, topic, **options: client.read(topic, **options),
+    "following": lambda client, topic, **options: client.read(topic, follow=True, **options),
+    "stream": lambda client, topic, **options: client.stream(topic, "chat").read(**options),
+}
+
+
+@pytest.mark.parametrize("kind", READS)
+def test_a_cursor_continues_within_a_page_and_fails_in_a_recreated_topic(client, kind):
+    topic = create_topic(client, streams=True)
+    client.stream(topic, "chat").append_batch(["a", "b"])
+    cursor = next(READS[kind](client, topic)).cursor
+    running = READS[kind](client, topic, from_=cursor)
+    assert next(running).value == "b"
+    client.request("DELETE", f"/v1/topics/{topic}")
+    create_topic(client, name=topic, streams=True)
+    client.stream(topic, "chat").append_batch([1, 2, 3])
+    with fails_with("STALE_TOKEN"):
+        next(READS[kind](client, topic, from_=cursor))
+    if kind != "bounded":
+        with fails_with("STALE_TOKEN"):
+            next(running)
+
+
+def test_a_cursor_implies_its_partition_also_in_asyncio(node, client):
+    topic = create_topic(client, partitions=2)
+    client.append_batch(topic, ["a", "b"], partition=1)
+    cursor = next(client.read(topic, 1)).cursor
+
+    async def resume():
+        async with aio.Client(node.servers) as other:
+            return [record.value async for record in other.read(topic, from_=cursor)]
+
+    assert asyncio.run(resume()) == values(client.read(topic, from_=cursor)) == ["b"]
+    with fails_with("INVALID"):
+        client.read(topic, offset=0, from_=cursor)
+
+
+def test_an_old_node_refuses_a_saved_cursor(released_node):
+    with released_node.client() as client:
+        topic = create_topic(client)
+        client.append(topic, "a")
+        assert next(client.read(topic)).cursor is None
+        with fails_with("INVALID"):
+            next(client.read(topic, from_="0.0.1.9f2c41d0-7"))
+
+
+def test_a_group_saves_the_term_of_its_position_and_checks_it(client):
+    topic = create_topic(client)
+    client.append(topic, "a")
+    with client.subscribe(topic, group=topic) as subscription:
+        for _ in subscription:
+            subscription.drain()
+    [saved] = client.request("GET", f"/v1/groups/{topic}")["partitions"]
+    client.append_batch(topic, ["b", "c"])
+    foreign = {"topic": topic, "partition": 0, "next": 2, "term": saved["term"] + 1}
+    client.request("PUT", f"/v1/groups/{topic}/positions", {"positions": [foreign]})
+    with fails_with("STALE_TOKEN"), client.subscribe(topic, group=topic) as subscription:
+        next(iter(subscription))
