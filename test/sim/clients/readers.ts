@@ -3,8 +3,13 @@
 import type { Subscription } from '../../../src/client/consumer/subscription.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import type { RecordBatch } from '../../../src/client/records/decode.ts';
+import { Violation } from '../invariants/view.ts';
 import { failure, type SimClient } from './client-world.ts';
 import { sightingOf } from './records.ts';
+
+interface Position {
+  from: string | { readonly offset: number };
+}
 
 /**
  * Reads the log through one subscription after the other. It must never miss or repeat an offset, except after a trim.
@@ -12,10 +17,10 @@ import { sightingOf } from './records.ts';
 export async function subscribe(it: SimClient, name: string): Promise<void> {
   const { world, random } = it;
   const topic = it.sdk.topic(name, utf8);
-  const position = { offset: 0 };
+  const position: Position = { from: { offset: 0 } };
   while (!world.isOver) {
     const subscription = topic.subscribe({
-      from: { offset: position.offset },
+      from: position.from,
       partitions: [0],
       maxBufferedBytes: random.pick([65_536, 1_000_000]),
     });
@@ -30,7 +35,7 @@ async function consume(
   it: SimClient,
   name: string,
   subscription: Subscription<string, string>,
-  position: { offset: number },
+  position: Position,
   leavesAtMs: number,
 ): Promise<void> {
   const { world, random, process } = it;
@@ -49,11 +54,13 @@ async function consume(
         const seen = records.map(sightingOf);
         const tail = Math.max(nextOffset, subscription.tail.get(0) ?? 0);
         recorder.end(op, { kind: 'records', from: offset, next: nextOffset, earliest: 0, tail, records: seen });
-        position.offset = nextOffset;
+        position.from = subscription.cursor ?? { offset: nextOffset };
       } catch (error) {
         const answer = failure(error);
         recorder.end(op, answer);
-        if (answer.kind === 'trimmed') position.offset = answer.earliest;
+        if (answer.kind === 'trimmed') position.from = { offset: answer.earliest };
+        if (answer.kind === 'failed' && answer.code === 'STALE_TOKEN')
+          throw new Violation(`a cursor of ${name} is refused, although nothing is lost: ${error}`);
         return;
       }
       if (random.chance(0.05)) await it.sleep(random.below(300));

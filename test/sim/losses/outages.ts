@@ -9,6 +9,7 @@ import type { BrokerApi } from '../../../src/api/index.ts';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
 import { crc32cPortable, decodeRecords, encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
 import { Violation } from '../invariants/view.ts';
+import { Cursors } from './cursors.ts';
 import { type Damage, destroyEnd, tearEnd } from './damage.ts';
 import { Operator } from './operator.ts';
 import type { World } from './world.ts';
@@ -31,6 +32,7 @@ export class Outages {
   checks = 0;
   readonly #world: World;
   readonly #operator: Operator;
+  readonly #cursors: Cursors;
   /** In the order of their groups, which count from 1. */
   #topics: Topic[] = [];
   #names = 0;
@@ -40,6 +42,7 @@ export class Outages {
   constructor(world: World) {
     this.#world = world;
     this.#operator = new Operator(world);
+    this.#cursors = new Cursors(world, (what, request) => this.#ask(what, request));
   }
 
   async run(): Promise<void> {
@@ -62,6 +65,7 @@ export class Outages {
     for (let count = random.below(3); count > 0; count -= 1) this.#topics.push(await this.#create());
     for (const topic of this.#topics)
       for (let count = random.below(5); count >= 0; count -= 1) await this.#append(topic);
+    for (const topic of this.#topics) await this.#cursors.checkAndSave(topic);
     if (random.chance(0.3)) return;
     await world.sleep(WITNESSED_MS);
     for (const { id } of this.#topics) this.#witnessedIds.add(id);

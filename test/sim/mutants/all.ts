@@ -4,6 +4,7 @@ import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts
 import { BROKER_MUTANTS } from './list/broker.ts';
 import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
+import { CURSOR_MUTANTS, TESTED_CURSOR_MUTANTS } from './list/cursors.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
@@ -42,6 +43,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_QUEUE_MUTANTS,
   ...TESTED_REGION_MUTANTS,
   ...TESTED_PROVEN_LOSS_MUTANTS,
+  ...TESTED_CURSOR_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */
@@ -51,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RAFT_MUTANTS,
   ...LOG_END_MUTANTS,
   ...PROVEN_LOSS_MUTANTS,
+  ...CURSOR_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
   ...BALANCING_MUTANTS,
   ...LEVEL_MUTANTS,

@@ -2,6 +2,7 @@ import { Accounts } from './accounts.ts';
 import type { Application, ApplicationContext } from './application.ts';
 import { Billing } from './billing.ts';
 import { Chats } from './chats.ts';
+import { Feeds } from './feeds.ts';
 import { Mails } from './mails.ts';
 import { namedJobs } from './named-jobs.ts';
 import { Refunds } from './refunds.ts';
@@ -22,4 +23,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   'named-jobs': namedJobs,
   settled: (context) => new Sales(context),
   'job-history': (context) => new Refunds(context),
+  cursors: (context) => new Feeds(context),
 };

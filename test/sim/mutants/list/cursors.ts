@@ -1,0 +1,71 @@
+/** Mistakes in the rules by which a position names its log (P4). */
+import type { Mutant, TestedMutant } from '../mutant.ts';
+
+const FETCH = 'src/broker/fetch.ts';
+const READER = 'src/client/consumer/partition-reader.ts';
+const test = 'test/e2e/cursors.test.ts';
+
+export const CURSOR_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'cursor-ignores-timelines',
+    mistake: 'A cursor continues beyond the fork of a restore or promotion.',
+    edits: [{ file: FETCH, from: 'start.offset > fork', to: 'false' }],
+    regions: ['cursors', 'restore'],
+  },
+  {
+    id: 'cursor-fails-at-the-fork',
+    mistake: 'A cursor fails although a move has kept exactly the records before it.',
+    edits: [{ file: FETCH, from: 'start.offset > fork', to: 'start.offset >= fork' }],
+    regions: ['cursors', 'restore'],
+  },
+  {
+    id: 'cursor-of-any-log',
+    mistake: 'An unrelated topic accepts a cursor.',
+    edits: [{ file: FETCH, from: 'throw otherLog(topic.name, partition)', to: 'return undefined' }],
+    regions: ['cursors', 'restore'],
+  },
+  {
+    id: 'cursor-ignores-terms',
+    mistake: 'A cursor continues once a log has refilled the offsets that it lost.',
+    edits: [{ file: FETCH, from: 'partition.term <= term && ', to: '' }],
+    losses: [],
+  },
+  {
+    id: 'cursor-not-forwarded',
+    mistake: 'A node without a replica forwards the offset of a cursor, but not its term.',
+    edits: [{ file: FETCH, from: 'seenTerm: this.#checkLineage(route, request)', to: 'seenTerm: undefined' }],
+    losses: [],
+  },
+  {
+    id: 'cursor-keeps-old-term',
+    mistake: 'A subscription does not report a new term, so its cursor takes a new leader for a loss.',
+    edits: [{ file: 'src/server/websocket/subscription.ts', from: 'this.#isOutdated(reader.stamp())', to: 'false' }],
+  },
+];
+
+export const TESTED_CURSOR_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'topic-ids-repeat',
+    mistake: 'Every new cluster assigns the same topic ids.',
+    edits: [{ file: 'src/machines/catalog/catalog.ts', from: 'topicIdBaseOf(this.clusterId)', to: '0' }],
+    test,
+  },
+  {
+    id: 'subscription-ignores-cluster',
+    mistake: 'A subscription does not compare the cluster of a new connection.',
+    edits: [{ file: READER, from: 'clusterId !== this.#clusterId', to: 'false' }],
+    test,
+  },
+  {
+    id: 'fork-skips-the-buffer',
+    mistake: 'A subscription resumes at a fork although it has not delivered the records before it.',
+    edits: [{ file: READER, from: 'delivered < fork', to: 'false' }],
+    test,
+  },
+  {
+    id: 'future-start-is-the-tail',
+    mistake: 'A subscription from a future time delivers earlier records.',
+    edits: [{ file: READER, from: "start.kind === 'timestamp' ? start.timestampMs : sinceMs", to: 'sinceMs' }],
+    test: 'test/e2e/future-start.test.ts',
+  },
+];
