@@ -2,16 +2,16 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { connect, json } from 'logdrive/client';
 
-const file = 'position.json';
+const file = 'cursor.txt';
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 process.once('SIGINT', () => client.close()); // this ends the loop below
 
-const from = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : 'earliest';
+const from = existsSync(file) ? readFileSync(file, 'utf8') : 'earliest';
 const subscription = client.topic('orders', json()).subscribe({ from });
 
 for await (const { records } of subscription.batches()) {
   for (const { partition, offset, value } of records) console.log(partition, offset, value);
   // Saved after the work: a crash in between repeats a batch, and never skips one.
-  writeFileSync(`${file}.new`, JSON.stringify(subscription.position));
+  writeFileSync(`${file}.new`, subscription.cursor);
   renameSync(`${file}.new`, file);
 }

@@ -127,16 +127,16 @@ describe('the example under', () => {
   under('Continue after a restart', async () => {
     let saved: string | undefined;
     const scope = {
-      loadPosition: () => saved,
-      savePosition: (text: string) => {
+      loadCursor: () => saved,
+      saveCursor: (text: string) => {
         saved = text;
       },
     };
-    await example('Continue after a restart', scope, () => saved === '{"0":3,"1":3}');
+    await example('Continue after a restart', scope, () => /^0\.3\..*~1\.3\./.test(`${saved}`));
     client = await connect(broker.url!);
     orders = client.topic('orders', json<Order>());
     await orders.append({ value: { id: 6 }, partition: 1 });
-    await example('Continue after a restart', scope, () => saved === '{"0":3,"1":4}');
+    await example('Continue after a restart', scope, () => /^0\.3\..*~1\.4\./.test(`${saved}`));
     expect(handled.sort()).toEqual([0, 1, 2, 3, 4, 5, 6]);
   });
 

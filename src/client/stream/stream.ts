@@ -75,7 +75,7 @@ export interface StreamReadOptions {
   /** Starts after this offset. Default: the first record. */
   readonly after?: number | undefined;
   /** Continues at the `cursor` of an earlier read of this stream. It excludes `after`. */
-  readonly from?: Cursor | undefined;
+  readonly from?: Cursor | 'earliest' | undefined;
   /** Waits for new records. With `false`, the read ends at the last record. Default: true. */
   readonly follow?: boolean;
   readonly signal?: AbortSignal | undefined;
@@ -269,7 +269,8 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const { after, from, follow = true, signal } = options;
     const first = after === undefined ? 0 : integer('after', after, 0, Number.MAX_SAFE_INTEGER) + 1;
     if (after !== undefined && from !== undefined) throw new LogError('INVALID', 'after and from exclude each other.');
-    const saved = from === undefined ? undefined : parseCursor(from);
+    if (from === 'latest') throw new LogError('INVALID', "A stream is read from 'earliest' or from a cursor.");
+    const saved = from === undefined || from === 'earliest' ? undefined : parseCursor(from);
     this.#host.checkOpen();
     let cursor = (): string | undefined => from;
     const onRecord: ReadHooks['onRecord'] = (partition, offset, seen) => {

@@ -49,6 +49,14 @@ export async function events(address: string, path: string, id: string | undefin
   throw new Error(`the events ended: ${text}`);
 }
 
+async function command(words: readonly string[], address: string, count: number, from = 'earliest'): Promise<Read> {
+  const { code, stdout, stderr } = await logdrive([...words, '--server', address, '--from', from, '-n', `${count}`]);
+  if (code === 0) return { values: stdout.toString().trim().split('\n'), cursor: /^cursor: (.*)/m.exec(stderr)![1] };
+  const [, offset, resumeFrom] = /Resume at offset (\d+).*--from (\S+)/.exec(stderr) ?? [];
+  const details = offset === undefined ? {} : { resumeOffset: Number(offset), resumeFrom };
+  throw Object.assign(new Error(stderr), { code: /STALE_TOKEN/.exec(stderr)?.[0], details });
+}
+
 export const WAYS: Readonly<Record<string, (place: Place, from: string | undefined, count: number) => Promise<Read>>> =
   {
     'subscribe()': ({ client }, from, count) => take(client.topic('orders', utf8).subscribe({ from }), count),
@@ -66,21 +74,6 @@ export const WAYS: Readonly<Record<string, (place: Place, from: string | undefin
       page(address, `streams/s?from=${from}&limit=${count}`),
     events: ({ address }, from, count) => events(address, 'records?from=earliest', from, count),
     'events of a stream': ({ address }, from, count) => events(address, 'streams/s?from=earliest', from, count),
-    consume: async ({ address }, from = 'earliest', count) => {
-      const { code, stdout, stderr } = await logdrive([
-        'consume',
-        'orders',
-        '--server',
-        address,
-        '--from',
-        from,
-        '-n',
-        `${count}`,
-      ]);
-      if (code === 0)
-        return { values: stdout.toString().trim().split('\n'), cursor: /^cursor: (.*)/m.exec(stderr)![1] };
-      const [, offset, resumeFrom] = /Resume at offset (\d+).*--from (\S+)/.exec(stderr) ?? [];
-      const details = offset === undefined ? {} : { resumeOffset: Number(offset), resumeFrom };
-      throw Object.assign(new Error(stderr), { code: /STALE_TOKEN/.exec(stderr)?.[0], details });
-    },
+    consume: ({ address }, from, count) => command(['consume', 'orders'], address, count, from),
+    'stream read': ({ address }, from, count) => command(['stream', 'read', 'orders', 's'], address, count, from),
   };
