@@ -81,7 +81,7 @@ export type { Platform } from './connection/platform.ts';
 export type { ReadLevel } from './connection/read-level.ts';
 export type { ReceivedBatch } from './connection/received-data.ts';
 export type { SocketLike } from './connection/socket.ts';
-export type { SavedPosition, StartAt } from './connection/start-at.ts';
+export type { Cursor, SavedPosition, StartAt } from './connection/start-at.ts';
 export type {
   GroupSubscribeOptions,
   GroupSubscription,
@@ -119,6 +119,7 @@ export type {
   StreamAck,
   StreamAppendOptions,
   StreamReadOptions,
+  StreamRecords,
   StreamVersion,
 } from './stream/stream.ts';
 export type { StreamWriter, WriterOptions } from './stream/writer.ts';

@@ -1,23 +1,12 @@
 /** A position names its log: no way to resume continues silently in another one (P4). */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { type LogError, utf8 } from '../../src/client/index.ts';
+import { utf8 } from '../../src/client/index.ts';
 import { Scene } from '../bin/backup/support/scene.ts';
 import { copy, Region } from '../bin/mirror/support.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { ReplaceableNode } from './support/replaceable-node.ts';
-import { events, take, WAYS } from './support/resuming.ts';
-
-function failure(promise: Promise<unknown>): Promise<LogError> {
-  return promise.then(
-    (result) => expect.unreachable(`continued with ${JSON.stringify(result)}`),
-    (error) => error,
-  );
-}
-
-function forkAt(resumeOffset: number): object {
-  return { code: 'STALE_TOKEN', details: { resumeOffset } };
-}
+import { failure, forkAt, take, WAYS } from './support/resuming.ts';
 
 describe.each(Object.entries(WAYS))('the cursor of %s', (_, read) => {
   test('survives a restart, names the fork after a loss, and fails in another cluster', async () => {
@@ -95,73 +84,6 @@ test('a cursor of several partitions resumes after each of two restores of one b
   const { details } = await failure(take(target.subscribe({ from: cursor }), 1));
   expect(details).toMatchObject({ partition: 1, resumeOffset: 1 });
   expect((await take(target.subscribe({ from: details.resumeFrom, to: 'tail' }), 9)).values).toEqual(['new']);
-});
-
-describe('a running subscription', () => {
-  test.each([11, 12])('ends when its node returns empty, at feature level %i', async (level) => {
-    foundClustersAt(level);
-    await using node = await ReplaceableNode.start();
-    await node.append('a');
-    const subscription = node.client.topic('orders').subscribe({ from: 'latest' });
-    await subscription.started();
-    const next = failure(subscription[Symbol.asyncIterator]().next());
-    await node.restart('empty', '0', '1');
-    expect((await next).code).toBe('TOPIC_NOT_FOUND');
-  });
-
-  test.each([
-    [3, ['x', 'y']],
-    [1, ['b', 'x']],
-  ])('that has delivered %i records resumes after a loss without a gap', async (count, rest) => {
-    await using node = await ReplaceableNode.start();
-    await node.append('a', 'b');
-    node.saveImage();
-    await node.append('c');
-    const subscription = node.client.topic('orders', utf8).subscribe();
-    const records = subscription[Symbol.asyncIterator]();
-    for (let at = 0; at < count; at++) await records.next();
-    subscription.pause();
-    const next = failure(records.next());
-    await node.restart('image', 'x', 'y');
-    const { resumeOffset, partition } = (await next).details;
-    subscription.seek({ offset: resumeOffset! }, partition);
-    subscription.resume();
-    expect((await take(subscription, 2)).values).toEqual(rest);
-  });
-});
-
-test('a group saves the term of its position while a record is in flight', async () => {
-  await using node = await ReplaceableNode.start();
-  await node.append('a', 'b');
-  await take(node.client.topic('orders', utf8).subscribe({ group: 'billing' }), 2);
-  const { partitions } = await node.client.admin.describeGroup('billing');
-  expect(partitions).toMatchObject([{ next: 1, term: expect.any(Number) }]);
-});
-
-test('a read token names the fork after a loss', async () => {
-  await using node = await ReplaceableNode.start();
-  await node.append('a');
-  node.saveImage();
-  await node.append('b', 'c');
-  const orders = node.client.topic('orders');
-  const { token } = await orders.read();
-  await node.restart('image', 'x', 'y');
-  expect(await failure(orders.read({ token }))).toMatchObject(forkAt(1));
-});
-
-test('another cluster refuses read tokens, event ids and the offsets of Durable Streams', async () => {
-  await using node = await ReplaceableNode.start();
-  const create = () => node.fetch('stream/chat', { method: 'PUT', body: 'hello' });
-  await node.append('a');
-  const { token } = await node.client.topic('orders').read();
-  const { cursor: id } = await events(node.address, 'records', undefined, 1);
-  const offset = (await create()).headers.get('stream-next-offset');
-  expect(`${token} ${id} ${offset}`).toMatch(/^\d+\.0\.0\.\d+ \d+:1 \d{18}_\d{16}$/);
-  await node.restart('empty', '0', '1');
-  await create();
-  expect((await node.fetch(`topics/orders/records?token=${token}`)).status).toBe(412);
-  expect((await failure(events(node.address, 'records', id, 1))).code).toBe('TOPIC_NOT_FOUND');
-  expect((await node.fetch(`stream/chat?offset=${offset}`)).status).toBe(410);
 });
 
 test('a malformed cursor, or one beside another start, is refused', async () => {

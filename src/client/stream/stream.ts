@@ -269,7 +269,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const { after, from, follow = true, signal } = options;
     const first = after === undefined ? 0 : integer('after', after, 0, Number.MAX_SAFE_INTEGER) + 1;
     if (after !== undefined && from !== undefined) throw new LogError('INVALID', 'after and from exclude each other.');
-    if (from === 'latest') throw new LogError('INVALID', "A stream is read from 'earliest' or from a cursor.");
+    if (from === 'latest') throw new LogError('INVALID', "The start of a stream is 'earliest' or a cursor.");
     const saved = from === undefined || from === 'earliest' ? undefined : parseCursor(from);
     this.#host.checkOpen();
     let cursor = (): string | undefined => from;

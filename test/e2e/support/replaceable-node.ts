@@ -1,9 +1,11 @@
 /** A single node at a stable address, whose data a test can remove or roll back. */
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { listedSegments } from '../../../bin/crash-lab/files.ts';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { createBroker } from '../../../src/index.ts';
+import { logdriveOk } from '../../support/command.ts';
 
 type Broker = Awaited<ReturnType<typeof createBroker>>;
 
@@ -44,6 +46,21 @@ export class ReplaceableNode implements AsyncDisposable {
     await this.#broker.stop();
     if (data !== 'kept') rmSync(this.#data, { recursive: true });
     if (data === 'image') cpSync(this.#image, this.#data, { recursive: true });
+    await this.#refill(values);
+  }
+
+  /** Like restart(), after the log of `orders` has lost its end from this text on, and the loss was accepted. */
+  async loseFrom(text: string, ...values: readonly string[]): Promise<void> {
+    await this.#broker.stop();
+    const { path } = (await listedSegments(this.#data, 1)).at(-1)!;
+    truncateSync(path, readFileSync(path).indexOf(text));
+    await this.#start('127.0.0.1:0');
+    await logdriveOk(['cluster', 'accept-end', '--server', this.#broker.url!, '--log', '1', '--yes']);
+    await this.#broker.stop();
+    await this.#refill(values);
+  }
+
+  async #refill(values: readonly string[]): Promise<void> {
     await this.#start('127.0.0.1:0');
     await this.append(...values);
     await this.#broker.stop();

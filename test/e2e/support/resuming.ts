@@ -1,5 +1,6 @@
 /** Every way to resume at a cursor. Each reads `count` values of the topic `orders`, or of its stream `s`. */
-import { type Client, utf8 } from '../../../src/client/index.ts';
+import { expect } from 'vitest';
+import { type Client, type LogError, utf8 } from '../../../src/client/index.ts';
 import { logdrive } from '../../support/command.ts';
 
 export interface Place {
@@ -77,3 +78,14 @@ export const WAYS: Readonly<Record<string, (place: Place, from: string | undefin
     consume: ({ address }, from, count) => command(['consume', 'orders'], address, count, from),
     'stream read': ({ address }, from, count) => command(['stream', 'read', 'orders', 's'], address, count, from),
   };
+
+export function failure(promise: Promise<unknown>): Promise<LogError> {
+  return promise.then(
+    (result) => expect.unreachable(`continued with ${JSON.stringify(result)}`),
+    (error) => error,
+  );
+}
+
+export function forkAt(resumeOffset: number): object {
+  return { code: 'STALE_TOKEN', details: { resumeOffset } };
+}

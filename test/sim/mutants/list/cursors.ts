@@ -3,7 +3,7 @@ import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const FETCH = 'src/broker/fetch.ts';
 const READER = 'src/client/consumer/partition-reader.ts';
-const test = 'test/e2e/cursors.test.ts';
+const test = 'test/e2e/another-log.test.ts';
 
 export const CURSOR_MUTANTS: readonly Mutant[] = [
   {
@@ -60,6 +60,12 @@ export const TESTED_CURSOR_MUTANTS: readonly TestedMutant[] = [
     id: 'fork-skips-the-buffer',
     mistake: 'A subscription resumes at a fork although it has not delivered the records before it.',
     edits: [{ file: READER, from: 'delivered < fork', to: 'false' }],
+    test,
+  },
+  {
+    id: 'mirror-crosses-a-fork',
+    mistake: 'A running mirror continues by offset after its source has lost records.',
+    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'await this.#expectSameLog(read.term);', to: '' }],
     test,
   },
   {

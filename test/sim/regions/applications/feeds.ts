@@ -1,5 +1,5 @@
 /**
- * A consumer that keeps its cursor outside the cluster (P4). Each cursor that it ever saved must continue exactly if the
+ * A consumer that keeps its cursor outside the cluster (P4). Each saved cursor must continue exactly if the
  * region has the records before it, and otherwise name the first offset that differs.
  */
 import { utf8 } from '../../../../src/client/records/codec.ts';

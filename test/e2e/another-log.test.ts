@@ -1,0 +1,111 @@
+/** Running readers, groups, tokens and event ids notice another cluster and a fork (P4). */
+// @module-tag slow
+import { describe, expect, test } from 'vitest';
+import { utf8 } from '../../src/client/index.ts';
+import { testBroker } from '../../src/testing/index.ts';
+import { Mirror, Region, until } from '../bin/mirror/support.ts';
+import { logdriveOk } from '../support/command.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
+import { ReplaceableNode } from './support/replaceable-node.ts';
+import { events, failure, forkAt, take, WAYS } from './support/resuming.ts';
+
+describe('a running subscription', () => {
+  test.each([11, 12])('ends when its node returns empty, at feature level %i', async (level) => {
+    foundClustersAt(level);
+    await using node = await ReplaceableNode.start();
+    await node.append('a');
+    const subscription = node.client.topic('orders').subscribe({ from: 'latest' });
+    await subscription.started();
+    const next = failure(subscription[Symbol.asyncIterator]().next());
+    await node.restart('empty', '0', '1');
+    expect((await next).code).toBe('TOPIC_NOT_FOUND');
+  });
+
+  test.each([
+    [3, ['x', 'y']],
+    [1, ['b', 'x']],
+  ])('that has delivered %i records resumes after a loss without a gap', async (count, rest) => {
+    await using node = await ReplaceableNode.start();
+    await node.append('a', 'b');
+    node.saveImage();
+    await node.append('c');
+    const subscription = node.client.topic('orders', utf8).subscribe();
+    const records = subscription[Symbol.asyncIterator]();
+    for (let at = 0; at < count; at++) await records.next();
+    subscription.pause();
+    const next = failure(records.next());
+    await node.restart('image', 'x', 'y');
+    const { resumeOffset, partition } = (await next).details;
+    subscription.seek({ offset: resumeOffset! }, partition);
+    subscription.resume();
+    expect((await take(subscription, 2)).values).toEqual(rest);
+  });
+});
+
+test('after an accepted loss, cursors and groups name the fork', async () => {
+  await using node = await ReplaceableNode.start();
+  await node.append('kept', 'doomed', 'in flight');
+  const orders = node.client.topic('orders', utf8);
+  const { cursor } = await take(orders.subscribe({ group: 'billing' }), 3);
+  await node.loseFrom('doomed', 'x', 'y', 'z');
+  for (const read of Object.values(WAYS)) expect(await failure(read(node, cursor, 1))).toMatchObject(forkAt(1));
+  const consumer = orders.subscribe({ group: 'billing' });
+  expect(await failure(take(consumer, 1))).toMatchObject(forkAt(1));
+  await consumer.close();
+  await logdriveOk(['group', 'reset', 'billing', '--topic', 'orders', '--to', '1', '--server', node.address]);
+  expect((await take(orders.subscribe({ group: 'billing' }), 1)).values).toEqual(['x']);
+});
+
+test('a running mirror stops at a fork of its source', async () => {
+  await using node = await ReplaceableNode.start();
+  await using us = await Region.start();
+  await node.append('kept', 'doomed');
+  await using mirror = new Mirror(us, us, { source: () => node.client });
+  await until('the copy', async () => (await us.values('orders')).length === 2);
+  await node.loseFrom('doomed', 'x', 'y');
+  await mirror.logged('has records that its source does not have');
+  expect(await us.values('orders')).toEqual(['kept', 'doomed']);
+});
+
+test('the cursor of a subscription that has stayed connected through an election is valid', async () => {
+  await using broker = await testBroker({ nodes: 3 });
+  const client = broker.client();
+  const { leader, replicas } = (await client.admin.createTopic({ name: 'orders' })).partitions[0]!;
+  const orders = client.topic('orders', utf8);
+  const subscription = orders.subscribe();
+  await subscription.started();
+  await client.admin.run('transferLeader', {
+    topic: 'orders',
+    partition: 0,
+    to: replicas.find((id) => id !== leader)!,
+  });
+  await orders.appendBatch([{ value: 'a' }, { value: 'b' }]);
+  const { cursor: from } = await take(subscription, 1);
+  expect((await take(orders.subscribe({ from }), 1)).values).toEqual(['b']);
+});
+
+test('a read token names the fork after a loss', async () => {
+  await using node = await ReplaceableNode.start();
+  await node.append('a');
+  node.saveImage();
+  await node.append('b', 'c');
+  const orders = node.client.topic('orders');
+  const { token } = await orders.read();
+  await node.restart('image', 'x', 'y');
+  expect(await failure(orders.read({ token }))).toMatchObject(forkAt(1));
+});
+
+test('another cluster refuses read tokens, event ids and the offsets of Durable Streams', async () => {
+  await using node = await ReplaceableNode.start();
+  const create = () => node.fetch('stream/chat', { method: 'PUT', body: 'hello' });
+  await node.append('a');
+  const { token } = await node.client.topic('orders').read();
+  const { cursor: id } = await events(node.address, 'records', undefined, 1);
+  const offset = (await create()).headers.get('stream-next-offset');
+  expect(`${token} ${id} ${offset}`).toMatch(/^\d+\.0\.0\.\d+ \d+:1 \d{18}_\d{16}$/);
+  await node.restart('empty', '0', '1');
+  await create();
+  expect((await node.fetch(`topics/orders/records?token=${token}`)).status).toBe(412);
+  expect((await failure(events(node.address, 'records', id, 1))).code).toBe('TOPIC_NOT_FOUND');
+  expect((await node.fetch(`stream/chat?offset=${offset}`)).status).toBe(410);
+});
