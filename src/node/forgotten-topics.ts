@@ -52,15 +52,10 @@ export class ForgottenTopics {
     this.#unchecked = [];
   }
 
-  /**
-   * Sweeps at the first entry of a new term, because a follower learns too late that its catalog is current. One of two
-   * voters has stored every term that had a leader, so all entries from before its start precede that entry.
-   */
-  applied({ rejoining, committed, reads }: Partition): void {
-    const { term, voters } = rejoining.foundEnd;
-    const isNeededVoter = voters.length <= 2 && voters.includes(this.#parts.nodeId) && rejoining.reason === undefined;
-    const isInNewTerm = committed !== undefined && committed.term > term && reads.appliedIndex >= committed.index;
-    if (rejoining.isInDoubt && isNeededVoter && isInNewTerm) this.sweep();
+  /** Sweeps at the first entry of a new leader, because a follower may learn too late that its catalog is current. */
+  applied({ rejoining: { lastEarlierTerm }, committed, reads }: Partition): void {
+    if (lastEarlierTerm === undefined || committed === undefined) return;
+    if (committed.term > lastEarlierTerm && reads.appliedIndex >= committed.index) this.sweep();
   }
 
   /** For the catalog's ready leader, before it creates partitions. Undefined if there is nothing to wait for. */

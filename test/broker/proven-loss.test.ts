@@ -1,7 +1,8 @@
-/** A single node loses the end of a log, and its witness proves that. */
-import { afterEach, expect, test, vi } from 'vitest';
+/** A node loses the end of a log, and its witness proves that. */
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { ReadLevels } from '../../src/node/index.ts';
 import { isBad, StorageError, verifyFiles } from '../../storage/index.ts';
-import { started, valuesOn } from './support/clients.ts';
+import { started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { fileBytes, putFile, segmentsOf } from './support/files.ts';
 import { append } from './support/records.ts';
@@ -16,10 +17,14 @@ async function damaged(log: number, from: string): Promise<SimCluster> {
   for (const value of ['early', 'paid', 'shipped']) await append(cluster, 'n1', value);
   await append(cluster, 'n1', 'secret', 'salaries');
   await cluster.stop('n1');
-  const path = (await segmentsOf(cluster, 'n1', `/data/logs/000000000${log}`)).at(-1)!;
-  const bytes = await fileBytes(cluster, 'n1', path);
-  await putFile(cluster, 'n1', path, bytes.fill(0, Buffer.from(bytes).indexOf(from)));
+  await zero(cluster, 'n1', log, from);
   return cluster;
+}
+
+async function zero(cluster: SimCluster, id: string, log: number, from: string): Promise<void> {
+  const path = (await segmentsOf(cluster, id, `/data/logs/000000000${log}`)).at(-1)!;
+  const bytes = await fileBytes(cluster, id, path);
+  await putFile(cluster, id, path, bytes.fill(0, Buffer.from(bytes).indexOf(from)));
 }
 
 async function start(cluster: SimCluster): Promise<void> {
@@ -110,6 +115,25 @@ test('no topic is created while the log of a forgotten one cannot be set aside',
   await cluster.wait(cluster.broker('n1').run('deleteTopic', { topic: 't' }));
   await cluster.time.advance(1_000);
   expect(await disk.stat('/data/logs/0000000002')).toBeDefined();
+});
+
+test('two of three nodes set a forgotten log aside before they learn that their catalog is current', async () => {
+  const cluster = await started(THREE);
+  await cluster.createTopic('salaries');
+  await append(cluster, 'n1', 'secret', 'salaries');
+  await cluster.time.advance(1_000);
+  for (const id of THREE) await cluster.stop(id);
+  const unanswered = vi.spyOn(ReadLevels.prototype, 'requestReadIndex').mockReturnValue(new Promise(() => undefined));
+  onTestFinished(() => unanswered.mockRestore());
+  const left = ['n1', 'n2'];
+  for (const id of left) {
+    await zero(cluster, id, 0, 'salaries');
+    await cluster.start(id);
+  }
+  await cluster.time.advance(4_000);
+  for (const id of left) await accept(cluster, {}, cluster.broker(id));
+  await cluster.time.advance(3_000);
+  for (const id of left) expect(await cluster.node(id).disk.stat('/data/logs/0000000001.forgotten-1')).toBeDefined();
 });
 
 test('a catalog without any entry is not accepted', async () => {

@@ -70,7 +70,7 @@ export const PROVEN_LOSS_MUTANTS: readonly Mutant[] = [
   {
     id: 'follower-adopts-forgotten-log',
     mistake: 'A follower looks for forgotten logs only after their groups are assigned again.',
-    edits: [{ file: FORGOTTEN, from: 'isNeededVoter && isInNewTerm', to: 'false' }],
+    edits: [{ file: FORGOTTEN, from: 'committed.term > lastEarlierTerm', to: 'false' }],
     losses: ['catalog-end'],
   },
   {
@@ -98,6 +98,12 @@ export const TESTED_PROVEN_LOSS_MUTANTS: readonly TestedMutant[] = [
     id: 'user-accepts-the-catalog',
     mistake: 'Any administrator accepts the end of the catalog, which may have lost a revocation.',
     edits: [{ file: OPERATIONS, from: '&& !isOwner', to: '&& false' }],
+    test,
+  },
+  {
+    id: 'accepting-follower-adopts-log',
+    mistake: 'After its catalog was accepted, a follower looks for forgotten logs too late.',
+    edits: [{ file: REJOINING, from: 'this.#acceptedInTerm ??', to: '' }],
     test,
   },
   {
