@@ -77,6 +77,8 @@ const FIELDS = {
   peerAddress: '127.0.0.1:1',
   node: 'none',
   by: 'none',
+  log: 1,
+  lostEntries: 0,
   group: 'billing',
   consumer: 'c',
   topics: ['orders'],
