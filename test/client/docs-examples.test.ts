@@ -1,5 +1,8 @@
 /** Runs the examples of the client's guide and options against a broker. */
 // @module-tag slow
+import { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { continueTrace } from '../../src/client/index.ts';
@@ -113,6 +116,20 @@ describe('the example under', () => {
       (await client.admin.describeGroup('warehouse')).partitions.map(({ next }) => next);
     await example('Save positions yourself', { insert }, async () => `${await saved()}` === '3,3');
     expect(inserted.sort()).toEqual([0, 1, 2, 3, 4, 5]);
+  });
+
+  under('Pipe a group through streams', async () => {
+    let calls = 0;
+    const insert = async (records: readonly { readonly value: Order }[]): Promise<void> => {
+      // Longer than the default interval between saves.
+      await sleep(1_500);
+      if (++calls === 3) throw new Error('the database is down');
+      handled.push(...records.map(({ value }) => value.id));
+    };
+    const piped = example('Pipe a group through streams', { insert, pipeline, Writable });
+    await expect(piped).rejects.toThrow('the database is down');
+    const { partitions } = await client.admin.describeGroup('warehouse');
+    expect([handled.length, partitions.reduce((sum, { next = 0 }) => sum + next, 0)]).toEqual([2, 2]);
   });
 
   under('Locks', async () => {
