@@ -1,5 +1,5 @@
 /**
- * The packed package with the runtimes, package managers and frameworks that the manual names. The programs are those of
+ * The packed package with the runtimes, package managers and frameworks that the manual names. The programs come from
  * .ci/tools. Libraries are installed from the registry that npm is configured for.
  */
 import { execFile, spawn } from 'node:child_process';
