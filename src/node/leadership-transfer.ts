@@ -18,7 +18,7 @@ const DRAIN_MS = 5_000;
  * and meanwhile the partition accepts nothing.
  */
 const ATTEMPT_TIMEOUTS = 2.5;
-/** A slow successor is silent until it has stored its vote. Offers to other nodes would meanwhile split the election. */
+/** A slow successor is silent until it has stored its vote. Further offers would split the election. */
 const ATTEMPTS_PER_SLOW_SUCCESSOR = 15;
 
 export interface LeadershipTransferParts {
