@@ -23,6 +23,7 @@ import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
 import { READ_MUTANTS } from './list/reads.ts';
 import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
+import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
 import { STREAM_MUTANTS } from './list/streams.ts';
 import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
@@ -42,6 +43,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_NAME_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
   ...TESTED_REGION_MUTANTS,
+  ...TESTED_SLOW_DISK_MUTANTS,
   ...TESTED_PROVEN_LOSS_MUTANTS,
   ...TESTED_CURSOR_MUTANTS,
 ];
@@ -51,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STORAGE_MUTANTS,
   ...JOURNAL_MUTANTS,
   ...RAFT_MUTANTS,
+  ...SLOW_DISK_MUTANTS,
   ...LOG_END_MUTANTS,
   ...PROVEN_LOSS_MUTANTS,
   ...CURSOR_MUTANTS,

@@ -1,0 +1,72 @@
+/** Mistakes in elections and leadership transfers on slow disks. */
+import type { Mutant, TestedMutant } from '../mutant.ts';
+
+const ELECTION = 'src/raft/election.ts';
+const TRANSFER = 'src/node/leadership-transfer.ts';
+const VOTES_TEST = 'test/raft/late-votes.test.ts';
+const TRANSFER_TEST = 'test/node/leadership-transfer.test.ts';
+const CLUSTER_TEST = 'test/broker/slow-disk.test.ts';
+
+export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'late-votes-discarded',
+    mistake: 'Votes that arrive during the next pre-vote do not count.',
+    edits: [{ file: ELECTION, from: 'if (undecided === undefined) return false;', to: 'return false;' }],
+  },
+  {
+    id: 'no-wait-for-votes',
+    mistake: 'Rival candidates start a new term while the deciding votes are being stored.',
+    edits: [{ file: ELECTION, from: 'return state.voteWaitTicks > 0;', to: 'return false;' }],
+  },
+];
+
+export const TESTED_SLOW_DISK_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'unlimited-wait-for-votes',
+    mistake: 'A candidate whose disk hung blocks elections for twice that time, without a limit.',
+    test: VOTES_TEST,
+    edits: [{ file: ELECTION, from: '* ticks, ticksMax)', to: '* ticks)' }],
+  },
+  {
+    id: 'wait-after-all-votes',
+    mistake: 'A candidate keeps waiting although all voters have replied.',
+    test: VOTES_TEST,
+    edits: [{ file: ELECTION, from: 'hasReplied(state.campaign, voter)', to: 'false' }],
+  },
+  {
+    id: 'pre-vote-overtakes-abstention',
+    mistake: 'A damaged voter helps to start a new term while its abstention waits for the disk.',
+    test: VOTES_TEST,
+    edits: [{ file: ELECTION, from: 'if (!mayVote(state) && !isHardStateDurable(state)) return;', to: '' }],
+  },
+  {
+    id: 'campaign-behind-queued-votes',
+    mistake: 'A node starts campaigns while votes queue for its slow disk.',
+    test: 'test/broker/slow-elections.test.ts',
+    edits: [{ file: 'src/node/host.ts', from: 'this.#dependencies.directory.hasQueuedHardStates', to: 'false' }],
+  },
+  {
+    id: 'step-down-among-slow-disks',
+    mistake: 'A slow leader steps down although the election needs a slow disk.',
+    test: TRANSFER_TEST,
+    edits: [{ file: TRANSFER, from: 'isMajority(partition, (node) => this.wouldTake(node))', to: 'true' }],
+  },
+  {
+    id: 'rival-slow-successors',
+    mistake: 'A full leader asks another slow node to campaign while the first stores its vote.',
+    test: TRANSFER_TEST,
+    edits: [{ file: TRANSFER, from: ' / ATTEMPTS_PER_SLOW_SUCCESSOR', to: '' }],
+  },
+  {
+    id: 'full-leader-stays',
+    mistake: 'A full leader keeps refusing appends because its followers are slow.',
+    test: CLUSTER_TEST,
+    edits: [{ file: TRANSFER, from: ' else if (isFull) this.#offerToSlow(partition);', to: '' }],
+  },
+  {
+    id: 'hanging-counts-as-slow',
+    mistake: 'A full leader hands over to a majority that includes a hanging disk.',
+    test: CLUSTER_TEST,
+    edits: [{ file: 'src/node/disk-health.ts', from: ' && !this.flushes.isOverdue', to: '' }],
+  },
+];
