@@ -133,7 +133,7 @@ export class LaterLeader {
   readonly #beganMs: number;
   /** The append time of the last record that this leader has appended. */
   #appendTimeMs = 0;
-  /** The latest due time of a commit or a move since the last search began. */
+  /** The latest time that counted as due at once since the last search began. */
   #dueAtOnceMs = 0;
   #closedMs = 0;
   #readyMs = 0;
@@ -366,13 +366,13 @@ export class LaterLeader {
     return dueMs;
   }
 
-  /** See LaterPartition.revise. */
-  async #revise(revisions: readonly Revision[], rewinds: number): Promise<boolean> {
+  /** See LaterPartition.revise. @param movedToMs The due time of the moved batches, if they are not due at once. */
+  async #revise(revisions: readonly Revision[], rewinds: number, movedToMs?: number): Promise<boolean> {
     while (this.#rewound !== undefined) await this.#rewound;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     // Batches that were due can be canceled again once the clock has gone back.
     if (rewinds !== this.#parts.machine.rewinds) return false;
-    const dueMs = this.#dueAtOnce();
+    const dueMs = movedToMs ?? this.#dueAtOnce();
     const batch = encodeRecordBatch(recordsOfRevisions(revisions, dueMs), { nowMs: this.#nowMs, crc32c });
     let next = answerOf(await this.#append(dueMs, batch, undefined), undefined, batch).baseOffset!;
     this.#schedulePoll(dueMs);
@@ -658,7 +658,7 @@ export class LaterLeader {
     await this.#deleteDelivered(current);
     this.#readAhead(current + 1);
     const nextMs = loaded?.nextDueAfter(closedMs) ?? (current + 1) * BUCKET_MS;
-    return (await this.#continueSearch(closedMs)) ? nowMs : nextMs;
+    return (await this.#continueSearch()) ? nowMs : nextMs;
   }
 
   #beginSearch(): void {
@@ -667,14 +667,14 @@ export class LaterLeader {
       reads: this.#parts.log.reads,
       cache: () => this.#listingCache(),
       isDemoted: (target) => this.#isDemoted(target),
-      revise: (revisions, rewinds) => this.#revise(revisions, rewinds),
+      revise: (revisions, dueMs) => this.#revise(revisions, this.#parts.machine.rewinds, dueMs),
     });
     this.#search = { batches, atMs: 0 };
     this.#dueAtOnceMs = 0;
   }
 
   /** @returns whether the next step should follow at once. */
-  async #continueSearch(closedMs: number): Promise<boolean> {
+  async #continueSearch(): Promise<boolean> {
     const { clock } = this.#parts.env;
     // A clock that jumped ahead and back between two rounds causes no rewind.
     if (this.#dueAtOnceMs > clock.nowMs() + SKEW_MS_MAX) {
@@ -684,7 +684,7 @@ export class LaterLeader {
     const search = this.#search;
     if (search === undefined || this.#isEnded || clock.monotonicMs() < search.atMs) return false;
     search.atMs = clock.monotonicMs() + POLL_MS_MAX;
-    const progress = await search.batches.step(closedMs);
+    const progress = await search.batches.step(this.#dueAtOnce());
     if (progress === 'more') search.atMs = 0;
     if (progress === 'done') this.#search = undefined;
     return progress === 'more';
@@ -824,6 +824,7 @@ export class LaterLeader {
     this.#closedMs = nowMs;
     this.#nextBucket = isFirst ? bucket : Math.min(this.#nextBucket, bucket);
     this.#cache.clear();
+    this.#listing?.cache.clear();
     this.#beginSearch();
     for (const ended of this.#ended) if (ended >= bucket) this.#ended.delete(ended);
     this.#endRewind();

@@ -4,6 +4,9 @@
  *
  * That is a revision (revisions.ts) which moves a batch to its own target, so a crash leaves the old batch or the new
  * one. It runs within a delivery round, when no sender can choose a batch that is due after the closed timestamp.
+ *
+ * Batches that are due within SKEW_MS_MAX stay. The others move to the end of that period, earliest first, so that none
+ * overtakes another.
  */
 import { unreadable } from '../../broker/stored-records.ts';
 import type { LaterReads } from './bucket.ts';
@@ -11,11 +14,13 @@ import type { BucketCache } from './bucket-cache.ts';
 import { isOutOfOrder, type LaterPartition } from './due-batches.ts';
 import { SKEW_MS_MAX } from './later-topic.ts';
 import { BUCKET_MS, bucketAt } from './machine/index.ts';
+import type { Revision } from './revisions.ts';
 
-export interface StrandedParts extends Pick<LaterPartition, 'machine' | 'revise'> {
+export interface StrandedParts extends Pick<LaterPartition, 'machine'> {
   readonly reads: LaterReads;
   cache(): BucketCache;
   isDemoted(target: number): boolean;
+  revise(revisions: readonly Revision[], dueMs: number): Promise<boolean>;
 }
 
 /** The limits of one step, for which due batches have to wait. */
@@ -32,9 +37,13 @@ export class StrandedBatches {
     this.#parts = parts;
   }
 
-  /** Searches up to the next bucket that has records. @throws LogError if the log cannot be read or written now. */
-  async step(closedMs: number): Promise<'more' | 'waiting' | 'done'> {
-    const afterMs = closedMs + SKEW_MS_MAX;
+  /**
+   * Searches up to the next bucket that has records.
+   * @param nowMs The due time that a commit would get now, which is after the closed timestamp.
+   * @throws LogError if the log cannot be read or written now.
+   */
+  async step(nowMs: number): Promise<'more' | 'waiting' | 'done'> {
+    const afterMs = nowMs + SKEW_MS_MAX;
     this.#next = Math.max(this.#next, bucketAt(afterMs));
     if (!(await this.#wasReached(Math.max(afterMs, this.#next * BUCKET_MS - SKEW_MS_MAX)))) {
       if (this.#skipped.size === 0) return 'done';
@@ -85,7 +94,7 @@ export class StrandedBatches {
       const revisions = batches.map((original) => {
         return { original, kept: undefined, moved: [{ target, batch: original.batch }], dropped: 0 };
       });
-      return await revise(revisions, machine.rewinds);
+      return await revise(revisions, afterMs);
     }
     return false;
   }

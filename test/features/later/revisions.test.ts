@@ -161,6 +161,34 @@ test.each([0, 2_000])(
   },
 );
 
+test('commits from a clock that was slightly ahead keep their order', async () => {
+  const logs = await started();
+  const values = Array.from({ length: 20 }, (_, at) => `ann ${at}`);
+  logs.fateOf = (step) => (step === 'begin-batch' ? 'killed before' : 'done');
+  logs.life.skewMs = 3_000;
+  for (const value of values) {
+    await settled(logs, logs.leader.commit([{ target: 1, batch: batchOf([value]) }], []));
+    await logs.time.advance(150);
+  }
+  logs.fateOf = () => 'done';
+  logs.life.skewMs = 0;
+  logs.elect();
+  await logs.time.advance(1_500);
+  expect(logs.valuesOf(1)).toEqual(values);
+});
+
+test('commits keep their order while the rounds of a new leader take seconds', async () => {
+  const logs = await started();
+  const values = Array.from({ length: 100 }, (_, at) => `ann ${at}`);
+  logs.readMs = 1_500;
+  for (const value of values) {
+    await settled(logs, logs.leader.commit([{ target: 1, batch: batchOf([value]) }], []));
+    if (value === values[0]) logs.elect();
+  }
+  await logs.time.advance(20_000);
+  expect(logs.valuesOf(1)).toEqual(values);
+});
+
 test('a batch that its target refuses permanently is named, and is the only one that resolve drops', async () => {
   const logs = await started();
   logs.targets.get(1)!.bytesMax = 500;
