@@ -375,3 +375,15 @@ describe('what ends an iteration', () => {
     expect(await it.world.run(reading)).toEqual(values(1));
   });
 });
+
+test('a subscription ends in another cluster, also if its nodes know no cursors and the topic has the same id', async () => {
+  const it = await scene();
+  fill(it.partition, batches(1));
+  const outcome = outcomeOf(take(subscribe(it), values(1).length + 1));
+  await it.world.settle();
+  it.cluster.id = 'c2';
+  cut(it);
+  await it.world.settle();
+  fill(it.partition, batches(1));
+  expect(await it.world.run(outcome)).toBe('TOPIC_NOT_FOUND none');
+});

@@ -63,7 +63,8 @@ test('a running mirror stops at a fork of its source', async () => {
   await using mirror = new Mirror(us, us, { source: () => node.client });
   await until('the copy', async () => (await us.values('orders')).length === 2);
   await node.loseFrom('doomed', 'x', 'y');
-  await mirror.logged('has records that its source does not have');
+  const hasStopped = (): boolean => mirror.log.includes('has records that its source does not have');
+  await until('the next step', async () => hasStopped() || (await us.values('orders')).length > 2);
   expect(await us.values('orders')).toEqual(['kept', 'doomed']);
 });
 

@@ -10,7 +10,7 @@ import { failure, forkAt, take, WAYS } from './support/resuming.ts';
 
 describe.each(Object.entries(WAYS))('the cursor of %s', (_, read) => {
   test('survives a restart, names the fork after a loss, and fails in another cluster', async () => {
-    // Both clusters assign the same topic id.
+    // At this level, topic ids do not tell clusters apart.
     foundClustersAt(11);
     await using node = await ReplaceableNode.start();
     await node.append('a', 'b');
@@ -84,6 +84,18 @@ test('a cursor of several partitions resumes after each of two restores of one b
   const { details } = await failure(take(target.subscribe({ from: cursor }), 1));
   expect(details).toMatchObject({ partition: 1, resumeOffset: 1 });
   expect((await take(target.subscribe({ from: details.resumeFrom, to: 'tail' }), 9)).values).toEqual(['new']);
+});
+
+test('the offset of a Durable Stream stays valid after a promotion', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  const [source, target] = [eu, us].map(({ url }) => `http://${new URL(url).host}/v1/stream/chat`);
+  const offset = (await fetch(source!, { method: 'PUT', body: 'read' })).headers.get('stream-next-offset');
+  await fetch(source!, { method: 'POST', body: 'unread' });
+  const { topics } = await eu.admin.run('listTopics', {});
+  await copy(eu, us, [topics[0]!.name]);
+  await us.promote();
+  expect(await (await fetch(`${target}?offset=${offset}`)).text()).toBe('unread');
 });
 
 test('a malformed cursor, or one beside another start, is refused', async () => {

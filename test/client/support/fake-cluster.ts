@@ -57,6 +57,7 @@ export class FakeCluster {
   sendsAppendTimes: boolean = true;
   /** 0: the nodes are of version 0.1.0. */
   featureLevel: number = FEATURE_LEVEL;
+  id = 'c1';
   connections = 0;
   #nextTopicId = 1;
 
@@ -124,7 +125,7 @@ export class FakeCluster {
           kind: 'welcome',
           version: 1,
           nodeId: session.node.id,
-          clusterId: 'c1',
+          clusterId: this.id,
           serverVersion: '0',
           recordBytesMax: this.recordBytesMax,
           batchBytesMax: this.batchBytesMax,
@@ -330,7 +331,7 @@ export class FakeCluster {
       case 'listTopics':
         return { topics: [...this.topics.values()].map((each) => this.info(each)) };
       case 'cluster':
-        return { clusterId: 'c1', nodeId: session.node.id, nodes: this.#nodeInfos(), catalogLeader: 'n1' };
+        return { clusterId: this.id, nodeId: session.node.id, nodes: this.#nodeInfos(), catalogLeader: 'n1' };
       case 'describeTopic':
       case 'deleteTopic':
       case 'trim':

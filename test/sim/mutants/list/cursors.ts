@@ -54,7 +54,7 @@ export const TESTED_CURSOR_MUTANTS: readonly TestedMutant[] = [
     id: 'subscription-ignores-cluster',
     mistake: 'A subscription does not compare the cluster of a new connection.',
     edits: [{ file: READER, from: 'clusterId !== this.#clusterId', to: 'false' }],
-    test,
+    test: 'test/client/subscription-trouble.test.ts',
   },
   {
     id: 'fork-skips-the-buffer',
