@@ -117,12 +117,13 @@ test('no topic is created while the log of a forgotten one cannot be set aside',
   expect(await disk.stat('/data/logs/0000000002')).toBeDefined();
 });
 
-test('two of three nodes set a forgotten log aside before they learn that their catalog is current', async () => {
-  const cluster = await started(THREE);
-  await cluster.createTopic('salaries');
+test.each([2, 3])('two of %i nodes set a forgotten log aside before their catalog is current', async (replicas) => {
+  const ids = THREE.slice(0, replicas);
+  const cluster = await started(ids);
+  await cluster.createTopic('salaries', { replicas });
   await append(cluster, 'n1', 'secret', 'salaries');
   await cluster.time.advance(1_000);
-  for (const id of THREE) await cluster.stop(id);
+  for (const id of ids) await cluster.stop(id);
   const unanswered = vi.spyOn(ReadLevels.prototype, 'requestReadIndex').mockReturnValue(new Promise(() => undefined));
   onTestFinished(() => unanswered.mockRestore());
   const left = ['n1', 'n2'];

@@ -68,12 +68,6 @@ export const PROVEN_LOSS_MUTANTS: readonly Mutant[] = [
     losses: ['catalog-end'],
   },
   {
-    id: 'follower-adopts-forgotten-log',
-    mistake: 'A follower looks for forgotten logs only after their groups are assigned again.',
-    edits: [{ file: FORGOTTEN, from: 'committed.term > lastEarlierTerm', to: 'false' }],
-    losses: ['catalog-end'],
-  },
-  {
     id: 'forgotten-log-deleted',
     mistake: 'The log of a topic that the catalog has lost is deleted.',
     edits: [{ file: 'src/node/host.ts', from: 'directory.forgetLog(', to: 'directory.removeLog(' }],
@@ -98,6 +92,12 @@ export const TESTED_PROVEN_LOSS_MUTANTS: readonly TestedMutant[] = [
     id: 'user-accepts-the-catalog',
     mistake: 'Any administrator accepts the end of the catalog, which may have lost a revocation.',
     edits: [{ file: OPERATIONS, from: '&& !isOwner', to: '&& false' }],
+    test,
+  },
+  {
+    id: 'follower-adopts-forgotten-log',
+    mistake: 'A follower looks for forgotten logs only after their groups are assigned again.',
+    edits: [{ file: REJOINING, from: 'this.isInDoubt && isNeededVoter', to: 'false' }],
     test,
   },
   {
