@@ -35,6 +35,7 @@ function bench(): Bench {
       'n1',
       {
         catalog,
+        breakage: () => undefined,
         get: () =>
           made.isMember ? { membership: { voters: [] }, status: { hasCaughtUp: made.hasCaughtUp } } : undefined,
       } as unknown as Host,
