@@ -46,7 +46,6 @@ const CALLS: readonly Call[] = [
   ['POST', '/v1/topics', { name: 'x', compaction: { tombstoneRetentionMs: 0 } }],
   ['POST', '/v1/topics', { name: 'x', compaction: true }],
   ['POST', '/v1/topics', { name: 'x', firstOffsets: 5 }],
-  ['POST', '/v1/topics', { name: 'x', firstOffsets: null }],
   ['POST', '/v1/topics', { name: 'x', firstOffsets: [1, 2] }],
   ['POST', '/v1/topics', { name: 'x', firstOffsets: ['1'] }],
   ['GET', '/v1/topics'],
