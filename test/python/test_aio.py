@@ -376,7 +376,8 @@ async def test_a_loop_without_async_with_leaves_its_group(node, client, patient_
     at_last = asyncio.Event()
 
     async def consume():
-        async for record in own.subscribe(topic, group=topic, session_ms=600_000):
+        records = aiter(own.subscribe(topic, group=topic, session_ms=600_000))
+        async for record in records:
             if record.value:
                 at_last.set()
                 if end == "break":

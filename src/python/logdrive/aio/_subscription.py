@@ -57,10 +57,19 @@ class Subscription:
         await self._closing.wait()
         await self._member.hand_over()
 
-    def _begin_loop(self) -> None:
+    def _begin_loop(self, owner: asyncio.Task[object] | None) -> None:
         if self._closing.is_set() or not (self._is_in_block and self._was_wait_canceled):
             self._member.join()
             self._membership = Handover("logdrive-leave", self._leave_when_closed, self._closing.set)
+            if owner is not None and not self._is_in_block:
+                owner.add_done_callback(self._on_owner_done)
+                self._membership.task.add_done_callback(lambda _: owner.remove_done_callback(self._on_owner_done))
+
+    def _on_owner_done(self, owner: asyncio.Task[object]) -> None:
+        """Leave with a canceled task, whose traceback may keep its iterator alive."""
+        if owner.cancelled() and not (self._is_waiting or self._closing.is_set()):
+            self._has_failed = True
+            self._hurry()
 
     def _end_loop(self) -> None:
         """Leave the group, unless another loop may continue. The garbage collector may call this in any thread."""
@@ -108,10 +117,14 @@ class _Loop(AsyncIterator[Record]):
     def __init__(self, subscription: Subscription) -> None:
         self._subscription = subscription
         self._has_begun = False
+        self._owner: asyncio.Task[object] | None = None
+        # An iterator may be created outside the event loop.
+        with contextlib.suppress(RuntimeError):
+            self._owner = asyncio.current_task()
 
     async def __anext__(self) -> Record:
         if not self._has_begun:
-            self._subscription._begin_loop()
+            self._subscription._begin_loop(self._owner)
             self._has_begun = True
         try:
             return await self._subscription._next()
