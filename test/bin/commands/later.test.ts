@@ -60,7 +60,7 @@ test('HTTP takes records for later, and cancels them', async () => {
   expect([status, json]).toEqual([202, accepted]);
   const list = (await call(`GET ${path}/later?max=1000`)).json as { later: { id: string }[] };
   expect(list.later.map(({ id }) => id)).toContain(json.id);
-  const ofUnknownTopic = await call(`DELETE ${path}/later/${json.id}`, { topicId: 999 });
+  const ofUnknownTopic = await call(`DELETE ${path}/later/${json.id}`, { topicId: 2 ** 31 });
   expect(ofUnknownTopic).toMatchObject({ status: 503, json: { code: 'NOT_YET' } });
   expect(await call(`DELETE ${path}/later/${json.id}`)).toEqual({ status: 200, json: { cancelled: true } });
   expect(await call(`DELETE ${path}/later/0-999999-1`)).toEqual({ status: 200, json: { cancelled: false } });
