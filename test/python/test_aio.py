@@ -368,6 +368,21 @@ async def test_a_second_loop_continues_a_subscription_whose_wait_timed_out(node,
         assert [records.drain() or record.value async for record in records] == [1]
 
 
+@on_loop
+async def test_collecting_an_earlier_iterator_does_not_end_the_second_loop(node, client):
+    topic = create_topic(client)
+    async with connect(node.servers) as own, own.subscribe(topic, group=topic) as records:
+        earlier = [aiter(records)]
+        waiting = asyncio.ensure_future(anext(earlier[0]))
+        await asyncio.sleep(0)
+        await cancel(waiting)
+        await own.append_batch(topic, range(5))
+        second = aiter(records)
+        for value in range(5):
+            assert (await anext(second)).value == value
+            earlier.clear()
+
+
 @pytest.mark.parametrize("end", ["break", "cancel"])
 @on_loop
 async def test_a_loop_without_async_with_leaves_its_group(node, client, patient_handover, end):

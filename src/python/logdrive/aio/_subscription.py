@@ -23,6 +23,8 @@ class Subscription:
         self._page: Iterator[Record] = iter(())
         #: A record that was taken from the page, but has not reached the caller.
         self._ready: Record | None = None
+        #: The number of the latest loop. An earlier one may be garbage collected at any time.
+        self._latest_loop = 0
         self._is_in_block = False
         self._is_waiting = False
         self._was_wait_canceled = False
@@ -57,13 +59,15 @@ class Subscription:
         await self._closing.wait()
         await self._member.hand_over()
 
-    def _begin_loop(self, owner: asyncio.Task[object] | None) -> None:
+    def _begin_loop(self, owner: asyncio.Task[object] | None) -> int:
         if self._closing.is_set() or not (self._is_in_block and self._was_wait_canceled):
             self._member.join()
             self._membership = Handover("logdrive-leave", self._leave_when_closed, self._closing.set)
             if owner is not None and not self._is_in_block:
                 owner.add_done_callback(self._on_owner_done)
                 self._membership.task.add_done_callback(lambda _: owner.remove_done_callback(self._on_owner_done))
+        self._latest_loop += 1
+        return self._latest_loop
 
     def _on_owner_done(self, owner: asyncio.Task[object]) -> None:
         """Leave with a canceled task, whose traceback may keep its iterator alive."""
@@ -116,16 +120,15 @@ class _Loop(AsyncIterator[Record]):
 
     def __init__(self, subscription: Subscription) -> None:
         self._subscription = subscription
-        self._has_begun = False
+        self._number: int | None = None
         self._owner: asyncio.Task[object] | None = None
         # An iterator may be created outside the event loop.
         with contextlib.suppress(RuntimeError):
             self._owner = asyncio.current_task()
 
     async def __anext__(self) -> Record:
-        if not self._has_begun:
-            self._subscription._begin_loop(self._owner)
-            self._has_begun = True
+        if self._number is None:
+            self._number = self._subscription._begin_loop(self._owner)
         try:
             return await self._subscription._next()
         finally:
@@ -136,5 +139,5 @@ class _Loop(AsyncIterator[Record]):
         await self._subscription.close()
 
     def __del__(self) -> None:
-        if self._has_begun:
+        if self._number == self._subscription._latest_loop:
             self._subscription._end_loop()
