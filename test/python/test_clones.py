@@ -1,6 +1,7 @@
 """Processes that start from one memory snapshot have the same pid, and inherit the same producers."""
 
 import copy
+import time
 
 import pytest
 
@@ -46,12 +47,17 @@ def test_every_clone_stores_its_append_or_fails_once(client, monkeypatch, kind):
     eventually(lambda: sorted(values(client.read(topic))) == list(range(6)))
 
 
-def test_pauses_do_not_fill_the_table_of_producers(client, proxy, proxied):
+def test_pauses_do_not_fill_the_table_of_producers(client, proxy, proxied, monkeypatch):
+    monkeypatch.setattr(_producers.secrets, "randbelow", lambda bound: bound // 2)
     topic = create_topic(client)
+    began = proxied._producers._used_at
     for value in range(5):
         proxied.append(topic, value)
-        snapshot(proxied)(60)
+        snapshot(proxied)(5)
     assert len({headers["Producer-Id"] for _, headers in proxy.posts}) == 2
+    # The epochs of an id last for the week in which a partition remembers it.
+    weeks = (4 * 5 + time.time() - began) / (7 * 86_400)
+    assert int(proxy.posts[-1][1]["Producer-Epoch"]) < weeks * _producers._EPOCH_MAX
 
 
 @pytest.mark.parametrize("batch", [["lost"], ["lost", "stored"]])

@@ -144,7 +144,8 @@ export class PartitionSender {
     }
     if (this.#queue.length === 0) this.#lastProgressMs = deadlineMs - this.#host.settings.requestTimeoutMs;
     const wallMs = this.#host.platform.clock.nowMs();
-    if (Math.abs(wallMs - this.#submittedMs) >= SNAPSHOT_MS) this.#diverge();
+    const pauseMs = Math.abs(wallMs - this.#submittedMs);
+    if (pauseMs >= SNAPSHOT_MS) this.#diverge(pauseMs);
     this.#submittedMs = wallMs;
     this.#queue.push(batch, deadlineMs);
     if (this.#deadline === undefined) this.#armDeadline();
@@ -185,10 +186,10 @@ export class PartitionSender {
     return this.#host.platform.clock.monotonicMs();
   }
 
-  #diverge(): void {
+  #diverge(pauseMs = Number.POSITIVE_INFINITY): void {
     if (!this.#isAnonymous) return;
     for (const { wasSent, mayBeInLog } of this.#queue) if (wasSent || mayBeInLog) return;
-    this.#queue.diverge(randomProducerId(this.#host.platform));
+    this.#queue.diverge(randomProducerId(this.#host.platform), pauseMs);
   }
 
   // Connection.

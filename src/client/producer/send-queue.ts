@@ -58,6 +58,8 @@ export interface Pending {
 }
 
 const NONE: readonly Pending[] = Object.freeze([]);
+/** The range of a random step for each millisecond of pause. The epochs of an id then last a week, as its row does. */
+const EPOCH_STEP_PER_MS = 7;
 const EPOCH_STEP_MAX = 2 ** 22;
 /** Epochs have 32 bits. diverge() takes a new id between these two. */
 const EPOCH_HIGH = 2 ** 31;
@@ -224,11 +226,12 @@ export class SendQueue implements Iterable<Pending> {
    * Each id needs a row in the partition, so only the first call, which usually follows the snapshot, takes the new id.
    * Later calls take a random epoch. The clone with the highest one fences the others, which then change their ids.
    */
-  diverge(randomId: string): void {
+  diverge(randomId: string, pauseMs: number): void {
     // Until a batch of a restarted epoch is acknowledged, only the old id can fence late copies of abandoned batches.
     const hasAck = (this.head?.sequence ?? this.#nextSequence) > 0;
     if (this.#epoch === 0 || this.#epoch >= (hasAck ? EPOCH_HIGH : EPOCH_LAST)) this.changeId(randomId);
-    this.#epoch += Number.parseInt(randomId.slice(0, 8), 16) % EPOCH_STEP_MAX;
+    const range = Math.min(Math.ceil(pauseMs * EPOCH_STEP_PER_MS), EPOCH_STEP_MAX);
+    this.#epoch += Number.parseInt(randomId.slice(0, 8), 16) % range;
     this.restartEpoch();
   }
 

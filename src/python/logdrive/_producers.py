@@ -15,6 +15,8 @@ from ._transport import Request, Transport, logger, route
 _SCOPES_MAX = 10_000
 #: After this many seconds without an append, the process may be one of several clones of a memory snapshot.
 _SNAPSHOT_TIME = 5.0
+#: The range of a random step for each second of pause. The epochs of an id then last a week, as its row does.
+_EPOCH_STEP_PER_SECOND = 7_000
 _EPOCH_STEP_MAX = 2**22
 _EPOCH_MAX = 2**31
 #: The time limit in seconds for reading the original of a duplicate.
@@ -27,16 +29,18 @@ class _Producer:
     pid: int = field(default_factory=os.getpid)
     epoch: int = 0
     sequence: int = 0
-    #: The number of the client's pauses before this producer's last append.
-    pauses: int = 0
+    #: The total length in seconds of the client's pauses before this producer's last append.
+    pauses: float = 0.0
 
-    def diverged(self) -> "_Producer":
+    def diverged(self, pauses: float) -> "_Producer":
         """Return a successor whose numbers no clone uses.
 
         Each id needs a row in the partition, so only the first pause, which is the usual time of a snapshot, gets a new
         one. Later pauses get a random epoch. The clone with the highest fences the others, which then take new ids.
         """
-        step = 1 + secrets.randbelow(_EPOCH_STEP_MAX)
+        # Threads add to the total without a lock, so it may even have shrunk.
+        pause = max(pauses - self.pauses, _SNAPSHOT_TIME)
+        step = 1 + secrets.randbelow(min(int(pause * _EPOCH_STEP_PER_SECOND), _EPOCH_STEP_MAX))
         return _Producer(self.id, epoch=self.epoch + step) if 0 < self.epoch < _EPOCH_MAX else _Producer(epoch=step)
 
 
@@ -51,12 +55,12 @@ class Producers:
         self._transport = transport
         self._idle: OrderedDict[Hashable, list[_Producer]] = OrderedDict()
         self._used_at = time.time()
-        self._pauses = 0
+        self._pauses = 0.0
 
     async def send(self, scope: Hashable, request: Request, count: int = 1) -> Json:
         """Send an append that uses up `count` sequence numbers."""
         if producer := self._acquire(scope):
-            producer = producer if producer.pauses == self._pauses else producer.diverged()
+            producer = producer if producer.pauses == self._pauses else producer.diverged(self._pauses)
             if result := await self._try_as(producer, scope, request, count):
                 return result
         return await self._send_as(_Producer(), scope, request, count)
@@ -131,8 +135,8 @@ class Producers:
     def _acquire(self, scope: Hashable) -> _Producer | None:
         # The monotonic clock may stand still while a process is a snapshot.
         now = time.time()
-        if abs(now - self._used_at) >= _SNAPSHOT_TIME:
-            self._pauses += 1
+        if (pause := abs(now - self._used_at)) >= _SNAPSHOT_TIME:
+            self._pauses += pause
         self._used_at = now
         with contextlib.suppress(LookupError):
             self._idle.move_to_end(scope)

@@ -41,6 +41,15 @@ describe.each(['topic', 'producer'])('the appends of a cloned %s', (kind) => {
     expect(log.producers.size).toBe(2);
   });
 
+  test('do not use up producer ids in hours of short pauses', async () => {
+    const { world, log, append } = await warmedUp();
+    for (let count = 0; count < 1_200; count++) {
+      await world.advance(5_000);
+      await append();
+    }
+    expect(log.producers.size).toBe(2);
+  });
+
   test('fail when the other clone has a higher epoch, and continue under a new id', async () => {
     const { producer, append, appendAsClone } = await warmedUp();
     appendAsClone(2 ** 30);
