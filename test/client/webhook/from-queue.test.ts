@@ -53,7 +53,13 @@ test('a webhook sends each record of a queue until the receiver has it', async (
 test('events of two clusters have different ids, also if the client is older than its cluster', async () => {
   const ids: string[] = [];
   for (let at = 0; at < 2; at++) {
-    const other = await createBroker({ storage: 'memory', listen: false, log: { level: 'silent' } });
+    // Below level 12, two clusters use the same job ids.
+    const other = await createBroker({
+      storage: 'memory',
+      listen: false,
+      featureLevelMax: 11,
+      log: { level: 'silent' },
+    });
     const client = other.client();
     await client.admin.ensureTopic({ name: 'orders' });
     await client.admin.ensureQueue({ topic: 'orders', name: 'crm' });
