@@ -1,7 +1,7 @@
 /** Keeps named and delayed jobs out of a cluster whose leaders would run them early, and replace none. */
 import type { Client } from '../../src/client/index.ts';
 import { JOB_HEADER, jobMarkIn, LogError, NAMES_LEVEL, recordsOfJobs } from '../../src/protocol/index.ts';
-import { isRefusal } from './refusal.ts';
+import { isRefusal, isUnknownField } from './refusal.ts';
 
 export class MarkedJobsCheck {
   readonly #target: Client;
@@ -37,9 +37,9 @@ export class MarkedJobsCheck {
     try {
       await admin.run('upgradeCluster', { level: NAMES_LEVEL });
     } catch (error) {
-      if (!isRefusal(error, 'INVALID')) throw error;
+      if (!isUnknownField(error, 'level')) throw error;
       // Version 0.5.0 does not know `level`, and has no higher one.
-      await admin.upgradeCluster();
+      await admin.run('upgradeCluster', {});
     }
   }
 }

@@ -7,6 +7,7 @@ import {
   checkedFields,
   type Demotion,
   type ExportedUser,
+  FEATURE_LEVEL,
   type FieldsOf,
   type GroupInfo,
   type GroupSummary,
@@ -733,7 +734,7 @@ export class ClientAdmin implements Admin {
   }
 
   async upgradeCluster(options?: AdminCallOptions): Promise<void> {
-    await this.#run('upgradeCluster', {}, options);
+    await withNewFields({ level: FEATURE_LEVEL }, (fields) => this.#run('upgradeCluster', fields, options));
   }
 
   async emptyNode(id: string, options?: AdminCallOptions): Promise<void> {

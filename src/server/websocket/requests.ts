@@ -15,11 +15,14 @@ export interface Answer {
 }
 
 const NOTHING: readonly Uint8Array[] = [];
+/** Only clients of 0.5.0 upgrade without a level. Their restores and mirrors do so unasked, and need no higher one. */
+const RELEASED_UPGRADE = { level: 11 };
 
 export async function answerRequest(broker: BrokerApi, request: RequestBody, signal: AbortSignal): Promise<Answer> {
   switch (request.kind) {
     case 'operation': {
-      const { name, fields, isLegacy } = request;
+      const { name, isLegacy } = request;
+      const fields = name === 'upgradeCluster' ? { ...RELEASED_UPGRADE, ...request.fields } : request.fields;
       const result = await broker.run(name, fields, signal);
       // Version 0.1.0 has messages for results of these kinds only.
       const legacy = isLegacy && isOperation(name) ? (OPERATIONS[name].result as LegacyResult) : undefined;

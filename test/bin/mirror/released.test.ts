@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { switchOver } from '../../../bin/mirror/switch.ts';
 import { type Client, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { Command, logdriveOk } from '../../support/command.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { hasReleased, Released, type Version } from '../../support/released.ts';
 import { Scene } from '../backup/support/scene.ts';
 import { copy, HOUR_MS, intercepted, listOf, Mirror, QUICK, Region, until } from './support.ts';
@@ -70,6 +71,20 @@ describe.runIf(hasReleased)('earlier releases', () => {
     await using mirror = new Mirror(eu, us, { topics: ['mirrored'] });
     await mirror.logged('need feature level 11');
     expect(await us.values('mirrored')).toEqual([]);
+  });
+
+  test('a mirror of 0.5.0 raises its target only to level 11', async () => {
+    foundClustersAt(10);
+    await using eu = await startReleased('0.5.0');
+    await using us = await Region.start();
+    await eu.admin.upgradeCluster();
+    await eu.admin.createTopic({ name: 'mails', streams: true });
+    await eu.client.topic('mails', utf8).enqueue({ name: 'order-7', value: 'a' });
+    await using _mirror = await startReleasedMirror('0.5.0', eu, us);
+    await until('its report', async () => (await us.status())[0]?.lagRecords === 0);
+    expect((await us.admin.cluster()).featureLevel).toBe(11);
+    await us.admin.upgradeCluster();
+    expect((await us.admin.cluster()).featureLevel).toBeGreaterThan(11);
   });
 
   test.each(['upgraded', 'promoted at once'])('a copy made by a mirror of 0.3.0 can be %s', async (how) => {
