@@ -10,6 +10,8 @@ import { type ErrorCode, LogError } from '../protocol/index.ts';
 
 /** The refusals that end a producer, worker or subscription. */
 const FATAL: readonly ErrorCode[] = ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'QUEUE_NOT_FOUND', 'FORBIDDEN'];
+/** These are fatal too if they name a topic: they depend on its properties, such as streams or timelines. */
+const FATAL_FOR_TOPIC: readonly ErrorCode[] = ['INVALID', 'STALE_TOKEN'];
 /** The refusals that fail only one administrative call. */
 const ADMINISTRATIVE: readonly ErrorCode[] = ['QUEUE_EXISTS', 'GROUP_NOT_FOUND', 'NODE_NOT_FOUND', 'NOT_FOUND'];
 
@@ -44,10 +46,9 @@ export class LatestCatalog {
   }
 }
 
-/** Whether the error is in FATAL, or is an INVALID about a topic property, such as streams. */
 function isFatal(error: unknown): error is LogError {
   if (!LogError.is(error) || error.outcome !== 'none') return false;
-  return FATAL.includes(error.code) || (error.code === 'INVALID' && error.details.topic !== undefined);
+  return FATAL.includes(error.code) || (FATAL_FOR_TOPIC.includes(error.code) && error.details.topic !== undefined);
 }
 
 /** Whether a stale catalog can cause the error. */

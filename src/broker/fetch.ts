@@ -12,6 +12,7 @@ import {
   overloaded,
   type ReadLevels,
   type Route,
+  waitApplied,
   waitForStream,
   waitPast,
 } from '../node/index.ts';
@@ -304,11 +305,10 @@ export class Fetch implements LocalReads {
   async #checkTerm({ route, partition }: ReadSource, offset: number, term: number): Promise<void> {
     const { reads } = partition;
     if (partition.term <= term && offset <= reads.tail) return;
-    const end = this.#offsetIn(
-      route,
-      `below offset ${offset}`,
-      await reads.endOfTerm(term, Math.min(offset, reads.tail)),
-    );
+    let outcome = await reads.endOfTerm(term, Math.min(offset, reads.tail));
+    // Terms never decrease, so the next record can vouch for a damaged one.
+    if (outcome.kind === 'damaged' && offset < reads.tail) outcome = await reads.endOfTerm(term, offset + 1);
+    const end = this.#offsetIn(route, `below offset ${offset}`, outcome);
     if (end < offset) throw forked(route.topic.name, route.partition.partition, offset, end);
   }
 
@@ -341,11 +341,14 @@ export class Fetch implements LocalReads {
     const { clock, timers } = this.#parts.env;
     const deadlineMs = clock.monotonicMs() + waitMs;
     // The leadership is confirmed, because the client may have read further on a leader unknown to this node.
-    const { tail, earliest } = await this.#parts.levels.confirmedIndex(route, false, deadlineMs);
+    const { index, tail, earliest } = await this.#parts.levels.confirmedIndex(route, false, deadlineMs);
     if (offset > tail && !wasReached) throw this.#outOfRange(route, offset, earliest, tail);
-    const end = Math.min(offset, tail);
-    await waitPast(timers, partition, end - 1, deadlineMs - clock.monotonicMs(), undefined);
-    if (end > partition.reads.tail) throw notYet(partition, offset);
+    const leftMs = deadlineMs - clock.monotonicMs();
+    // Only the index proves a fork: the tail of a leader before 0.6.0 omits the entries that it has yet to apply.
+    if (offset > tail) await waitApplied(timers, partition, index, leftMs);
+    else await waitPast(timers, partition, offset - 1, leftMs, undefined);
+    const isForked = offset > tail && partition.reads.appliedIndex >= index;
+    if (offset > partition.reads.tail && !isForked) throw notYet(partition, offset);
   }
 
   /** @throws LogError TRIMMED or OUT_OF_RANGE, with earliest and tail. */

@@ -65,12 +65,28 @@ export function seenIn({
   return lineage === undefined ? undefined : { lineage, term };
 }
 
-/** @throws LogError STALE_TOKEN if the cursor has read records of a partition that the topic lacks. */
-export function checkCursorPartitions(parts: CursorParts, topic: string, count: number): void {
+/**
+ * Checks that the topic has every partition of which the cursor has read records.
+ * @param probe Sends a request to a partition. `count` may be stale, but a node confirms PARTITION_NOT_FOUND.
+ * @throws LogError STALE_TOKEN, or NOT_YET if `count` is stale
+ */
+export async function checkCursorPartitions(
+  parts: CursorParts,
+  topic: string,
+  count: number,
+  probe: (partition: number) => Promise<unknown>,
+): Promise<void> {
   const [partition] = [...parts].find(([each, { offset }]) => each >= count && offset > 0) ?? [];
   if (partition === undefined) return;
-  const what = `The cursor has read partition ${partition}, which topic "${topic}" does not have.`;
-  throw new LogError('STALE_TOKEN', what, { details: { topic, partition } });
+  const details = { topic, partition };
+  try {
+    await probe(partition);
+  } catch (error) {
+    if (!LogError.is(error) || error.code !== 'PARTITION_NOT_FOUND') throw error;
+    const what = `The cursor has read partition ${partition}, which topic "${topic}" does not have.`;
+    throw new LogError('STALE_TOKEN', what, { details });
+  }
+  throw new LogError('NOT_YET', `The node did not know partition ${partition} of topic "${topic}" yet.`, { details });
 }
 
 /** @throws LogError STALE_TOKEN if the cursor omits the partition of a stream. */

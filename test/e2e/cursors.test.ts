@@ -1,6 +1,7 @@
 /** A position names its log: no way to resume continues silently in another one (P4). */
 // @module-tag slow
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Topics } from '../../src/broker/topics.ts';
 import { utf8 } from '../../src/client/index.ts';
 import { Scene } from '../bin/backup/support/scene.ts';
 import { copy, Region } from '../bin/mirror/support.ts';
@@ -84,6 +85,23 @@ test('a cursor of several partitions resumes after each of two restores of one b
   const { details } = await failure(take(target.subscribe({ from: cursor }), 1));
   expect(details).toMatchObject({ partition: 1, resumeOffset: 1 });
   expect((await take(target.subscribe({ from: details.resumeFrom, to: 'tail' }), 9)).values).toEqual(['new']);
+});
+
+test('a cursor of an added partition outlasts stale metadata, and fails if the partition does not exist', async () => {
+  await using eu = await Region.start();
+  await eu.admin.createTopic({ name: 'orders' });
+  const stale = await eu.admin.describeTopic('orders');
+  await eu.admin.run('setPartitions', { topic: 'orders', partitions: 2 });
+  await using writer = eu.broker.client();
+  for (const value of 'ab') await writer.topic('orders', utf8).append({ partition: 1, value });
+  const { cursor } = await writer.topic('orders').read({ partition: 1, maxRecords: 1 });
+  const spy = vi.spyOn(Topics.prototype, 'describeTopic').mockResolvedValueOnce(stale).mockResolvedValueOnce(stale);
+  onTestFinished(() => spy.mockRestore());
+  await using reader = eu.broker.client();
+  const orders = reader.topic('orders', utf8);
+  expect((await take(orders.subscribe({ from: cursor }), 1)).values).toEqual(['b']);
+  expect(spy.mock.calls.length).toBeGreaterThan(2);
+  expect((await failure(take(orders.subscribe({ from: `1${cursor}` }), 1))).code).toBe('STALE_TOKEN');
 });
 
 test('the offset of a Durable Stream stays valid after a promotion', async () => {

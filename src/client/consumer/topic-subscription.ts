@@ -248,6 +248,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     const { directory, hub, platform, settings } = this.#host;
     try {
       const topic = await (mayBeOld ? directory.lookup(this.topicName) : directory.refresh(this.topicName));
+      if (this.#cursor !== undefined) await this.#checkPartitions(this.#cursor, topic);
       const all = topic.partitions.map(({ partition }) => partition);
       const partitions = [...new Set(this.#chosenIn(topic) ?? all)];
       const missing = partitions.find((partition) => !all.includes(partition));
@@ -262,7 +263,6 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       }
       const absent = [...(this.#saved?.keys() ?? [])].find((partition) => !all.includes(partition));
       if (absent !== undefined) throw noPartition(topic.name, absent);
-      if (this.#cursor !== undefined) checkCursorPartitions(this.#cursor, topic.name, all.length);
       if (this.#stream !== undefined) checkStreamCursor(this.#cursor, topic.name, partitions[0]!);
       checkTokens(this.#options.tokens, topic);
       if (this.isClosed) return;
@@ -294,6 +294,12 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       hub.emit({ kind: 'waiting', topic: this.topicName, partition: undefined, waitedMs, error });
       this.#retryTimer = platform.timers.after(retryDelayMs(this.#backoff, error, settings), () => void this.#open());
     }
+  }
+
+  #checkPartitions(cursor: CursorParts, { id, name, partitions }: TopicInfo): Promise<void> {
+    return checkCursorPartitions(cursor, name, partitions.length, (partition) =>
+      this.#host.requests.send({ kind: 'tail', topic: { id }, partition, level: 'any' }, 'tail'),
+    );
   }
 
   #startOf(partition: number): ReaderStart {

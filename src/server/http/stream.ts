@@ -46,7 +46,7 @@ export async function streamRecords(
   if (partitions.length > PARTITIONS_MAX) {
     throw new LogError('INVALID', `topic "${topic}" has ${count} partitions, and a stream ${PARTITIONS_MAX}: name one`);
   }
-  if (saved !== undefined) checkCursorPartitions(saved, topic, count);
+  if (saved !== undefined) await checkCursorPartitions(saved, topic, count, (each) => broker.tail({ id }, each));
   const resumed = saved === undefined ? resumedAt(options.lastEventId, partitions.length) : undefined;
   if (resumed !== undefined && resumed.topicId !== id) {
     throw new LogError(

@@ -1,0 +1,66 @@
+/** A valid cursor never gets a final error because a node lags, or because of a record that it has passed. */
+import { afterEach, expect, test, vi } from 'vitest';
+import type { ReadResult } from '../../src/api/index.ts';
+import { ReadLevels } from '../../src/node/read-levels.ts';
+import { seenIn } from '../../src/protocol/index.ts';
+import { append, failure, leaderOf, started, THREE } from './support/clients.ts';
+import { crashAll } from './support/endings.ts';
+import type { SimCluster } from './support/sim-cluster.ts';
+
+afterEach(crashAll);
+afterEach(() => vi.restoreAllMocks());
+
+function read(cluster: SimCluster, on: string, after?: ReadResult): Promise<ReadResult> {
+  const start = { kind: 'offset', offset: after?.nextOffset ?? 0 } as const;
+  const where = { topic: { name: 't' }, partition: 0, start, seen: after && seenIn(after) };
+  return cluster.wait(cluster.broker(on).read({ ...where, bytesMax: 1, waitMs: 0, level: 'any' }));
+}
+
+function isolate(cluster: SimCluster, node: string): void {
+  for (const id of THREE) cluster.cut.add(`${id}>${node}`).add(`${node}>${id}`);
+}
+
+test('a lagging replica does not take the unapplied records of a 0.5.0 leader for lost', async () => {
+  const cluster = await started(THREE);
+  await cluster.createTopic('t');
+  const on = (await leaderOf(cluster, 't'))!;
+  const follower = THREE.find((id) => id !== on)!;
+  isolate(cluster, follower);
+  await cluster.wait(append(cluster, 't', ['a'], { on }));
+  const page = await read(cluster, on);
+  const answer = { index: 1_000, term: page.term, level: 'linearizable', earliest: 0, tail: 0 } as const;
+  vi.spyOn(ReadLevels.prototype, 'confirmedIndex').mockResolvedValue(answer);
+  expect((await failure(read(cluster, follower, page))).code).toBe('NOT_YET');
+});
+
+test('a node that has missed the recreation of a topic does not refuse its cursor for good', async () => {
+  const cluster = await started(THREE);
+  await cluster.createTopic('t');
+  const on = cluster.broker('n1').cluster().catalogLeader!;
+  const follower = THREE.find((id) => id !== on)!;
+  isolate(cluster, follower);
+  await cluster.wait(cluster.broker(on).run('deleteTopic', { topic: 't' }));
+  await cluster.wait(cluster.broker(on).run('createTopic', { name: 't' }));
+  await cluster.wait(append(cluster, 't', ['a'], { on }));
+  expect((await failure(read(cluster, follower, await read(cluster, on)))).code).toBe('NO_LEADER');
+});
+
+test('a cursor continues in a later term although the record before it is damaged', async () => {
+  const cluster = await started(['n1'], { segmentBytes: 65_536, cacheBytesMax: 1 });
+  await cluster.createTopic('t');
+  for (const letter of 'abcd') await cluster.wait(append(cluster, 't', [letter.repeat(70_000)]));
+  const page = await read(cluster, 'n1');
+  await cluster.stop('n1');
+  await cluster.startAll();
+  await cluster.ready();
+  const [{ disk }, directory] = [cluster.node('n1'), '/data/logs/0000000001'];
+  for (const { name } of (await disk.list(directory)).filter((item) => item.name.endsWith('.segment'))) {
+    const file = await disk.open(`${directory}/${name}`, 'write');
+    const bytes = Buffer.alloc(await file.bytes());
+    await file.read(0, bytes);
+    if (bytes.includes('aaaaaaaa')) await file.write(0, [bytes.fill(1, 64)]);
+    await file.close();
+  }
+  expect((await failure(read(cluster, 'n1'))).code).toBe('STORAGE_CORRUPT');
+  expect((await read(cluster, 'n1', page)).nextOffset).toBe(2);
+});
