@@ -348,7 +348,7 @@ export interface Admin {
   /** Accepts an end that `listLogEnds()` has returned. Acknowledged records after it may be lost for good. */
   acceptLogEnd(end: { node: string; log: number; lostEntries: number }, options?: AdminCallOptions): Promise<void>;
   /**
-   * Raises the feature level to that of the nodes' release. Afterward, no node can go back to an older release.
+   * Raises the feature level to that of the client's release. Afterward, no node can go back to an older release.
    * @throws LogError UNSUPPORTED while a member is down, is too old, or has a lower `featureLevelMax`
    */
   upgradeCluster(options?: AdminCallOptions): Promise<void>;
