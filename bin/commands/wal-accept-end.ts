@@ -29,8 +29,7 @@ export const walAcceptEnd: Command = {
 };
 
 function describe(accepted: readonly number[]): string {
-  if (accepted.length === 0)
-    return 'no doubt is recorded; after a crash, start the node once so that it checks its logs\n';
+  if (accepted.length === 0) return 'no doubt is recorded; `logdrive wal verify` reports other damage\n';
   return (
     `accepted the end of these logs: ${accepted.join(', ')}\n` +
     'if an end was damaged, the next election may lose acknowledged records that only absent replicas hold\n'

@@ -425,6 +425,11 @@ export class Host {
         if (isGivenUp()) return;
         throw new UnacceptedLoss(foundEnd, foundEnd.loss);
       }
+      // `wal accept-end` cannot tell a sole voter. This catalog would have no members, and no users to check.
+      if (groupId === CATALOG_GROUP && foundEnd.lastIndex === 0 && foundEnd.formerEnd > 0 && foundEnd.isSoleVoter) {
+        await partition.close();
+        throw new Error('the log has lost all its entries; restore a backup into a new data directory');
+      }
       if (machine !== undefined) this.#currentCatalog.opened(machine);
       if (this.#isResigned) partition.resign();
       this.#hosted.set(groupId, { kind: 'open', partition });

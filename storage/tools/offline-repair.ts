@@ -22,6 +22,7 @@ import { readIndex } from '../log/segment-reader.ts';
 import { type Fault, scanProven } from '../log/segment-scan.ts';
 import type { Segments } from '../log/segments.ts';
 import type { StoredSegment } from '../log/stored-segment.ts';
+import type { LogEnd } from '../log/witness.ts';
 import type { ByteCount, GroupId } from '../types.ts';
 import { isBad, needsOf, type Unrepaired } from './file-report.ts';
 import { inspectJournal } from './inspect-journal.ts';
@@ -68,27 +69,26 @@ async function emptyJournal(disk: Disk, path: string): Promise<Unrepaired[]> {
   );
 }
 
-/** Repairs one log as a start would. A log that counts as lost because of its standing is not changed. */
+/**
+ * Repairs one log as a start would. A log that counts as lost because of its standing is not changed.
+ * @param end Limits the work to recovery, which compares the log with its witness. The journal must be empty.
+ */
 export async function repairReplica(
   disk: Disk,
   path: string,
   identity: Identity,
   groupId: GroupId,
+  end?: { readonly witnessed: LogEnd | undefined },
 ): Promise<Unrepaired[]> {
   const lost = await findLoss(disk, path, identity, groupId);
   if (lost !== undefined) return [lost];
   const context = contextOf(disk, path, identity, groupId);
   // The replica is rejoining, and a start creates its log again.
   if ((await disk.stat(context.directory)) === undefined) return [];
-  return repairLog(context);
-}
-
-async function repairLog(context: LogContext): Promise<Unrepaired[]> {
-  const { groupId } = context.own;
   try {
-    const recovered = await recover(context);
+    const recovered = await recover(context, end?.witnessed);
     try {
-      return await repairRecovered(context, recovered);
+      return end === undefined ? await repairRecovered(context, recovered) : [];
     } finally {
       await recovered.segments.close();
       await recovered.hardState.close();

@@ -1,7 +1,7 @@
 /** A node loses the end of a log, and its witness proves that. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ReadLevels } from '../../src/node/index.ts';
-import { isBad, StorageError, verifyFiles } from '../../storage/index.ts';
+import { acceptEnd, isBad, StorageError, verifyFiles } from '../../storage/index.ts';
 import { started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { fileBytes, putFile, segmentsOf } from './support/files.ts';
@@ -141,4 +141,37 @@ test('a catalog without any entry is not accepted', async () => {
   const cluster = await damaged(0, 'birth');
   await start(cluster);
   await expect(accept(cluster)).rejects.toThrow('restore a backup');
+  await cluster.stop('n1');
+  await acceptEnd(cluster.node('n1').disk, '/data', 0);
+  await start(cluster);
+  expect(cluster.damageOn('n1')).toContain('restore a backup');
+});
+
+test.each([
+  [0, 'salaries'],
+  [1, 'paid'],
+])('the loss of log %i can be accepted offline before any start', async (log, from) => {
+  const cluster = await damaged(log, from);
+  const { disk } = cluster.node('n1');
+  for (const id of [0, 1, 2]) expect(await acceptEnd(disk, '/data', id)).toBe(id === log);
+  expect((await disk.list(`/data/logs/000000000${log}`)).some(({ name }) => name.startsWith('accepted-'))).toBe(true);
+  await start(cluster);
+  await append(cluster, 'n1', 'new');
+  expect(cluster.damageOn('n1')).toBe('no damage known');
+});
+
+test('a loss after which 0.5.0 has continued stops nothing, even after a torn write', async () => {
+  const cluster = await damaged(1, 'paid');
+  await start(cluster);
+  await cluster.stop('n1');
+  // That release removes only this file when it ends a doubt.
+  await cluster.node('n1').disk.remove('/data/logs/0000000001/doubt');
+  expect(await findings(cluster)).toEqual([]);
+  await start(cluster);
+  await append(cluster, 'n1', 'new');
+  await cluster.stop('n1');
+  const path = (await segmentsOf(cluster, 'n1', '/data/logs/0000000001')).at(-1)!;
+  await putFile(cluster, 'n1', path, Buffer.concat([await fileBytes(cluster, 'n1', path), Buffer.from('torn')]));
+  await start(cluster);
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
 });

@@ -105,3 +105,22 @@ test('`cluster info` explains a waiting catalog, and `wal accept-end` ends the w
   }
   expect(await append(cluster, ['n1', 'n2'], 'b')).toEqual(['a', 'b']);
 });
+
+test.runIf(hasReleased)('a loss after which 0.5.0 has continued does not stop the next upgrade', async () => {
+  await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.5.0' } });
+  const { executable } = await Released.build('0.5.0');
+  const node = cluster.node('n1');
+  for (const value of ['a', 'vanishes']) await append(cluster, ['n1'], value);
+  await node.drain();
+  const { path } = (await listedSegments(node.dataDir, 1)).at(-1)!;
+  await truncate(path, (await readFile(path)).indexOf('vanishes'));
+  node.start();
+  const preview = () => logdrive(['cluster', 'accept-end', '--data-dir', node.dataDir, '--dry-run']);
+  await eventually(async () => (await preview()).stdout.includes('orders: stopped'), { what: 'the stop' });
+  await node.drain();
+  node.start({ executable });
+  await append(cluster, ['n1'], 'b');
+  await node.drain();
+  node.start();
+  expect(await append(cluster, ['n1'], 'c')).toEqual(['a', 'b', 'c']);
+});
