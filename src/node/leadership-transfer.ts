@@ -67,7 +67,7 @@ export class LeadershipTransfer {
 
   /** Called every tick while this node's disk is too slow, or too full, to lead. Where no other node can take over,
    *  this one keeps leading: a late append is better than none. */
-  leaveDisk({ isHanging }: Pick<SlowDiskDetector, 'isHanging'>): void {
+  leaveDisk({ isHanging, isOverdue }: Pick<SlowDiskDetector, 'isHanging' | 'isOverdue'>): void {
     if (isHanging && this.#hasTaker()) {
       // No successor took over in time, and the flush may never return: the others elect a leader by themselves. If
       // they needed a slow disk for that, it might win and step down in turn, again and again.
@@ -75,7 +75,23 @@ export class LeadershipTransfer {
         if (isMajority(partition, (node) => this.wouldTake(node))) partition.stepDown();
       }
     }
+    if (isHanging && isOverdue) this.#leaveStalledGroups();
     this.attempt();
+  }
+
+  /**
+   * Lagging followers cannot catch up from a disk that has stopped. Where commits depend on them, even an election on
+   * slow disks is better than waiting.
+   */
+  #leaveStalledGroups(): void {
+    const { dependencies, gossip } = this.#parts;
+    const { peers } = dependencies;
+    const couldLead = (node: string): boolean => this.wouldTake(node) || gossip.isOnlySlow(node);
+    if (!peers.list.some(({ id }) => couldLead(id))) return;
+    for (const partition of this.#led()) {
+      const canElect = partition.membership.voters.some(couldLead) && isMajority(partition, (node) => peers.isUp(node));
+      if (canElect && !isMajority(partition, (node) => partition.isInStep(node))) partition.stepDown();
+    }
   }
 
   /** Called regularly while this node should not lead: its disk is slow or full, or it is behind or drained. */

@@ -154,6 +154,20 @@ describe('a flush that never returns', () => {
     expect(await cluster.wait(append(cluster, others[0]!, 'after'))).toMatchObject({ baseOffset: 1 });
   });
 
+  test('takes leadership from its node if one follower is slow and the other needs entries from that disk', async () => {
+    const { cluster, flushMs } = await slowCluster();
+    flushMs.set('n2', 300);
+    await cluster.stop('n3');
+    // These records exceed the leader's cache.
+    for (let count = 0; count < 20; count += 1) await cluster.wait(append(cluster, 'n1', 'x'.repeat(500_000)));
+    flushMs.set('n1', NEVER);
+    await expect(cluster.wait(append(cluster, 'n1', 'stuck'))).rejects.toMatchObject({ outcome: 'unknown' });
+    expect(await leaderAsSeenBy(cluster, 'n2')).toBe('n1');
+    await cluster.start('n3');
+    await cluster.time.advance(10_000);
+    expect(await cluster.wait(append(cluster, 'n2', 'after'))).toMatchObject({ baseOffset: 21 });
+  });
+
   test.each([
     ['a majority', IDS.slice(0, 2)],
     ['every node', IDS],

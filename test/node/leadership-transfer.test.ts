@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { LeadershipTransfer, type LeadershipTransferParts } from '../../src/node/leadership-transfer.ts';
 
-const SLOW = { isHanging: false };
-const HANGING = { isHanging: true };
+const SLOW = { isHanging: false, isOverdue: false };
+const HANGING = { isHanging: true, isOverdue: true };
 
 interface Peer {
   readonly isUp: boolean;

@@ -8,7 +8,7 @@ export const NEVER: number = Number.POSITIVE_INFINITY;
 
 export interface Slow {
   readonly cluster: SimCluster;
-  /** How long flushes of a node take, from now on. */
+  /** How long flushes of a node take, from now on. With NEVER, its reads hang too. */
   readonly flushMs: Map<string, number>;
 }
 
@@ -34,7 +34,8 @@ export function unstartedCluster(shape: Shape = {}): Slow {
         if (ms === 0) resolve();
         else if (ms !== NEVER) cluster.time.add(ms, undefined, resolve);
       });
-    cluster.node(id).disk = new SlowDisk(cluster.node(id).disk, { flushTakes: takes, isTorn: () => false });
+    const pace = { flushTakes: takes, isTorn: () => false, isReadHanging: () => flushMs.get(id) === NEVER };
+    cluster.node(id).disk = new SlowDisk(cluster.node(id).disk, pace);
   }
   return { cluster, flushMs };
 }

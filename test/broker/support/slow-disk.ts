@@ -1,6 +1,6 @@
 /**
  * A disk whose durable writes and flushes take simulated time, so that a crash can interrupt one. An interrupted write
- * may survive in part, as on the underlying model disk. Reads are immediate.
+ * may survive in part, as on the underlying model disk. Reads are immediate, unless they hang.
  */
 import type { Disk, File, OpenMode } from '../../../storage/index.ts';
 import { WrappedDisk, WrappedFile } from '../../support/wrapped-disk.ts';
@@ -10,6 +10,8 @@ export interface DiskPace {
   flushTakes(): Promise<void>;
   /** Whether the bytes of the next durable write reach the cache before they are durable. */
   isTorn(): boolean;
+  /** Whether a read that begins now never returns. */
+  isReadHanging?(): boolean;
 }
 
 export class SlowDisk extends WrappedDisk {
@@ -36,6 +38,10 @@ class SlowFile extends WrappedFile {
   constructor(file: File, pace: DiskPace) {
     super(file);
     this.#pace = pace;
+  }
+
+  override read(...range: Parameters<File['read']>): ReturnType<File['read']> {
+    return this.#pace.isReadHanging?.() === true ? new Promise(() => undefined) : super.read(...range);
   }
 
   override async writeDurable(position: number, chunks: readonly Uint8Array[]): Promise<void> {

@@ -58,6 +58,12 @@ export const TESTED_SLOW_DISK_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: TRANSFER, from: ' / ATTEMPTS_PER_SLOW_SUCCESSOR', to: '' }],
   },
   {
+    id: 'stopped-disk-keeps-leading',
+    mistake: 'A leader whose disk has stopped waits for a successor that needs entries from that disk.',
+    test: CLUSTER_TEST,
+    edits: [{ file: TRANSFER, from: 'if (isHanging && isOverdue) this.#leaveStalledGroups();', to: '' }],
+  },
+  {
     id: 'full-leader-stays',
     mistake: 'A full leader keeps refusing appends because its followers are slow.',
     test: CLUSTER_TEST,
