@@ -89,13 +89,14 @@ def test_lost_responses_and_taken_names_neither_duplicate_nor_lose_a_job(client,
 
 def test_a_repeated_answer_by_name_does_not_reach_a_replacement(client, monkeypatch):
     topic = create_queue(client)
-    client.enqueue(topic, 1, name="refund")
+    first = client.enqueue(topic, 1, name="refund")
     send = Transport.send
 
     async def send_answers_twice(transport, request):
         if request.path.endswith("/answers"):
             await send(transport, request)
             client.enqueue(topic, 2, name="refund", replace=True)
+            eventually(lambda: client.get_job(topic, "jobs", first.id)["state"] == "dropped")
         return await send(transport, request)
 
     with monkeypatch.context() as patch, fails_with("NOT_FOUND"):
