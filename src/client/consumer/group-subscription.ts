@@ -65,13 +65,14 @@ class OwnedPartition implements Savable {
   readonly row: AssignedPartition;
   readonly reader: PartitionReader;
   readonly #work: AbortController = new AbortController();
-  /** The final progress, once the signal has aborted or a stream has failed. */
+  /** The progress at the time when the signal aborted. */
   #aborted: Progress | undefined;
+  #isDiscarded = false;
   /** Whether another consumer may own the partition by now. */
   isLost = false;
   readonly #loopStates: ReadonlySet<LoopState>;
   saved: number | undefined;
-  /** The offset at which reading began, once it is known. */
+  /** The offset at which reading began, or to which the last seek moved, once it is known. */
   start: number | undefined;
   isRewound = false;
   /** Whether the application has been told that it owns the partition. */
@@ -109,20 +110,26 @@ class OwnedPartition implements Savable {
     this.#work.abort(why);
   }
 
-  /** Counts no unsaved record as handled. A new group still saves its start, because 'latest' moves on. */
+  /** Counts no unsaved record as handled. */
   discardProgress(): void {
-    this.#aborted = { handled: this.saved ?? this.start, term: undefined };
+    this.#isDiscarded = true;
   }
 
   get handled(): number | undefined {
-    return (this.#aborted ?? this.#progress()).handled;
+    return this.#progress().handled;
   }
 
   get term(): number | undefined {
-    return (this.#aborted ?? this.#progress()).term;
+    return this.#progress().term;
   }
 
   #progress(): Progress {
+    if (this.#isDiscarded) {
+      // A seek is still saved. So is the start of a new group, because 'latest' moves on.
+      const start = this.reader.isEarly ? undefined : this.start;
+      return { handled: this.isRewound ? start : (this.saved ?? start), term: undefined };
+    }
+    if (this.#aborted !== undefined) return this.#aborted;
     // A position that is saved before the start time would make the next consumer start too early.
     let handled = this.reader.isEarly ? undefined : this.reader.position;
     for (const { reader, offset } of this.#loopStates) {
@@ -251,6 +258,7 @@ export class ConsumerSubscription<V, K>
     const chosen = all.filter((owned) => !owned.isLeaving && owned.partition === (partition ?? owned.partition));
     for (const owned of chosen) {
       owned.isRewound = true;
+      owned.start = undefined;
       owned.reader.seek(start);
     }
     if (chosen.length === 0) {

@@ -46,10 +46,31 @@ describe.each(Object.entries(PIPES))('when the sink of %s fails', (_name, pipe) 
     await subscription.close();
     expect(await saved()).toBe(1);
   });
+
+  test('after a seek back, the group resumes at its target', async () => {
+    const { subscription, saved } = await setUp();
+    await subscription.save();
+    subscription.seek('earliest');
+    await expect(pipe(subscription, () => Promise.reject(new Error('down')))).rejects.toThrow('down');
+    await subscription.close();
+    expect(await saved()).toBe(0);
+  });
 });
 
 test('leaving a loop over the web stream saves the handled records', async () => {
   const { subscription, saved } = await setUp();
   for await (const { offset } of subscription.readable) if (offset === 7) break;
   expect(await saved()).toBe(7);
+});
+
+test('a failed stream saves no position before the start time', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'orders' });
+  const subscription = client
+    .topic('orders')
+    .subscribe({ group: 'warehouse', from: { timestamp: Date.now() + 60_000 } });
+  await subscription.started();
+  await subscription.readable.cancel(new Error('down'));
+  await expect(client.admin.describeGroup('warehouse')).rejects.toThrow('no consumer group');
 });
