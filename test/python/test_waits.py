@@ -1,10 +1,14 @@
 """Every blocking read ends at its stop event or timeout."""
 
+import asyncio
+import contextlib
 import threading
+from unittest import mock
 
 import pytest
 
 import logdrive
+import logdrive.aio
 from support.calls import create_topic, fails_with, values
 
 READS = {
@@ -51,3 +55,33 @@ def test_a_timeout_does_not_look_like_the_end_afterward(client, topic, kind):
     for code in ("TIMEOUT", "CLOSED" if kind == "group" else "TIMEOUT"):
         with fails_with(code):
             next(records)
+
+
+@contextlib.contextmanager
+def interrupted_by(error):
+    """Raise as a signal handler may, after a page has arrived."""
+    with mock.patch("logdrive._readers.Record", side_effect=error), pytest.raises(error):
+        yield
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt, TimeoutError])
+def test_a_read_skips_no_page_after_a_signal(client, topic, error):
+    client.append(topic, 1)
+    records = client.read(topic)
+    with interrupted_by(error):
+        next(records)
+    with fails_with("CLOSED"):
+        next(records)
+
+
+def test_an_asynchronous_read_skips_no_page_after_a_signal(client, relay, topic):
+    async def read():
+        async with logdrive.aio.Client(relay.address) as reader:
+            records = reader.read(topic)
+            with interrupted_by(TimeoutError):
+                await anext(records)
+            with fails_with("CLOSED"):
+                await anext(records)
+
+    client.append(topic, 1)
+    asyncio.run(read())

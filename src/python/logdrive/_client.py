@@ -370,7 +370,7 @@ def _check_plain(what: str, function: object) -> None:
 
 
 class _Records(Iterator[Record]):
-    """Unlike a generator, this continues after an exception such as TIMEOUT, instead of reporting a normal end."""
+    """Unlike a generator, this continues after a LogError such as TIMEOUT, and reports no end after an exception."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
@@ -378,11 +378,17 @@ class _Records(Iterator[Record]):
         self._page: Iterator[Record] | None = iter(())
 
     def __next__(self) -> Record:
-        while self._page is not None:
-            if (record := next(self._page, None)) is not None:
-                return record
-            records = run(self._reader.next_records())
-            self._page = None if records is None else iter(records)
+        try:
+            while self._page is not None:
+                if (record := next(self._page, None)) is not None:
+                    return record
+                records = run(self._reader.next_records())
+                self._page = None if records is None else iter(records)
+        except LogError:
+            raise
+        except BaseException:
+            self._reader.was_interrupted, self._page = True, iter(())
+            raise
         raise StopIteration
 
     def close(self) -> None:

@@ -67,9 +67,13 @@ class Reader:
     def __init__(self, pager: Pager, limits: Limits) -> None:
         self._pager = pager
         self._limits = limits
+        #: A signal handler can raise anywhere, also after the pager has moved past records that were not delivered.
+        self.was_interrupted = False
 
     async def next_records(self) -> Iterable[Record] | None:
         """Wait for more records. Return None at the end."""
+        if self.was_interrupted:
+            raise LogError("CLOSED", "An exception has interrupted the read. Read again after the last record.")
         self._limits.begin_wait()
         while not (self._pager.is_at_end or self._limits.is_stopped()):
             try:

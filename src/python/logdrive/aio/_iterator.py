@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 
+from .._errors import LogError
 from .._readers import Reader
 from .._records import Record
 from ._runtime import start_task
@@ -13,7 +14,7 @@ _LINGER = 1.0
 
 
 class Records(AsyncIterator[Record]):
-    """Unlike a generator, this continues after a cancellation or an exception, instead of reporting a normal end."""
+    """Unlike a generator, this continues after a cancellation or a LogError, instead of reporting a normal end."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
@@ -60,5 +61,9 @@ class Records(AsyncIterator[Record]):
         try:
             records = await self._reader.next_records()
             self._page = None if records is None else iter(records)
+        except (KeyboardInterrupt, SystemExit):
+            self._reader.was_interrupted = True
+            raise
         except Exception as error:
+            self._reader.was_interrupted |= not isinstance(error, LogError)
             self._failure = error
