@@ -112,7 +112,9 @@ export function withResumeCursor<E>(error: E, parts: CursorParts | undefined): E
   const { partition = -1, resumeOffset } = error.details;
   const part = parts?.get(partition);
   if (resumeOffset === undefined || part === undefined) return error;
-  const resumeFrom = formatCursor(new Map(parts).set(partition, { ...part, offset: resumeOffset }));
+  // The fork of a read token can lie ahead of the cursor.
+  const offset = Math.min(part.offset, resumeOffset);
+  const resumeFrom = formatCursor(new Map(parts).set(partition, { ...part, offset }));
   return new LogError(error.code, error.message, { details: { ...error.details, resumeFrom } });
 }
 

@@ -96,6 +96,22 @@ test('a read token names the fork after a loss', async () => {
   expect(await failure(orders.read({ token }))).toMatchObject(forkAt(1));
 });
 
+test('the fork of a read token does not move a cursor past unread records', async () => {
+  await using node = await ReplaceableNode.start();
+  await node.append('read', 'unread', 'doomed');
+  const orders = node.client.topic('orders', utf8);
+  const { cursor: from } = await orders.read({ maxRecords: 1 });
+  const { token } = await orders.read();
+  await node.loseFrom('doomed', 'x');
+  const errors = [
+    await failure(orders.read({ from, token })),
+    await failure(take(orders.subscribe({ from, tokens: [token!] }), 1)),
+  ];
+  for (const { details } of errors) {
+    expect((await take(orders.subscribe({ from: details.resumeFrom }), 1)).values).toEqual(['unread']);
+  }
+});
+
 test('another cluster refuses read tokens, event ids and the offsets of Durable Streams', async () => {
   await using node = await ReplaceableNode.start();
   const create = () => node.fetch('stream/chat', { method: 'PUT', body: 'hello' });
