@@ -28,16 +28,21 @@
  *
  * A target forgets a producer seven days after its last append. So a sender that was idle for a day starts a new epoch,
  * and a batch that has been in flight for six days is in doubt: an operator decides whether it is sent again.
+ *
+ * A source that has lost entries would reuse their sequences, and the target would drop new records as duplicates. Its
+ * senders therefore skip to an epoch that the lost entries cannot have used: the time in seconds.
  */
 import { onLogError } from '../base/background.ts';
 import { Backoff } from '../base/backoff.ts';
 import type { Env } from '../base/env.ts';
 import type { Catalog, CatalogTopic } from '../machines/index.ts';
+import type { TopicLog } from '../node/index.ts';
 import { type ErrorCode, type ErrorDetails, LogError } from '../protocol/index.ts';
 import type { AppendRequest, AppendResult } from './api.ts';
 
 export interface SenderContext {
   readonly env: Env;
+  readonly log: Pick<TopicLog, 'mayHaveForked'>;
   catalog(): Pick<Catalog, 'topic' | 'topicOfGroup' | 'isDeleted' | 'level' | 'clusterId'>;
   tryRaiseLevel(level: number): Promise<boolean>;
   append(request: AppendRequest): Promise<Pick<AppendResult, 'baseOffset' | 'isDuplicate'>>;
@@ -130,6 +135,7 @@ export class Sender<Batch> {
   readonly #target: number;
   readonly #source: Source<Batch>;
   readonly #backoff = new Backoff(RETRY_MS_MIN, RETRY_MS_MAX);
+  readonly #epochMin: number;
   #stall: Stall | undefined;
   /** The running task. It never rejects. */
   #task: Promise<unknown> | undefined;
@@ -140,6 +146,7 @@ export class Sender<Batch> {
     this.#context = context;
     this.#target = target;
     this.#source = source;
+    this.#epochMin = context.log.mayHaveForked ? Math.floor(context.env.clock.nowMs() / 1_000) % 2 ** 32 : 0;
   }
 
   get stall(): Stall | undefined {
@@ -210,7 +217,7 @@ export class Sender<Batch> {
       if (this.isSuspended) return await source.onSuspended?.();
       const batch = await source.next();
       if (batch === undefined) return;
-      const id = nextId(state, env.clock.nowMs());
+      const id = nextId(state, env.clock.nowMs(), this.#epochMin);
       if (!(await source.begin(batch, id))) return;
       await this.#deliver(batch, id, true);
     }
@@ -308,8 +315,8 @@ export class Sender<Batch> {
 
 type Appended = Awaited<ReturnType<SenderContext['append']>>;
 
-function nextId(state: SenderState | undefined, nowMs: number): BatchId {
-  if (state === undefined) return { epoch: 0, sequence: 0 };
+function nextId(state: SenderState | undefined, nowMs: number, epochMin: number): BatchId {
+  if (state === undefined || state.epoch < epochMin) return { epoch: epochMin, sequence: 0 };
   const { epoch, sequence, sinceMs } = state;
   return nowMs - sinceMs > IDLE_MS_MAX ? { epoch: epoch + 1, sequence: 0 } : { epoch, sequence };
 }

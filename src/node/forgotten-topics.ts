@@ -4,6 +4,7 @@
  *
  * - A log that was on the disk at the start, and whose group the complete catalog has not assigned, is set aside with
  *   its files. The catalog's leader assigns no group before that is durable on its disk, so a crash only repeats it.
+ * - So is the log of a move that the catalog may have lost, which can be the only copy of its partition.
  * - Topic ids derive from the catalog's indexes, so the leader first fills the indexes that it is known to have lost.
  */
 import { CATALOG_GROUP } from '../machines/index.ts';
@@ -13,6 +14,7 @@ import { LogError } from '../protocol/index.ts';
 export interface ForgottenTopicsParts {
   readonly nodeId: string;
   hasAssigned(groupId: number): boolean;
+  mayHaveLostMove(groupId: number): boolean;
   /** Runs before any later opening of the group. Resolves with false if it has failed. */
   setAside(groupId: number): Promise<boolean>;
 }
@@ -42,8 +44,8 @@ export class ForgottenTopics {
 
   /** To be called once the catalog has every surviving entry from before this node's start. */
   sweep(): void {
-    const { hasAssigned, setAside } = this.#parts;
-    for (const groupId of this.#unchecked.filter((id) => !hasAssigned(id))) {
+    const { hasAssigned, mayHaveLostMove, setAside } = this.#parts;
+    for (const groupId of this.#unchecked.filter((id) => !hasAssigned(id) || mayHaveLostMove(id))) {
       const work = setAside(groupId).then((isDone) => {
         if (isDone) this.#remaining.delete(groupId);
       });

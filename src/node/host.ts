@@ -118,6 +118,7 @@ export class Host {
     this.forgottenTopics = new ForgottenTopics({
       nodeId: options.nodeId,
       hasAssigned: (groupId) => this.catalog.hasAssigned(groupId),
+      mayHaveLostMove: (groupId) => this.#mayHaveLostMove(groupId),
       setAside: (groupId) => this.#forgetLog(groupId),
     });
     const { logger } = env;
@@ -612,6 +613,12 @@ export class Host {
     if (partition !== undefined) this.#tickRates.set(partition, 'none');
     this.#failed(groupId, error);
     void this.#enqueue(groupId, async () => partition?.close());
+  }
+
+  #mayHaveLostMove(groupId: number): boolean {
+    const placed = this.catalog.partitionOf(groupId);
+    if (placed === undefined || isPlacedOn(placed, this.#options.nodeId) || this.#hosted.has(groupId)) return false;
+    return this.get(CATALOG_GROUP)?.rejoining.mayHaveForked === true;
   }
 
   /** @returns false if it has failed, which leaves the group stopped. */

@@ -18,6 +18,8 @@ export interface InternalLog {
 export interface TopicLog extends InternalLog {
   readonly reads: Pick<Reads, 'read' | 'watch' | 'tail' | 'earliest' | 'rewrites' | 'markersFrom'>;
   readonly watchRounds: Partition['watchRounds'];
+  /** This replica has provably lost entries, whose effects other partitions may remember. */
+  readonly mayHaveForked?: boolean | undefined;
 }
 
 /** The leader's log of a partition whose records are in streams. */
@@ -68,6 +70,7 @@ export function logOfTerm(partition: Partition): StreamLog {
   const isCurrent = (): boolean => partition.term === term;
   return {
     reads,
+    mayHaveForked: partition.rejoining.mayHaveForked,
     append: (batch, header, producer) =>
       isCurrent() ? partition.append(batch, header, producer, { isAnywhere: true }) : NOT_LEADER,
     watchRounds: (watcher) => partition.watchRounds(watcher),

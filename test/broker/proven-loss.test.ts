@@ -2,6 +2,8 @@
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ReadLevels } from '../../src/node/index.ts';
 import { acceptEnd, isBad, StorageError, verifyFiles } from '../../storage/index.ts';
+import { later } from '../features/later/support/later.ts';
+import { A, take } from '../features/queues/workers.ts';
 import { started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { fileBytes, putFile, segmentsOf } from './support/files.ts';
@@ -174,4 +176,62 @@ test('a loss after which 0.5.0 has continued stops nothing, even after a torn wr
   await putFile(cluster, 'n1', path, Buffer.concat([await fileBytes(cluster, 'n1', path), Buffer.from('torn')]));
   await start(cluster);
   expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:new']);
+});
+
+test('new delayed records are not taken for duplicates of lost ones', async () => {
+  const cluster = await started(['n1']);
+  await cluster.createTopic('t', { replicas: 1 });
+  const deliver = async (value: string): Promise<void> => {
+    await cluster.wait(later(cluster, [value], { delayMs: 100 }, { topic: 't' }));
+    await cluster.time.advance(2_000);
+  };
+  for (const value of ['early', 'paid']) await deliver(value);
+  for (const [lost, next] of [
+    ['paid', 'packed'],
+    ['packed', 'shipped'],
+  ] as const) {
+    await cluster.stop('n1');
+    // This partition of `.later` sends to log 1.
+    await zero(cluster, 'n1', 3, lost);
+    await start(cluster);
+    await accept(cluster);
+    await deliver(next);
+  }
+  expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:paid', '2:packed', '3:shipped']);
+});
+
+test('new dead letters are not taken for duplicates of lost ones', async () => {
+  const cluster = await started(['n1']);
+  for (const name of ['mails', 'dead']) await cluster.createTopic(name, { replicas: 1 });
+  await cluster.wait(cluster.broker('n1').run('createQueue', { topic: 'mails', queue: 'send', deadLetters: 'dead' }));
+  const reject = async (value: string): Promise<void> => {
+    await append(cluster, 'n1', value, 'mails');
+    const { taken } = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
+    await cluster.wait(take(cluster, A, { settle: taken.map((job) => ({ ...job, how: 'reject' })), max: 0 }));
+    await cluster.time.advance(2_000);
+  };
+  await reject('paid');
+  await cluster.stop('n1');
+  await zero(cluster, 'n1', 1, 'paid');
+  await start(cluster);
+  await accept(cluster);
+  await reject('shipped');
+  expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
+});
+
+test('the target of a forgotten move keeps the only copy of the partition', async () => {
+  const ids = ['n1', 'n2'];
+  const cluster = await started(ids);
+  await cluster.createTopic('t', { replicas: 1 });
+  await append(cluster, 'n1', 'paid');
+  await cluster.wait(cluster.broker('n1').run('moveReplica', { topic: 't', partition: 0, from: 'n1', to: 'n2' }));
+  await cluster.time.advance(10_000);
+  for (const id of ids) await cluster.stop(id);
+  for (const id of ids) {
+    await zero(cluster, id, 0, 'move-replicas');
+    await cluster.start(id);
+  }
+  await cluster.time.advance(8_000);
+  const [kept] = await segmentsOf(cluster, 'n2', '/data/logs/0000000001.forgotten-1');
+  expect(Buffer.from(await fileBytes(cluster, 'n2', kept!)).includes('paid')).toBe(true);
 });

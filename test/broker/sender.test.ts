@@ -5,7 +5,7 @@ import { type LogLine, SimTime, simEnv } from './support/sim-env.ts';
 test('a broken invariant in the source stalls its sender and is logged', async () => {
   const [time, lines, broken] = [new SimTime(), [] as LogLine[], new Error('a stored batch is missing')];
   const catalog = { isDeleted: () => false, topicOfGroup: () => undefined };
-  const context = { env: simEnv(time, 1, lines), catalog: () => catalog, isEnded: () => false };
+  const context = { env: simEnv(time, 1, lines), log: {}, catalog: () => catalog, isEnded: () => false };
   const source: Partial<Source<never>> = {
     state: () => undefined,
     next: () => Promise.reject(broken),
