@@ -5,6 +5,7 @@
  */
 
 import { type AnswerOf, ask, type CallOf, WithBytes } from '../cluster/index.ts';
+import { mirrorOf } from '../machines/index.ts';
 import {
   NO_LEADER_RETRY_MS,
   type NodeContext,
@@ -39,6 +40,7 @@ import {
   type WantedLevel,
 } from '../protocol/index.ts';
 import type { Caller, Reader, ReadRequest, ReadResult, ReadStamp, SubscribeRequest, TailResult } from './api.ts';
+import { expectCurrentCatalog } from './catalog-sync.ts';
 import { forkFrom, isSameLog, lineageOf } from './lineage.ts';
 import { notIndexed, withoutStreams } from './produce.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
@@ -197,7 +199,7 @@ export class Fetch implements LocalReads {
     if (follower !== undefined) {
       const startMs = env.clock.monotonicMs();
       try {
-        return await this.#readOn(follower, route, { ...call, unlessStranded: true }, caller);
+        return await this.#readOn(follower, route, { ...call, unlessStranded: true }, request, caller);
       } catch (error) {
         // The zone is only a preference, so after any failure of this follower the read goes to the leader.
         if (!LogError.is(error)) throw error;
@@ -210,7 +212,7 @@ export class Fetch implements LocalReads {
       const node = routes.replica(route.partition, failed);
       if (node === undefined) throw routes.withoutReplica(route);
       try {
-        return await this.#readOn(node, route, call, caller);
+        return await this.#readOn(node, route, call, request, caller);
       } catch (error) {
         failed.add(node);
         // The node is stopping or starting. A read has no effect, so it is retried on the next replica.
@@ -221,9 +223,16 @@ export class Fetch implements LocalReads {
     }
   }
 
-  async #readOn(node: string, route: Route, call: CallOf<'read'>, caller: Caller): Promise<ReadResult> {
+  async #readOn(
+    node: string,
+    route: Route,
+    call: CallOf<'read'>,
+    request: ReadRequest,
+    caller: Caller,
+  ): Promise<ReadResult> {
     const timeoutMs = call.waitMs + READ_LEVEL_MS + CALL_SLACK_MS;
     const { head, bytes } = await ask(this.#parts.peers, node, 'read', call, { timeoutMs });
+    if (this.#isFromSource(route, request.seen)) await this.#confirmLineage(route, request);
     // The topic may have been promoted during the wait.
     const lineage = this.#lineageOf({
       ...route,
@@ -273,6 +282,7 @@ export class Fetch implements LocalReads {
       case 'offset':
         if (start.offset > tail) await this.#waitForLeaderTail(source, start.offset, waitMs, seenTerm !== undefined);
         if (seenTerm !== undefined) await this.#checkTerm(source, start.offset, seenTerm);
+        if (this.#isFromSource(route, seen)) await this.#confirmLineage(route, { start, seen });
         return start.offset;
       default:
         return start satisfies never;
@@ -296,6 +306,19 @@ export class Fetch implements LocalReads {
     if (fork === undefined) throw otherLog(topic.name, partition);
     if (start.offset > fork) throw forked(topic.name, partition, start.offset, fork);
     return undefined;
+  }
+
+  /** Whether the topic is a copy, and the position comes from another log. */
+  #isFromSource(route: Route, seen: SeenLog | undefined): boolean {
+    return (
+      seen !== undefined && mirrorOf(route.topic) !== undefined && !isSameLog(seen.lineage, this.#lineageOf(route))
+    );
+  }
+
+  /** A copy may have reached a position only after a promotion that this node had missed. @throws LogError */
+  async #confirmLineage({ topic, partition }: Route, position: Pick<ReadRequest, 'start' | 'seen'>): Promise<void> {
+    await expectCurrentCatalog(this.#parts);
+    this.#checkLineage(this.#parts.routes.partition({ id: topic.id }, partition.partition), position);
   }
 
   /**

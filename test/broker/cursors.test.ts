@@ -1,8 +1,8 @@
-/** A valid cursor never gets a final error because a node lags, or because of a record that it has passed. */
+/** A node that lags, or a damaged record before a cursor, does not change whether the cursor is valid. */
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ReadResult } from '../../src/api/index.ts';
 import { ReadLevels } from '../../src/node/read-levels.ts';
-import { seenIn } from '../../src/protocol/index.ts';
+import { clusterHashOf, seenIn } from '../../src/protocol/index.ts';
 import { append, failure, leaderOf, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';
@@ -64,3 +64,28 @@ test('a cursor continues in a later term although the record before it is damage
   expect((await failure(read(cluster, 'n1'))).code).toBe('STORAGE_CORRUPT');
   expect((await read(cluster, 'n1', page)).nextOffset).toBe(2);
 });
+
+test.each([
+  [3, 'any'],
+  [3, 'linearizable'],
+  [1, 'any'],
+] as const)(
+  'a node that learns of a promotion during a read names the fork: %i replicas, %s',
+  async (replicas, level) => {
+    const cluster = await started(THREE);
+    const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
+    const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+    await cluster.wait(cluster.broker('n1').run('createTopic', { name: 't', mirror, timelines, replicas }));
+    await cluster.time.advance(1_000);
+    const on = (await leaderOf(cluster, 't'))!;
+    const stale = THREE.find((id) => id !== on && id !== cluster.broker(on).cluster().catalogLeader)!;
+    isolate(cluster, stale);
+    await cluster.wait(cluster.broker(on).run('promoteTopic', { topic: 't' }));
+    await cluster.wait(append(cluster, 't', ['x', 'y'], { on }));
+    cluster.cut.clear();
+    const seen = { lineage: `${clusterHashOf('eu').toString(16).padStart(8, '0')}-900`, term: 1 };
+    const where = { topic: { name: 't' }, partition: 0, start: { kind: 'offset', offset: 1 }, seen } as const;
+    const reading = cluster.broker(stale).read({ ...where, bytesMax: 1, waitMs: 0, level });
+    expect(await cluster.wait(failure(reading))).toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 0 } });
+  },
+);
