@@ -4,6 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import type { SubscribeOptions } from '../../src/client/consumer/subscription.ts';
 import { type Codec, utf8 } from '../../src/client/records/codec.ts';
+import { failureOf, forked } from '../../src/protocol/index.ts';
 import { batches, cut, flipped, onData, subscribe, take, values } from './support/reading.ts';
 import { fill, outcomeOf, type Scene, scene } from './support/setup.ts';
 
@@ -386,4 +387,12 @@ test('a subscription ends in another cluster, also if its nodes know no cursors 
   await it.world.settle();
   fill(it.partition, batches(1));
   expect(await it.world.run(outcome)).toBe('TOPIC_NOT_FOUND none');
+});
+
+test('a fork is reported although the subscription has read from a node that knows no cursors', async () => {
+  const it = await scene();
+  fill(it.partition, batches(2));
+  const failure = failureOf(forked('orders', 0, 3, 0));
+  onData(it.cluster, 1, () => ({ message: { kind: 'end', failure, nextOffset: 3 }, payload: [] }));
+  expect(await it.world.run(outcomeOf(take(subscribe(it), 6)))).toBe('STALE_TOKEN none');
 });

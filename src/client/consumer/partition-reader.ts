@@ -212,10 +212,15 @@ export class PartitionReader {
     return this.#seen;
   }
 
+  /** Whether only nodes without cursors have served the reader. */
+  get lacksCursor(): boolean {
+    return this.#seen === undefined && this.#isOnOldNode;
+  }
+
   /** The position and its log, if both are known. @throws LogError UNSUPPORTED */
   get cursor(): CursorPart | undefined {
     const [at, seen] = [this.resumeAt, this.#seen];
-    if (seen === undefined && this.#isOnOldNode) throw withoutCursors();
+    if (this.lacksCursor) throw withoutCursors();
     return seen !== undefined && at.kind === 'offset' ? { offset: at.offset, seen } : undefined;
   }
 

@@ -172,7 +172,9 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   /** Makes the iteration throw `error` until seek() is called. */
   fail(error: LogError): void {
     if (this.isClosed || this.failure !== undefined) return;
-    this.failure = error.details.resumeOffset === undefined ? error : withResumeCursor(error, this.cursorParts());
+    this.failure = this.readers.some((reader) => reader.lacksCursor)
+      ? error
+      : withResumeCursor(error, this.cursorParts());
     for (const reader of this.readers) reader.stop();
     this.#unregister();
     this.onChange();
