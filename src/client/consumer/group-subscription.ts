@@ -561,7 +561,7 @@ export class ConsumerSubscription<V, K>
 
   /** Serves throw() of an iterator, which `Readable.from()` calls when its stream fails. */
   async failLoop(loopState: LoopState, error: unknown): Promise<never> {
-    this.onStreamError();
+    if (!isLoopExit(error)) this.onStreamError();
     await this.leaveLoop(loopState);
     throw error;
   }
@@ -610,6 +610,12 @@ function levelOf(topicId: number, partition: number, position: GroupPosition | u
   const { next, term } = position;
   if (term === undefined || next === 0) return { level: 'linearizable', token: undefined };
   return { level: 'atLeast', token: { topicId, partition, offset: next - 1, term } };
+}
+
+/** Node.js ends a stream with this error when a loop over it is left. The error of an aborted signal has a cause. */
+function isLoopExit(error: unknown): boolean {
+  const { code, cause } = Object(error);
+  return code === 'ABORT_ERR' && cause === undefined;
 }
 
 function grantOf({ topic, partition, grant }: AssignedPartition): GrantedPartition {

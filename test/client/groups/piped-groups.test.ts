@@ -63,6 +63,13 @@ test('leaving a loop over the web stream saves the handled records', async () =>
   expect(await saved()).toBe(7);
 });
 
+test('leaving a loop over Readable.from() saves the handled records', async () => {
+  const { subscription, saved } = await setUp();
+  for await (const { offset } of Readable.from(subscription)) if (offset === 7) break;
+  await subscription.close();
+  expect(await saved()).toBeOneOf([7, 8]);
+});
+
 test('a failed stream saves no position before the start time', async () => {
   await using broker = await testBroker();
   const client = broker.client();
