@@ -10,6 +10,9 @@ import { parseCount } from '../cli/values.ts';
 export const CATALOG_LOG = 0;
 export const CATALOG_WARNING =
   'Recent changes of topics, users and permissions may be lost, including revocations: revoke those tokens again.';
+export const JOBS_WARNING: string =
+  'New jobs reuse the ids of lost ones, and inherit their steps, answers, history and idempotency keys. ' +
+  'Delete the streams of lost jobs in TOPIC.steps before workers continue: see "Accept a loss" in docs/operations.md.';
 
 export const clusterAcceptEnd: Command = {
   flags: {
@@ -39,6 +42,7 @@ async function acceptEnds(invocation: Invocation, { admin }: Client, only: numbe
   await terminal.out.flushed();
   const hasCatalog = logs.some(({ log }) => log === CATALOG_LOG);
   if (hasCatalog) terminal.warn(CATALOG_WARNING);
+  if (logs.some(({ log }) => log !== CATALOG_LOG)) terminal.warn(JOBS_WARNING);
   if (logs.length === 0 || invocation.isOn('dry-run')) return;
   if (!invocation.isOn('yes')) await confirm(invocation, node);
   for (const { log, lostEntries } of logs) {

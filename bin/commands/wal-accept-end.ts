@@ -5,7 +5,7 @@
 import { acceptEnd } from '../../storage/index.ts';
 import type { Command } from '../cli/command.ts';
 import { renderDocument } from '../cli/render.ts';
-import { CATALOG_LOG, CATALOG_WARNING } from './cluster-accept-end.ts';
+import { CATALOG_LOG, CATALOG_WARNING, JOBS_WARNING } from './cluster-accept-end.ts';
 import { LOG_FLAG, lockDirectory, openDirectory, rejectRunning, selectLogs, writingDisk } from './wal-directory.ts';
 
 export const walAcceptEnd: Command = {
@@ -24,6 +24,7 @@ export const walAcceptEnd: Command = {
       await lock.release();
     }
     if (accepted.includes(CATALOG_LOG)) invocation.terminal.warn(CATALOG_WARNING);
+    if (accepted.some((log) => log !== CATALOG_LOG)) invocation.terminal.warn(JOBS_WARNING);
     invocation.terminal.out.writeText(renderDocument(invocation.output, { path, accepted }, () => describe(accepted)));
   },
 };

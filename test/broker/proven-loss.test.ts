@@ -1,6 +1,7 @@
 /** A node loses the end of a log, and its witness proves that. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ReadLevels } from '../../src/node/index.ts';
+import { Rejoining } from '../../src/partition/repair/rejoining.ts';
 import { acceptEnd, isBad, StorageError, verifyFiles } from '../../storage/index.ts';
 import { later } from '../features/later/support/later.ts';
 import { A, take } from '../features/queues/workers.ts';
@@ -200,23 +201,80 @@ test('new delayed records are not taken for duplicates of lost ones', async () =
   expect(await valuesOn(cluster, 'n1', 't')).toEqual(['0:early', '1:paid', '2:packed', '3:shipped']);
 });
 
-test('new dead letters are not taken for duplicates of lost ones', async () => {
-  const cluster = await started(['n1']);
-  for (const name of ['mails', 'dead']) await cluster.createTopic(name, { replicas: 1 });
+/** Loses the first job of `mails` on the returning nodes, after it has become a dead letter. */
+async function withLostLetter(ids: readonly string[], returning = ids): Promise<SimCluster> {
+  const cluster = await started(ids, { segmentBytes: 65_536 });
+  for (const name of ['mails', 'dead']) await cluster.createTopic(name, { replicas: ids.length });
   await cluster.wait(cluster.broker('n1').run('createQueue', { topic: 'mails', queue: 'send', deadLetters: 'dead' }));
-  const reject = async (value: string): Promise<void> => {
-    await append(cluster, 'n1', value, 'mails');
-    const { taken } = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
-    await cluster.wait(take(cluster, A, { settle: taken.map((job) => ({ ...job, how: 'reject' })), max: 0 }));
-    await cluster.time.advance(2_000);
-  };
-  await reject('paid');
-  await cluster.stop('n1');
-  await zero(cluster, 'n1', 1, 'paid');
-  await start(cluster);
+  await finish(cluster, 'paid', 'reject');
+  for (const id of ids) await cluster.stop(id);
+  for (const id of returning) {
+    await zero(cluster, id, 1, 'paid');
+    await cluster.start(id);
+  }
+  await cluster.time.advance(4_000);
+  return cluster;
+}
+
+async function finish(cluster: SimCluster, value: string, how: 'ack' | 'reject'): Promise<void> {
+  await append(cluster, 'n1', value, 'mails');
+  const { taken } = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
+  await cluster.wait(take(cluster, A, { settle: taken.map((job) => ({ ...job, how })), max: 0 }));
+  await cluster.time.advance(2_000);
+}
+
+test('new dead letters are not taken for duplicates of lost ones', async () => {
+  const cluster = await withLostLetter(['n1']);
   await accept(cluster);
-  await reject('shipped');
+  await finish(cluster, 'shipped', 'reject');
   expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
+});
+
+test.each([1, 2])('a group of %i delivers new dead letters after more segments and a restart', async (voters) => {
+  const ids = THREE.slice(0, voters);
+  // Two voters commit past the lost entries before their doubt ends, as they can under load.
+  const unchecked = vi.spyOn(Rejoining.prototype, 'check').mockReturnValue();
+  onTestFinished(() => unchecked.mockRestore());
+  const cluster = await withLostLetter(ids);
+  if (voters === 1) await accept(cluster);
+  for (let job = 0; job < 8; job += 1) await finish(cluster, 'x'.repeat(40_000), 'ack');
+  unchecked.mockRestore();
+  await finish(cluster, 'packed', 'ack');
+  for (const id of ids) await cluster.stop(id);
+  for (const id of ids) await cluster.start(id);
+  await cluster.time.advance(4_000);
+  await finish(cluster, 'shipped', 'reject');
+  expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
+});
+
+test('two of three voters that accept a loss deliver new dead letters', async () => {
+  const cluster = await withLostLetter(THREE, ['n1', 'n2']);
+  for (const id of ['n1', 'n2']) await accept(cluster, {}, cluster.broker(id));
+  await cluster.time.advance(4_000);
+  await finish(cluster, 'shipped', 'reject');
+  expect(await valuesOn(cluster, 'n1', 'dead')).toEqual(['0:paid', '1:shipped']);
+});
+
+test('without a loss, a node deletes a log that has moved away while it was down', async () => {
+  const cluster = await started([...THREE, 'n4']);
+  await cluster.createTopic('t', { replicas: 3 });
+  await append(cluster, 'n1', 'paid');
+  await cluster.stop('n2');
+  await cluster.time.advance(4_000);
+  await cluster.wait(cluster.broker('n1').run('moveReplica', { topic: 't', partition: 0, from: 'n2', to: 'n4' }));
+  await cluster.time.advance(10_000);
+  // At the second start, the catalog already shows the move, so the log is never opened.
+  const { disk } = cluster.node('n2');
+  const unanswered = vi.spyOn(ReadLevels.prototype, 'requestReadIndex').mockReturnValue(new Promise(() => undefined));
+  onTestFinished(() => unanswered.mockRestore());
+  await cluster.start('n2');
+  await cluster.time.advance(4_000);
+  await cluster.stop('n2');
+  unanswered.mockRestore();
+  expect(await disk.stat('/data/logs/0000000001')).toBeDefined();
+  await cluster.start('n2');
+  await cluster.time.advance(4_000);
+  expect((await disk.list('/data/logs')).filter(({ name }) => name.startsWith('0000000001'))).toEqual([]);
 });
 
 test('the target of a forgotten move keeps the only copy of the partition', async () => {

@@ -3,7 +3,7 @@ import { appendFile, readFile, truncate } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { listedSegments } from '../../bin/crash-lab/files.ts';
 import { connect, utf8 } from '../../src/client/index.ts';
-import { logdrive } from '../support/command.ts';
+import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 import { TestCluster } from './support/test-cluster.ts';
@@ -85,6 +85,45 @@ test('`cluster accept-end` shows the loss of a catalog, and needs a confirmation
   expect((await logdrive(['cluster', 'accept-end', '-s', node.address, '--yes'])).stderr).toContain('--data-dir');
   expect((await logdrive([...local, '--yes'])).stderr).toContain('accepted the end of log 0');
   expect(await append(cluster, ['n1'], 'b')).toEqual(['b']);
+});
+
+test('a job that reuses an id inherits only the step keys, once the streams of the lost job are deleted', async () => {
+  await using cluster = await TestCluster.create({ nodes: 1 });
+  const node = cluster.node('n1');
+  const run = async (value: string): Promise<{ id: string; key: string; result: unknown }> => {
+    await using client = await connect(node.address);
+    await client.admin.ensureTopic({ name: 'orders' });
+    await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true, history: true });
+    const queue = client.topic('orders', utf8).queue('ship');
+    const { id } = await client.topic('orders', utf8).enqueue({ value });
+    await queue.answer(id, 'approval', value);
+    let key = '';
+    queue.work(async (job) => {
+      const charged = await job.step('charge', (given) => {
+        key = given;
+        return job.value;
+      });
+      return [charged, await job.waitFor('approval')];
+    });
+    const result = await queue.result(id);
+    await eventually(async () => (await streams()).includes(`ship/~${id}`), { what: 'the history' });
+    return { id, key, result };
+  };
+  const streams = async () => (await logdriveOk(['stream', 'ls', 'orders.steps', '-s', node.address])).stdout;
+  await node.ready();
+  const lost = await run('vanishes');
+  await node.drain();
+  const { path } = (await listedSegments(node.dataDir, 1)).at(-1)!;
+  await truncate(path, (await readFile(path)).indexOf('vanishes'));
+  node.start();
+  const accept = (flag: string) => logdrive(['cluster', 'accept-end', '--data-dir', node.dataDir, flag]);
+  await eventually(async () => (await accept('--dry-run')).stderr.includes('reuse the ids'), { what: 'the warning' });
+  for (const name of [`ship/${lost.id}`, `ship/${lost.id}/approval`, `ship/~${lost.id}`]) {
+    expect((await streams()).includes(name)).toBe(true);
+    await logdriveOk(['stream', 'rm', 'orders.steps', name, '-s', node.address]);
+  }
+  expect((await accept('--yes')).stderr).toContain('accepted the end of log 1');
+  expect(await run('new')).toEqual({ ...lost, result: ['new', 'new'] });
 });
 
 test('`cluster info` explains a waiting catalog, and `wal accept-end` ends the wait', async () => {

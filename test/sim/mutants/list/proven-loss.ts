@@ -31,7 +31,7 @@ export const PROVEN_LOSS_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/log/recovery.ts',
-        from: 'isOutgrown(name, manifest.commitHint)',
+        from: 'isOutgrown(name, manifest)',
         to: "name.startsWith('lost-')",
       },
     ],
@@ -116,6 +116,62 @@ export const TESTED_PROVEN_LOSS_MUTANTS: readonly TestedMutant[] = [
     id: 'group-assigned-before-set-aside',
     mistake: "The catalog's leader assigns the group of a log that is not set aside yet.",
     edits: [{ file: FORGOTTEN, from: 'this.#remaining.set(groupId, work);', to: '' }],
+    test,
+  },
+  {
+    id: 'sender-reuses-lost-sequences',
+    mistake: 'A sender continues its epoch after a loss.',
+    edits: [{ file: 'src/broker/delivery.ts', from: ' || state.epoch < epochMin', to: '' }],
+    test,
+  },
+  {
+    id: 'second-loss-reuses-epoch',
+    mistake: 'A sender skips to the same epoch after every loss.',
+    edits: [
+      { file: 'src/broker/delivery.ts', from: 'Math.floor(context.env.clock.nowMs() / 1_000) % 2 ** 32', to: '1_000' },
+    ],
+    test,
+  },
+  {
+    id: 'dead-letters-ignore-loss',
+    mistake: 'The senders of dead letters do not learn of a loss.',
+    edits: [{ file: 'src/features/queues/leader/batching-log.ts', from: 'log.mayHaveForked', to: 'false' }],
+    test,
+  },
+  {
+    id: 'two-voters-never-fork',
+    mistake: 'Two voters assume that their loss was restored.',
+    edits: [{ file: REJOINING, from: ' || voters.length <= 2', to: '' }],
+    test,
+  },
+  {
+    id: 'accepted-wait-is-no-fork',
+    mistake: 'A waiting replica assumes that its accepted loss was restored.',
+    edits: [{ file: REJOINING, from: ' || this.#acceptedInTerm !== undefined', to: '' }],
+    test,
+  },
+  {
+    id: 'fork-without-loss',
+    mistake: 'A node keeps the log of a moved partition although nothing was lost.',
+    edits: [{ file: REJOINING, from: 'formerEnd > 0 && ', to: '' }],
+    test,
+  },
+  {
+    id: 'forgotten-move-deleted',
+    mistake: 'The target of a move that the catalog has lost deletes its copy.',
+    edits: [{ file: FORGOTTEN, from: ' || mayHaveLostMove(id)', to: '' }],
+    test,
+  },
+  {
+    id: 'accepted-loss-outgrown',
+    mistake: 'A partition forgets its loss before its senders have changed their epochs.',
+    edits: [{ file: 'storage/log/doubt.ts', from: 'if (groupId !== 0) return false;', to: '' }],
+    test,
+  },
+  {
+    id: 'unrestored-loss-outgrown',
+    mistake: 'Two voters forget a loss because they have committed past it.',
+    edits: [{ file: REJOINING, from: 'log.endDoubt(this.#isUnrestored)', to: 'log.endDoubt()' }],
     test,
   },
 ];
