@@ -233,11 +233,7 @@ export class Fetch implements LocalReads {
     const timeoutMs = call.waitMs + READ_LEVEL_MS + CALL_SLACK_MS;
     const { head, bytes } = await ask(this.#parts.peers, node, 'read', call, { timeoutMs });
     if (this.#isFromSource(route, request.seen)) await this.#confirmLineage(route, request);
-    // The topic may have been promoted during the wait.
-    const lineage = this.#lineageOf({
-      ...route,
-      topic: this.#parts.host.catalog.topicById(call.topicId) ?? route.topic,
-    });
+    const lineage = this.#lineageOf(route);
     return this.scheduler.run(caller, () => ({
       ...head,
       lineage,
@@ -290,7 +286,9 @@ export class Fetch implements LocalReads {
   }
 
   #lineageOf({ topic, partition }: Route): string {
-    return lineageOf(topic, partition.partition, this.#parts.host.catalog.clusterId);
+    const { catalog } = this.#parts.host;
+    // The topic may have been promoted since the read began.
+    return lineageOf(catalog.topicById(topic.id) ?? topic, partition.partition, catalog.clusterId);
   }
 
   /**

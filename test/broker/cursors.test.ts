@@ -65,6 +65,23 @@ test('a cursor continues in a later term although the record before it is damage
   expect((await read(cluster, 'n1', page)).nextOffset).toBe(2);
 });
 
+/** A node has just reconnected, after missing a promotion at offset 0 and two records. */
+async function missedPromotion(replicas: number) {
+  const cluster = await started(THREE);
+  const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
+  const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
+  await cluster.wait(cluster.broker('n1').run('createTopic', { name: 't', mirror, timelines, replicas }));
+  await cluster.time.advance(1_000);
+  const on = (await leaderOf(cluster, 't'))!;
+  const stale = THREE.find((id) => id !== on && id !== cluster.broker(on).cluster().catalogLeader)!;
+  isolate(cluster, stale);
+  await cluster.wait(cluster.broker(on).run('promoteTopic', { topic: 't' }));
+  await cluster.wait(append(cluster, 't', ['x', 'y'], { on }));
+  cluster.cut.clear();
+  const seen = { lineage: `${clusterHashOf('eu').toString(16).padStart(8, '0')}-900`, term: 1 };
+  return { cluster, on, stale, seen };
+}
+
 test.each([
   [3, 'any'],
   [3, 'linearizable'],
@@ -72,20 +89,24 @@ test.each([
 ] as const)(
   'a node that learns of a promotion during a read names the fork: %i replicas, %s',
   async (replicas, level) => {
-    const cluster = await started(THREE);
-    const mirror = { source: 'eu:4437', clusterId: 'eu', topicId: 900, epoch: 1 };
-    const timelines = [{ clusterId: 'eu', number: 900, firstOffsets: [] }];
-    await cluster.wait(cluster.broker('n1').run('createTopic', { name: 't', mirror, timelines, replicas }));
-    await cluster.time.advance(1_000);
-    const on = (await leaderOf(cluster, 't'))!;
-    const stale = THREE.find((id) => id !== on && id !== cluster.broker(on).cluster().catalogLeader)!;
-    isolate(cluster, stale);
-    await cluster.wait(cluster.broker(on).run('promoteTopic', { topic: 't' }));
-    await cluster.wait(append(cluster, 't', ['x', 'y'], { on }));
-    cluster.cut.clear();
-    const seen = { lineage: `${clusterHashOf('eu').toString(16).padStart(8, '0')}-900`, term: 1 };
+    const { cluster, stale, seen } = await missedPromotion(replicas);
     const where = { topic: { name: 't' }, partition: 0, start: { kind: 'offset', offset: 1 }, seen } as const;
     const reading = cluster.broker(stale).read({ ...where, bytesMax: 1, waitMs: 0, level });
     expect(await cluster.wait(failure(reading))).toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 0 } });
   },
 );
+
+test.each([true, false])('its next cursor has the new timeline; the read began at a cursor: %s', async (hasCursor) => {
+  const { cluster, on, stale, seen } = await missedPromotion(3);
+  const where = {
+    topic: { name: 't' },
+    partition: 0,
+    start: { kind: 'offset', offset: 0 },
+    ...(hasCursor && { seen }),
+  } as const;
+  const page = await cluster.wait(
+    cluster.broker(stale).read({ ...where, bytesMax: 1, waitMs: 0, level: 'linearizable' }),
+  );
+  expect(page.nextOffset).toBe(2);
+  expect(page.lineage).toBe((await read(cluster, on)).lineage);
+});
