@@ -101,11 +101,10 @@ describe('a damaged replica of three', () => {
       const segments = await segmentsOf(node);
       await damage(where === 'last' ? segments.at(-1)! : segments[1]!);
       const broken = await logdrive(['wal', 'verify', node.dataDir]);
-      // The bytes after the last entries proved that these were flushed. Without both, the rest is a valid, shorter
-      // log.
-      const isDetectable = !(where === 'last' && damage === cut);
-      expect(broken.code).toBe(isDetectable ? 1 : 0);
-      if (isDetectable) expect(broken.stdout.toString()).toContain('.segment');
+      // Without its end, the rest is a valid, shorter log, so only the witness shows the loss.
+      const isShorter = where === 'last' && damage === cut;
+      expect(broken.code).toBe(1);
+      expect(broken.stdout.toString()).toMatch(isShorter ? /at least \d+ flushed entr/ : /\.segment/);
 
       node.start();
       await node.ready();
