@@ -88,6 +88,8 @@ export class PartitionCopy {
   #checkAt: number | undefined;
   /** The term of the last read from the source. */
   #sourceTerm: number | undefined;
+  /** A record has differed. This is remembered, because the source may compact or erase that record. */
+  #isForked = false;
   #isClosed = false;
   #bytes = 0;
   #records = 0;
@@ -172,7 +174,7 @@ export class PartitionCopy {
     const { source, target, topic, partition, epoch: mirrorEpoch, isCompacted, state, slots } = this.#parts;
     const { earliest, offset } = await target.topic(topic).tail(partition);
     const { offset: sourceTail, term } = await source.topic(topic).tail(partition);
-    if (offset > sourceTail || (offset > earliest && (await differsAt(this.#parts, offset - 1)))) {
+    if (offset > sourceTail || (offset > earliest && (await this.#isForkedBelow(offset)))) {
       throw this.#diverged();
     }
     this.#sourceTerm = term;
@@ -192,8 +194,13 @@ export class PartitionCopy {
   /** A source that has lost records reuses their offsets, always in a later term. */
   async #expectSameLog(term: number): Promise<void> {
     if (term === this.#sourceTerm) return;
-    if (this.#next! > this.#earliest && (await differsAt(this.#parts, this.#next! - 1))) throw this.#diverged();
+    if (this.#next! > this.#earliest && (await this.#isForkedBelow(this.#next!))) throw this.#diverged();
     this.#sourceTerm = term;
+  }
+
+  async #isForkedBelow(end: number): Promise<boolean> {
+    this.#isForked ||= await differsAt(this.#parts, end - 1);
+    return this.#isForked;
   }
 
   #diverged(): LogError {

@@ -1,6 +1,7 @@
 /** Running readers, groups, tokens and event ids notice another cluster and a fork (P4). */
 // @module-tag slow
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
+import { PartitionCopy } from '../../bin/mirror/partition-copy.ts';
 import { utf8 } from '../../src/client/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { Mirror, Region, until } from '../bin/mirror/support.ts';
@@ -66,6 +67,27 @@ test('a running mirror stops at a fork of its source', async () => {
   const hasStopped = (): boolean => mirror.log.includes('has records that its source does not have');
   await until('the next step', async () => hasStopped() || (await us.values('orders')).length > 2);
   expect(await us.values('orders')).toEqual(['kept', 'doomed']);
+});
+
+test('it stays stopped after compaction removes the record that differs, until the copy is deleted', async () => {
+  await using node = await ReplaceableNode.start({ isCompacted: true });
+  await using us = await Region.start();
+  const orders = node.client.topic('orders', utf8);
+  for (const value of ['kept', 'doomed']) await orders.append({ key: 'k', value });
+  await using mirror = new Mirror(us, us, { source: () => node.client });
+  await until('the copy', async () => (await us.values('orders')).includes('doomed'));
+  await node.loseFrom('doomed', 'x', 'y');
+  await mirror.logged('has records that its source does not have');
+  await until('compaction', async () => {
+    await node.append('y');
+    await node.client.admin.snapshot('orders', 0);
+    return (await orders.read()).records.every(({ value }) => value !== 'x');
+  });
+  using follow = vi.spyOn(PartitionCopy.prototype, 'follow');
+  await until('a whole retry', () => follow.mock.calls.length > 1);
+  expect(await us.values('orders')).toEqual(['kept', 'doomed']);
+  await us.admin.deleteTopic('orders');
+  await until('a new copy', async () => (await us.values('orders')).includes('y'));
 });
 
 test('the cursor of a subscription that has stayed connected through an election is valid', async () => {

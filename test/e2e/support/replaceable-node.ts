@@ -14,13 +14,15 @@ export class ReplaceableNode implements AsyncDisposable {
   readonly #data = join(this.#folder, 'data');
   readonly #image = join(this.#folder, 'image');
   #broker!: Broker;
+  #isCompacted = false;
   address = '127.0.0.1:0';
   /** It stays connected to the address. */
   client!: Client;
 
-  /** Starts a node with the topic `orders`, which has streams. */
-  static async start(): Promise<ReplaceableNode> {
+  /** Starts a node with the topic `orders`, which has streams unless it is compacted. */
+  static async start(options: { readonly isCompacted?: boolean } = {}): Promise<ReplaceableNode> {
     const node = new ReplaceableNode();
+    node.#isCompacted = options.isCompacted ?? false;
     await node.#start(node.address);
     node.address = new URL(node.#broker.url!).host;
     node.client = await connect(node.address, { discover: false });
@@ -80,7 +82,7 @@ export class ReplaceableNode implements AsyncDisposable {
     });
     await this.#broker.ready();
     await using client = this.#broker.client();
-    await client.admin.ensureTopic({ name: 'orders', streams: true });
+    await client.admin.ensureTopic({ name: 'orders', ...(this.#isCompacted ? { compaction: {} } : { streams: true }) });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
