@@ -60,7 +60,7 @@ export class ForgottenTopics {
     if (committed.term > lastEarlierTerm && reads.appliedIndex >= committed.index) this.sweep();
   }
 
-  /** For the catalog's ready leader, before it creates partitions. Undefined if there is nothing to wait for. */
+  /** Prepares the catalog's ready leader to create partitions. @returns undefined if there is nothing to wait for. */
   prepare(catalog: Partition): Promise<void> | undefined {
     this.sweep();
     return this.#remaining.size > 0 || lostIndexes(catalog) > 0 ? this.#prepare(catalog) : undefined;
