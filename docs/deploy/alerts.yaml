@@ -61,6 +61,14 @@ groups:
           summary: The disk is full, and the node refuses appends.
           description: Free space; appends resume automatically.
 
+      - alert: LogdriveLimitNear
+        expr: logdrive_limit_used_ratio > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A topic, queue or client has used over 80% of a shared limit.
+          description: '`limit` names it. Look it up in `docs/shared-limits.md`, then raise it or reduce the use.'
+
       - alert: LogdriveDiskFails
         expr: increase(logdrive_scrub_damage_total[7d]) > 0
         labels: { severity: warning }

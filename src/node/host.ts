@@ -263,6 +263,8 @@ export class Host {
   limitStreams(tableBytes: number): void {
     const { streamsBytesMax = Number.POSITIVE_INFINITY, eraseMs = ERASE_MS } = this.#options;
     const isFull = tableBytes >= streamsBytesMax;
+    const labels = { limit: 'streams.memoryBytes' };
+    this.#dependencies.metrics.set('logdrive_limit_used_ratio', tableBytes / streamsBytesMax, labels);
     for (const partition of this.open()) {
       partition.limitStreams(isFull);
       partition.forgetDeletedStreams(tableBytes >= streamsBytesMax / 2, eraseMs);

@@ -34,6 +34,7 @@ tests:
       - { series: 'logdrive_queue_healthy_age_seconds{job="a", instance="n2", topic="t", queue="q", reason="no-worker"}', values: '_x21 20 0x45' }
       - { series: 'logdrive_queue_dead{job="a", instance="n2", topic="t", queue="q"}', values: '0x66' }
       - { series: 'logdrive_relay_stopped{job="a", instance="n2"}', values: '0x20 1 1 0x50' }
+      - { series: 'logdrive_limit_used_ratio{job="a", instance="n1", limit="streams.memoryBytes"}', values: '0.5x21 stale _ 0.9 0.9 0.5x40' }
       - { series: 'logdrive_logins_refused_total{job="a", instance="n1"}', values: '500x21 stale _ 0x42' }
     promql_expr_test: &silent
       - { expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])', eval_time: 70m, exp_samples: [] }
@@ -240,6 +241,18 @@ tests:
           - { labels: '{alertname="LogdriveMovesStalled", job="a"}', value: 1 }
           - { labels: '{alertname="LogdriveMovesStalled", job="c"}', value: 1 }
           - { labels: '{alertname="LogdriveLoginsFail", job="a"}', value: 1 }
+
+  - name: a shared limit that is almost reached, but not a burst
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_limit_used_ratio{job="a", instance="n1", limit="streams.memoryBytes"}', values: '0.7+0.005x40' }
+      - { series: 'logdrive_limit_used_ratio{job="a", instance="n1", limit="history"}', values: '0.8x40' }
+      - { series: 'logdrive_limit_used_ratio{job="b", instance="n1", limit="streams.memoryBytes"}', values: '0x10 1 1 1 0x30' }
+    promql_expr_test:
+      - expr: count by (alertname, job, limit) (count_over_time(ALERTS{alertstate="firing"}[40m]))
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="LogdriveLimitNear", job="a", limit="streams.memoryBytes"}', value: 1 }
 
   - name: mirrors that are stuck, unconnected or dead, but not a takeover by the standby
     interval: 1m

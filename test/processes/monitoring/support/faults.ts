@@ -159,6 +159,18 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: 'the streams of a topic fill their memory',
+    nodes: 1,
+    raises: ['LogdriveLimitNear'],
+    async cause({ cluster, client }) {
+      await client.admin.createTopic({ name: 'chats', streams: true });
+      const chats = client.topic('chats', utf8);
+      for (let from = 0; from < 40_000; from += 1_000)
+        await chats.appendBatch(Array.from({ length: 1_000 }, (_, at) => ({ key: `${from + at}`, value: '' })));
+      await restartWith(cluster, '--streams-memory-bytes', '1MiB');
+    },
+  },
+  {
     name: 'the scrub does not run',
     nodes: 1,
     raises: ['LogdriveScrubLate'],
