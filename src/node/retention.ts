@@ -3,8 +3,8 @@
  * its records can be removed. Pure functions; maintenance.ts calls them and acts.
  *
  * Only whole sealed segments are removed. A segment is sealed when it is full. Two kinds never fill up and would stay
- * forever: segments with old records only, in a slow topic that is trimmed by age, and segments of a log without
- * readable records, which hold the no-ops of new leaders, trims, or records below the log start.
+ * forever: segments of a slow topic whose records have expired, and segments of a log without readable records, which
+ * hold the no-ops of new leaders, trims, or records below the log start.
  */
 import type { Compaction, Retention } from '../protocol/index.ts';
 
@@ -20,10 +20,17 @@ export interface SegmentView {
 /** A log without a readable record seals its active segment at this size: the most that an idle partition keeps. */
 export const HOUSEKEEPING_BYTES_MAX: number = 1024 * 1024;
 /**
- * The active segment is sealed when its first record reaches this fraction of the maximum age. So a record outlives
- * that age by no more than this fraction, and a slow topic has only a few segments.
+ * The active segment is sealed when it reaches this fraction of a limit on age or records. So a partition exceeds the
+ * limit by no more than this fraction, and a slow topic has only a few segments.
  */
-const AGE_SHARE = 1 / 4;
+const LIMIT_SHARE = 1 / 4;
+/** Age at which a segment is sealed for a retention that names no time, so that it acts within an hour. */
+const UNTIMED_SEAL_MS = 30 * 60_000;
+/**
+ * A segment cannot be removed before the records that precede it, and an unfinished job or a live stream can keep those
+ * for years. So it is sealed early only if it has this fraction of their number, and files grow logarithmically.
+ */
+const BACKLOG_SHARE = 1 / 50;
 
 /**
  * The log start that retention requires: the oldest sealed segments are removed while the limits hold without them.
@@ -75,14 +82,19 @@ export interface SealRules {
 /** Whether the active segment is to be sealed before it is full. */
 export function isSealDue(active: SegmentView, rules: SealRules): boolean {
   const { logStart, retention, compaction, sealAfterMs = Infinity, nowMs } = rules;
-  const hasRecords = active.nextOffset > active.firstOffset;
-  if (hasRecords && active.firstAppendTimeMs + sealAfterMs < nowMs) return true;
+  const records = active.nextOffset - active.firstOffset;
+  const ageMs = nowMs - active.firstAppendTimeMs;
+  if (records > 0 && ageMs > sealAfterMs) return true;
   if (active.nextOffset <= logStart) return active.bytes >= HOUSEKEEPING_BYTES_MAX;
   // A segment without records cannot be removed before the readable ones that precede it. Sealing it would free
   // nothing, and each seal stores a snapshot of the whole state, which may hold a million jobs.
-  if (!hasRecords) return false;
+  if (records === 0) return false;
   // Compaction covers sealed segments only: without this a slow topic would keep all records of a key, and its
   // tombstones, forever.
-  const ageMs = Math.min(retention.maxAgeMs ?? Infinity, compaction?.tombstoneRetentionMs ?? Infinity);
-  return active.firstAppendTimeMs + ageMs * AGE_SHARE < nowMs;
+  const { maxAgeMs = Infinity, streamIdleMs = Infinity, maxRecords = Infinity, settled } = retention;
+  if (ageMs > Math.min(maxAgeMs, compaction?.tombstoneRetentionMs ?? Infinity) * LIMIT_SHARE) return true;
+  if (records < (active.firstOffset - logStart) * BACKLOG_SHARE) return false;
+  if (ageMs > streamIdleMs * LIMIT_SHARE) return true;
+  // `maxBytes` waits for a full segment: it removes unfinished jobs, and its users may rely on that margin.
+  return ageMs > UNTIMED_SEAL_MS && (settled === true || records >= maxRecords * LIMIT_SHARE);
 }

@@ -53,6 +53,38 @@ describe('the active segment is sealed', () => {
     expect(isSealDue(active!, { logStart: 0, retention: NONE, nowMs: 1e12 })).toBe(false);
   });
 
+  test.each([
+    ['a quarter of streamIdleMs', { streamIdleMs: 400_000 }, 100_000],
+    ['half an hour, for settled records', { settled: true }, 1_800_000],
+    ['half an hour, with a quarter of maxRecords', { maxRecords: 40 }, 1_800_000],
+  ] as const)('after %s, and not before', (_, limit, ageMs) => {
+    const rules = { logStart: 0, retention: { ...NONE, ...limit } };
+    expect(isSealDue(active!, { ...rules, nowMs: 1_000_000 + ageMs })).toBe(false);
+    expect(isSealDue(active!, { ...rules, nowMs: 1_000_001 + ageMs })).toBe(true);
+  });
+
+  test.each([{ maxRecords: 41 }, { maxBytes: 1 }])('not early for %o', (limit) => {
+    expect(isSealDue(active!, { logStart: 0, retention: { ...NONE, ...limit }, nowMs: 1e12 })).toBe(false);
+  });
+
+  test.each([{ settled: true }, { maxRecords: 4 }, { streamIdleMs: 60_000 }] as const)(
+    'ever less often for %o while the log start stays, and as soon as it moves',
+    (limit) => {
+      const retention = { ...NONE, ...limit };
+      let segment = { ...active!, nextOffset: 0, firstAppendTimeMs: 0 };
+      let seals = 0;
+      for (let nowMs = 0; nowMs < 365 * 86_400_000; nowMs += 600_000) {
+        segment = { ...segment, nextOffset: segment.nextOffset + 1 };
+        if (!isSealDue(segment, { logStart: 0, retention, nowMs })) continue;
+        seals += 1;
+        segment = { ...segment, firstOffset: segment.nextOffset, firstAppendTimeMs: nowMs };
+      }
+      expect(seals).toBeLessThan(400);
+      expect(isSealDue(segment, { logStart: 0, retention, nowMs: 1e12 })).toBe(false);
+      expect(isSealDue(segment, { logStart: segment.firstOffset, retention, nowMs: 1e12 })).toBe(true);
+    },
+  );
+
   test('never for its age when nothing in it can be read: an idle topic would seal forever', () => {
     expect(isSealDue(active!, { logStart: 10, retention: aged, nowMs: 1e12 })).toBe(false);
     const empty = { ...active!, nextOffset: active!.firstOffset };
