@@ -145,7 +145,10 @@ export type JobState = (typeof JOB_STATES)[number];
 export type JobCounts = Readonly<Record<JobState, number>>;
 
 /** @param due How many of the jobs in the field `waiting` are due. A leader of 0.3.0 does not tell. */
-export function jobCountsOf({ lag, held, waiting, leaving, dead = 0 }: QueuePartitionInfo, due = 0): JobCounts {
+export function jobCountsOf(
+  { lag, held, waiting, leaving, dead = 0 }: Omit<QueuePartitionInfo, 'partition' | 'firstOpen'>,
+  due = 0,
+): JobCounts {
   return { waiting: lag + due, running: held, postponed: waiting - due, dead: dead + leaving };
 }
 

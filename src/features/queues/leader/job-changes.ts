@@ -3,7 +3,8 @@
 import { type JobState, LogError } from '../../../protocol/index.ts';
 import type { JobChange, PartitionJob } from '../calls.ts';
 import { type DeadLetterRef, ERROR_CHARS_MAX } from '../machine/index.ts';
-import { describe, type JobsView, jobsOf, stateOf } from './jobs.ts';
+import { stateOf } from './job-state.ts';
+import { describe, type JobsView, jobsOf } from './jobs.ts';
 
 export interface JobChangeParts {
   view(): JobsView;

@@ -12,32 +12,15 @@ import type { InspectedJob, PartitionJob } from '../calls.ts';
 import { decodeEntry, describes, encodeEntry, stateAfter } from '../history/entries.ts';
 import { awaitedNames } from '../intents.ts';
 import { ERROR_CHARS_MAX, type Queue } from '../machine/index.ts';
+import { firstOf, neverDispatched, offsetsIn, type QueueMoment, stateOf } from './job-state.ts';
 
-export interface JobsView {
-  readonly queue: Queue;
-  readonly tail: number;
-  readonly nowMs: number;
+export interface JobsView extends QueueMoment {
   nameOf(worker: string): string | undefined;
 }
 
 /** Lists up to `max` jobs in a state, in order from an offset on. */
 export function jobsOf(view: JobsView, state: JobState, from: number, max: number): readonly PartitionJob[] {
-  const { queue, nowMs, tail } = view;
-  const open = [...queue.open.keys()].filter((offset) => offset >= from && stateOf(view, offset) === state);
-  const isWaiting = state === 'waiting';
-  const others: Readonly<Record<JobState, () => Iterable<{ readonly offset: number }>>> = {
-    running: () => [],
-    dead: () => queue.dead.from(from),
-    postponed: () => queue.postponed.within(nowMs + 1, Number.POSITIVE_INFINITY, from),
-    waiting: () => queue.postponed.within(0, nowMs + 1, from),
-  };
-  const offsets = [
-    ...open,
-    ...firstOf(others[state](), max),
-    ...(isWaiting ? firstOf(neverDispatched(queue, from, tail), max) : []),
-  ];
-  const sorted = offsets.sort((a, b) => a - b).slice(0, max);
-  return sorted.map((offset) => describe(view, offset, state));
+  return offsetsIn(view, state, from, max).map((offset) => describe(view, offset, state));
 }
 
 /** The first `max` offsets in [from, before) that are not settled. */
@@ -47,32 +30,6 @@ export function unsettledOffsets(queue: Queue, from: number, before: number, max
   );
   const offsets = [...queue.open.keys(), ...others].filter((offset) => from <= offset && offset < before);
   return offsets.sort((a, b) => a - b).slice(0, max);
-}
-
-function firstOf(rows: Iterable<{ readonly offset: number }>, max: number): readonly number[] {
-  const offsets: number[] = [];
-  for (const { offset } of rows) {
-    if (offsets.length === max) break;
-    offsets.push(offset);
-  }
-  return offsets;
-}
-
-function* neverDispatched(queue: Queue, from: number, tail: number): Generator<{ readonly offset: number }> {
-  const { next, ahead } = queue;
-  for (let offset = ahead.nextOutside(Math.max(from, next)); offset < tail; offset = ahead.nextOutside(offset + 1)) {
-    yield { offset };
-  }
-}
-
-/** @returns undefined if the job is settled or its record does not exist yet. */
-export function stateOf({ queue, nowMs, tail }: JobsView, offset: number): JobState | undefined {
-  const record = queue.find(offset);
-  // A rejected job counts as dead even before its dead letter is written.
-  if (queue.dead.has(offset) || record?.reason !== undefined) return 'dead';
-  if (record === undefined) return queue.isDispatched(offset) || offset >= tail ? undefined : 'waiting';
-  if (record.worker !== undefined) return 'running';
-  return record.dueMs > nowMs ? 'postponed' : 'waiting';
 }
 
 export function describe({ queue, nameOf }: JobsView, offset: number, state: JobState): PartitionJob {
@@ -127,15 +84,6 @@ function newBelow({ next, ahead }: Queue, offset: number): number {
     0,
   );
   return Math.max(0, offset - next - dispatched);
-}
-
-/** How many jobs need another delivery and are due. They count as waiting, not as postponed. */
-export function dueCountOf(queue: Queue, nowMs: number): number {
-  let count = queue.postponed.countBefore(nowMs + 1);
-  for (const { worker, reason, dueMs } of queue.open.values()) {
-    if (worker === undefined && reason === undefined && dueMs <= nowMs) count += 1;
-  }
-  return count;
 }
 
 /** The state keeps only the start of an error, so one that fills its limit is taken to be cut. */

@@ -31,17 +31,9 @@ import { batchingLog } from './batching-log.ts';
 import { CatalogCheck } from './catalog-check.ts';
 import { changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand, importOutcomes } from './job-export.ts';
+import { stateOf } from './job-state.ts';
 import { endsWait } from './job-waiters.ts';
-import {
-  describe,
-  describeFinished,
-  dueCountOf,
-  inspect,
-  type JobsView,
-  jobsOf,
-  stateOf,
-  type WorkerWait,
-} from './jobs.ts';
+import { describe, describeFinished, inspect, type JobsView, jobsOf, type WorkerWait } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand } from './queue-log.ts';
@@ -144,9 +136,7 @@ export class PartitionLeader implements Leader {
     const { donePerSecond, firstRemoved } = queue;
     const { tail } = this.log.reads;
     const workers = [...queue.workerIds];
-    const state = this.machine.get(name);
-    const due = state && dueCountOf(state, this.#context.env.clock.nowMs());
-    return { ...queue.info(), due, oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs, firstRemoved };
+    return { ...queue.info(), oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs, firstRemoved };
   }
 
   async unfinishedKeys(

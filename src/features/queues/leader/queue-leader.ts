@@ -6,9 +6,11 @@ import { sleep } from '../../../base/sleep.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import {
   answerStreamOf,
+  type JobCounts,
   type JobRange,
   type JobReport,
   type JobSettlement,
+  jobCountsOf,
   LogError,
   type QueuePartitionInfo,
   stepsTopicOf,
@@ -38,8 +40,8 @@ import { type Dispatched, Dispatcher, NOTHING, type Poll } from './dispatcher.ts
 import { Expiry } from './expiry.ts';
 import { HistoryWriter } from './history-writer.ts';
 import { JobReports } from './job-reports.ts';
+import { type JobTally, type QueueMoment, tallyOf } from './job-state.ts';
 import { JobWaiters } from './job-waiters.ts';
-import { dueCountOf } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { Leases, type Renewal } from './leases.ts';
 import { hasCutNames, withAllNames } from './long-waits.ts';
@@ -64,6 +66,7 @@ const PAUSE_MS = 20;
 const DEFER_MS_MAX = 100;
 /** The fraction of a lease for which a request may wait while `holdMs` is being lowered, or for a read. */
 const WAIT_FRACTION = 1 / 4;
+const NO_JOBS: JobTally = { held: 0, waiting: 0, leaving: 0, dead: 0, lag: 0, due: 0 };
 
 export class QueueLeader {
   readonly waiters: JobWaiters;
@@ -96,8 +99,7 @@ export class QueueLeader {
       // The queues of internal topics belong to schedules, which report their own problems.
       isExempt: () => log.settings?.paused === true || log.isDemoted || topic.startsWith('.'),
       hasWorkers: () => this.#leases.workers.size > 0,
-      hasWaitingJobs: () =>
-        log.state !== undefined && (this.info().lag > 0 || dueCountOf(log.state, env.clock.nowMs()) > 0),
+      hasWaitingJobs: () => this.counts().waiting > 0,
       hasActiveJobs: () => log.state !== undefined && log.state.firstLate(env.clock.nowMs()) < queue.log.reads.tail,
     });
     this.#answers = new AnswerWatcher({
@@ -311,21 +313,29 @@ export class QueueLeader {
   }
 
   /** The public field names are historical: `held` jobs run, `waiting` ones are postponed, `leaving` ones rejected. */
-  info(): Omit<QueuePartitionInfo, 'partition'> {
-    const { state } = this.#log;
-    const { leased, rejected } = state?.counts ?? { leased: 0, rejected: 0 };
-    const postponed = (state?.open.size ?? 0) - leased - rejected + (state?.postponed.size ?? 0);
+  info(): JobTally & Pick<QueuePartitionInfo, 'firstOpen' | 'blocked'> {
+    const moment = this.#moment;
     const { tail } = this.#queue.log.reads;
+    const tally = moment === undefined ? { ...NO_JOBS, lag: tail } : tallyOf(moment);
     return {
-      held: leased,
-      waiting: postponed,
-      leaving: rejected,
+      ...tally,
       // Below feature level 7, dead jobs are not tracked.
-      dead: this.#context.jobsLevel.isReached ? (state?.dead.size ?? 0) : undefined,
-      lag: Math.max(0, tail - (state?.next ?? 0) - (state?.ahead.size ?? 0)),
-      firstOpen: state?.firstUnsettled ?? tail,
+      dead: this.#context.jobsLevel.isReached ? tally.dead : undefined,
+      firstOpen: moment?.queue.firstUnsettled ?? tail,
       blocked: this.history.blockedReason ?? this.#dispatcher.blockedReason,
     };
+  }
+
+  counts(): JobCounts {
+    const moment = this.#moment;
+    const tally = moment === undefined ? NO_JOBS : tallyOf(moment);
+    return jobCountsOf(tally, tally.due);
+  }
+
+  /** Undefined once the queue is closed. */
+  get #moment(): QueueMoment | undefined {
+    const { state: queue } = this.#log;
+    return queue && { queue, tail: this.#queue.log.reads.tail, nowMs: this.#context.env.clock.nowMs() };
   }
 
   /** The age of the oldest unsettled record that is not deliberately postponed, or 0 if there is none. */
