@@ -386,7 +386,11 @@ export function answerOf(
       throw new LogError('VERSION_CONFLICT', `Stream ${name} has version ${version}.`, { details: { version } });
     }
     case 'streams-full':
-      throw new LogError('STREAMS_FULL', undefined, refusedRecords(outcome));
+      throw new LogError(
+        'STREAMS_FULL',
+        'The topic has used its part of streams.memoryBytes on the leader.',
+        refusedRecords(outcome),
+      );
     case 'not-indexed':
       throw notIndexed();
     case 'many-streams':

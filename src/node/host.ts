@@ -5,6 +5,7 @@
  */
 
 import type { Logger } from '../base/env.ts';
+import { largestOf, reportLimit } from '../base/shares.ts';
 import { CurrentCatalog } from '../cluster/index.ts';
 import { CATALOG_GROUP, Catalog, type CatalogMember, isPlacedOn, type StateMachine } from '../machines/index.ts';
 import {
@@ -40,6 +41,7 @@ import { LogEnds } from './log-ends.ts';
 import { reportLogEvent } from './log-events.ts';
 import { type BrokerDependencies, type BrokerOptions, ERASE_MS } from './options.ts';
 import { OrphanedLogs } from './orphaned-logs.ts';
+import { streamFractions } from './stream-shares.ts';
 import { TickRates } from './tick-rates.ts';
 
 /**
@@ -259,14 +261,21 @@ export class Host {
     return sum;
   }
 
-  /** Refuses new streams while the stream tables are at their memory limit. */
+  /** Refuses new streams in the topics that have used their part of the memory. */
   limitStreams(tableBytes: number): void {
     const { streamsBytesMax = Number.POSITIVE_INFINITY, eraseMs = ERASE_MS } = this.#options;
-    const isFull = tableBytes >= streamsBytesMax;
-    const labels = { limit: 'streams.memoryBytes' };
-    this.#dependencies.metrics.set('logdrive_limit_used_ratio', tableBytes / streamsBytesMax, labels);
+    const topicOf = ({ groupId }: Partition): string => this.catalog.topicOfGroup(groupId)?.name ?? '';
+    const tables = new Map<string, number>();
     for (const partition of this.open()) {
-      partition.limitStreams(isFull);
+      const { streamsSize } = partition;
+      if (streamsSize === undefined) continue;
+      const topic = topicOf(partition);
+      tables.set(topic, (tables.get(topic) ?? 0) + streamsSize.table);
+    }
+    const fractions = streamFractions(tables, streamsBytesMax, this.catalog);
+    reportLimit(this.#dependencies.metrics, 'streams.memoryBytes', largestOf(fractions.values()));
+    for (const partition of this.open()) {
+      partition.limitStreams((fractions.get(topicOf(partition)) ?? 0) >= 1);
       partition.forgetDeletedStreams(tableBytes >= streamsBytesMax / 2, eraseMs);
     }
   }

@@ -1,7 +1,7 @@
 /** The outcomes, results and progress of jobs. */
 
 import { LogError } from './errors.ts';
-import type { JobState } from './queues.ts';
+import { type JobState, stepsTopicOf } from './queues.ts';
 
 /** The feature level at which queues store how their jobs have ended. */
 export const HISTORY_LEVEL = 11;
@@ -45,6 +45,17 @@ export interface JobStatus extends JobOutput {
 /** The stream in stepsTopicOf() that has the history of a finished job. */
 export function historyStreamOf(queue: string, job: string): string {
   return `${queue}/~${job}`;
+}
+
+/** Whether a name has the form of historyStreamOf(). */
+export function isHistoryStream(stream: string): boolean {
+  return /^[^/]+\/~\d+-\d+-\d+$/.test(stream);
+}
+
+/** The inverse of stepsTopicOf(). Undefined for any other topic name. */
+export function jobsTopicOf(stepsTopic: string): string | undefined {
+  const suffix = stepsTopicOf('');
+  return stepsTopic.endsWith(suffix) ? stepsTopic.slice(0, -suffix.length) : undefined;
 }
 
 const ENCODER = new TextEncoder();

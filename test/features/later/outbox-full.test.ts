@@ -1,8 +1,6 @@
 /** Verdicts that append nothing free space, so they must work on a node that has none left. */
 
 import { afterEach, expect, test } from 'vitest';
-import { crc32c } from '../../../src/partition/index.ts';
-import { encodeRecordBatch } from '../../../src/protocol/index.ts';
 import { failure, started } from '../../broker/support/clients.ts';
 import { crashAll, endLater } from '../../broker/support/endings.ts';
 import { FaultyDisk } from '../../broker/support/faulty-disk.ts';
@@ -11,10 +9,9 @@ import { SimCluster } from '../../broker/support/sim-cluster.ts';
 afterEach(crashAll);
 
 test('without memory for more streams, a rollback and the commit of a repeat succeed', { tags: 'slow' }, async () => {
-  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
-  const broker = cluster.broker('n1');
+  const cluster = await started(['n1'], { streamSpan: 64 });
+  let broker = cluster.broker('n1');
   await cluster.wait(broker.run('createTopic', { name: 'orders' }));
-  await cluster.wait(broker.run('createTopic', { name: 'chats', streams: true }));
   const prepare = (id: string, ref: string) =>
     cluster.wait(broker.run('prepare', { outbox: 'o', id, ref, records: [{ topic: 'orders', value: id }] }));
   const decide = (id: string, verdict: string) => cluster.wait(broker.run('decide', { outbox: 'o', id, verdict }));
@@ -22,11 +19,9 @@ test('without memory for more streams, a rollback and the commit of a repeat suc
   await decide('first', 'commit');
   await prepare('repeat', 'order 7');
   await prepare('failed', 'order 8');
-  const records = Array.from({ length: 20_000 }, (_, at) => ({ key: Buffer.from(`chat ${at}`), value: Buffer.of(1) }));
-  const batch = encodeRecordBatch(records, { nowMs: 1, crc32c });
-  await cluster.wait(
-    broker.append({ topic: { name: 'chats' }, partition: 0, batch, producer: undefined, redirect: false }),
-  );
+  await cluster.stop('n1');
+  await cluster.start('n1', { streamsBytesMax: 1 });
+  broker = cluster.broker('n1');
   await cluster.time.advance(3_000);
   expect(await failure(prepare('refused', 'order 9'))).toMatchObject({ code: 'STREAMS_FULL' });
 

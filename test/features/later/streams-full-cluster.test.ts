@@ -20,18 +20,21 @@ function senderTo(cluster: SimCluster) {
   };
 }
 
+/** No topic can use up the reserve of `.later`, so the node gets a limit that every table exceeds. */
+async function exhaustMemory(cluster: SimCluster): Promise<void> {
+  await cluster.stop('n1');
+  await cluster.start('n1', { streamsBytesMax: 1 });
+}
+
 test('records of existing streams overtake once, also across a restart, and the others follow', async () => {
-  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
+  const cluster = await started(['n1'], { streamSpan: 64 });
   const send = senderTo(cluster);
-  for (const name of ['chats', 'filler']) {
-    await cluster.wait(cluster.broker('n1').run('createTopic', { name, streams: true }));
-  }
+  await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'chats', streams: true }));
   await send('chats', ['ann 0', 'bob 0']);
   await send('chats', ['new 1', 'ann 1'], 10_000);
   await send('chats', ['ann 2'], 10_000);
   const overtaking = await send('chats', ['bob 1'], 11_000);
-  const names = Array.from({ length: 20_000 }, (_, at) => `s${at}`);
-  await send('filler', names);
+  await exhaustMemory(cluster);
   await cluster.time.advance(13_000);
   expect(await valuesIn(cluster, 'chats')).toEqual(['ann 0', 'bob 0', 'bob 1']);
   expect(await cluster.wait(cancel(cluster, overtaking))).toBe(false);
@@ -45,16 +48,14 @@ test('records of existing streams overtake once, also across a restart, and the 
 });
 
 test('records that cannot be moved to an added partition block only the keys of their lists', async () => {
-  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
+  const cluster = await started(['n1'], { streamSpan: 64 });
   const send = senderTo(cluster);
   await cluster.createTopic('orders');
-  await cluster.wait(cluster.broker('n1').run('createTopic', { name: 'filler', streams: true }));
   // The keys d and f will belong to the added partition.
   for (const list of [['a 1', 'd 1'], ['b 1'], ['a 2']]) await send('orders', list, 10_000);
   for (const list of [['f 1'], ['c 1'], ['d 2']]) await send('orders', list, 12_000);
   await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'orders', partitions: 2 }));
-  const names = Array.from({ length: 20_000 }, (_, at) => `s${at}`);
-  await send('filler', names);
+  await exhaustMemory(cluster);
   await cluster.time.advance(18_000);
   const arrived = async () => [await valuesIn(cluster), await valuesIn(cluster, 'orders', 1)];
   expect(await arrived()).toEqual([['b 1', 'c 1'], []]);
@@ -69,18 +70,17 @@ test('records that cannot be moved to an added partition block only the keys of 
 });
 
 test('an operator drops the records that cannot be moved, and then those whose stream cannot be created', async () => {
-  const cluster = await started(['n1'], { streamSpan: 64, streamsBytesMax: 200_000 });
+  const cluster = await started(['n1'], { streamSpan: 64 });
   const send = senderTo(cluster);
-  const node = cluster.broker('n1');
+  let node = cluster.broker('n1');
   await cluster.createTopic('orders');
-  await cluster.wait(node.run('createTopic', { name: 'filler', streams: true }));
   // The key d will belong to the added partition, and c will be a new stream.
   for (const list of [['a 1', 'd 1', 'd 2'], ['c 1'], ['a 2']]) await send('orders', list, 10_000);
   await cluster.wait(node.run('setPartitions', { topic: 'orders', partitions: 2 }));
   await cluster.wait(node.run('enableStreams', { topic: 'orders' }));
   await send('orders', ['a 0']);
-  const names = Array.from({ length: 20_000 }, (_, at) => `s${at}`);
-  await send('filler', names);
+  await exhaustMemory(cluster);
+  node = cluster.broker('n1');
   await cluster.time.advance(12_000);
   const waiting = async () => (await cluster.wait(node.run('listLater', { topic: 'orders' }))).later;
   const drop = async () => {
