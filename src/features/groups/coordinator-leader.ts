@@ -15,7 +15,7 @@ import type { Leader } from '../../broker/leaders.ts';
 import type { RemovalClock } from '../../broker/removal-clock.ts';
 import { RunningTime } from '../../broker/running-time.ts';
 import type { InternalLog } from '../../node/index.ts';
-import { COORDINATOR_NOTE_BYTES_MAX, COORDINATOR_ROWS_MAX, LogError } from '../../protocol/index.ts';
+import { LogError } from '../../protocol/index.ts';
 import { CHANGE_FAILED, GroupLeader } from './group-leader.ts';
 import type { KnownTopics } from './known-topics.ts';
 import {
@@ -29,6 +29,7 @@ import {
 } from './machine/index.ts';
 import { notFound, refusalOf } from './refusals.ts';
 import type { CoordinatorRequest, DescribedGroup, ListedGroup } from './requests.ts';
+import { expectSpace, type Growth } from './space.ts';
 
 /** How many positions are summarized between two yields. */
 const POSITIONS_AT_ONCE = 2_000;
@@ -146,19 +147,15 @@ export class CoordinatorLeader implements Leader {
     const { group: name, consumer, rows, wereAssigned = false } = request;
     const group = this.machine.group(name);
     if (group?.consumers.has(consumer) === true) this.#groups.get(name)?.heartbeat(consumer);
-    const before = rows.map((row) => group && rowOf(group, row));
-    const noteBytes = rows.reduce((sum, { note }) => sum + Buffer.byteLength(note), 0);
-    const replaced = before.reduce((sum, row) => sum + Buffer.byteLength(row?.position?.note ?? ''), 0);
-    this.#expectSpace(before.filter((row) => row === undefined).length, noteBytes - replaced);
+    const growths = rows.map((row): Growth => {
+      const before = group && rowOf(group, row);
+      const noteBytes = Buffer.byteLength(row.note) - Buffer.byteLength(before?.position?.note ?? '');
+      return { topicId: row.topicId, rows: before === undefined ? 1 : 0, noteBytes };
+    });
+    expectSpace(this.machine, growths);
     await this.#change({ kind: 'save', group: name, consumer, rows });
     if (wereAssigned && rows.length > 0) await this.#change({ kind: 'mark-assigned', group: name, rows });
     return {};
-  }
-
-  #expectSpace(rows: number, noteBytes = 0): void {
-    const { size } = this.machine;
-    expectSpace(COORDINATOR_ROWS_MAX, size.rows, rows, 'consumers and partitions of groups');
-    expectSpace(COORDINATOR_NOTE_BYTES_MAX, size.noteBytes, noteBytes, 'bytes of notes');
   }
 
   #leaderOf(name: string): GroupLeader {
@@ -174,7 +171,6 @@ export class CoordinatorLeader implements Leader {
       nextTick,
       nowMs: () => this.#time.nowMs,
       propose: (command) => this.#propose(command),
-      expectSpace: (rows) => this.#expectSpace(rows),
     });
     this.#groups.set(name, group);
     return group;
@@ -248,12 +244,6 @@ export class CoordinatorLeader implements Leader {
     else if (command.kind !== 'save') this.#groups.get(command.group)?.changed();
     return result as CoordinatorOutcome;
   }
-}
-
-function expectSpace(limit: number, used: number, added: number, what: string): void {
-  if (added <= 0 || used + added <= limit) return;
-  const holds = `This part of the coordinator holds ${used} ${what}, and at most ${limit} fit`;
-  throw new LogError('INVALID', `${holds}: there is no space for ${added} more. Delete unused groups.`);
 }
 
 function describe(group: Group): DescribedGroup {

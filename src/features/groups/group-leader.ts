@@ -30,6 +30,7 @@ import {
 } from './machine/index.ts';
 import { fenced, refusalOf } from './refusals.ts';
 import type { SyncAnswer, SyncRequest } from './requests.ts';
+import { expectSpace } from './space.ts';
 
 export interface GroupLeaderParts {
   readonly name: string;
@@ -43,8 +44,6 @@ export interface GroupLeaderParts {
   nextTick(): Promise<void>;
   /** Resolves when the command is applied. */
   propose(command: CoordinatorCommand): Promise<CoordinatorOutcome>;
-  /** @throws LogError INVALID if the coordinator has no space for this many consumers and partitions. */
-  expectSpace(rows: number): void;
 }
 
 interface Session {
@@ -208,7 +207,7 @@ export class GroupLeader {
   }
 
   async #join(request: SyncRequest): Promise<void> {
-    const { name, propose, topics, expectSpace, metrics } = this.#parts;
+    const { name, propose, topics, machine, metrics } = this.#parts;
     const { isLock, consumer: id, instance, topicIds, sessionMs, revokeMs } = request;
     const group = this.#group;
     const consumers = [...(group?.consumers.values() ?? [])];
@@ -218,10 +217,10 @@ export class GroupLeader {
       const remedy = request.isLock ? 'try again later' : 'let each read more partitions';
       throw limitReached(`"${name}"`, GROUP_CONSUMERS_MAX, 'consumers', remedy);
     }
-    const partitions = topicIds.map(
-      (topicId) => topics.partitionsOf(topicId) - (group?.topics.get(topicId)?.size ?? 0),
-    );
-    expectSpace(partitions.reduce((sum, added) => sum + Math.max(0, added), isNew ? 1 : 0));
+    const partitions = topicIds.map((topicId) => {
+      return { topicId, rows: Math.max(0, topics.partitionsOf(topicId) - (group?.topics.get(topicId)?.size ?? 0)) };
+    });
+    expectSpace(machine, [...partitions, { topicId: LOCK.topicId, rows: isNew ? 1 : 0 }]);
     const earlier = request.isNewest === true ? replaced.map((other) => other.startedAtMs + 1) : [];
     const startedAtMs = Math.max(request.startedAtMs, ...earlier);
     this.#joining += 1;

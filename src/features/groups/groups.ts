@@ -4,6 +4,7 @@
  */
 
 import { onePerTick } from '../../base/chunks.ts';
+import { largestOf, reportLimit } from '../../base/shares.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
 import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
@@ -49,6 +50,7 @@ import {
   type SyncAnswer,
   type SyncRequest,
 } from './requests.ts';
+import { COORDINATOR_LIMITS, fullestFraction } from './space.ts';
 
 /** How far a group is behind in a topic. */
 export interface GroupLag {
@@ -111,6 +113,10 @@ export class Groups implements Feature {
 
   tick(): void {
     for (const leader of this.#leaders.values()) leader.tick();
+    for (const limit of COORDINATOR_LIMITS) {
+      const fractions = Array.from(this.#leaders.values(), ({ machine }) => fullestFraction(machine, limit));
+      reportLimit(this.#context.metrics, limit.name, largestOf(fractions));
+    }
   }
 
   /** @param keepsTopics See SyncRequest. */

@@ -2,11 +2,15 @@
  * Limits the delayed bytes of each target. The leader adds what it accepts, and recounts a bucket only when a batch
  * does not fit. The limit is soft: a new leader accepts records while it counts those in the log.
  */
-import type { Clock } from '../../base/env.ts';
+
+import { Background } from '../../base/background.ts';
+import type { Clock, Logger } from '../../base/env.ts';
+import { largestOf } from '../../base/shares.ts';
 import { LogError } from '../../protocol/index.ts';
 
 export interface BacklogParts {
   readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Pick<Logger, 'debug'>;
   readonly bytesMax: number;
   /** The buckets that hold records. */
   buckets(): Promise<readonly number[]>;
@@ -28,14 +32,33 @@ interface Tally {
 
 /** A target at its limit is counted again at most this often. */
 const RECOUNT_MS = 1_000;
+/** The fraction of the limit above which measure() recounts a target, so that canceled batches raise no alert. */
+const RECOUNTED_ABOVE = 1 / 2;
+const MEASURE_MS = 30_000;
 
 export class Backlog {
   readonly #parts: BacklogParts;
   readonly #tallies = new Map<number, Tally>();
+  readonly #recounting: Background;
+  #recountAtMs = 0;
   #isBegun = false;
 
   constructor(parts: BacklogParts) {
     this.#parts = parts;
+    this.#recounting = new Background(parts.logger, 'the delayed records cannot be counted; retrying');
+  }
+
+  /** Returns the fraction of the limit that the fullest target has used. It also keeps high counts up to date. */
+  measure(): number {
+    const { clock, bytesMax } = this.#parts;
+    if (clock.monotonicMs() >= this.#recountAtMs) {
+      this.#recountAtMs = clock.monotonicMs() + MEASURE_MS;
+      this.#begin();
+      this.#recounting.run(async () => {
+        for (const target of [...this.#tallies.keys()]) await this.makeRoom(target, bytesMax * (1 - RECOUNTED_ABOVE));
+      });
+    }
+    return largestOf(Array.from(this.#tallies.values(), ({ total }) => total)) / bytesMax;
   }
 
   /**

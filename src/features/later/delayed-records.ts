@@ -4,6 +4,7 @@
  * determines the partition of `.later`, so that one leader orders all its delayed records.
  */
 
+import { reportLimit } from '../../base/shares.ts';
 import type { AppendRequest, AppendResult, Caller, Delay } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { findInternalTopic, findListSources } from '../../broker/find-internal-topic.ts';
@@ -123,12 +124,14 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
 
   tick(): void {
     const { metrics } = this.#context;
-    let [stalled, needingOperator, overdueMs] = [0, 0, 0];
+    let [stalled, needingOperator, overdueMs, backlog] = [0, 0, 0, 0];
     for (const leader of this.#leaders.values()) {
       stalled += leader.stalled;
       needingOperator += leader.needingOperator;
       overdueMs = Math.max(overdueMs, leader.overdueMs);
+      backlog = Math.max(backlog, leader.measureBacklog());
     }
+    reportLimit(metrics, 'limits.delayedBytesMax', backlog);
     metrics.set('logdrive_later_stopped', stalled);
     metrics.set('logdrive_later_undecided', needingOperator);
     metrics.set('logdrive_later_overdue_seconds', overdueMs / 1_000);

@@ -189,6 +189,7 @@ export class LaterLeader {
     const { env, machine } = this.#parts;
     return new Backlog({
       clock: env.clock,
+      logger: env.logger,
       bytesMax,
       buckets: () => this.#usedBuckets(),
       count: async (bucket) => {
@@ -208,6 +209,11 @@ export class LaterLeader {
       currentBucket: () => bucketAt(this.#closedMs),
       isEnded: () => this.#isEnded,
     });
+  }
+
+  /** See Backlog.measure(). It is 0 without a limit. */
+  measureBacklog(): number {
+    return this.#backlog?.measure() ?? 0;
   }
 
   /** Called when this node loses the leadership or stops. */

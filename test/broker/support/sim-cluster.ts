@@ -18,6 +18,7 @@ export interface SimNode {
   disk: Disk;
   readonly lines: LogLine[];
   /** Gauges of this node, as last set. */
+  /** The gauges by name, and `logdrive_limit_used_ratio` by its label. */
   readonly metrics: Map<string, number>;
   broker: Broker | undefined;
   directory: DataDirectory | undefined;
@@ -255,7 +256,7 @@ function unstarted(id: string): Omit<SimNode, 'life'> {
 }
 
 function gaugesOf({ metrics }: SimNode): Metrics {
-  const set = (name: string, value: number): void => void metrics.set(name, value);
+  const set: Metrics['set'] = (name, value, labels) => void metrics.set(labels?.limit ?? name, value);
   return { add: () => undefined, set, observe: () => undefined };
 }
 

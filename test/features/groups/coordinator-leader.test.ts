@@ -1,7 +1,9 @@
 /** The leader's side of the coordinator: sessions, waiting requests, assignments, limits. */
+
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Coordinator, encodeCommand, type PositionSave } from '../../../src/features/groups/machine/index.ts';
 import type { SyncAnswer } from '../../../src/features/groups/requests.ts';
+import { COORDINATOR_LIMITS, fullestFraction } from '../../../src/features/groups/space.ts';
 import { COORDINATOR_NOTE_BYTES_MAX, COORDINATOR_ROWS_MAX, GROUP_CONSUMERS_MAX } from '../../../src/protocol/index.ts';
 import { failure } from '../../broker/support/clients.ts';
 import { encodeMachine, restoreMachine } from '../../machines/support/machine-bytes.ts';
@@ -492,6 +494,24 @@ describe('limits', () => {
     await one.wait(one.ask({ kind: 'delete', group: 'other' }));
     await one.joined('b', { group: 'new' });
   });
+
+  test.each([
+    ['COORDINATOR_ROWS_MAX', COORDINATOR_ROWS_MAX, ''],
+    ['COORDINATOR_NOTE_BYTES_MAX', COORDINATOR_NOTE_BYTES_MAX / 4_096, 'n'.repeat(4_096)],
+  ])(
+    'a topic at %s leaves room for locks, and for the groups of other topics',
+    { tags: 'slow' },
+    async (name, count, note) => {
+      const one = led({ machine: filled(count, note) });
+      expect(COORDINATOR_LIMITS.map((limit) => fullestFraction(one.machine, limit))).toContain(1);
+      const refusal = await one.wait(failure(one.ask(save([{ note }]))));
+      expect(refusal).toMatchObject({ code: 'INVALID', message: expect.stringContaining(name) });
+      await one.wait(one.ask(save([{ topicId: 2, note }])));
+      await one.wait(one.sync('a', { group: 'other topic', topicIds: [2] }));
+      const lock = await one.wait(one.sync('a', { group: 'l', isLock: true, topicIds: [] }));
+      expect(lock).toMatchObject({ ahead: 0, rows: [{}] });
+    },
+  );
 
   test('notes do not grow beyond their limit, new or replaced', { tags: 'slow' }, async () => {
     const bytes = 4_096;

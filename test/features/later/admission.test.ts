@@ -169,6 +169,20 @@ test('limits.delayedBytesMax refuses a topic until records are canceled or due, 
   await expectFull();
 });
 
+test('the gauge of limits.delayedBytesMax survives a restart, and falls after a cancellation', async () => {
+  const cluster = await started(['n1'], { delayedBytesMax: 2_500 });
+  await cluster.createTopic('orders');
+  const used = () => cluster.node('n1').metrics.get('limits.delayedBytesMax');
+  const accepted = await cluster.wait(later(cluster, ['x'.repeat(2_200)], { delayMs: 3_600_000 }));
+  await cluster.stop('n1');
+  await cluster.start('n1');
+  await cluster.time.advance(3_000);
+  expect(used()).toBeGreaterThan(0.8);
+  await cluster.wait(cancel(cluster, accepted));
+  await cluster.time.advance(31_000);
+  expect(used()).toBe(0);
+});
+
 test('the id of a deleted topic cancels no record of the next topic with its name', async () => {
   const cluster = await started(['n1']);
   const api = cluster.broker('n1');

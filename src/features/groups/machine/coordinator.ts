@@ -47,9 +47,22 @@ export class Coordinator implements StateMachine {
   #partitions = 0;
   #consumers = 0;
   #noteBytes = 0;
+  /** The part of #partitions and #noteBytes that each topic has, by its id. */
+  #byTopic = new Map<number, CoordinatorSize>();
 
   get size(): CoordinatorSize {
     return { rows: this.#partitions + this.#consumers, noteBytes: this.#noteBytes };
+  }
+
+  /** The part of `size` that belongs to a topic. Consumers and locks count as the topic of LOCK. */
+  sizeOf(topicId: number): CoordinatorSize {
+    const { rows, noteBytes } = this.#byTopic.get(topicId) ?? { rows: 0, noteBytes: 0 };
+    return { rows: topicId === LOCK.topicId ? rows + this.#consumers : rows, noteBytes };
+  }
+
+  /** The ids for which sizeOf() may be above 0. */
+  topicIds(): readonly number[] {
+    return [LOCK.topicId, ...this.#byTopic.keys()];
   }
 
   group(name: string): Group | undefined {
@@ -281,8 +294,12 @@ export class Coordinator implements StateMachine {
 
   #count(row: GroupPartition | undefined, sign: 1 | -1): void {
     if (row === undefined) return;
+    const added = sign * Buffer.byteLength(row.position?.note ?? '');
     this.#partitions += sign;
-    if (row.position !== undefined) this.#noteBytes += sign * Buffer.byteLength(row.position.note);
+    this.#noteBytes += added;
+    const { rows = 0, noteBytes = 0 } = this.#byTopic.get(row.topicId) ?? {};
+    if (rows + sign === 0) this.#byTopic.delete(row.topicId);
+    else this.#byTopic.set(row.topicId, { rows: rows + sign, noteBytes: noteBytes + added });
   }
 
   freeze(): FrozenState {
@@ -317,6 +334,7 @@ export class Coordinator implements StateMachine {
       this.#partitions = decoded.#partitions;
       this.#consumers = decoded.#consumers;
       this.#noteBytes = decoded.#noteBytes;
+      this.#byTopic = decoded.#byTopic;
     };
   }
 }

@@ -31,6 +31,7 @@ import { onLogError } from '../../../base/background.ts';
 import { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import { onePerTick } from '../../../base/chunks.ts';
 import type { Env } from '../../../base/env.ts';
+import { largestOf, usedFraction } from '../../../base/shares.ts';
 import { sleep } from '../../../base/sleep.ts';
 import { expectLeading } from '../../../broker/leader-requests.ts';
 import { answerOf } from '../../../broker/produce.ts';
@@ -113,6 +114,8 @@ export class OutboxLeader {
   readonly #parts: OutboxLeaderParts;
   /** Transactions without a verdict, by the name of their stream. The oldest is the first one that is not marked. */
   readonly #attempts = new Map<string, OpenTransaction>();
+  /** The number of open transactions, by outbox. */
+  readonly #counts = new Map<string, number>();
   /** The open transactions by outbox and ref. */
   readonly #refs = new Map<string, Set<OpenTransaction>>();
   /** The open transactions by list. */
@@ -148,6 +151,11 @@ export class OutboxLeader {
 
   get open(): number {
     return this.#attempts.size;
+  }
+
+  /** The fraction of PREPARED_MAX that the outbox with the most open transactions has used. */
+  get usedFraction(): number {
+    return usedFraction(largestOf(this.#counts.values()), this.#attempts.size, PREPARED_MAX);
   }
 
   /** The number of undecided transactions whose check is due. */
@@ -192,8 +200,11 @@ export class OutboxLeader {
   async #open(attempt: Transaction, parts: readonly TargetBatch[]): Promise<PreparedInfo> {
     const name = nameOf(attempt);
     const open = (await this.#isRefCommitted(attempt)) ? { ...attempt, isRepeated: true } : attempt;
-    if (this.#attempts.size >= PREPARED_MAX) {
-      throw new LogError('OVERLOADED', `${PREPARED_MAX} transactions wait for a verdict: see \`logdrive outbox ls\`.`);
+    const count = this.#counts.get(open.outbox) ?? 0;
+    if (usedFraction(count, this.#attempts.size, PREPARED_MAX) >= 1) {
+      const what = `${count} transactions wait for a verdict in outbox "${open.outbox}"`;
+      const limit = `its part of PREPARED_MAX (${PREPARED_MAX})`;
+      throw new LogError('OVERLOADED', `${what}, which has used ${limit}: see \`logdrive outbox ls\`.`);
     }
     for (const { target } of parts) this.#parts.later.expectAccepting(target);
     this.#keptFrom = Math.min(this.#keptFrom, this.#parts.log.reads.tail);
@@ -496,6 +507,7 @@ export class OutboxLeader {
     const waitMs = Math.min(open.preparedMs + open.checkAfterMs - clock.nowMs(), open.checkAfterMs);
     const attempt: OpenTransaction = { open, list: listNumber(name), checkMs: clock.monotonicMs() + waitMs, checks: 0 };
     this.#attempts.set(name, attempt);
+    this.#counts.set(open.outbox, (this.#counts.get(open.outbox) ?? 0) + 1);
     this.#lists[attempt.list]!.add(attempt);
     const sameRef = this.#refs.get(refOf(open)) ?? new Set();
     this.#refs.set(refOf(open), sameRef.add(attempt));
@@ -512,6 +524,10 @@ export class OutboxLeader {
     const attempt = this.#attempts.get(name);
     if (attempt === undefined) return;
     this.#attempts.delete(name);
+    const { outbox } = attempt.open;
+    const left = this.#counts.get(outbox)! - 1;
+    if (left === 0) this.#counts.delete(outbox);
+    else this.#counts.set(outbox, left);
     this.#lists[attempt.list]!.delete(attempt);
     const sameRef = this.#refs.get(refOf(attempt.open));
     sameRef?.delete(attempt);

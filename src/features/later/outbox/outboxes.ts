@@ -4,6 +4,7 @@
  */
 
 import { recordOfJson } from '../../../base/json.ts';
+import { reportLimit } from '../../../base/shares.ts';
 import type { Context } from '../../../broker/feature.ts';
 import { findInternalTopic, findListSources } from '../../../broker/find-internal-topic.ts';
 import { isMarked, jobRecord } from '../../../broker/job-record.ts';
@@ -107,12 +108,14 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   }
 
   tick(): void {
-    let [open, unanswered] = [0, 0];
+    let [open, unanswered, fraction] = [0, 0, 0];
     for (const leader of this.#leaders.values()) {
       leader.tick();
       open += leader.open;
       unanswered += leader.unanswered;
+      fraction = Math.max(fraction, leader.usedFraction);
     }
+    reportLimit(this.#context.metrics, 'PREPARED_MAX', fraction);
     this.#context.metrics.set('logdrive_outbox_open', open);
     this.#context.metrics.set('logdrive_outbox_unanswered', unanswered);
   }

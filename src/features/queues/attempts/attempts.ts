@@ -8,7 +8,9 @@
  * could wait. Then the attempt follows from the node's memory, or is lost with it. An expired lease is stored after it
  * was revoked, because until then the next leader could still accept the worker's result.
  */
+
 import { Background } from '../../../base/background.ts';
+import { reportLimit } from '../../../base/shares.ts';
 import type { Context } from '../../../broker/feature.ts';
 import { canRaise } from '../../../broker/feature-level.ts';
 import { findInternalTopic } from '../../../broker/find-internal-topic.ts';
@@ -69,6 +71,15 @@ export class Attempts {
   tick(): void {
     this.#writer.tick();
     this.#applyRetention();
+    this.#reportSize();
+  }
+
+  #reportSize(): void {
+    const { host, metrics } = this.#context;
+    const topic = host.catalog.topic(ATTEMPTS_TOPIC.name);
+    const segments = (topic && host.get(topic.partitions[0]!.groupId)?.segments()) ?? [];
+    const bytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
+    reportLimit(metrics, 'attempts.retentionBytes', bytes / (topic?.retention.maxBytes ?? Number.POSITIVE_INFINITY));
   }
 
   /**

@@ -1,0 +1,41 @@
+/**
+ * The limits of one partition of the coordinator. Topics share them as base/shares.ts describes, so abandoned groups of
+ * one topic stop neither the groups of other topics, nor locks and schedules.
+ */
+import { largestOf, usedFraction } from '../../base/shares.ts';
+import { COORDINATOR_NOTE_BYTES_MAX, COORDINATOR_ROWS_MAX, LogError } from '../../protocol/index.ts';
+import type { Coordinator } from './machine/index.ts';
+
+/** What a request adds for one topic. A topic may have several of these. */
+export interface Growth {
+  readonly topicId: number;
+  readonly rows: number;
+  readonly noteBytes?: number;
+}
+
+export const COORDINATOR_LIMITS = [
+  { name: 'COORDINATOR_ROWS_MAX', max: COORDINATOR_ROWS_MAX, of: 'rows', what: 'consumers and partitions of groups' },
+  { name: 'COORDINATOR_NOTE_BYTES_MAX', max: COORDINATOR_NOTE_BYTES_MAX, of: 'noteBytes', what: 'bytes of notes' },
+] as const;
+
+/** @throws LogError INVALID */
+export function expectSpace(machine: Coordinator, growths: readonly Growth[]): void {
+  for (const { name, max, of, what } of COORDINATOR_LIMITS) {
+    const added = growths.reduce((sum, growth) => sum + (growth[of] ?? 0), 0);
+    const used = machine.size[of];
+    if (added <= 0 || used + added <= max) continue;
+    const byTopic = new Map<number, number>();
+    for (const growth of growths) byTopic.set(growth.topicId, (byTopic.get(growth.topicId) ?? 0) + (growth[of] ?? 0));
+    for (const [topicId, more] of byTopic) {
+      if (more <= 0 || usedFraction(machine.sizeOf(topicId)[of] + more, used + added, max) <= 1) continue;
+      const holds = `This part of the coordinator holds ${used} ${what}, and ${name} is ${max}`;
+      throw new LogError('INVALID', `${holds}: there is no space for ${added} more. Delete unused groups.`);
+    }
+  }
+}
+
+/** The fraction of a limit that the topic with the most use has used. */
+export function fullestFraction(machine: Coordinator, { of, max }: (typeof COORDINATOR_LIMITS)[number]): number {
+  const most = largestOf(machine.topicIds().map((topicId) => machine.sizeOf(topicId)[of]));
+  return usedFraction(most, machine.size[of], max);
+}
