@@ -79,6 +79,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly durableStreamsTopic?: string;
   /** Memory for the tables of streams. Absent: no limit. */
   readonly streamsBytesMax?: number;
+  /** The most streams of queues with history. Tests use less than the default, which follows from streamsBytesMax. */
+  readonly historyStreamsMax?: number;
   /** Longest time that the records of a deleted stream stay on a disk. Absent: a day. */
   readonly eraseMs?: number;
   /** The retention of the failed attempts of jobs. Absent: 14 days and 1 GiB. */

@@ -169,6 +169,7 @@ class Simulation {
       run: workload.create({
         random,
         logged: this.#logged,
+        options: plan.cluster.broker,
         kinds: plan.kinds,
         view: () => this.view,
         isIntact: (group) => this.#isIntact(group),

@@ -2,6 +2,9 @@
  * Clients wait for the results of jobs, while workers complete, retry and reject them, and an operator drops, trims and
  * redrives. The oracle takes the truth from the applied log: a result names its delivery, which must be the one whose
  * acknowledgment settled the job.
+ *
+ * In half of the runs the history outgrows its share. Results of the busy queue may then be evicted, but neither the
+ * steps of its unfinished jobs, nor the older results of a quiet queue.
  */
 import { type Job, Reject } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
@@ -19,12 +22,17 @@ import { listOf, none, settleDelayed } from './settling.ts';
 
 const TOPIC = 'renders';
 const QUEUE = 'renderer';
+const QUIET_TOPIC = 'invoices';
+const QUIET_QUEUE = 'invoicer';
+const QUIET_JOBS = 3;
+const SMALL_SHARE = 12;
 
 export const HISTORY: Workload = {
   name: 'job-history',
   chance: 0.08,
   levelMin: HISTORY_LEVEL,
   settleMs: 90_000,
+  options: (random) => (random.chance(0.5) ? { historyStreamsMax: SMALL_SHARE } : {}),
   create(context) {
     const renders = new Renders(context);
     return { invariants: renders.invariants, prepare: (it) => renders.prepare(it), run: (it) => renders.run(it) };
@@ -32,6 +40,8 @@ export const HISTORY: Workload = {
 };
 
 const hasStep = (offset: number): boolean => offset % 3 === 0;
+/** These jobs stay unfinished during the faults, so that their steps become the oldest streams. */
+const isSlow = (offset: number): boolean => offset % 12 === 0;
 const resultOf = (offset: number, grant: number): string => `${offset} by ${grant}`;
 
 class Renders implements WorkloadRun {
@@ -43,6 +53,9 @@ class Renders implements WorkloadRun {
   /** The jobs that have ever been rejected, dropped or trimmed. */
   readonly #failed = new Set<number>();
   readonly #awaited = new Set<number>();
+  /** The jobs whose step was stored. */
+  readonly #drawn = new Set<number>();
+  readonly #quietJobs: string[] = [];
   #logStart = 0;
   #topicId = 0;
 
@@ -64,7 +77,15 @@ class Renders implements WorkloadRun {
       this.#topicId = Number((await admin.ensureTopic({ name: TOPIC })).id);
       await admin.ensureTopic(steps);
       await admin.ensureQueue({ topic: TOPIC, name: QUEUE, history: true, ...settings });
+      await admin.ensureTopic({ name: QUIET_TOPIC });
+      await admin.ensureQueue({ topic: QUIET_TOPIC, name: QUIET_QUEUE, history: true, maxDeliveries: 1_000 });
     });
+  }
+
+  /** Whether the busy queue can have had more than its half of the share. A job has up to two streams. */
+  get #mayHaveEvicted(): boolean {
+    const jobs = Math.max(this.#completedBy.size + this.#failed.size, this.#logStart);
+    return this.#context.options.historyStreamsMax !== undefined && jobs + this.#drawn.size >= SMALL_SHARE / 2 - 1;
   }
 
   async run(it: SimClient): Promise<void> {
@@ -73,11 +94,21 @@ class Renders implements WorkloadRun {
       const stopping = new AbortController();
       const queue = client.sdk.topic(TOPIC, utf8).queue(QUEUE);
       return {
-        run: () => queue.work((job) => handle(client, job), { signal: stopping.signal }).closed.catch(none),
+        run: () => queue.work((job) => this.#handle(client, job), { signal: stopping.signal }).closed.catch(none),
         drain: () => stopping.abort(),
       };
     };
+    const quiet = sdk.topic(QUIET_TOPIC, utf8);
+    const stopping = new AbortController();
+    const quietWorker = quiet.queue(QUIET_QUEUE).work(({ id }) => id, { signal: stopping.signal });
+    const submitQuiet = async (): Promise<void> => {
+      for (let left = QUIET_JOBS; left > 0; left -= 1) {
+        const job = await quiet.enqueue({ value: 'invoice' }).catch(none);
+        if (job !== undefined) this.#quietJobs.push(job.id);
+      }
+    };
     await Promise.all([
+      submitQuiet(),
       repeat(it, 400, () => this.#submit(it)),
       repeat(it, 200, async () => this.#offsets.length > 0 && this.#inspect(it, random.pick(this.#offsets.slice(-5)))),
       repeat(it, 1_500, () => this.#disturb(it).catch(none)),
@@ -92,12 +123,42 @@ class Renders implements WorkloadRun {
     await working;
     await settleDelayed(it, async () => {
       const listed = await listOf(sdk.admin.listJobs(TOPIC, QUEUE, { state: 'finished' })).catch(none);
+      if (listed === undefined) return 'the finished jobs cannot be listed';
+      // Each of the two partitions may have nodes of its own, which tolerate an eighth more.
+      if (this.#mayHaveEvicted && listed.length > 2 * SMALL_SHARE * (9 / 8)) return `${listed.length} histories remain`;
+      const allowed = this.#mayHaveEvicted ? [0, 1] : [1];
       const wrong = [...this.#completedBy.keys()].find(
-        (offset) => listed?.filter((job) => job.offset === offset).length !== 1,
+        (offset) => !allowed.includes(listed.filter((job) => job.offset === offset).length),
       );
       return wrong === undefined ? undefined : `the completed job at offset ${wrong} is not listed exactly once`;
     });
     await Promise.all(this.#offsets.map((offset) => this.#inspect(it, offset)));
+    for (const id of this.#quietJobs) {
+      const result = await quiet.queue(QUIET_QUEUE).result(id).catch(none);
+      if (result !== id) throw new Violation(`job ${id} of the quiet queue has the result ${result}`);
+    }
+    stopping.abort();
+    await quietWorker.closed.catch(none);
+  }
+
+  async #handle(it: SimClient, job: Job<string, string>): Promise<string> {
+    const { random, world } = it;
+    const { offset } = job;
+    const result = resultOf(offset, job.grant);
+    job.progress(result);
+    if (hasStep(offset)) {
+      const wasDrawn = this.#drawn.has(offset);
+      await job.step('draw', () => {
+        const isLost = wasDrawn && !this.#completedBy.has(offset) && !this.#failed.has(offset);
+        if (isLost) this.#context.fail(new Violation(`the unfinished job at offset ${offset} has lost its step`));
+        return 'drawn';
+      });
+      this.#drawn.add(offset);
+    }
+    if (isSlow(offset) && !world.isHealed) return await job.postpone({ afterMs: 1_000 }).then(() => result);
+    await it.sleep(random.below(random.pick([10, 400])));
+    if (!world.isHealed && random.chance(0.3)) throw random.chance(0.5) ? new Reject('no scene') : new Error('busy');
+    return result;
   }
 
   #applied(step: QueueStep): void {
@@ -146,6 +207,7 @@ class Renders implements WorkloadRun {
     } catch (error) {
       if (!LogError.is(error)) throw error;
       if (error.code === 'JOB_FAILED' && this.#failed.has(offset) && !wasCompleted) return;
+      if (error.code === 'RESULT_UNAVAILABLE' && this.#completedBy.has(offset) && this.#mayHaveEvicted) return;
       throw new Violation(`result() of the job at offset ${offset} has failed with ${error.code}: ${error.message}`);
     }
   }
@@ -158,19 +220,23 @@ class Renders implements WorkloadRun {
       throw new Violation(`the job that is ${resultOf(offset, grant)} has the output ${result}`);
   }
 
-  async #inspect({ sdk }: SimClient, offset: number): Promise<void> {
+  async #inspect(it: SimClient, offset: number): Promise<void> {
     const wasCompleted = this.#completedBy.has(offset);
-    const job = await sdk.admin.getJob(TOPIC, QUEUE, this.#idOf(offset)).catch((error: unknown) => {
+    const job = await it.sdk.admin.getJob(TOPIC, QUEUE, this.#idOf(offset)).catch((error: unknown) => {
       const isLost = LogError.is(error) && error.code === 'NOT_FOUND' && (wasCompleted || offset >= this.#logStart);
       if (isLost) throw new Violation(`getJob() does not find the job at offset ${offset}`);
       return none(error);
     });
     if (job === undefined || job.missing?.some(({ part }) => part === 'history')) return;
     const { state, result, progress, steps } = job;
+    if (job.resultOmitted === 'not retained' && this.#completedBy.has(offset) && this.#mayHaveEvicted) {
+      it.count('evicted history seen');
+      return;
+    }
     if (state === 'completed') for (const output of [result, progress]) this.#expectResult(offset, output);
     const isWrong =
       state === 'completed'
-        ? hasStep(offset) && steps?.some(({ kind }) => kind === 'step') === false
+        ? !this.#mayHaveEvicted && hasStep(offset) && steps?.some(({ kind }) => kind === 'step') === false
         : wasCompleted || (isFinishedState(state) && !this.#failed.has(offset));
     if (isWrong) throw new Violation(`getJob() has returned ${JSON.stringify(job)}`);
   }
@@ -182,14 +248,4 @@ class Renders implements WorkloadRun {
     if (random.chance(0.3)) return await admin.redriveQueue(TOPIC, QUEUE);
     return await admin.dropJobs(TOPIC, QUEUE, { job: this.#idOf(offset) });
   }
-}
-
-async function handle(it: SimClient, job: Job<string, string>): Promise<string> {
-  const { random, world } = it;
-  const result = resultOf(job.offset, job.grant);
-  job.progress(result);
-  if (hasStep(job.offset)) await job.step('draw', () => 'drawn');
-  await it.sleep(random.below(random.pick([10, 400])));
-  if (!world.isHealed && random.chance(0.3)) throw random.chance(0.5) ? new Reject('no scene') : new Error('busy');
-  return result;
 }

@@ -38,6 +38,8 @@ export interface Shape {
 export interface WorkloadContext {
   readonly random: Prng;
   readonly logged: LoggedRecords;
+  /** The options of the nodes. */
+  readonly options: Partial<BrokerOptions>;
   /** The kinds of faults, operations and clients of this run. */
   readonly kinds: readonly string[];
   /** Not available while create() runs. */

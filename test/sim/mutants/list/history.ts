@@ -46,6 +46,28 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     edits: [{ file: 'src/client/queue/steps.ts', from: 'if (hasHistory()) return;', to: '' }],
   },
   {
+    id: 'eviction-without-equal-parts',
+    mistake: 'A busy queue evicts the older results of a quiet queue.',
+    edits: [
+      {
+        file: 'src/features/queues/history/eviction.ts',
+        from: 'Math.floor(this.#streamsMax / hosted.length)',
+        to: '0',
+      },
+    ],
+  },
+  {
+    id: 'eviction-of-unfinished-jobs',
+    mistake: 'The eviction of history deletes the steps of an unfinished job.',
+    edits: [
+      {
+        file: 'src/features/queues/history/eviction.ts',
+        from: 'if (finished.has(offset)) selected.add(stream);',
+        to: 'selected.add(stream);',
+      },
+    ],
+  },
+  {
     id: 'drops-not-exported',
     mistake: 'A backup or mirror does not carry which jobs were dropped.',
     edits: [
