@@ -11,7 +11,9 @@ import type { CatalogLag, Routes } from '../../node/index.ts';
 import {
   hasPlainRecords,
   isCovered,
+  isHistoryStream,
   isStreamCovered,
+  jobsTopicOf,
   LogError,
   MARKER_HEADER,
   mayDescribeTopic,
@@ -28,6 +30,7 @@ import {
 } from '../../protocol/index.ts';
 import { isSharedId } from '../../protocol/schedule/index.ts';
 import type { Audit } from './audit.ts';
+import { historyStreamIn } from './history-streams.ts';
 import type { Principal } from './principal.ts';
 import type { Quotas, UserQuota } from './quotas.ts';
 import { allowedBatch, hasReservedHeader } from './reserved-headers.ts';
@@ -101,7 +104,11 @@ export class Permissions {
       case 'read':
       case 'work':
       case 'manage':
-        for (const topic of topics) this.#expectOnTopic(permission, topic, rights, resources);
+        for (const topic of topics) {
+          this.#expectOnTopic(permission, topic, rights, resources);
+          if (CHANGES.includes(permission))
+            this.#expectOnHistory(topic, () => resources.streams?.().find(isHistoryStream));
+        }
         break;
       case 'redrive':
         for (const topic of topics) if (!this.mayManage(topic)) this.#expectOnTopic('work', topic, rights);
@@ -204,6 +211,7 @@ export class Permissions {
     reserved: { headersOfNodes(topic: CatalogTopic): readonly string[] },
     isDeferred: boolean,
   ): Uint8Array {
+    this.#expectOnHistory(ref, () => historyStreamIn(batch));
     const allowed = allowedBatch(batch, () => {
       const topic = this.#context.routes.topic(ref);
       const hasStreams = topic.streams === true || topic.wasSwitched === true;
@@ -268,6 +276,15 @@ export class Permissions {
     }
     if (covered.size >= COVERED_MAX) covered.clear();
     covered.set(key, rights);
+  }
+
+  /** Workers may write and delete the streams of a steps topic, except those that hold the outcomes of jobs. */
+  #expectOnHistory(ref: TopicRef, findHistory: () => string | undefined): void {
+    const topic = 'name' in ref ? ref.name : (this.#context.routes.nameOf(ref.id) ?? '');
+    if (jobsTopicOf(topic) === undefined || this.mayManage(ref)) return;
+    const history = findHistory();
+    if (history === undefined) return;
+    throw this.deny('manage', `all of topic "${topic}" to change the history stream ${shown(history)}`);
   }
 
   /** Checks a caller that lacks the permission on the whole topic. */

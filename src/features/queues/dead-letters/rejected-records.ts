@@ -1,4 +1,5 @@
 /** The rejected records of one queue, as the source for one partition of its dead-letter topic (broker/delivery.ts). */
+
 import type { AppendRequest } from '../../../broker/api.ts';
 import { clusterProducerId } from '../../../broker/cluster-producers.ts';
 import {
@@ -16,7 +17,9 @@ import {
   BATCH_OVERHEAD_BYTES,
   type DecodedRecord,
   encodeRecordBatch,
+  isHistoryStream,
   jobIdOf,
+  jobsTopicOf,
   LogError,
   type NewRecord,
   recordBytes,
@@ -35,6 +38,7 @@ import {
   REDRIVE,
   rangesOf,
 } from '../machine/index.ts';
+import { queueIn } from '../settings.ts';
 import { deadLetter, type Found, readRecords, redriven } from './letters.ts';
 
 /** The partition whose queues reject records. */
@@ -190,7 +194,12 @@ export class RejectedRecords implements Source<LetterBatch> {
     const { reason = '', deliveries = 0 } = queue.open.get(offset) ?? {};
     const headers = typeof found === 'string' ? [] : found.headers;
     const origin = jobIdOf({ offset, headers }, jobSourceOf(topic, partition));
-    return deadLetter(found, { reason, deliveries, origin, topic: topic.name, queue: queue.name });
+    const letter = deadLetter(found, { reason, deliveries, origin, topic: topic.name, queue: queue.name });
+    // The producer of a job chooses its key, and must not write the outcome of another job that way.
+    const isForSteps = jobsTopicOf(queueIn(topic, queue.name)?.deadLetters || '') !== undefined;
+    return isForSteps && isHistoryStream(Buffer.from(letter.key ?? []).toString())
+      ? { ...letter, key: undefined }
+      : letter;
   }
 
   async #propose(command: QueueCommand): Promise<QueueOutcome> {
