@@ -101,8 +101,15 @@ export class Fetch implements LocalReads {
     const deadlineMs = clock.monotonicMs() + waitMs;
     const level = await this.#parts.levels.reach(source, request, waitMs);
     const result = await this.scheduler.run(caller, async () => {
-      const offset = await this.#resolve(source, request, Math.max(waitMs, READ_LEVEL_MS));
-      return this.readHere(source, offset, bytesMax, level, request.stream, request);
+      for (;;) {
+        const offset = await this.#resolve(source, request, Math.max(waitMs, READ_LEVEL_MS));
+        try {
+          return await this.readHere(source, offset, bytesMax, level, request.stream, request);
+        } catch (error) {
+          // A trim during the read has moved a start that the caller did not give as an offset.
+          if (request.start.kind === 'offset' || !LogError.is(error) || error.code !== 'TRIMMED') throw error;
+        }
+      }
     });
     const leftMs = deadlineMs - clock.monotonicMs();
     if (result.batches.length > 0 || leftMs <= 0) return result;
