@@ -182,8 +182,14 @@ export class Eraser {
       opaqueIndex = Math.max(opaqueIndex, entry.header.index);
       return entry.payload;
     };
-    const thinned = await thinSegments({ log, segments, segmentBytes, keep, pace });
-    if (thinned === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
+    const thinned = { reclaimedBytes: 0, segmentsRewritten: 0 };
+    // The oldest segment is not merged with newer ones, because it would never become old enough for retention.
+    for (const part of [segments.slice(0, 1), segments.slice(1)]) {
+      const done = await thinSegments({ log, segments: part, segmentBytes, keep, pace });
+      if (done === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
+      thinned.reclaimedBytes += done.reclaimedBytes;
+      thinned.segmentsRewritten += done.segmentsRewritten;
+    }
     await log.purgeJournal(endIndex);
     if (this.#resets !== resets) return { kind: 'given-up', why: 'entries were restored from peers during the pass' };
     // Followers get entries from the cache, so it must not keep the erased records.
