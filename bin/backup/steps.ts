@@ -3,13 +3,14 @@ import type { Client, Tail } from '../../src/client/index.ts';
 import {
   type DecodedRecord,
   decodeRecords,
+  firstLeftBy,
   hasPlainRecords,
   LogError,
   markerOf,
   readBatchHeader,
 } from '../../src/protocol/index.ts';
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
-import { deletesStream } from '../copy/steps.ts';
+import { deletesStream, mayHaveMarkers } from '../copy/steps.ts';
 
 /** The tails of steps topics before the state of their jobs was exported, by topic. */
 export type StepTails = ReadonlyMap<string, readonly number[]>;
@@ -28,7 +29,7 @@ export async function firstDeletion(
   return to;
 }
 
-/** Whether the source has erased a stream that was deleted from `savedTail` on. Only its deletion is left then. */
+/** Whether the source has erased a stream that was deleted or relocated from `savedTail` on. */
 export async function hasErasedSteps(
   client: Client,
   topic: string,
@@ -38,9 +39,10 @@ export async function hasErasedSteps(
 ): Promise<boolean> {
   const deletedAt = new Map<string, number>();
   for await (const batch of batchesIn(client, topic, partition, savedTail, tail)) {
-    for (const record of deletesStream(batch) ? decodeRecords(batch, savedTail) : []) {
-      if (markerOf(record) === 'delete' && !deletedAt.has(streamOf(record)))
-        deletedAt.set(streamOf(record), record.offset);
+    for (const record of mayHaveMarkers(batch) && hasPlainRecords(batch) ? decodeRecords(batch, savedTail) : []) {
+      const marker = markerOf(record);
+      const end = marker === 'delete' ? record.offset : marker === 'trim' ? firstLeftBy(record) : undefined;
+      if (end !== undefined && !deletedAt.has(streamOf(record))) deletedAt.set(streamOf(record), end);
     }
   }
   if (deletedAt.size === 0) return false;

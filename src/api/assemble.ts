@@ -286,7 +286,11 @@ export class Broker {
       levels,
       mayLead,
       scrubber,
-      release: (partition, before) => this.features.queues.letters.release(partition, before),
+      release: async (partition, before) => {
+        const { streams, queues } = this.features;
+        const needed = await streams.reclaimer.firstNeeded(partition, before);
+        return needed < before ? needed : await queues.letters.release(partition, before);
+      },
     });
     this.#compaction = CompactionDriver.of(options, removal, host, gossip);
     const isCleaning = (groupId: number): boolean => this.#compaction.isCleaning(groupId);

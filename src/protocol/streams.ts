@@ -32,6 +32,22 @@ export function firstLeftBy({ headers }: Pick<DecodedRecord, 'headers'>): number
   return Number.isSafeInteger(first) && first > 0 ? first : 0;
 }
 
+/** The header of a record that a node has copied to the end of its log: `OFFSET APPEND-TIME` of the original. */
+export const RELOCATED_HEADER = 'logdrive-relocated';
+
+export interface OriginalRecord {
+  readonly offset: number;
+  readonly appendTimeMs: number;
+}
+
+/** Where and when a relocated record was first appended. Undefined for any other record. */
+export function originalOf(record: Pick<DecodedRecord, 'offset' | 'headers'>): OriginalRecord | undefined {
+  const header = record.headers.find(({ key }) => key === RELOCATED_HEADER);
+  const match = header && /^(\d{1,15}) (\d{1,15})$/.exec(new TextDecoder().decode(header.value));
+  if (!match || Number(match[1]) >= record.offset) return undefined;
+  return { offset: Number(match[1]), appendTimeMs: Number(match[2]) };
+}
+
 /** A marker in the source of a fork, and its header with the name of the fork. */
 export const FORK = 'fork';
 /** A header of the first record of a fork: its source, as idOfSource() names it. */

@@ -304,6 +304,8 @@ export class JobSteps {
       if (error.code === 'TOPIC_NOT_FOUND' || error.code === 'FORBIDDEN') {
         throw await explainRefusal(this.#host.requests, this.#job, error);
       }
+      // A node has relocated the stream between two pages.
+      if (error.code === 'TRIMMED') return false;
       if (!error.retriable || !settings.retries) throw error;
       await new Promise<void>((resolve) => {
         platform.timers.after(retryDelayMs(this.#backoff, error, settings), resolve);

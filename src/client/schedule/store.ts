@@ -49,6 +49,8 @@ export class ScheduleStore {
       return last;
     } catch (error) {
       if (LogError.is(error) && error.code === 'NOT_FOUND') return undefined;
+      // The state was replaced or relocated since it was described.
+      if (LogError.is(error) && error.code === 'TRIMMED') return await this.inspect();
       throw error;
     }
   }

@@ -26,6 +26,7 @@ import { listFinished } from './history/list.ts';
 import { canonicalJobId, expectJob } from './job-ids.ts';
 import { findJobNamed, jobNamed } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
+import { recordsIn } from './job-timeline.ts';
 import { checkAgeFilter, hasAgeFilter } from './leader/job-changes.ts';
 import { expectQueue } from './settings.ts';
 
@@ -209,12 +210,9 @@ export class JobOperations {
 
   /** The value of the first record of a stream. */
   async #firstValueOf(topic: string, stream: string): Promise<Buffer | undefined> {
-    const { deadLetters, routes, streams } = this.#context;
-    const ends = await streams.streamEnds(topic, stream);
-    if (ends === undefined) return undefined;
-    const { groupId: group } = routes.partition({ name: topic }, ends.partition).partition;
-    const record = await deadLetters.readRecord({ group, offset: ends.began });
-    return record && Buffer.from(record.value);
+    const steps = this.#context.routes.topic({ name: topic });
+    for await (const { value } of recordsIn(this.#context, steps, stream)) return Buffer.from(value);
+    return undefined;
   }
 
   /** A running job may have checked for its answer just before that arrived, and be about to wait. */

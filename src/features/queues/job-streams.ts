@@ -1,16 +1,21 @@
-/** Tells whether a stream of a steps topic belongs to a job that still exists or has a history, and so must stay. */
+/** Tells retention what the streams of a steps topic are for, by the state of their jobs. */
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
-import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
+import { type Catalog, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import { historyStreamOf, isFinishedState, stepsTopicOf } from '../../protocol/index.ts';
-import type { IdleStream, StreamHolder } from '../streams/index.ts';
+import type { IdleStream, StreamHolder, StreamOwner, StreamRole } from '../streams/index.ts';
 import type { QueueContext } from './context.ts';
 import { inspectJobs } from './job-details.ts';
-import { findJob, jobIdAt } from './job-ids.ts';
+import { findJob, type JobPosition, jobIdAt } from './job-ids.ts';
 import { queueIn } from './settings.ts';
 
 const STEPS_SUFFIX: string = stepsTopicOf('');
 
-export class JobStreams implements StreamHolder {
+interface JobOfStream extends JobPosition {
+  readonly queue: string;
+  readonly stream: string;
+}
+
+export class JobStreams implements StreamHolder, StreamOwner {
   readonly #context: QueueContext;
 
   constructor(context: QueueContext) {
@@ -23,16 +28,19 @@ export class JobStreams implements StreamHolder {
     return jobs !== undefined && (jobs.queues !== undefined || mirrorOf(jobs) !== undefined);
   }
 
-  /** @throws LogError if the leader of the job's partition cannot be asked. */
+  /**
+   * An idle stream stays while its job exists or has a history.
+   * @throws LogError if the leader of the job's partition cannot be asked.
+   */
   async isNeeded({ topic, stream }: IdleStream): Promise<boolean> {
     const { env, host, jobsLevel, ask } = this.#context;
     const jobs = this.#jobsTopic(topic);
     if (jobs === undefined) return false;
     // The queues of a mirror appear when it is promoted, which may be after the promotion of its steps topic.
     if (mirrorOf(jobs) !== undefined) return true;
-    const [queue = '', id = ''] = stream.split('/', 2);
-    const job = findJob(host.catalog, jobs, id);
-    if (job === undefined || queueIn(jobs, queue) === undefined) return false;
+    const job = jobOfStream(host.catalog, jobs, stream);
+    if (job === undefined) return false;
+    const { queue } = job;
     const { groupId } = jobs.partitions[job.partition]!;
     // Below that level, a leader may not know the request.
     if (!jobsLevel.isReached) return true;
@@ -49,10 +57,47 @@ export class JobStreams implements StreamHolder {
     return head.state !== undefined;
   }
 
+  /** @throws LogError if the leader of a job's partition cannot be asked. */
+  async rolesOf(topic: string, streams: readonly string[]): Promise<ReadonlyMap<string, StreamRole>> {
+    const { host, jobsLevel } = this.#context;
+    const roles = new Map<string, StreamRole>();
+    const jobs = this.#jobsTopic(topic);
+    if (jobs === undefined) return roles;
+    if (mirrorOf(jobs) !== undefined) return new Map(streams.map((stream) => [stream, 'in-use']));
+    const byPlace = new Map<string, JobOfStream[]>();
+    for (const stream of streams) {
+      const job = jobOfStream(host.catalog, jobs, stream);
+      if (job === undefined) continue;
+      const place = `${job.partition} ${job.queue}`;
+      if (byPlace.get(place)?.push(job) === undefined) byPlace.set(place, [job]);
+      roles.set(stream, 'in-use');
+    }
+    for (const some of jobsLevel.isReached ? byPlace.values() : []) {
+      const { queue, partition } = some[0]!;
+      const offsets = [...new Set(some.map(({ offset }) => offset))];
+      const found = await inspectJobs(this.#context, jobs, partition, queue, offsets);
+      const states = new Map(found.map(({ offset, state }) => [offset, state]));
+      for (const { stream, offset } of some) {
+        const state = states.get(offset) ?? 'finished';
+        if (!isFinishedState(state)) roles.set(stream, state === 'running' ? 'in-use' : 'needed');
+        else if (queueIn(jobs, queue)?.history === true) roles.delete(stream);
+        else roles.set(stream, 'leftover');
+      }
+    }
+    return roles;
+  }
+
   #jobsTopic(stepsTopic: string): CatalogTopic | undefined {
     const name = jobsTopicOf(stepsTopic);
     return name === undefined ? undefined : this.#context.host.catalog.topic(name);
   }
+}
+
+/** The job whose steps or answer a stream holds. Undefined for any other stream, or if the job's queue is gone. */
+function jobOfStream(catalog: Catalog, jobs: CatalogTopic, stream: string): JobOfStream | undefined {
+  const [queue = '', id = ''] = stream.split('/', 2);
+  const job = findJob(catalog, jobs, id);
+  return job === undefined || queueIn(jobs, queue) === undefined ? undefined : { ...job, queue, stream };
 }
 
 /** The inverse of stepsTopicOf(). Undefined for any other topic name. */

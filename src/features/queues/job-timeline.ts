@@ -6,6 +6,7 @@ import {
   firstChars,
   type JobStep,
   markerOf,
+  originalOf,
   partitionOfKey,
   STREAM_NAME_BYTES_MAX,
   stepsStreamOf,
@@ -103,6 +104,7 @@ export async function* recordsIn(context: QueueContext, topic: CatalogTopic, str
   const name = Buffer.from(stream);
   if (name.length > STREAM_NAME_BYTES_MAX) return;
   const where = { topic: { id: topic.id }, partition: partitionOfKey(name, topic.partitions.length), stream };
+  let lastOriginal = -1;
   for (let offset: number | undefined; ; ) {
     const start = offset === undefined ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
     const { batches, appendTimes, nextOffset, tail } = await readLog(context, {
@@ -113,7 +115,11 @@ export async function* recordsIn(context: QueueContext, topic: CatalogTopic, str
     for (const [at, batch] of batches.entries()) {
       for (const record of recordsOf(batch)?.values() ?? []) {
         if (record.offset < (offset ?? 0) || markerOf(record) !== undefined) continue;
-        yield { value: record.value, timeMs: appendTimes?.[at] ?? record.timestampMs };
+        const original = originalOf(record);
+        // An interrupted relocation leaves copies behind their originals.
+        if ((original ?? record).offset <= lastOriginal) continue;
+        lastOriginal = (original ?? record).offset;
+        yield { value: record.value, timeMs: original?.appendTimeMs ?? appendTimes?.[at] ?? record.timestampMs };
       }
     }
     if (nextOffset >= tail || nextOffset === offset) return;

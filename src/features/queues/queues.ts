@@ -140,7 +140,9 @@ export class Queues implements Feature {
     };
     this.letters = new LetterRetention(this.#context);
     streams.addHolder(this.letters);
-    streams.addHolder(new JobStreams(this.#context));
+    const jobStreams = new JobStreams(this.#context);
+    streams.addHolder(jobStreams);
+    streams.reclaimer.addOwner(jobStreams);
     streams.addHolder(new UnfinishedStreams(context.host, (groupId) => this.#leaders.get(groupId)?.machine));
   }
 

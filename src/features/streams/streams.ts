@@ -37,6 +37,7 @@ import { hidingMarker, isOver, withRenewal } from './ends.ts';
 import { IdleStreams, type StreamHolder } from './idle-streams.ts';
 import { serveStreamCalls } from './leader.ts';
 import { listStreams } from './lists.ts';
+import { Reclaimer } from './reclaimer.ts';
 import { Switching } from './switching.ts';
 
 /** The feature level from which nodes accept a cursor with tails. */
@@ -47,6 +48,7 @@ const FORK_DEPTH_MAX = 16;
 export class Streams implements Feature {
   readonly operations: OperationHandlers;
   readonly calls: CallServer;
+  readonly reclaimer: Reclaimer;
   readonly #context: Context;
   readonly #requests: LeaderRequests<StreamCalls>;
   readonly #switching: Switching;
@@ -61,6 +63,7 @@ export class Streams implements Feature {
       return (await this.#ask('check-keys', { groupId, keysFrom })).keys;
     });
     this.#idle = new IdleStreams(context, this);
+    this.reclaimer = new Reclaimer(context, this);
     this.operations = {
       ...handlersOf(STREAM_OPERATIONS, this),
       enableStreams: (fields) => this.#switching.enableStreams(fields),
@@ -70,6 +73,7 @@ export class Streams implements Feature {
   tick(): void {
     this.#switching.tick();
     this.#idle.tick();
+    this.reclaimer.tick();
   }
 
   versionFor({ kind }: CatalogCommand, topic: CatalogTopic): string | undefined {
