@@ -190,7 +190,7 @@ const schema = group({
       256 * MiB,
       1 * MiB,
       64 * GiB,
-      'Memory for stream names, 24 to 42 bytes each. Beyond it, new streams fail with STREAMS_FULL.',
+      'Memory for stream names, 24 to 42 bytes each. Beyond it, new streams fail with STREAMS_FULL. Reserves for other topics can double it.',
     ),
   }),
   attempts: group({

@@ -1,10 +1,10 @@
-/** Finds the history streams of a request. They hold the outcomes and results of jobs, which workers must not change. */
+/** Finds the history streams of a batch. They hold the outcomes of jobs, which workers must not change. */
 import { hasPlainRecords, isHistoryStream, visitKeys } from '../../protocol/index.ts';
 
 /** Part of the name of every history stream. */
 const INFIX = '/~';
 
-/** Returns the first history stream that a batch writes to. Unlike streamsIn(), it tolerates records without a stream. */
+/** Returns the first history stream of a batch. Unlike streamsIn(), it tolerates records without a stream. */
 export function historyStreamIn(batch: Uint8Array): string | undefined {
   // No partition accepts a batch whose records are not plain.
   if (!Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(INFIX) || !hasPlainRecords(batch)) {
