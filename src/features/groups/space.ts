@@ -13,10 +13,17 @@ export interface Growth {
   readonly noteBytes?: number;
 }
 
-export const COORDINATOR_LIMITS = [
+interface CoordinatorLimit {
+  readonly name: string;
+  readonly max: number;
+  readonly of: 'rows' | 'noteBytes';
+  readonly what: string;
+}
+
+export const COORDINATOR_LIMITS: readonly CoordinatorLimit[] = [
   { name: 'COORDINATOR_ROWS_MAX', max: COORDINATOR_ROWS_MAX, of: 'rows', what: 'consumers and partitions of groups' },
   { name: 'COORDINATOR_NOTE_BYTES_MAX', max: COORDINATOR_NOTE_BYTES_MAX, of: 'noteBytes', what: 'bytes of notes' },
-] as const;
+];
 
 /** @throws LogError INVALID */
 export function expectSpace(machine: Coordinator, growths: readonly Growth[]): void {
@@ -35,7 +42,7 @@ export function expectSpace(machine: Coordinator, growths: readonly Growth[]): v
 }
 
 /** The fraction of a limit that the topic with the most use has used. */
-export function fullestFraction(machine: Coordinator, { of, max }: (typeof COORDINATOR_LIMITS)[number]): number {
+export function fullestFraction(machine: Coordinator, { of, max }: CoordinatorLimit): number {
   const most = largestOf(machine.topicIds().map((topicId) => machine.sizeOf(topicId)[of]));
   return usedFraction(most, machine.size[of], max);
 }
