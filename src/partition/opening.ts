@@ -88,6 +88,7 @@ export async function openReplayed(
       groupId,
       dependencies,
       events: repairEvents,
+      logStart: () => state.logStart,
       mayCut: () => isReplaying,
       onRestored,
     });

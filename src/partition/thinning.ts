@@ -51,8 +51,8 @@ export async function thinSegments(
   const { log, segments, segmentBytes, keep, pace } = thinning;
   let [reclaimedBytes, segmentsRewritten] = [0, 0];
   for (const group of groupsOf(segments, segmentBytes)) {
-    // Merges small segments even if nothing is removed: otherwise a slow topic would keep several segments, and a
-    // snapshot for each, for every day of its life.
+    // Merges small segments even if nothing is removed: otherwise a slow topic would keep several segments for every
+    // day of its life.
     if (group.length === 1 && !(await hasLess(group[0]!, thinning))) continue;
     const rewritten = await log.rewrite(group[0]!.firstIndex, group.at(-1)!.lastIndex, { keep, throttle: pace });
     // Later segments may depend on what this group no longer holds.

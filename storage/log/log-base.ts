@@ -47,11 +47,13 @@ export class LogBase {
 
   /** Stores and verifies a snapshot, durably. Waits until the covered entries are flushed. */
   async saveSnapshot(snapshot: Snapshot): Promise<void> {
-    const { state, snapshots, commit, writing } = this.#parts;
+    const { state, snapshots, commit, reserve, writing } = this.#parts;
     const { index } = snapshot;
     if (index > state.last.index) assert.fail(`snapshot at ${index}, the log ends at ${state.last.index}`);
     const term = state.termAt(index);
     if (term !== snapshot.term) assert.fail(`snapshot of term ${snapshot.term} at ${index}, the log has ${term}`);
+    // A snapshot below the latest prepares a trim, so a full disk must not stop it. Its entries are flushed already.
+    if (index < (snapshots.latest?.index ?? 0)) return writing(reserve.runWithReserve(() => snapshots.save(snapshot)));
     await commit.step(index, async () => undefined);
     await writing(snapshots.save(snapshot));
     state.setCommitHint(index);
@@ -106,16 +108,16 @@ export class LogBase {
     return (boundary ?? 0) + 1;
   }
 
-  /** Segments were merged into one. The log can no longer begin between them, and each compaction would otherwise leave
-   *  more unused snapshots. */
-  async dropInnerSnapshots(): Promise<void> {
-    const { segments, snapshots } = this.#parts;
-    try {
-      await snapshots.drop((index) => index !== segments.base.index && !segments.endsAt(index));
-    } catch (error) {
-      // The next start lists what could not be removed now, and the next merge removes it.
-      if (!isTransient(error)) throw error;
-    }
+  /** Removes the selected snapshots, except the latest and that of the base. Any of them may survive a crash. */
+  dropSnapshots(isUnwanted: (index: LogIndex) => boolean): Promise<void> {
+    const { segments, snapshots, writing } = this.#parts;
+    const dropping = snapshots.drop((index) => index !== segments.base.index && isUnwanted(index));
+    return writing(
+      dropping.catch((error: unknown) => {
+        // The next trim or start finds the files that could not be removed now.
+        if (!isTransient(error)) throw error;
+      }),
+    );
   }
 
   #trimmed(): void {

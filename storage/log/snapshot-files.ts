@@ -1,7 +1,7 @@
 /**
- * The snapshots of one log, one for each point where the log may begin. The latest is kept in memory. The others stay
- * on disk until the log's start has passed them: a follower that needs entries before the first stored one gets the
- * state just below that entry, never a later one. Changes run one after the other.
+ * The snapshots of one log, each at a point where the log may begin. The latest is kept in memory. The others stay on
+ * disk until they are dropped or the log's start has passed them: a follower that needs entries before the first stored
+ * one gets the state just below that entry, never a later one. Changes run one after the other.
  */
 import { joinPath } from '../disk/disk.ts';
 import { isMissing, StorageError } from '../disk/errors.ts';
@@ -48,7 +48,7 @@ export class SnapshotFiles {
       const snapshot = await loadSnapshot(disk, directory, own, index);
       if (snapshot !== undefined) return snapshot;
     } catch (error) {
-      // The snapshot was removed before it was opened, because the log's start has passed it.
+      // The snapshot was removed before it was opened.
       if (!this.#indexes.includes(index)) return undefined;
       if (!isMissing(error)) throw error;
     }
@@ -105,9 +105,9 @@ export class SnapshotFiles {
   /** Removes snapshots that are no longer needed, except the latest. */
   drop(isUseless: (index: LogIndex) => boolean): Promise<void> {
     return this.#change(async () => {
-      const gone = this.#indexes.filter((index) => index !== this.#latest?.index && isUseless(index));
-      this.#indexes = this.#indexes.filter((index) => !gone.includes(index));
-      await removeSnapshots(this.#context.disk, this.#context.directory, gone.map(snapshotName));
+      const gone = new Set(this.#indexes.filter((index) => index !== this.#latest?.index && isUseless(index)));
+      this.#indexes = this.#indexes.filter((index) => !gone.has(index));
+      await removeSnapshots(this.#context.disk, this.#context.directory, [...gone].map(snapshotName));
     });
   }
 

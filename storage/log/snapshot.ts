@@ -1,7 +1,7 @@
 /**
  * Snapshot files: the state at one index. A snapshot is written to a temporary file, flushed, renamed, the directory
  * flushed, and the file read back and compared. Only then does anything depend on it. The previous snapshot is kept
- * until then and one generation longer, so that a damaged file is not the last.
+ * until then.
  *
  *   envelope 'LDSNAPS ', body: text cluster id, u32 group id, 40B log point, u32 state bytes, state
  *

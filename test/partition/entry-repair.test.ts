@@ -116,6 +116,7 @@ function bench(...damage: Damage[]): Bench {
           },
         },
       },
+      logStart: () => 0,
       mayCut: () => made.mayCut,
       onRestored: () => undefined,
       events: {

@@ -182,6 +182,7 @@ describe('replay', () => {
             },
             metrics: { add: () => undefined },
           },
+          logStart: () => 0,
           mayCut: () => true,
           onRestored: () => undefined,
           events: { onError: () => undefined, onLostEntry: () => undefined },

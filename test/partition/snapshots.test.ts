@@ -1,9 +1,11 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { Snapshots } from '../../src/partition/snapshots/snapshots.ts';
+import { SPACING_BYTES_MIN, surplusSnapshots } from '../../src/partition/snapshots/surplus.ts';
 import { encodeControl } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { ROWS_PER_CHUNK } from '../../src/partition/state/producer-table.ts';
 import { type Log, type LogEntry, MemoryDisk, StorageError } from '../../storage/index.ts';
+import { snapshotName } from '../../storage/log/snapshot.ts';
 import { type EntryFields, entriesAfter, follow } from './support/entries.ts';
 import { openLog } from './support/open-log.ts';
 import { Replica } from './support/replica.ts';
@@ -265,6 +267,65 @@ describe('trimming', () => {
     apply(await write(batch(2), trim(3)));
     await snapshots.settled();
     expect(log.firstIndex).toBe(3);
+  });
+});
+
+describe('stored snapshots', () => {
+  /** Seals five segments of two entries each. */
+  async function sealFive({ log, snapshots, write, apply }: Bench): Promise<LogEntry[]> {
+    const list: LogEntry[] = [];
+    for (let i = 0; i < 5; i += 1) {
+      list.push(...(await write(batch(2 * i), batch(2 * i + 1))));
+      apply(list.slice(-2));
+      snapshots.sealed(await log.roll());
+      await snapshots.settled();
+    }
+    return list;
+  }
+
+  test('are the latest and the oldest, which each trim rebuilds', async () => {
+    const made = await bench();
+    const { log, snapshots, write, apply } = made;
+    const list = await sealFive(made);
+    expect(log.snapshotIndexes).toEqual([10]);
+    for (const before of [2, 6]) {
+      apply(await write(trim(before)));
+      await snapshots.settled();
+      expect([log.base.index, log.snapshotIndexes]).toEqual([before, [before, 10]]);
+      expect(Buffer.compare((await log.snapshotAt(before))!.state, stateAfter(list, before))).toBe(0);
+    }
+    const names = (await log.home.disk.list(log.home.directory)).map(({ name }) => name);
+    expect(names.filter((name) => name.startsWith('snapshot-'))).toHaveLength(2);
+  });
+
+  test('let a later trim pass an oldest snapshot that is damaged', async () => {
+    const made = await bench();
+    const { log, snapshots, write, apply, failures } = made;
+    await sealFive(made);
+    apply(await write(trim(2)));
+    await snapshots.settled();
+    await log.home.disk.remove(`${log.home.directory}/${snapshotName(2)}`);
+    apply(await write(trim(4)));
+    for (const sequence of [10, 11]) {
+      apply(await write(batch(sequence)));
+      snapshots.sealed(await log.roll());
+      await snapshots.settled();
+    }
+    expect([failures[0]?.code, log.snapshotIndexes]).toEqual(['CORRUPT', [2, 10, 14]]);
+    apply(await write(trim(11)));
+    await snapshots.settled();
+    expect([log.base.index, log.snapshotIndexes]).toEqual([13, [13, 14]]);
+  });
+
+  test.each([
+    ['small segments', SPACING_BYTES_MIN / 4, 1, [4, 8, 9]],
+    ['full segments', 2 * SPACING_BYTES_MIN, 1, [1, 2, 3, 4, 5, 6, 7, 8, 9]],
+    ['full segments and a large state', 2 * SPACING_BYTES_MIN, SPACING_BYTES_MIN / 2, [4, 8, 9]],
+  ])('include one for each long stretch of the log, with %s', (_, bytes, stateBytes, kept) => {
+    const indexes = [1, 2, 3, 4, 5, 6, 7, 8, 9];
+    const segments = indexes.map((index) => ({ firstIndex: index, lastIndex: index, bytes }));
+    const surplus = surplusSnapshots({ indexes, segments, stateBytes, trimIndex: 0 });
+    expect(indexes.filter((index) => !surplus.includes(index))).toEqual(kept);
   });
 });
 

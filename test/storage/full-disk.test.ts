@@ -107,6 +107,21 @@ describe('a full disk', () => {
     expect(fatal).toEqual([]);
   });
 
+  test('still stores the rebuilt snapshot that a trim needs, with the reserve', async () => {
+    const disk = new ModelDisk();
+    const { log, fatal } = await openLog(disk);
+    const seal = async () => {
+      log.append(nextEntries(log, [SMALL]));
+      const point = { ...(await log.roll()), appendTimeMs: log.lastAppendTimeMs, chain: log.lastChain };
+      return { ...point, nextOffset: log.nextOffset, state: new Uint8Array(100_000).fill(1) };
+    };
+    const [older, latest] = [await seal(), await seal()];
+    await log.saveSnapshot(latest);
+    disk.capacityBytes = disk.usedBytes();
+    await log.saveSnapshot(older);
+    expect([await log.trimPrefix(older.index + 1), fatal]).toEqual([older.index + 1, []]);
+  });
+
   test('still allows a trim: the reserve provides space for the manifest', async () => {
     const disk = new ModelDisk();
     const { log, timers } = await openLog(disk, { segmentBytes: 256 * 1024 });

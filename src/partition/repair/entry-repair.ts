@@ -20,6 +20,7 @@ import {
   type Log,
   type LogEntry,
   type LogIndex,
+  type Offset,
   StorageError,
   sameChain,
 } from '../../../storage/index.ts';
@@ -37,6 +38,8 @@ export interface EntryRepairParts {
   readonly groupId: number;
   readonly dependencies: Pick<PartitionDependencies, 'fetchEntry' | 'metrics'>;
   readonly events: Pick<PartitionEvents, 'onError' | 'onLostEntry'>;
+  /** The first readable offset. */
+  logStart(): Offset;
   /** Whether the log may be truncated here. Once the Raft core exists, only the core truncates. */
   mayCut(): boolean;
   /** An entry was repaired with the bytes of a peer, which may hold records that were compacted away here. */
@@ -173,6 +176,11 @@ export class EntryRepair {
 
   #notSupplied(found: Damage, { unreachable, isTrimmed }: Unsupplied): void {
     const { firstIndex: index, file, position } = found;
+    if (unreachable.length === 0 && !isTrimmed && this.#isExpired(found)) {
+      this.#lost.keep((lost) => lost !== index);
+      this.#report(index, `${where(found)} is damaged, and no longer needed: a later trim removes it`, undefined);
+      return;
+    }
     if (unreachable.length === 0 && isTrimmed) {
       this.#trimmedElsewhere.add(index);
       this.#lost.keep((lost) => lost !== index);
@@ -184,6 +192,13 @@ export class EntryRepair {
     this.#lost.add({ index, file, position, unreachable });
     const what = `${where(found)} is damaged and no peer could supply it: it is damaged or missing ${copies}`;
     this.#report(index, what, undefined);
+  }
+
+  /** Whether neither readers nor a restart need the entries. A trim finds such damage when it rebuilds a snapshot. */
+  #isExpired({ lastIndex }: Damage): boolean {
+    const { log, logStart } = this.#parts;
+    if (lastIndex > (log.latestSnapshot?.index ?? 0)) return false;
+    return log.segments().some((segment) => segment.lastIndex >= lastIndex && segment.nextOffset <= logStart());
   }
 
   #cut(found: Damage): true {

@@ -7,7 +7,8 @@
  * entries in between again, which gives the same result. Large states are encoded and decoded over many event-loop
  * ticks; meanwhile entries are applied and peers are answered.
  *
- * Whole segments below the log start are removed, after the snapshot at their end was written and read back.
+ * Few snapshots stay (surplus.ts). Whole segments below the log start are removed after the snapshot at their end was
+ * written and read back, so a trim often has to rebuild it.
  */
 import assert from 'node:assert';
 import {
@@ -23,6 +24,7 @@ import type { Timers } from '../../base/env.ts';
 import type { FrozenState, StateMachine } from '../../machines/index.ts';
 import { isFatal } from '../state/disk-failure.ts';
 import { PartitionState } from '../state/partition-state.ts';
+import { surplusSnapshots } from './surplus.ts';
 
 export interface SnapshotParts {
   readonly log: Log;
@@ -73,6 +75,8 @@ export class Snapshots {
 
   constructor(parts: SnapshotParts) {
     this.#parts = parts;
+    // Earlier releases kept one snapshot for each segment, and a crash may have interrupted a removal.
+    this.#enqueue(() => this.#dropSurplus());
   }
 
   /** A segment that ends at `last` was sealed. */
@@ -165,7 +169,10 @@ export class Snapshots {
     for (const { last } of ready) {
       // The state is frozen at once if it is exactly at that entry, so that it need not be rebuilt later.
       const frozen = state.appliedIndex === last.index ? state.freeze() : undefined;
-      this.#enqueue(() => this.#save(last, frozen));
+      this.#enqueue(async () => {
+        await this.#save(last, frozen);
+        await this.#dropSurplus();
+      });
     }
     this.#drop(ready);
   }
@@ -251,12 +258,34 @@ export class Snapshots {
 
   async #trim(): Promise<void> {
     const { log } = this.#parts;
+    // Stored snapshots come first: on a full disk, that makes room for the one that has to be rebuilt.
+    await this.#trimTo(this.#trimTarget());
     const keep = this.#trimTarget();
     if (keep <= log.firstIndex) return;
     const boundary = { index: keep - 1, term: log.termAt(keep - 1) };
     assert.ok(boundary.term !== undefined, `term of entry ${boundary.index}`);
     await this.#save({ index: boundary.index, term: boundary.term }, undefined);
-    await log.trimPrefix(keep);
-    this.#parts.onTrimmed();
+    await this.#trimTo(keep);
+    await this.#dropSurplus();
+  }
+
+  /** Removes the segments up to the last stored snapshot below `keep`. */
+  async #trimTo(keep: LogIndex): Promise<void> {
+    const { log, onTrimmed } = this.#parts;
+    const boundary = log.snapshotIndexes.findLast((index) => index < keep);
+    if (boundary === undefined || boundary < log.firstIndex) return;
+    await log.trimPrefix(boundary + 1);
+    onTrimmed();
+  }
+
+  async #dropSurplus(): Promise<void> {
+    const { log } = this.#parts;
+    const surplus = surplusSnapshots({
+      indexes: log.snapshotIndexes,
+      segments: log.segments(),
+      stateBytes: log.latestSnapshot?.state.length ?? 0,
+      trimIndex: this.#trimTarget() - 1,
+    });
+    if (surplus.length > 0) await log.dropSnapshots(surplus);
   }
 }

@@ -32,6 +32,7 @@ import { readsCoverCommits } from './reads-cover-commits.ts';
 import { removedLogsStayRemoved } from './removed-logs-stay-removed.ts';
 import { sentAfterDurable } from './sent-after-durable.ts';
 import { snapshotBeforeTrim } from './snapshot-before-trim.ts';
+import { snapshotsAreFew } from './snapshots-are-few.ts';
 import { snapshotsHoldTheirIndex } from './snapshots-hold-their-index.ts';
 import { termsBeginWithACandidate } from './terms-begin-with-a-candidate.ts';
 import type { Invariant } from './view.ts';
@@ -60,6 +61,7 @@ export function allInvariants(): readonly Invariant[] {
     cutsStartASegment(),
     snapshotsHoldTheirIndex(),
     snapshotBeforeTrim(),
+    snapshotsAreFew(),
     damagedReplicasAreSilent(),
     doubtsAreReported(),
     doubtsDelayNoSafeElection(),

@@ -75,6 +75,25 @@ export const PARTITION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'surplus-snapshots-stay',
+    mistake: 'Each sealed segment keeps its snapshot.',
+    edits: [
+      {
+        file: 'src/partition/snapshots/surplus.ts',
+        from: 'if (bytesSinceKept < spacingBytes || !stored.has(lastIndex)) continue;',
+        to: 'if (!stored.has(lastIndex)) continue;',
+      },
+    ],
+  },
+  {
+    id: 'oldest-snapshot-dropped',
+    mistake: 'The snapshot before the first stored entry is removed as surplus.',
+    edits: [
+      { file: 'src/partition/snapshots/surplus.ts', from: '[baseIndex, indexes.at(-1)]', to: '[indexes.at(-1)]' },
+      { file: 'storage/log/log-base.ts', from: 'index !== segments.base.index && isUnwanted', to: 'isUnwanted' },
+    ],
+  },
+  {
     id: 'read-uncommitted-from-disk',
     mistake: 'Reads from disk return entries that are not committed.',
     edits: [
