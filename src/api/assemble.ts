@@ -537,8 +537,9 @@ export class Broker {
       this.#leaders.lost(groupId, this.#options.nodeId);
     if (leader !== this.#options.nodeId && known?.leader === this.#options.nodeId) this.#heartbeats.lostLeadership();
     this.#gossip.learn(groupId, { term, leader });
-    if (leader !== undefined && known?.leader !== leader) {
+    if (leader !== undefined && this.#leaders.replicaLed(groupId, term))
       this.#dependencies.metrics.add('logdrive_raft_leader_changes_total');
+    if (leader !== undefined && known?.leader !== leader) {
       this.#dependencies.env.logger.info(
         { group: groupId, term, leader },
         leader === this.#options.nodeId ? 'leads a partition' : 'follows a leader',

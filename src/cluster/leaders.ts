@@ -23,6 +23,8 @@ export class Leaders {
    * number: each one belongs to an append or another operation in progress.
    */
   readonly #waiting = new Map<number, Set<Waiting>>();
+  /** The last term in which this node's replica of a group had a leader. */
+  readonly #ledTerms = new Map<number, number>();
 
   get(groupId: number): Leadership | undefined {
     return this.#known.get(groupId);
@@ -47,6 +49,13 @@ export class Leaders {
     if (news.leader !== undefined) this.#wake(groupId, news.leader);
   }
 
+  /** Notes that this node's replica has a leader in `term`. @returns whether it had one in another term before. */
+  replicaLed(groupId: number, term: number): boolean {
+    const before = this.#ledTerms.get(groupId) ?? term;
+    this.#ledTerms.set(groupId, term);
+    return before !== term;
+  }
+
   /** `node` is gone or no longer leads: the group has no known leader until the next report. */
   lost(groupId: number, node: NodeId): void {
     const known = this.#known.get(groupId);
@@ -56,6 +65,7 @@ export class Leaders {
   /** Forgets deleted groups. Their ids are never used again. */
   forgetIf(isGone: (groupId: number) => boolean): void {
     for (const groupId of this.#known.keys()) if (isGone(groupId)) this.#known.delete(groupId);
+    for (const groupId of this.#ledTerms.keys()) if (isGone(groupId)) this.#ledTerms.delete(groupId);
   }
 
   /** Calls `wake` once a leader of the group is learned that is not `not`; the returned function stops waiting. */

@@ -21,6 +21,18 @@ export async function openNode(more: ConfigInput = {}): Promise<NodeServer> {
   return opened;
 }
 
+/** Nodes that are linked over TCP. It needs virtual time, where every port is free. */
+export function openCluster(count: number): Promise<NodeServer[]> {
+  const peers = Object.fromEntries(Array.from({ length: count }, (_, at) => [`n${at + 1}`, `127.0.0.1:${7_001 + at}`]));
+  return Promise.all(Object.entries(peers).map(([nodeId, peerListen]) => openNode({ nodeId, peerListen, peers })));
+}
+
+/** @param series The name of a metric, with its labels. */
+export async function metricOf(of: NodeServer, series: string): Promise<number> {
+  const line = (await of.metrics()).split('\n').find((each) => each.startsWith(`${series} `));
+  return Number(line?.slice(series.length));
+}
+
 /** @param request Such as `GET /v1/topics`. */
 export async function call(
   request: string,
