@@ -53,6 +53,7 @@ import { AppendOrder } from './append-order.ts';
 import type { BrokerApi } from './broker-api.ts';
 import type { ApiContext } from './context.ts';
 import { GuardedReader } from './guarded-reader.ts';
+import type { OperationDetails } from './operation-log.ts';
 import type { OperationTable } from './operations.ts';
 
 /** The members of BrokerApi that need no permission. */
@@ -380,20 +381,26 @@ export class Guard implements BrokerApi {
       throw new LogError('UNSUPPORTED', what);
     }
     const { operationLog } = this.#context;
-    let fields: Fields | undefined;
+    const details: OperationDetails = {};
     try {
-      fields = checkedFields(name, given);
-      const result = await this.#runChecked(name, fields, signal);
-      operationLog.report(this.caller, name, 'done', { fields });
+      details.fields = checkedFields(name, given);
+      const result = await this.#runChecked(name, details.fields, details, signal);
+      operationLog.report(this.caller, name, 'done', details);
       return result;
     } catch (error) {
       const { code, outcome, message: reason } = error as Partial<LogError>;
-      operationLog.report(this.caller, name, outcome === 'none' ? 'refused' : 'unknown', { fields, code, reason });
+      operationLog.report(this.caller, name, outcome === 'none' ? 'refused' : 'unknown', { ...details, code, reason });
       throw error;
     }
   }
 
-  async #runChecked(name: OperationName, { ifCopy, ...fields }: Fields, signal?: AbortSignal): Promise<object> {
+  /** @param details Receives what the operation log needs to know. */
+  async #runChecked(
+    name: OperationName,
+    { ifCopy, ...fields }: Fields,
+    details: OperationDetails,
+    signal?: AbortSignal,
+  ): Promise<object> {
     const permissions = this.#permissions;
     const operation = this.#operations[name];
     const { permission, isRoutine } = OPERATIONS[name];
@@ -409,6 +416,8 @@ export class Guard implements BrokerApi {
     const handle = async (waitSignal?: AbortSignal): Promise<object> => {
       if (typeof ifCopy === 'string') this.#expectCopy(ifCopy);
       const hidden = operation.hiddenTopic?.(fields, permissions.principal.rights);
+      if (operation.isHousekeeping !== undefined)
+        details.isHousekeeping = await operation.isHousekeeping(fields, permissions);
       try {
         return await operation.handle(fields, waitSignal, permissions);
       } catch (error) {

@@ -13,8 +13,10 @@ const MESSAGES = {
   unknown: 'an operation failed and may have had an effect',
 } as const;
 
-interface Details {
-  readonly fields?: Fields | undefined;
+export interface OperationDetails {
+  fields?: Fields | undefined;
+  /** See Operation.isHousekeeping(). */
+  isHousekeeping?: boolean;
   readonly code?: string | undefined;
   readonly reason?: string | undefined;
 }
@@ -33,7 +35,7 @@ export class OperationLog {
     this.#audit = audit;
   }
 
-  report(caller: Identity, operation: OperationName, result: keyof typeof MESSAGES, given: Details): void {
+  report(caller: Identity, operation: OperationName, result: keyof typeof MESSAGES, given: OperationDetails): void {
     const { env, metrics } = this.#context;
     metrics.add('logdrive_operations_total', 1, { operation, protocol: caller.protocol, result });
     const row: OperationRow = OPERATIONS[operation];
@@ -41,7 +43,7 @@ export class OperationLog {
     const details = redacted(row, given);
     const event = { action: operation, result, on: details.fields, reason: details.reason };
     // The permission check has audited a FORBIDDEN already.
-    const isAudited = row.isRoutine !== true && details.code !== 'FORBIDDEN';
+    const isAudited = row.isRoutine !== true && given.isHousekeeping !== true && details.code !== 'FORBIDDEN';
     const isNew = isAudited && this.#record(caller, event, isFrequent(row) || result === 'refused');
     const fields = { operation, ...details, ...callerFields(caller) };
     if (isNew) env.logger.info(fields, MESSAGES[result]);
@@ -61,10 +63,13 @@ export class OperationLog {
 
 /** Whether callers without any permission to change settings can repeat the operation. */
 function isFrequent({ effect, permission }: OperationRow): boolean {
-  return permission === 'anyone' || (effect === 'idempotent' && (permission === 'append' || permission === 'use'));
+  return permission === 'anyone' || (effect === 'idempotent' && ['append', 'use', 'work'].includes(permission));
 }
 
-function redacted({ secretFields = [], isRoutine }: OperationRow, { fields, code, reason }: Details): Details {
+function redacted(
+  { secretFields = [], isRoutine }: OperationRow,
+  { fields, code, reason }: OperationDetails,
+): OperationDetails {
   // Routine requests are frequent, and their lists are long.
   const isShown = ([name, value]: [string, unknown]): boolean =>
     !secretFields.includes(name) && (isRoutine !== true || typeof value !== 'object');

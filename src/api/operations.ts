@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { catchUp, catchUpIfReachable, expectCurrentCatalog, UNCONFIRMED } from '../broker/catalog-sync.ts';
 import { expectDemotionLevel } from '../broker/demotion.ts';
 import type { OperationHandlers } from '../broker/feature.ts';
+import { withoutEffect } from '../broker/fetch.ts';
 import { failAsUnknown } from '../broker/leader-requests.ts';
 import {
   deadLettersOf,
@@ -24,6 +25,7 @@ import {
   SCHEDULES_TOPIC,
   stepsTopicOf,
 } from '../protocol/index.ts';
+import { OwnLocks } from './access/own-locks.ts';
 import { type Permissions, type Resources, streamsIn } from './access/permissions.ts';
 import { deferredStateError } from './access/schedule-states.ts';
 import { isHidden, VISIBLE } from './access/visible-results.ts';
@@ -41,6 +43,8 @@ export interface Operation<Input = Fields, Result = object> {
   withoutPermission?(fields: Input, caller: Permissions): Promise<Result> | undefined;
   /** Returns a topic that the handler's errors may name, although the caller may not know it. */
   hiddenTopic?(fields: Input, rights: Rights): string | undefined;
+  /** Whether the change is housekeeping that the audit omits. It decides from the node's state, not the caller's word. */
+  isHousekeeping?(fields: Input, caller: Permissions): boolean | Promise<boolean>;
   handle(fields: Input, signal: AbortSignal | undefined, caller: Permissions): Result | Promise<Result>;
   /** Removes from the result what the caller may not see. */
   visible?(result: Result, rights: Rights, fields: Input): Result;
@@ -72,7 +76,8 @@ export function operationTable(context: ApiContext, featureHandlers: readonly Op
 
 function rulesOf(context: ApiContext): Rules {
   const { access, nodes, overviews, logEnds } = context;
-  const { queues, later } = context.features;
+  const { queues, later, streams, groups } = context.features;
+  const ownLocks = new OwnLocks();
   // These change a group without naming its topics. A group also answers to the name of a lock.
   const changesGroup = {
     authorize: (fields: GroupFields, caller: Permissions) => expectOnGroup(context, fields, caller),
@@ -168,9 +173,23 @@ function rulesOf(context: ApiContext): Rules {
     removeConsumer: changesGroup,
     setGroup: changesGroup,
     deleteGroup: changesGroup,
-    releaseLock: changesGroup,
+    acquireLock: {
+      handle: async (fields, signal, caller) => {
+        const lock = await groups.acquireLock(fields, signal);
+        ownLocks.add(caller, fields);
+        return lock;
+      },
+    },
+    releaseLock: { ...changesGroup, isHousekeeping: (fields, caller) => ownLocks.remove(caller, fields) },
 
     listStreams: { resources: someStreams, handle: (fields, _signal, caller) => listStreams(context, fields, caller) },
+    deleteStream: { isHousekeeping: ({ topic, stream }) => queues.areSpentSteps(topic, stream) },
+    // Only the last record of a schedule's stream matters.
+    trimStream: {
+      isHousekeeping: async ({ topic, stream, before }) =>
+        topic === SCHEDULES_TOPIC &&
+        before <= ((await withoutEffect(streams.streamEnds(topic, stream)))?.version ?? -1),
+    },
 
     cancelLater: {
       resources: someStreams,

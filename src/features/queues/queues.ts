@@ -52,6 +52,7 @@ import { type MayCreate, QueueOperations } from './operations.ts';
 import { withoutEarlierRecords } from './queue-start.ts';
 import type { Slots } from './rate.ts';
 import { expectQueue, queueIn } from './settings.ts';
+import { areSpentSteps } from './spent-steps.ts';
 import { mergeStalls, type QueueUse } from './stalls.ts';
 import { UnfinishedStreams } from './unfinished-streams.ts';
 import { queueVersionOf } from './versions.ts';
@@ -202,6 +203,11 @@ export class Queues implements Feature {
 
   find(topic: string, queue: string): CatalogQueue | undefined {
     return queueIn(this.#context.host.catalog.topic(topic), queue);
+  }
+
+  /** See spent-steps.ts. */
+  areSpentSteps(topic: string, stream: string): Promise<boolean> {
+    return areSpentSteps(this.#context, topic, stream);
   }
 
   createQueue(fields: FieldsOf<'createQueue'>, mayCreate: MayCreate): Promise<QueueInfo> {

@@ -1,0 +1,27 @@
+/** Recognizes the streams that a worker deletes once it has completed a job. */
+import { isFinishedState, LogError, stepsTopicOf } from '../../protocol/index.ts';
+import type { QueueContext } from './context.ts';
+import { inspectJobs } from './job-details.ts';
+import { findJob } from './job-ids.ts';
+import { queueIn } from './settings.ts';
+
+/**
+ * Whether a stream certainly has the steps or an answer of a finished job, in a queue that keeps no history. Nothing
+ * reads such a stream again. False if the leader of the job's partition cannot be asked.
+ */
+export async function areSpentSteps(context: QueueContext, topic: string, stream: string): Promise<boolean> {
+  const { host, jobsLevel } = context;
+  const jobs = host.catalog.topic(topic.slice(0, -stepsTopicOf('').length));
+  if (jobs === undefined || stepsTopicOf(jobs.name) !== topic || !jobsLevel.isReached) return false;
+  const [queue = '', id = ''] = stream.split('/', 2);
+  const settings = queueIn(jobs, queue);
+  const job = findJob(host.catalog, jobs, id);
+  if (job === undefined || settings === undefined || settings.history === true) return false;
+  try {
+    const [found] = await inspectJobs(context, jobs, job.partition, queue, [job.offset]);
+    return found !== undefined && isFinishedState(found.state);
+  } catch (error) {
+    if (!LogError.is(error)) throw error;
+    return false;
+  }
+}
