@@ -45,7 +45,7 @@ import {
 } from '../protocol/index.ts';
 import { Permissions, type Resources, refusalOf, streamsIn } from './access/permissions.ts';
 import type { Credential, Principal } from './access/principal.ts';
-import type { QuotaRate } from './access/quotas.ts';
+import { type QuotaRate, requestRateOf } from './access/quotas.ts';
 import { visibleStates } from './access/schedule-secrets.ts';
 import { admitScheduleState } from './access/schedule-states.ts';
 import { VISIBLE, withoutTopic } from './access/visible-results.ts';
@@ -404,7 +404,7 @@ export class Guard implements BrokerApi {
     const permissions = this.#permissions;
     const operation = this.#operations[name];
     const { permission, isRoutine } = OPERATIONS[name];
-    if (isRoutine !== true) permissions.quota?.use('requestsPerSecond', 1);
+    if (isRoutine !== true) permissions.quota?.use(requestRateOf(name, fields), 1);
     if (!this.#context.lag.isCurrent) await this.#context.lag.wait();
     if (fields.linearizable === true || ifCopy !== undefined) await expectCurrentCatalog(this.#context);
     const resources = operation.resources(fields);

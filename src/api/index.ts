@@ -19,12 +19,20 @@ export { checkRecordSize } from '../broker/record-check.ts';
 export { appendedSince } from '../broker/start-time.ts';
 export { ONLY_DUPLICATES } from '../broker/stream-producer.ts';
 export type { TopicUsage } from '../broker/topic-usage.ts';
-export { isUsedUp, type PeerDescription, type PeerHandler, type PeerMethod, type Peers } from '../cluster/index.ts';
+export {
+  decodeHead,
+  isUsedUp,
+  type PeerDescription,
+  type PeerHandler,
+  type PeerMethod,
+  type Peers,
+} from '../cluster/index.ts';
 export type { GroupLag } from '../features/groups/index.ts';
 export { mergeStalls, type QueueUse, STALL_REASONS, type Stall } from '../features/queues/index.ts';
 export { hidingMarker, isOver, noStream } from '../features/streams/index.ts';
 export type { BrokerDependencies, BrokerOptions, FetchKeySet, HealthCheck, MeasureNode } from '../node/index.ts';
 export type { Credential, Principal } from './access/principal.ts';
+export { requestRateOf } from './access/quotas.ts';
 export { textWithoutSecrets } from './access/secrets.ts';
 export { hashOf, randomToken } from './access/tokens.ts';
 export { Broker } from './assemble.ts';

@@ -153,6 +153,7 @@ export class NodeServer {
     this.#metrics.onScrape(async () => {
       this.#health.report(this.#metrics);
       this.#metrics.set('logdrive_event_loop_lag_seconds', this.#loopDelay.longestSeconds);
+      this.#reportLimits();
       if (this.#broker === undefined) return;
       topics.report(await this.#broker.topicUses());
       const rowsMax = config.metrics.topicsMax;
@@ -294,6 +295,18 @@ export class NodeServer {
    */
   openInProcess({ checksToken = false }: { readonly checksToken?: boolean } = {}): InProcessSocket {
     return openInProcess(this.#env.timers, (socket) => this.#openSession(socket, checksToken));
+  }
+
+  #reportLimits(): void {
+    const sessions = [...this.#sessions, ...(this.#ws?.sessions ?? [])];
+    const ratios = {
+      'connection-requests': sessions.reduce((max, { requestsRatio }) => Math.max(max, requestsRatio), 0),
+      'connection-subscriptions': sessions.reduce((max, each) => Math.max(max, each.subscriptionsRatio), 0),
+      'forwarded-requests': this.#peers?.callsRatio ?? 0,
+      'limits.connectionsMax': this.#http?.connectionsRatio ?? 0,
+    };
+    for (const [limit, ratio] of Object.entries(ratios))
+      this.#metrics.set('logdrive_limit_used_ratio', ratio, { limit });
   }
 
   #openSession(socket: ClientSocket, checksToken: boolean): void {

@@ -1,5 +1,6 @@
 /** Links between nodes: messages, questions, and what happens when one ends. */
 import { afterEach, describe, expect, test } from 'vitest';
+import { encodeCall } from '../../src/cluster/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { FALLBACK_DIAL_MS } from '../../src/server/peers/links.ts';
 import { closeAll } from './support/closing.ts';
@@ -176,6 +177,25 @@ describe('questions', () => {
     await Promise.all([...reads, ...waiting]);
     second.handler.answer = () => Promise.resolve([]);
     expect(await ask('read')).toHaveLength(0);
+  });
+
+  test('the answers of long polls that end at once leave room for a renewal and for heartbeats', {
+    tags: 'slow',
+  }, async () => {
+    const [first, second] = await pair();
+    const release: (() => void)[] = [];
+    const result = new Uint8Array(16_000);
+    second.handler.answer = () => new Promise((resolve) => release.push(() => resolve([result])));
+    const ask = (head: object): Promise<Uint8Array> =>
+      first.links.call('n2', 'take', encodeCall(head), { timeoutMs: 5_000 });
+    const waits = Promise.all(Array.from({ length: 1_000 }, () => ask({ awaited: 1, waitMs: 5_000 })));
+    const renewal = ask({ take: { held: [{}], settle: [], waitMs: 0 } });
+    await until('all wait', () => release.length === 1_001);
+    for (const each of release) each();
+    await Promise.resolve();
+    expect(second.links.send('n1', 'control', 1, [result])).toBe(true);
+    expect(await renewal).toHaveLength(result.length);
+    expect(await waits).toHaveLength(1_000);
   });
 
   test('one whose link breaks before the answer is CONNECTION, outcome unknown', async () => {

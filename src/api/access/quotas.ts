@@ -5,9 +5,15 @@
  */
 import type { Clock } from '../../base/env.ts';
 import type { AccessState } from '../../machines/index.ts';
-import { LogError, type Quota } from '../../protocol/index.ts';
+import { type Fields, LogError, type Quota } from '../../protocol/index.ts';
 
-export type QuotaRate = Exclude<keyof Quota, 'connectionsMax'>;
+/** Long polls for results have a second allowance of `requestsPerSecond`, so that they leave the first to steps. */
+export type QuotaRate = Exclude<keyof Quota, 'connectionsMax'> | 'resultWaits';
+
+/** The allowance that an operation is charged to. */
+export function requestRateOf(operation: string, { waitMs }: Fields): QuotaRate {
+  return operation === 'jobResult' && Number(waitMs) > 0 ? 'resultWaits' : 'requestsPerSecond';
+}
 
 /** The burst window: unused quota of this period can be spent at once, and as much debt is tolerated. */
 const BURST_SECONDS = 2;
@@ -44,11 +50,11 @@ export class UserQuota {
 
   /** Charges an amount. @throws LogError OVERLOADED if the caller has ignored its throttle time. */
   use(rate: QuotaRate, amount: number): void {
-    const perSecond = this.#limits()[rate];
+    const perSecond = this.#limits()[settingOf(rate)];
     if (perSecond === undefined) return;
     const bucket = this.#filled(rate, perSecond);
     if (bucket.left <= -BURST_SECONDS * perSecond) {
-      const what = `User "${this.#name}" has used more than its quota of ${perSecond} (${rate}).`;
+      const what = `User "${this.#name}" has used more than its quota of ${perSecond} (${settingOf(rate)}).`;
       const retryAfterMs = Math.ceil((-bucket.left / perSecond) * 1_000);
       throw new LogError('OVERLOADED', what, { details: { retryAfterMs } });
     }
@@ -57,13 +63,13 @@ export class UserQuota {
 
   /** Charges an amount that is known only after the request, without refusing it. */
   useAnyway(rate: QuotaRate, amount: number): void {
-    const perSecond = this.#limits()[rate];
+    const perSecond = this.#limits()[settingOf(rate)];
     if (perSecond !== undefined) this.#filled(rate, perSecond).left -= amount;
   }
 
   /** Returns the caller's throttle time, or undefined if it is within the quota. */
   waitMs(rate: QuotaRate): number | undefined {
-    const perSecond = this.#limits()[rate];
+    const perSecond = this.#limits()[settingOf(rate)];
     if (perSecond === undefined) return undefined;
     const { left } = this.#filled(rate, perSecond);
     return left >= 0 ? undefined : Math.ceil((-left / perSecond) * 1_000);
@@ -105,6 +111,10 @@ export class UserQuota {
     bucket.atMs = nowMs;
     return bucket;
   }
+}
+
+function settingOf(rate: QuotaRate): keyof Quota {
+  return rate === 'resultWaits' ? 'requestsPerSecond' : rate;
 }
 
 export class Quotas {

@@ -20,8 +20,12 @@ import { type Operation, withOutcome } from './operation.ts';
 import type { Settings } from './options.ts';
 import type { Platform } from './platform.ts';
 import { ReadLimiter } from './read-limiter.ts';
+import { Slots } from './slots.ts';
 
 type ReadBody = Extract<RequestBody, { readonly kind: 'read' }>;
+
+/** The long polls for results that a node serves for one connection. It refuses more. */
+const RESULT_WAITS_MAX = 16_384;
 
 export interface RequestOptions {
   readonly prefer?: NodePreference;
@@ -41,6 +45,7 @@ export class Requests {
   readonly #settings: Settings;
   readonly #pool: NodePool;
   readonly #readLimiter = new ReadLimiter();
+  readonly #resultSlots = new Slots(RESULT_WAITS_MAX);
 
   constructor(platform: Platform, settings: Settings, pool: NodePool) {
     this.#platform = platform;
@@ -92,6 +97,17 @@ export class Requests {
         const waitMs = Math.max(0, body.waitMs - Math.floor(clock.monotonicMs() - calledMs));
         return this.send({ ...body, waitMs }, 'read', { ...options, extraMs: waitMs });
       });
+    } finally {
+      this.#pool.end(operation);
+    }
+  }
+
+  /** Sends one long poll for a job's result. Calls beyond a node's limit take turns, without a time limit. */
+  async pollResult(fields: FieldsOf<'jobResult'>, signal: AbortSignal | undefined): Promise<ResultOf<'jobResult'>> {
+    const operation = this.#pool.begin(signal, Number.POSITIVE_INFINITY);
+    const options = { signal, extraMs: fields.waitMs ?? 0 };
+    try {
+      return await this.#resultSlots.run(operation, () => this.run('jobResult', fields, options));
     } finally {
       this.#pool.end(operation);
     }

@@ -42,7 +42,7 @@ async function poll(
   const backoff = new Backoff(platform.random, settings.backoff);
   for (;;) {
     try {
-      return await requests.run('jobResult', fields, { signal, extraMs: WAIT_MS });
+      return await requests.pollResult(fields, signal);
     } catch (error) {
       if (!LogError.is(error) || !error.retriable || !settings.retries || signal?.aborted === true) throw error;
       await sleep(platform.timers, retryDelayMs(backoff, error, settings), signal);

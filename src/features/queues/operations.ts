@@ -24,7 +24,7 @@ import {
   topicNameProblem,
 } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
-import { jobResult } from './history/result.ts';
+import { resultDespiteCrowd } from './history/crowded-result.ts';
 import { ensureStepsTopic } from './history/steps-topic.ts';
 import { getJob } from './job-details.ts';
 import { JobOperations } from './job-operations.ts';
@@ -158,7 +158,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
   }
 
   jobResult(fields: FieldsOf<'jobResult'>, signal?: AbortSignal): Promise<ResultOf<'jobResult'>> {
-    return jobResult(this.#context, fields, signal);
+    return resultDespiteCrowd(this.#context, fields, signal);
   }
 
   findJobs(fields: FieldsOf<'findJobs'>): Promise<ResultOf<'findJobs'>> {

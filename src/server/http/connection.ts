@@ -36,6 +36,8 @@ export class HttpConnection {
   isUsed = false;
   /** Whether the connection has sent invalid HTTP. Node reports that again for each later chunk. */
   isBroken = false;
+  /** Whether its latest request is a long poll for a result or for records. */
+  isPolling = false;
   /** Requests with an effect that are not answered. */
   readonly #writes = new Set<IncomingMessage>();
   /** Writes that wait until the previous one has begun; undefined when all have begun. */

@@ -34,7 +34,7 @@ export interface Http2Options {
   /** How long a connection may go without a request. */
   readonly keptMs: number;
   /** The limit of open requests of all connections together. */
-  readonly requestsMax: number;
+  requestsMax(): number;
   readonly unknownCallers: UnknownCallers | undefined;
   /** Gives a connection to the HTTP/1.1 server. */
   serve(socket: Socket): void;
@@ -71,7 +71,7 @@ export class Http2Connections {
     session.on('error', () => undefined);
     session.on('stream', (stream, headers, flags) => {
       stream.on('error', () => undefined);
-      if (this.#requests >= this.#options.requestsMax) {
+      if (this.#requests >= this.#options.requestsMax()) {
         this.#options.onRefused();
         stream.close(h2.NGHTTP2_REFUSED_STREAM);
         return;

@@ -182,14 +182,19 @@ export class HttpListener {
     for (const route of routes.table) this.#add(route.method, route);
   }
 
+  /** The used fraction of `limits.connectionsMax`. */
+  get connectionsRatio(): number {
+    return this.#limit.usedRatio;
+  }
+
   async listen(onUpgrade: OnUpgrade): Promise<void> {
     const { env, metrics, turns, health, unknownCallers } = this.#world;
-    const { certificates, acceptsPlain, connectionsMax } = this.#options;
+    const { certificates, acceptsPlain } = this.#options;
     const http2 = new Http2Connections({
       headerBytesMax: HEADER_BYTES_MAX,
       idleMs: IDLE_MS,
       keptMs: KEPT_MS,
-      requestsMax: connectionsMax,
+      requestsMax: () => this.#limit.max,
       unknownCallers,
       serve: (socket) => port.serve(socket),
       isDraining: () => health.isDraining,
@@ -385,7 +390,21 @@ export class HttpListener {
     // The body of a GET has no meaning (RFC 9110, 9.3.1). Some clients send one anyway.
     if (request.method !== 'GET' && request.method !== 'HEAD') request.body = await this.#bodyOf(request);
     if (route.query !== 'own') checkNames(request.query, [], 'parameter');
-    return () => route.run(request, reply.code(route.status ?? 200), broker);
+    const isPolling = request.method === 'GET' && Number(request.query.waitMs) > 0;
+    this.#connection(request.raw.socket).isPolling = isPolling;
+    const run = (): unknown => route.run(request, reply.code(route.status ?? 200), broker);
+    return isPolling ? () => this.#longPoll(run) : run;
+  }
+
+  /** Runs a long poll for a result or for records, unless it would occupy the reserve of connections. */
+  async #longPoll(run: () => unknown): Promise<unknown> {
+    const release = this.#limit.admitLongPoll();
+    if (typeof release !== 'function') throw new Refusal(503, release);
+    try {
+      return await run();
+    } finally {
+      release();
+    }
   }
 
   /** NDJSON is taken as it arrives where each line is a record. */
@@ -466,7 +485,9 @@ export class HttpListener {
   /** Whether the next response sends the client to another node. Its pipelined requests are answered first. */
   #isLast(socket: Socket): boolean {
     const mustLeave = this.#isClosing || this.#world.health.isDraining || this.#limit.refusalOf(socket) !== undefined;
-    if (!mustLeave || this.#connection(socket).waiting !== 1) return false;
+    // On a full node, long polls take turns with those that were refused.
+    const mustYield = this.#limit.isFull && this.#connection(socket).isPolling;
+    if (!(mustLeave || mustYield) || this.#connection(socket).waiting !== 1) return false;
     markClosing(socket);
     return true;
   }

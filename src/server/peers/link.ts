@@ -12,6 +12,7 @@ import type { Lane } from '../../partition/index.ts';
 import { decodeFrame, encodeFrame, errorOf, failureOf, LogError } from '../../protocol/index.ts';
 import { decodeMessages, PEER_FRAME_BYTES_MAX, PeerFrameError, type PeerFrameKind } from './frame.ts';
 import type { PeerHello } from './handshake.ts';
+import { purposeOf, ServedCalls } from './served-calls.ts';
 import type { PeerSocket } from './socket.ts';
 
 /** Bytes queued to a peer on each connection. Above this, messages are refused. */
@@ -21,12 +22,10 @@ export const QUEUED_BYTES_MAX: Readonly<Record<Lane, number>> = {
 };
 /** Requests and responses up to this size share the connection of the heartbeats; larger ones would delay those. */
 const CONTROL_BODY_BYTES_MAX = 16 * 1024;
-/** Requests of one method and one peer in progress. Counted by method: thousands of readers may wait at their tails for
- *  seconds, and must not block the requests that move, create and elect. */
-const CALLS_SERVED_MAX = 1_024;
-/** The limit for requests that may wait for records, jobs or locks. A node forwards one for each waiting client. */
-const WAITING_CALLS_SERVED_MAX = 32_768;
-const WAITING_METHODS: ReadonlySet<PeerMethod> = new Set<PeerMethod>(['read', 'take', 'coordinator']);
+/** Above this backlog on the control connection, answers to long polls use the bulk connection. */
+const CONTROL_BACKLOG_BYTES = 1024 * 1024;
+/** Room beyond QUEUED_BYTES_MAX for the answers to renewals and settlements. */
+const RESERVE_BYTES = 8 * 1024 * 1024;
 export const PING_MS = 1_000;
 /** Pings in a row without a byte on control from the other side: it is gone. */
 export const SILENT_PINGS_MAX = 3;
@@ -76,7 +75,7 @@ export class PeerLink {
   readonly #pending = new Map<number, PendingCall>();
   readonly #pinger: TimerHandle;
   #nextRequestId = 1;
-  readonly #callsServed = new Map<PeerMethod, number>();
+  readonly #served = new ServedCalls();
   #isDown = false;
   #ping = { nonce: 0, sentAtMs: 0 };
   #silentPings = 0;
@@ -112,6 +111,11 @@ export class PeerLink {
     if (!this.#hasCapacity(channel, bytes)) return false;
     this.#sockets[channel].sendMessage(groupId, chunks, bytes);
     return true;
+  }
+
+  /** The used fraction of the fullest limit on the peer's calls. */
+  get callsRatio(): number {
+    return this.#served.usedRatio;
   }
 
   queuedBytes(channel: Lane): number {
@@ -157,10 +161,10 @@ export class PeerLink {
     this.#onDown(this, reason);
   }
 
-  #hasCapacity(channel: Lane, bytes: number): boolean {
+  #hasCapacity(channel: Lane, bytes: number, reserveBytes = 0): boolean {
     const queued = this.#sockets[channel].queuedBytes;
     // An empty queue takes anything that fits a frame; otherwise the largest message could never be sent.
-    return queued === 0 || queued + bytes <= QUEUED_BYTES_MAX[channel];
+    return queued === 0 || queued + bytes <= QUEUED_BYTES_MAX[channel] + reserveBytes;
   }
 
   #onFrame(socket: PeerSocket, kind: PeerFrameKind, body: Uint8Array): void {
@@ -181,41 +185,40 @@ export class PeerLink {
     else this.#onAnswer(id, kind, body.subarray(4));
   }
 
-  #serve(body: Uint8Array): void {
-    const method = METHODS[body[4] as number];
-    const idBytes = new Uint8Array(body.subarray(0, 4));
-    const served = method === undefined ? 0 : (this.#callsServed.get(method) ?? 0);
-    if (method === undefined || served >= servedMax(method)) {
-      const error =
-        method === undefined
-          ? new LogError('UNSUPPORTED', `node ${this.#handler.identity().nodeId} does not know method ${body[4]}`)
-          : new LogError('OVERLOADED', `at most ${servedMax(method)} ${method} requests of a node wait at a time`, {
-              details: { retryAfterMs: 100 },
-            });
-      this.#sockets.control.send('failure', idBytes, ...encodeFailure(error));
+  #serve(frame: Uint8Array): void {
+    const method = METHODS[frame[4] as number];
+    const idBytes = new Uint8Array(frame.subarray(0, 4));
+    const body = frame.subarray(5);
+    const fail = (error: LogError): void => this.#sockets.control.send('failure', idBytes, ...encodeFailure(error));
+    if (method === undefined) {
+      fail(new LogError('UNSUPPORTED', `node ${this.#handler.identity().nodeId} does not know method ${frame[4]}`));
       return;
     }
-    this.#callsServed.set(method, served + 1);
+    const release = this.#served.admit(method, body);
+    if (typeof release !== 'function') {
+      fail(release);
+      return;
+    }
     this.#handler
-      .onCall(this.peer, method, body.subarray(5))
+      .onCall(this.peer, method, body)
       .then(
-        (answer) => this.#answer(idBytes, method, answer),
+        (answer) => this.#answer(idBytes, method, body, answer),
         (error: unknown) => {
           if (!LogError.is(error))
             this.#env.logger.error({ peer: this.peer, method, error }, 'a request from another node failed');
-          const failure = LogError.is(error) ? error : new LogError('INTERNAL', `${method} failed`, { cause: error });
-          this.#sockets.control.send('failure', idBytes, ...encodeFailure(failure));
+          fail(LogError.is(error) ? error : new LogError('INTERNAL', `${method} failed`, { cause: error }));
         },
       )
-      .finally(() => {
-        this.#callsServed.set(method, this.#callsServed.get(method)! - 1);
-      });
+      .finally(release);
   }
 
-  #answer(idBytes: Uint8Array, method: PeerMethod, answer: readonly Uint8Array[]): void {
+  #answer(idBytes: Uint8Array, method: PeerMethod, body: Uint8Array, answer: readonly Uint8Array[]): void {
     const bytes = byteLength(answer);
-    const channel = channelFor(bytes);
-    if (this.#hasCapacity(channel, bytes)) {
+    // Thousands of long polls can end at once, and their answers would crowd out heartbeats and renewals.
+    const isDiverted = this.queuedBytes('control') > CONTROL_BACKLOG_BYTES && purposeOf(body) === 'wait';
+    const channel = isDiverted ? 'bulk' : channelFor(bytes);
+    const fitsReserve = (): boolean => this.#hasCapacity(channel, bytes, RESERVE_BYTES) && purposeOf(body) === 'lease';
+    if (this.#hasCapacity(channel, bytes) || fitsReserve()) {
       this.#sockets[channel].send('answer', idBytes, ...answer);
       return;
     }
@@ -262,10 +265,6 @@ export class PeerLink {
 
 function channelFor(bodyBytes: number): Lane {
   return bodyBytes <= CONTROL_BODY_BYTES_MAX ? 'control' : 'bulk';
-}
-
-function servedMax(method: PeerMethod): number {
-  return WAITING_METHODS.has(method) ? WAITING_CALLS_SERVED_MAX : CALLS_SERVED_MAX;
 }
 
 function byteLength(chunks: readonly Uint8Array[]): number {

@@ -162,6 +162,11 @@ export class PeerLinks implements Peers {
     }));
   }
 
+  /** The used fraction of the limit on calls, for the peer that is closest to it. */
+  get callsRatio(): number {
+    return Math.max(0, ...[...this.#peers.values()].map(({ link }) => link?.callsRatio ?? 0));
+  }
+
   #know(id: string, address: string): PeerState {
     const unlinked = { link: undefined, hello: undefined, waiting: undefined, lastError: undefined };
     const hosts = new Set([parseAddress(address).host]);

@@ -1,6 +1,9 @@
 /**
  * Enforces `limits.connectionsMax`. A few connections above the limit stay open briefly, so that their clients learn
  * that the node is full. A dropped connection would look like a dead node.
+ *
+ * Each long poll over HTTP/1.1 occupies a connection. While there are such polls, other requests have a reserve beyond
+ * the limit, so that workers can still connect.
  */
 import type { Server, Socket } from 'node:net';
 import type { Timers } from '../../base/env.ts';
@@ -13,6 +16,8 @@ export const EXCESS_CONNECTIONS_MAX = 32;
 /** How long an excess connection stays open at most. */
 const EXCESS_MS = 5_000;
 const RETRY_MS = 1_000;
+/** The largest reserve, as a fraction of the limit. */
+const RESERVE_SHARE = 0.1;
 
 export class ConnectionLimit {
   readonly #timers: Timers;
@@ -20,17 +25,35 @@ export class ConnectionLimit {
   readonly #connectionsMax: number;
   /** The excess connections, keyed by addressesOf(), because TLS and HTTP/2 wrap a connection in their own sockets. */
   readonly #excess = new Set<string>();
+  readonly #reserveMax: number;
+  #server: Server | undefined;
   #admitted = 0;
+  #longPolls = 0;
 
   constructor(timers: Timers, metrics: Metrics, connectionsMax: number) {
     this.#timers = timers;
     this.#metrics = metrics;
     this.#connectionsMax = connectionsMax;
+    this.#reserveMax = Math.ceil(connectionsMax * RESERVE_SHARE);
+  }
+
+  /** The limit with the current reserve. */
+  get max(): number {
+    return this.#connectionsMax + Math.min(this.#longPolls, this.#reserveMax);
+  }
+
+  get isFull(): boolean {
+    return this.#admitted >= this.#connectionsMax;
+  }
+
+  get usedRatio(): number {
+    return Math.max(this.#admitted, this.#longPolls) / this.#connectionsMax;
   }
 
   /** Counts the TCP connections that the server accepts from now on. */
   guard(server: Server): void {
-    server.maxConnections = this.#connectionsMax + EXCESS_CONNECTIONS_MAX;
+    this.#server = server;
+    this.#countLongPolls(0);
     server.on('drop', () => this.#countRefusal());
     server.prependListener('connection', (socket) => this.#add(socket));
   }
@@ -38,12 +61,29 @@ export class ConnectionLimit {
   /** The error for the requests of an excess connection; undefined for an admitted one. */
   refusalOf(socket: Socket): LogError | undefined {
     if (this.#excess.size === 0 || !this.#excess.has(addressesOf(socket))) return undefined;
+    return this.#fullError();
+  }
+
+  /** @returns the function that ends the long poll, or the error that keeps it out of the reserve. */
+  admitLongPoll(): (() => void) | LogError {
+    if (this.#admitted > this.#connectionsMax || this.#longPolls >= this.#connectionsMax) return this.#fullError();
+    this.#countLongPolls(1);
+    return () => this.#countLongPolls(-1);
+  }
+
+  #countLongPolls(change: number): void {
+    this.#longPolls += change;
+    // Connections that the reserve has admitted may outlast it.
+    if (this.#server) this.#server.maxConnections = Math.max(this.max, this.#admitted) + EXCESS_CONNECTIONS_MAX;
+  }
+
+  #fullError(): LogError {
     const what = `This node is full: it accepts at most ${this.#connectionsMax} connections (limits.connectionsMax).`;
     return new LogError('OVERLOADED', what, { details: { retryAfterMs: RETRY_MS } });
   }
 
   #add(socket: Socket): void {
-    if (this.#admitted < this.#connectionsMax) {
+    if (this.#admitted < this.max) {
       this.#admitted++;
       socket.once('close', () => this.#admitted--);
       return;

@@ -87,6 +87,10 @@ export class WsListener {
     });
   }
 
+  get sessions(): ReadonlySet<Session> {
+    return this.#sessions;
+  }
+
   /**
    * An upgrade request of the HTTP server.
    * @param full The response to HELLO if the node is full. Browsers would not show the status of a refused upgrade.

@@ -7,7 +7,7 @@
  * The same class serves WebSockets and the in-process transport (client-socket.ts). docs/protocol.md has the rules.
  */
 
-import { type AppendRequest, type BrokerApi, callerFields, type Identity } from '../../api/index.ts';
+import { type AppendRequest, type BrokerApi, callerFields, type Identity, requestRateOf } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import {
@@ -28,8 +28,6 @@ import {
   LogError,
   type Message,
   PROTOCOL_VERSION,
-  READ_BYTES_MAX,
-  RESPONSE_HEADER_BYTES_MAX,
   type RequestMessage,
   STREAM_READERS_PER_CONNECTION_MAX,
   SUBSCRIPTIONS_PER_CONNECTION_MAX,
@@ -37,6 +35,7 @@ import {
 } from '../../protocol/index.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
+import { BUSY_RETRY_MS, RequestPools } from './request-pools.ts';
 import { answerRequest } from './requests.ts';
 import { Subscription, type SubscriptionHost } from './subscription.ts';
 
@@ -44,13 +43,6 @@ import { Subscription, type SubscriptionHost } from './subscription.ts';
 export const HELLO_MS = 5_000;
 /** Appends waiting for their answer; their bytes have a cap of their own in the broker. */
 const APPENDS_INFLIGHT_MAX = 16_384;
-/** Other requests that are worked on. */
-const REQUESTS_INFLIGHT_MAX = 1_024;
-/** Requests that may wait for records, jobs, a lock or changes of a group: a client has one for each of its locks, say,
- *  and does its other work concurrently. */
-const WAITING_REQUESTS_MAX = 16_384;
-/** Total size of the responses that reads and lists of topics in flight may have. */
-const ANSWERS_INFLIGHT_BYTES_MAX = 64 * 1024 * 1024;
 /** Heartbeats without a message from the client. */
 const SILENT_HEARTBEATS_MAX = 2;
 /** Heartbeats in which the client read nothing of what is queued. Enough for a link of some 100 KB/s. */
@@ -62,7 +54,6 @@ const STUCK_HEARTBEATS_MAX = 4;
 const PARTIAL_PING_MS = 500;
 /** How long a probed client may stay silent. */
 const PROBE_MS = 5_000;
-const BUSY_RETRY_MS = 50;
 
 export interface SessionOptions {
   readonly face: 'ws' | 'embedded';
@@ -95,8 +86,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   #streamReaders = 0;
   /** One for each request in flight. Aborted when the session ends, so that waiting reads return. */
   readonly #requests = new Set<AbortController>();
-  /** How many of them may wait. */
-  #waitingRequests = 0;
+  readonly #pools: RequestPools;
   readonly #helloDeadline: TimerHandle;
   #heartbeat: TimerHandle | undefined;
   /** Runs from probe() until the client sends something. */
@@ -114,7 +104,6 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   #isGoAwayKnown = false;
   #appendsInflight = 0;
   #isLowPriority = false;
-  #answersInflightBytes = 0;
   /** The approximate bytes that subscriptions are reading now. They share one limit with the queued bytes. */
   #readingBytes = 0;
   #isPaused = false;
@@ -143,6 +132,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#metrics = metrics;
     this.#options = options;
     this.#onEnd = onEnd;
+    this.#pools = new RequestPools(options.batchBytesMax);
     this.#helloDeadline = env.timers.after(HELLO_MS, () =>
       this.#refuse(new LogError('TIMEOUT', `no HELLO within ${HELLO_MS} ms`, { outcome: 'none' })),
     );
@@ -209,6 +199,17 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** Undefined before the login. */
   get user(): string | undefined {
     return this.#broker?.caller.name;
+  }
+
+  /** The used fraction of the fullest limit on requests or appends in flight. */
+  get requestsRatio(): number {
+    return Math.max(this.#pools.usedRatio, this.#appendsInflight / APPENDS_INFLIGHT_MAX);
+  }
+
+  /** The used fraction of the fuller limit on subscriptions. */
+  get subscriptionsRatio(): number {
+    const ofPartitions = (this.#subscriptions.size - this.#streamReaders) / SUBSCRIPTIONS_PER_CONNECTION_MAX;
+    return Math.max(ofPartitions, this.#streamReaders / STREAM_READERS_PER_CONNECTION_MAX);
   }
 
   /** Closes the session unless its client responds soon. A dead connection would keep a new one of its user out. */
@@ -467,23 +468,20 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   #onRequest({ requestId, body }: RequestMessage): void {
-    const answerBytes = answerBytesMax(body, this.#options.batchBytesMax);
-    const isWaiting = mayWait(body);
-    const refusal = this.#refusalOf(isWaiting, answerBytes);
-    if (refusal !== undefined) {
-      const failure = failureOf(busy(refusal));
+    const release = this.#pools.admit(body);
+    if (typeof release !== 'function') {
+      const failure = failureOf(release);
       this.send(0, { kind: 'response', requestId, body: { kind: 'failure', failure } });
       return;
     }
     const request = new AbortController();
     this.#requests.add(request);
-    if (isWaiting) this.#waitingRequests++;
-    this.#answersInflightBytes += answerBytes;
     answerRequest(this.broker, body, request.signal)
       .then((answer) => {
         if (answer.payload.length > 0) this.onRead(answer.payload.reduce((sum, batch) => sum + batch.byteLength, 0));
         const hasRecords = answer.body.kind === 'read' || answer.body.kind === 'taken';
-        const rate = hasRecords ? 'readBytesPerSecond' : 'requestsPerSecond';
+        const requestRate = body.kind === 'operation' ? requestRateOf(body.name, body.fields) : 'requestsPerSecond';
+        const rate = hasRecords ? 'readBytesPerSecond' : requestRate;
         const throttleMs = this.broker.throttleMs(rate);
         this.send(0, { kind: 'response', requestId, body: answer.body, throttleMs }, answer.payload);
       })
@@ -494,22 +492,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       })
       .finally(() => {
         this.#requests.delete(request);
-        if (isWaiting) this.#waitingRequests--;
-        this.#answersInflightBytes -= answerBytes;
+        release();
         this.#closeIfAnswered();
       });
-  }
-
-  /** Why a further request is refused. Undefined: it is not. */
-  #refusalOf(isWaiting: boolean, answerBytes: number): string | undefined {
-    if (isWaiting && this.#waitingRequests >= WAITING_REQUESTS_MAX) {
-      return `at most ${WAITING_REQUESTS_MAX} requests of a connection wait for records, jobs, locks or groups at a time`;
-    }
-    if (!isWaiting && this.#requests.size - this.#waitingRequests >= REQUESTS_INFLIGHT_MAX) {
-      return `at most ${REQUESTS_INFLIGHT_MAX} requests of a connection wait for their answers at a time`;
-    }
-    if (this.#answersInflightBytes + answerBytes <= ANSWERS_INFLIGHT_BYTES_MAX) return undefined;
-    return `at most ${ANSWERS_INFLIGHT_BYTES_MAX} bytes of answers of a connection are prepared at a time`;
   }
 
   #onSubscribe(channel: number, message: SubscribeMessage): void {
@@ -589,18 +574,6 @@ function closeCodeOf({ code, retriable }: LogError): number {
 function ownBytes(view: Uint8Array): Uint8Array {
   // Not slice(): on a Buffer that is a view again.
   return view.byteLength * 2 < view.buffer.byteLength ? new Uint8Array(view) : view;
-}
-
-/** Maximum size of the response, charged before the request runs: a request of a few bytes can cause megabytes. */
-function answerBytesMax(body: RequestMessage['body'], batchBytesMax: number): number {
-  // A read returns at least one whole record batch, however small its bytesMax.
-  if (body.kind === 'read') return Math.max(Math.min(body.bytesMax, READ_BYTES_MAX), batchBytesMax);
-  return body.kind === 'operation' && body.name === 'listTopics' ? RESPONSE_HEADER_BYTES_MAX : 0;
-}
-
-function mayWait(body: RequestMessage['body']): boolean {
-  if (body.kind === 'operation') return Number((body.fields as { readonly waitMs?: unknown }).waitMs) > 0;
-  return (body.kind === 'read' || body.kind === 'take') && body.waitMs > 0;
 }
 
 function busy(what: string): LogError {

@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { Operation } from '../../src/client/connection/operation.ts';
+import type { Platform } from '../../src/client/connection/platform.ts';
+import { Slots } from '../../src/client/connection/slots.ts';
+
+const PLATFORM = { clock: { monotonicMs: () => 0 } } as Platform;
+
+test('requests start in order, and neither a failed nor an aborted one keeps a slot', async () => {
+  const slots = new Slots(1);
+  const started: string[] = [];
+  const run = (name: string, signal?: AbortSignal): Promise<void> =>
+    slots.run(new Operation(PLATFORM, Number.POSITIVE_INFINITY, signal), async () => {
+      started.push(name);
+      if (name === 'failing') throw new Error(name);
+    });
+  const leaving = new AbortController();
+  const runs = Promise.allSettled([run('failing'), run('aborted', leaving.signal), run('second'), run('third')]);
+  leaving.abort();
+  expect(started).toEqual(['failing']);
+  expect((await runs).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'fulfilled', 'fulfilled']);
+  await run('later');
+  expect(started).toEqual(['failing', 'second', 'third', 'later']);
+});
