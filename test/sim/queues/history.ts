@@ -41,7 +41,7 @@ export const HISTORY: Workload = {
 
 const hasStep = (offset: number): boolean => offset % 3 === 0;
 /** These jobs stay unfinished during the faults, so that their steps become the oldest streams. */
-const isSlow = (offset: number): boolean => offset % 12 === 0;
+const isSlow = (offset: number): boolean => offset % 6 === 0;
 const resultOf = (offset: number, grant: number): string => `${offset} by ${grant}`;
 
 class Renders implements WorkloadRun {
@@ -109,7 +109,7 @@ class Renders implements WorkloadRun {
     };
     await Promise.all([
       submitQuiet(),
-      repeat(it, 400, () => this.#submit(it)),
+      repeat(it, this.#context.options.historyStreamsMax === undefined ? 400 : 120, () => this.#submit(it)),
       repeat(it, 200, async () => this.#offsets.length > 0 && this.#inspect(it, random.pick(this.#offsets.slice(-5)))),
       repeat(it, 1_500, () => this.#disturb(it).catch(none)),
       runMembers({ it, slots: ['renderer1', 'renderer2'], newClient: (name) => this.#context.newClient(name), workOf }),
@@ -155,7 +155,7 @@ class Renders implements WorkloadRun {
       });
       this.#drawn.add(offset);
     }
-    if (isSlow(offset) && !world.isHealed) return await job.postpone({ afterMs: 1_000 }).then(() => result);
+    if (isSlow(offset) && !world.isHealed) return await job.postpone({ afterMs: 300 }).then(() => result);
     await it.sleep(random.below(random.pick([10, 400])));
     if (!world.isHealed && random.chance(0.3)) throw random.chance(0.5) ? new Reject('no scene') : new Error('busy');
     return result;
