@@ -222,7 +222,7 @@ export class Broker {
     this.#rejoins = new Rejoins({ ...node, leaders: this.#leaders });
     const admission = new Admission();
     const { memoryShare = () => 0 } = options;
-    const shedding = new Shedding({ env, metrics, inflightShare: () => admission.share, memoryShare });
+    const shedding = new Shedding({ env, metrics, inflightUse: () => admission.use(), memoryShare });
     this.#shedding = shedding;
     const produce = new Produce({ ...node, batchBytesMax, admission, shedding, scheduler });
     const levels = new ReadLevels({ ...node, catalogPeers, hasLeases: options.lease !== undefined });

@@ -129,8 +129,8 @@ export class Fetch implements LocalReads {
 
   async subscribe(request: SubscribeRequest, caller: Caller): Promise<Reader> {
     const { routes, shedding } = this.#parts;
-    shedding.expect('new subscriptions');
     const route = routes.partition(request.topic, request.partition);
+    shedding.expect('new subscriptions', route.topic.id);
     if (!this.#isServedHere(route)) return this.#remoteReader(route, request, caller);
     const source = this.#source(route);
     const level = await this.#parts.levels.reach(source, request, 0);
@@ -413,7 +413,7 @@ export class Fetch implements LocalReads {
     const { route, partition } = source;
     const { reads } = partition;
     const name = stream === undefined ? undefined : Buffer.from(stream);
-    this.#parts.shedding.expect('reads from disk', () =>
+    this.#parts.shedding.expect('reads from disk', route.topic.id, () =>
       name === undefined ? !reads.isInMemory(offset) : !reads.isStreamInMemory(name, offset),
     );
     const outcome = await (name === undefined

@@ -86,9 +86,10 @@ export class Produce {
 
   async append(request: AppendRequest, caller: Caller): Promise<AppendResult> {
     const { routes, admission, shedding, scheduler } = this.#parts;
-    shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
     const { batch, producer, ifVersion, isAnywhere, isFence, mirrorEpoch, redirect } = request;
     const route = routes.partition(request.topic, request.partition);
+    const work = request.isLowPriority === true ? 'appends of clients with low priority' : 'appends';
+    shedding.expect(work, route.topic.id);
     expectAppender(route.topic, request);
     const header = checkBatch(route, batch, this.#limitsOf(producer), mirrorEpoch);
     const isThinned = offsetsIn(header) > header.recordCount;
@@ -114,7 +115,7 @@ export class Produce {
       isFrozen: false,
       hasTimedOut: false,
     };
-    admission.admit(caller, batch.length);
+    admission.admit(caller, batch.length, route.topic.id);
     scheduler.onAppend();
     try {
       const answer = await withDeadline(this.#parts.env.timers, timeoutMs, this.#appendWithRetries(attempt), () =>
@@ -129,7 +130,7 @@ export class Produce {
         ...answer,
       };
     } finally {
-      admission.release(caller, batch.length);
+      admission.release(caller, batch.length, route.topic.id);
       scheduler.onAnswered();
     }
   }

@@ -1,12 +1,16 @@
 /**
  * Load shedding: an overloaded node refuses one more kind of request each second, and recovers in reverse order. It
  * first sheds what costs most and is available from other nodes. Settlements, saved positions, consumer groups and
- * other nodes are always served, because others would otherwise repeat work.
+ * other nodes are always served, because others would otherwise repeat work. If the only cause is the appends in
+ * flight of one topic, such as one that has lost its majority, only requests for that topic are refused.
  */
+
 import type { Env } from '../base/env.ts';
 import type { Metrics } from '../base/metrics.ts';
+import { reportLimit } from '../base/shares.ts';
 import type { HealthCheck } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
+import type { InflightUse } from './admission.ts';
 
 /** The kinds of requests that are shed, in this order. */
 const STEPS = ['reads from disk', 'new subscriptions', 'appends of clients with low priority', 'appends'] as const;
@@ -21,14 +25,16 @@ const USAGE_MAX = 0.8;
 export interface SheddingParts {
   readonly env: Env;
   readonly metrics: Metrics;
-  /** The used fraction of the limit on bytes in flight, from 0 to 1. memoryShare() is the same for memory. */
-  inflightShare(): number;
+  inflightUse(): InflightUse;
+  /** The used fraction of the memory, from 0 to 1. */
   memoryShare(): number;
 }
 
 export class Shedding {
   readonly #parts: SheddingParts;
   #refused = 0;
+  /** The only topic whose requests are refused. Undefined: all topics. */
+  #topicId: number | undefined;
   #sinceMs: number;
   #ticks = 0;
   #lastTickAtMs: number;
@@ -40,11 +46,13 @@ export class Shedding {
   }
 
   /**
+   * @param topicId The topic of the request, if it has a single one.
    * @param applies Whether the request is of this kind. It is only called while this kind is shed.
    * @throws LogError OVERLOADED while the node refuses such work.
    */
-  expect(work: ShedWork, applies: () => boolean = () => true): void {
-    if (this.#refused === 0 || STEPS.indexOf(work) >= this.#refused || !applies()) return;
+  expect(work: ShedWork, topicId?: number, applies: () => boolean = () => true): void {
+    if (this.#refused === 0 || STEPS.indexOf(work) >= this.#refused) return;
+    if ((this.#topicId !== undefined && topicId !== this.#topicId) || !applies()) return;
     const what = `This node is overloaded, and refuses ${work} for now.`;
     throw new LogError('OVERLOADED', what, { details: { retryAfterMs: STEP_MS } });
   }
@@ -69,7 +77,10 @@ export class Shedding {
     if (!isPause) this.#ticks += 1;
     this.#lastTickAtMs = nowMs;
     if (nowMs - this.#sinceMs < STEP_MS) return;
-    const causes = this.#causes(tookMs / Math.max(1, this.#ticks));
+    const { fraction, dominantTopicId } = this.#parts.inflightUse();
+    reportLimit(metrics, 'NODE_INFLIGHT_BYTES_MAX', fraction);
+    const causes = this.#causes(tookMs / Math.max(1, this.#ticks), fraction);
+    if (causes.length > 0) this.#topicId = causes.length === 1 && fraction > USAGE_MAX ? dominantTopicId : undefined;
     this.#sinceMs = nowMs;
     this.#ticks = 0;
     const before = this.#refused;
@@ -77,18 +88,21 @@ export class Shedding {
     if (this.#refused === before) return;
     metrics.set('logdrive_shedding_step', this.#refused);
     if (this.#refused > before) {
-      env.logger.warn({ refused: STEPS[before], causes }, 'this node is overloaded, and refuses some work');
+      env.logger.warn(
+        { refused: STEPS[before], causes, topicId: this.#topicId },
+        'this node is overloaded, and refuses some work',
+      );
     } else {
       env.logger.info({ accepted: STEPS[this.#refused] }, 'this node accepts work again');
     }
   }
 
-  #causes(tickMs: number): readonly string[] {
-    const { inflightShare, memoryShare } = this.#parts;
+  #causes(tickMs: number, inflight: number): readonly string[] {
+    const { memoryShare } = this.#parts;
     const percent = (fraction: number): string => `${Math.round(fraction * 100)} %`;
     return [
       ...(tickMs > TICK_MS_MAX ? [`an event-loop tick takes ${Math.round(tickMs)} ms`] : []),
-      ...(inflightShare() > USAGE_MAX ? [`appends in flight use ${percent(inflightShare())} of their limit`] : []),
+      ...(inflight > USAGE_MAX ? [`appends in flight use ${percent(inflight)} of their limit`] : []),
       ...(memoryShare() > USAGE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),
     ];
   }

@@ -17,7 +17,7 @@ function node() {
   const log = (fields: object, message: string): void => void lines.push({ message, fields });
   const env = { clock: { monotonicMs: () => state.nowMs }, logger: { warn: log, info: log } } as unknown as Env;
   const metrics = { set: () => undefined } as unknown as Metrics;
-  const shares = { inflightShare: () => state.inflight, memoryShare: () => state.memory };
+  const shares = { inflightUse: () => ({ fraction: state.inflight }), memoryShare: () => state.memory };
   const shedding = new Shedding({ env, metrics, ...shares });
   const refused = (): string[] =>
     ORDER.filter((work) => {

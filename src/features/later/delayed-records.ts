@@ -141,13 +141,14 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   /** Accepts a delayed batch. Whatever would refuse it when it is due refuses it now. */
   async accept(request: AppendRequest & { readonly later: Delay }, caller: Caller): Promise<AppendResult> {
     const { routes, topics, admission, shedding, env } = this.#context;
-    shedding.expect(request.isLowPriority === true ? 'appends of clients with low priority' : 'appends');
     const { batch, producer, later, timeoutMs = REQUEST_MS } = request;
     const route = routes.partition(request.topic, request.partition);
+    const work = request.isLowPriority === true ? 'appends of clients with low priority' : 'appends';
+    shedding.expect(work, route.topic.id);
     checkDeferredBatch(route, batch, this.#context.options);
     const target = route.partition.groupId;
     const isByKey = isChosenByKey(route.topic, { target, batch }, later.routing);
-    admission.admit(caller, batch.length);
+    admission.admit(caller, batch.length, route.topic.id);
     try {
       const internal = await topics.ensureInternal(LATER_TOPIC);
       if (producer !== undefined || isByKey === true) await topics.tryRaiseLevel(ROUTING_LEVEL);
@@ -162,7 +163,7 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
       const { id: topicId, name: topic } = route.topic;
       return { topicId, topic, partition: request.partition, recordCount: 1, baseOffset, ...accepted };
     } finally {
-      admission.release(caller, batch.length);
+      admission.release(caller, batch.length, route.topic.id);
     }
   }
 
