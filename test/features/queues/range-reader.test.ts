@@ -36,3 +36,30 @@ test('a log of single records is read once, however few of them a worker takes a
   expect(values).toEqual(batches.map((_, at) => `v${at}`));
   expect(reads).toBe(1);
 });
+
+test('reads are small while they jump around, and grow while they move forward', async () => {
+  const batches = Array.from({ length: RECORDS }, (_, baseOffset) => {
+    const batch = encodeRecordBatch([{ value: new Uint8Array(200) }], { nowMs: 0, crc32c });
+    patchBatch(batch, baseOffset, 1);
+    return batch;
+  });
+  const costOf = async (offsetAt: (at: number) => number, jobs: number) => {
+    const cost = { reads: 0, batches: 0 };
+    const read = async (from: number, bytesMax: number) => {
+      const found = batches.slice(from, from + Math.ceil(bytesMax / batches[0]!.length));
+      cost.reads += 1;
+      cost.batches += found.length;
+      return { kind: 'batches', batches: found, nextOffset: from + found.length };
+    };
+    const log = { earliest: 0, rewrites: 0, read } as unknown as TopicLog['reads'];
+    const reader = new RangeReader(log, { isOpen: () => false, read: async () => undefined });
+    for (let at = 0; at < jobs; at += 1) {
+      const job = [{ first: offsetAt(at), last: offsetAt(at) }];
+      expect((await reader.read(job, 1_000_000)).ranges).toEqual(job);
+    }
+    return cost;
+  };
+  expect((await costOf((at) => (at * 719) % RECORDS, 100)).batches).toBeLessThan(100 * 20);
+  expect((await costOf((at) => at, RECORDS)).reads).toBeLessThan(10);
+  expect((await costOf((at) => 3 * at, RECORDS / 4)).reads).toBeLessThan(10);
+});

@@ -50,6 +50,7 @@ export async function readRecords(
     }
     for (const batch of outcome.batches) {
       const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
+      if ((offsets[found.length] ?? Number.POSITIVE_INFINITY) > baseOffset + lastOffsetDelta) continue;
       const records = recordsOf(batch);
       for (let next = offsets[found.length]; next !== undefined && bytes < bytesMax; next = offsets[found.length]) {
         if (next > baseOffset + lastOffsetDelta) break;

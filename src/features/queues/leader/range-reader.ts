@@ -2,7 +2,7 @@
 
 import type { TopicLog } from '../../../node/index.ts';
 import { crc32c, IndexedBatch } from '../../../partition/index.ts';
-import { readBatchHeader } from '../../../protocol/index.ts';
+import { READ_BYTES_MAX, readBatchHeader } from '../../../protocol/index.ts';
 import type { OffsetRange } from '../machine/index.ts';
 
 export interface RangeRead {
@@ -23,6 +23,8 @@ export interface RangeRead {
 const BATCHES_CACHED = 8;
 /** Each copy takes a round trip, and the response must reach the worker well within its lease. */
 const COPIES_MAX = 20;
+/** The size of a read after a jump. Reminders and retries are scattered over the log, and need one batch each. */
+const READ_BYTES_MIN = 4_096;
 
 /** The fallback for records that are trimmed or erased. */
 export interface Copies {
@@ -42,6 +44,8 @@ export class RangeReader {
   #nextAt = 0;
   /** The log's count of rewrites when the cached batches were read. */
   #rewrites = 0;
+  /** The offsets that the last read covered, and its size limit. */
+  #lastRead = { from: 0, end: 0, bytes: READ_BYTES_MIN };
 
   constructor(reads: TopicLog['reads'], copies: Copies) {
     this.#reads = reads;
@@ -158,8 +162,13 @@ export class RangeReader {
 
   /** @returns the first batch that ends at or after the offset, or the tail if the log ends in a gap. */
   async #readLog(offset: number, bytesMax: number): Promise<IndexedBatch | number | undefined> {
-    const outcome = await this.#reads.read(offset, bytesMax);
+    const { from, end, bytes: lastBytes } = this.#lastRead;
+    // The size doubles while reads move forward. They may skip some records, which other keys or workers have had.
+    const isSequential = offset >= end && offset - end <= (end - from) / 2;
+    const bytes = isSequential ? Math.min(2 * lastBytes, READ_BYTES_MAX) : READ_BYTES_MIN;
+    const outcome = await this.#reads.read(offset, Math.min(bytes, bytesMax));
     if (outcome.kind !== 'batches') return undefined;
+    this.#lastRead = { from: offset, end: outcome.nextOffset, bytes };
     if (outcome.batches.length === 0) return outcome.nextOffset;
     this.#next = outcome.batches;
     this.#nextAt = 1;
