@@ -5,6 +5,7 @@ import {
   type KeyedParts,
   type KeyRules,
 } from '../../../src/features/queues/leader/keyed-candidates.ts';
+import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { WantedRange } from '../../../src/features/queues/machine/types.ts';
 import {
@@ -13,10 +14,10 @@ import {
   encodeRecordBatch,
   MARKER_HEADER,
   patchBatch,
-  QUEUE_AHEAD_MAX,
 } from '../../../src/protocol/index.ts';
 
-const GIVEN = QUEUE_AHEAD_MAX - 1;
+const LIMITS = { ...QUEUE_LIMITS, ahead: 100 };
+const GIVEN = LIMITS.ahead - 1;
 const RECORDS = 2 * GIVEN + 2;
 
 /** @param keys The keys of the records in the log. A word after a space makes the record a marker. */
@@ -48,6 +49,7 @@ async function candidatesOf(
   };
   const candidates: KeyedCandidates = new KeyedCandidates({
     rules,
+    limits: LIMITS,
     reads: reads as unknown as KeyedParts['reads'],
     nextTick: async () => atYield(candidates),
     queue: () => queue,
@@ -65,21 +67,21 @@ function candidatesWith(keys: number): Promise<KeyedCandidates> {
   return candidatesOf(queue, numbers);
 }
 
-test('with too many gaps the oldest records go first, whatever keys there are', { tags: 'slow' }, async () => {
+test('with too many gaps records that close one go on, whatever keys there are', async () => {
   const candidates = await candidatesWith(RECORDS);
   expect(candidates.takeNew(3).map(({ first }) => first)).toEqual([0, 2, 4]);
   expect(candidates.has(RECORDS, 0, false)).toBe(true);
 });
 
-test('with too many gaps a key that has a job holds back its next one', { tags: 'slow' }, async () => {
+test('with too many gaps a key that has a job holds back its next one', async () => {
   const candidates = await candidatesWith(2);
   expect(candidates.takeNew(4).map(({ first }) => first)).toEqual([0, 2]);
   expect(candidates.takeNew(4)).toEqual([]);
   expect(candidates.has(RECORDS, 0, false)).toBe(false);
 });
 
-test('with too many gaps, an endless retry does not keep the oldest record waiting', { tags: 'slow' }, async () => {
-  const runs = QUEUE_AHEAD_MAX + 10;
+test('with too many gaps, an endless retry does not keep the oldest record waiting', async () => {
+  const runs = LIMITS.ahead + 10;
   const queue = new Queue('q', 0, 0);
   queue.skip(Array.from({ length: runs }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
   const keys = new Array<string>(2 * runs).fill('a');
@@ -261,7 +263,7 @@ test('a sweep that has yielded does not forget the new state of a key', async ()
 
 describe('keys without jobs do not fill the index', { tags: 'slow' }, () => {
   /** So many keys stop the read-ahead. */
-  const KEYS = 125_000;
+  const KEYS = 160_000;
 
   test('after their streams were deleted', async () => {
     const keys = Array.from({ length: KEYS }, (_, at) => `${at} delete`);
@@ -316,7 +318,7 @@ test('a dead job that is redriven and dropped at the same time does not block it
 });
 
 test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the index', { tags: 'slow' }, async (state) => {
-  /** So many records stop the read-ahead. */
+  /** So many records fill the index. */
   const FLOOD = 4_000_000;
   const BATCH = 1_000;
   const [flood] = batchesOf(new Array<string>(BATCH).fill('a'), 0);
@@ -347,8 +349,9 @@ test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the inde
   candidates.finishDispatch(job, () => true);
   if (state === 'postponed') queue.settle(job, 1, { kind: 'postpone', dueMs: 3_600_000 });
   await tick();
-  expect(candidates.takeNew(1)).toEqual([]);
+  expect(candidates.takeNew(2)).toMatchObject([{ first: FLOOD }]);
   await tick();
+  expect(candidates.readAheadUsed).toBeGreaterThanOrEqual(1);
   // A job whose retry is due is waiting too, so a range can start with a dispatched record.
   queue.take('lost', [{ first: 1, last: 1, keyHash: 0, after: -1 }], 1, 2);
   queue.lose('lost');
@@ -357,5 +360,16 @@ test.each(['postponed', 'running'])('dropped jobs behind a %s job leave the inde
   queue.skip(waiting);
   dropped();
   await tick();
-  expect(candidates.takeNew(1)).toMatchObject([{ first: FLOOD }]);
+  expect(candidates.readAheadUsed).toBeLessThan(0.001);
+});
+
+test('in log order, a record that cannot be leased does not hold back those of other keys', async () => {
+  const rules = { isOrdered: false, perKey: 0, isInLogOrder: true };
+  const candidates = await candidatesOf(new Queue('q', 0, 0), ['a', 'a', 'b'], rules);
+  const offered = [0, 1].flatMap(() => {
+    const chosen = candidates.takeNew(1);
+    candidates.finishDispatch(chosen, () => false);
+    return chosen.map(({ first }) => first);
+  });
+  expect(offered).toEqual([0, 2]);
 });

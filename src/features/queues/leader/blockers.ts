@@ -41,8 +41,8 @@ export function reasonOf(blocker: JobBlocker, limits: QueueLimits): string {
     case 'open-limit':
       return `${limits.open} records are open: only these are delivered`;
     case 'gap-limit':
-      return `${limits.ahead} ranges of records were delivered ahead of others: the oldest go first`;
+      return `${limits.ahead} ranges of records were delivered ahead of others: only their neighbors may start`;
     case 'read-ahead':
-      return 'the jobs of blocked keys fill the read-ahead';
+      return `the read-ahead of ${limits.indexed} jobs is full, and earlier jobs must run first`;
   }
 }

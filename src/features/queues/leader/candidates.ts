@@ -233,6 +233,16 @@ export class Candidates {
     return {};
   }
 
+  /** Whether so many jobs are open that no new one may be dispatched. */
+  isOpenFull(limit: number): boolean {
+    return (this.#parts.queue()?.open.size ?? 0) >= limit;
+  }
+
+  /** The fraction of the read-ahead index that is in use. */
+  get readAheadUsed(): number {
+    return 0;
+  }
+
   /** Why waiting jobs are not found, for operators. */
   get blockedReason(): string | undefined {
     return undefined;

@@ -122,15 +122,7 @@ export class Dispatcher {
       onDeferred: (offset, dueMs) => this.candidates.add(offset, dueMs),
     });
     this.marked = marked;
-    const keyed = {
-      ...parts,
-      reads,
-      barrier,
-      cuts,
-      marked,
-      limits: this.#limits,
-      indexedMax: context.options.keyIndexMax,
-    };
+    const keyed = { ...parts, reads, barrier, cuts, marked, limits: this.#limits };
     this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...keyed, rules });
     const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
     this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });
@@ -166,7 +158,7 @@ export class Dispatcher {
     if (this.cuts?.holdsAll === true) return 'newer jobs wait until the older ones in other partitions are known';
     if (blocker === 'unknown-key') return reasonOf(blocker, this.#limits);
     if (this.#lacksDeadLetters) return reasonOf('dead-letter', this.#limits);
-    if (this.#isFull()) return reasonOf('open-limit', this.#limits);
+    if ((this.#log.state?.open.size ?? 0) >= this.#limits.open) return reasonOf('open-limit', this.#limits);
     if (hasTooManyGaps(this.#log.state, this.#limits)) return reasonOf('gap-limit', this.#limits);
     return this.candidates.blockedReason;
   }
@@ -608,7 +600,7 @@ export class Dispatcher {
   }
 
   #isFull(): boolean {
-    return (this.#log.state?.open.size ?? 0) >= this.#limits.open;
+    return this.candidates.isOpenFull(this.#limits.open);
   }
 
   get #lacksDeadLetters(): boolean {

@@ -2,10 +2,11 @@
 import { type JobReport, LogError, RESULTS_BYTES_MAX, WORKER_JOBS_MAX } from '../../../protocol/index.ts';
 import { admittedResult, checkProgress } from '../history/entries.ts';
 import { deliveryKey, offsetsOf, type Queue } from '../machine/index.ts';
+import { QUEUE_LIMITS, reserveOf } from './limits.ts';
 import type { SettleCommand } from './settlements.ts';
 
 /** Beyond this number of jobs, the progress that was reported longest ago is forgotten. */
-const JOBS_MAX = 20_000;
+const JOBS_MAX = QUEUE_LIMITS.open + reserveOf(QUEUE_LIMITS.open);
 
 /** @throws LogError INVALID, TOO_LARGE */
 export function checkReports(reports: readonly JobReport[]): void {

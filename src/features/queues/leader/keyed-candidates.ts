@@ -1,7 +1,7 @@
 /**
- * The records that a queue could dispatch next when it serves keys round robin. It reads ahead in the log and indexes
- * the records by key. All of this is the leader's memory: a new leader reads the log again from the first undispatched
- * record, and dispatches what it has found so far.
+ * The records that a queue could dispatch next when it must know their keys. It reads ahead in the log, indexes the
+ * records by key, and serves the keys round robin. All of this is the leader's memory: a new leader reads the log again
+ * from the first undispatched record, and dispatches what it has found so far.
  *
  * With ordering, the next record of a key is dispatched when the previous one is settled. With a concurrency limit, it
  * is dispatched while fewer records of its key are leased. Applying a `take` command checks both again.
@@ -14,8 +14,10 @@ import { type Block, blockBy } from './blockers.ts';
 import { Candidates, type CandidatesParts, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { unsettledOffsets } from './jobs.ts';
-import { hasTooManyGaps, QUEUE_LIMITS, type QueueLimits } from './limits.ts';
+import { hasTooManyGaps, QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
+import { OpenShares } from './open-shares.ts';
+import { type Pass, PassedKeys } from './passed-keys.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
 export interface KeyRules {
@@ -24,6 +26,8 @@ export interface KeyRules {
   readonly perKey: number;
   /** How many records of a key may be dispatched per second. */
   readonly ratePerKey?: number | undefined;
+  /** The keys take no turns, because the queue has no key setting. */
+  readonly isInLogOrder?: boolean;
 }
 
 interface KeyState {
@@ -31,6 +35,8 @@ interface KeyState {
   /** The key's undispatched records in log order, starting at index `at`. */
   offsets: number[];
   at: number;
+  /** A marker has deleted the key's records below this offset, including those that were passed over. */
+  deletedBelow: number;
   /** The key's newest record that this leader has chosen or dispatched, or -1 if none can block the next. */
   last: number;
   /** How many of the key's records are chosen but not leased yet. */
@@ -57,16 +63,15 @@ export interface KeyedParts extends CandidatesParts {
   readonly limits?: QueueLimits;
   /** See MarkedJobs. */
   readonly marked?: { readonly isActive: boolean; screen(batches: readonly Uint8Array[]): Promise<boolean> };
-  /** Overrides INDEXED_MAX. */
-  readonly indexedMax?: number | undefined;
 }
 
 /** How many records are indexed, and how many keys visited, between two yields. */
 const RECORDS_AT_ONCE = 2_000;
 const KEYS_AT_ONCE = 5_000;
-/** The limit of the index, in records. A key uses as much memory as RECORDS_PER_KEY records. */
-const INDEXED_MAX = 4_000_000;
+/** In the index, a key uses as much memory as this many records. */
 const RECORDS_PER_KEY = 32;
+/** Applying a lease may copy all dispatched ranges once per job. This bounds the ranges that one dispatch copies. */
+const RANGES_AT_ONCE = 10_000_000;
 /** The limit for keys with due retries. */
 const RETRYING_MAX = 100_000;
 
@@ -77,6 +82,8 @@ export class KeyedCandidates extends Candidates {
   readonly #ready = new Set<KeyState>();
   /** Keys whose chosen record was left out of a response. They have not had their turn, so they go first. */
   readonly #leftOut = new Set<KeyState>();
+  /** Keys whose next record would exceed a size limit. Each tick offers some of them again. */
+  readonly #overLimit = new Set<KeyState>();
   /** Keys with a due retry, in round-robin order. */
   readonly #retrying = new Set<KeyState>();
   /** The number of due retries of all keys. */
@@ -98,26 +105,29 @@ export class KeyedCandidates extends Candidates {
   #removedUnknown = 0;
   /** The number of undispatched records in the index. */
   #indexed = 0;
-  /** The records below this offset are indexed or dispatched. */
-  #readOffset = 0;
   #reading: Promise<void> | undefined;
   #isEnded = false;
-  /** There are too many gaps between dispatched records, and no record in the oldest gaps can be dispatched now. */
-  #isBlockedByGaps = false;
+  /** Whether the last read was a refill. Refills and reads of new records take turns. */
+  #hasRefilled = false;
+  /** Whether the last dispatch leased nothing, so that the oldest record may be unreadable. */
+  #mayBeUnreadable = false;
   /** Keys that have used up their rate, in the order in which they may continue. */
   #throttled: KeyState[] = [];
   #nowMs = 0;
   readonly #inherited: InheritedJobs;
+  readonly #passed: PassedKeys;
+  readonly #openShares: OpenShares;
 
   constructor(parts: KeyedParts) {
     super(parts);
     this.#parts = parts;
     this.#inherited = new InheritedJobs(parts, parts.rules.isOrdered);
+    this.#passed = new PassedKeys(this.#limits.indexed, () => this.#indexSize);
+    this.#openShares = new OpenShares(this.#limits.open);
   }
 
   override readAhead(): Promise<void> | undefined {
-    const hasMore = this.#inherited.isLoading || (!this.#isIndexFull && this.#from() < this.#parts.reads.tail);
-    if (this.#reading === undefined && !this.#isEnded && hasMore) {
+    if (this.#reading === undefined && !this.#isEnded && this.#needsRead) {
       this.#reading = this.#read().then((isRead) => {
         this.#reading = undefined;
         // After a failed read, the next request tries again.
@@ -131,12 +141,44 @@ export class KeyedCandidates extends Candidates {
     return this.#parts.limits ?? QUEUE_LIMITS;
   }
 
+  get #takesTurns(): boolean {
+    return this.#parts.rules.isInLogOrder !== true;
+  }
+
+  get #indexSize(): number {
+    return this.#indexed + this.#keys.size * RECORDS_PER_KEY;
+  }
+
   get #isIndexFull(): boolean {
-    return this.#indexed + this.#keys.size * RECORDS_PER_KEY >= (this.#parts.indexedMax ?? INDEXED_MAX);
+    return this.#indexSize >= this.#limits.indexed;
+  }
+
+  /** Whether the index has room for further keys, if only in its reserve. */
+  get #hasRoomForKeys(): boolean {
+    const { indexed } = this.#limits;
+    return this.#indexSize < indexed + (this.#takesTurns ? reserveOf(indexed) : 0);
+  }
+
+  get #mayAdvance(): boolean {
+    return this.#hasRoomForKeys && this.#from() < this.#parts.reads.tail;
+  }
+
+  get #needsRead(): boolean {
+    return this.#inherited.isLoading || this.#mayAdvance || this.#passed.refillFrom() !== undefined;
+  }
+
+  override get readAheadUsed(): number {
+    // In log order, no job waits longer because the index is full.
+    return this.#takesTurns ? this.#indexSize / this.#limits.indexed : 0;
+  }
+
+  override isOpenFull(limit: number): boolean {
+    const queue = this.#parts.queue();
+    return this.#takesTurns && queue !== undefined ? this.#openShares.isFull(queue) : super.isOpenFull(limit);
   }
 
   override get blockedReason(): string | undefined {
-    if (!this.#isIndexFull || this.#hasNew || this.#from() >= this.#parts.reads.tail) return undefined;
+    if (this.#hasRoomForKeys || this.#hasNew || this.#from() >= this.#parts.reads.tail) return undefined;
     return `${this.#indexed} jobs of ${this.#keys.size} blocked keys fill the read-ahead: later jobs wait for them`;
   }
 
@@ -144,9 +186,15 @@ export class KeyedCandidates extends Candidates {
     if (this.#chosen.has(offset) || this.#inherited.isLoading) return undefined;
     if (queue.isDispatched(offset)) return this.#blockOfRetry(offset);
     const key = this.#keysByOffset.get(offset);
-    if (key === undefined) return this.blockedReason === undefined ? undefined : { blockedBy: 'read-ahead' };
+    if (key === undefined) return this.#isBeyondIndex(offset) ? { blockedBy: 'read-ahead' } : undefined;
     const block = key.keyHash === 0 ? undefined : this.#blockOfNew(key, offset, queue);
-    return block ?? (this.#isBehindGaps(offset, queue) ? { blockedBy: 'gap-limit' } : undefined);
+    return block ?? blockBy(this.#exceededSize(key, offset, queue));
+  }
+
+  /** Whether a record that is missing in the index stays so until other jobs have run. */
+  #isBeyondIndex(offset: number): boolean {
+    if (offset >= this.#passed.end) return this.blockedReason !== undefined;
+    return this.#passed.size > 0 && this.#passed.refillFrom() === undefined;
   }
 
   #blockOfNew(key: KeyState, offset: number, queue: Queue): Block | undefined {
@@ -163,9 +211,13 @@ export class KeyedCandidates extends Candidates {
     return blockBy(this.#reachedLimit(this.#keys.get(keyHash) ?? newKeyState(keyHash)));
   }
 
-  /** With too many gaps, only the oldest record is certain to be chosen. */
-  #isBehindGaps(offset: number, queue: Queue): boolean {
-    return offset !== queue.next && hasTooManyGaps(queue, this.#limits);
+  /** The size limit that dispatching a new record of the key would exceed. In log order, no key is singled out. */
+  #exceededSize(key: KeyState, offset: number, queue: Queue): JobBlocker | undefined {
+    if (!this.#takesTurns) return undefined;
+    if (!this.#openShares.admits(queue, key, this.#chosen.size)) return 'open-limit';
+    if (!hasTooManyGaps(queue, this.#limits)) return undefined;
+    const addsGap = [offset - 1, offset + 1].every((other) => !queue.isDispatched(other) && !this.#chosen.has(other));
+    return addsGap ? 'gap-limit' : undefined;
   }
 
   override unfinishedKeys(from: number, before: number): KeyPage {
@@ -182,6 +234,7 @@ export class KeyedCandidates extends Candidates {
       if (record === undefined) keyHashes.add(this.#keysByOffset.get(offset)?.keyHash ?? 0);
       else if (record.reason === undefined) keyHashes.add(this.#keyHashOf(offset));
     }
+    for (const keyHash of this.#passed.keyHashesBelow(end)) keyHashes.add(keyHash);
     keyHashes.delete(0);
     return { keyHashes: [...keyHashes], next: offsets.length === KEYS_AT_ONCE ? offsets.at(-1)! + 1 : undefined };
   }
@@ -198,7 +251,7 @@ export class KeyedCandidates extends Candidates {
 
   override has(_tail: number, nowMs: number, isFull: boolean): boolean {
     this.#unthrottle(nowMs);
-    return this.isDue(nowMs) || (!isFull && !this.#isBlockedByGaps && this.#hasNew);
+    return this.isDue(nowMs) || (!isFull && this.#hasNew);
   }
 
   override count(_tail: number, nowMs: number): number {
@@ -242,6 +295,11 @@ export class KeyedCandidates extends Candidates {
   }
 
   protected override addDue(offset: number): void {
+    if (this.#takesTurns) this.#addDueToKey(offset);
+    else super.addDue(offset);
+  }
+
+  #addDueToKey(offset: number): void {
     const key = this.#keyState(this.#keyHashOf(offset));
     key.retries ??= new Fifo();
     key.retries.push(offset);
@@ -251,6 +309,7 @@ export class KeyedCandidates extends Candidates {
 
   /** Retries are served round robin too. */
   protected override takeDue(): number | undefined {
+    if (!this.#takesTurns) return super.takeDue();
     for (const key of this.#retrying) {
       this.#retrying.delete(key);
       // #release() adds a blocked key again when it has capacity.
@@ -265,7 +324,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   protected override get dueCount(): number {
-    return Math.min(this.#retries, this.#retrying.size * this.#concurrency);
+    return super.dueCount + Math.min(this.#retries, this.#retrying.size * this.#concurrency);
   }
 
   protected override get isAtCapacity(): boolean {
@@ -276,11 +335,15 @@ export class KeyedCandidates extends Candidates {
   override takeNew(max: number): readonly WantedRange[] {
     const queue = this.#parts.queue();
     if (queue === undefined || max <= 0) return [];
-    const isLimited = hasTooManyGaps(queue, this.#limits);
+    const jobsMax = Math.min(max, Math.ceil(RANGES_AT_ONCE / (queue.ahead.runCount + 1)));
     const chosen: WantedRange[] = [];
-    for (const key of isLimited ? this.#oldest(queue, max) : this.#next()) {
+    for (const key of this.#takesTurns || this.#mayBeUnreadable ? this.#next() : this.#inLogOrder(queue)) {
       const offset = this.#firstOf(key, queue);
       if (offset === undefined || !this.#mayDispatch(key, queue) || this.#yieldToRetry(key)) continue;
+      if (this.#exceededSize(key, offset, queue) !== undefined) {
+        this.#overLimit.add(key);
+        continue;
+      }
       chosen.push({ first: offset, last: offset, ...this.#claim(key) });
       key.at += 1;
       key.last = offset;
@@ -288,9 +351,12 @@ export class KeyedCandidates extends Candidates {
       this.#indexed -= 1;
       this.#choose(offset, key);
       this.#ready.add(key);
-      if (chosen.length === max) break;
+      this.#passed.noteShrunk(key);
+      // The following record no longer adds a gap.
+      const neighbor = this.#overLimit.size === 0 ? undefined : this.#keysByOffset.get(offset + 1);
+      if (neighbor !== undefined && this.#overLimit.delete(neighbor)) this.#ready.add(neighbor);
+      if (chosen.length === jobsMax) break;
     }
-    this.#isBlockedByGaps = isLimited && chosen.length === 0;
     return chosen;
   }
 
@@ -309,22 +375,24 @@ export class KeyedCandidates extends Candidates {
     }
   }
 
-  /** The keys of the oldest undispatched records. */
-  *#oldest(queue: Queue, count: number): Generator<KeyState> {
-    let [at, left] = [queue.next, count];
-    for (const { first, last } of queue.ahead.runs) {
-      for (; at < first; at += 1, left -= 1) {
-        if (left === 0) return;
-        const key = this.#keysByOffset.get(at);
-        if (key !== undefined && this.#firstOf(key, queue) === at) yield key;
-      }
-      at = last + 1;
+  /** The key of each record that is not chosen yet, oldest record first. */
+  *#inLogOrder(queue: Queue): Generator<KeyState> {
+    let misses = 0;
+    for (const [offset, key] of this.#keysByOffset.entries()) {
+      if (this.#chosen.has(offset)) continue;
+      this.#touched.add(key);
+      if (this.#firstOf(key, queue) === offset) {
+        this.#ready.delete(key);
+        yield key;
+      } else misses += 1;
+      if (misses === KEYS_AT_ONCE) return;
     }
   }
 
   override finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
     // If nothing was leased, a record may be unreadable, and its key must not stay ahead of the others.
     const isAnyLeased = ranges.some(({ first }) => isDispatched(first));
+    this.#mayBeUnreadable = !isAnyLeased;
     const unleased: (WantedRange & { readonly key: KeyState })[] = [];
     for (const range of ranges) {
       const { first: offset } = range;
@@ -336,11 +404,12 @@ export class KeyedCandidates extends Candidates {
       this.#chosen.delete(offset);
       key.chosen -= 1;
       this.#touched.add(key);
+      const isNew = this.#parts.queue()?.isDispatched(offset) === false;
+      if (!isNew) this.#keysByOffset.delete(offset);
       if (isDispatched(offset)) continue;
-      const isRetry = this.#parts.queue()?.isDispatched(offset) !== false;
-      if (!isRetry) unleased.push({ ...range, key });
-      if (isAnyLeased) this.#keepTurn(key, offset, isRetry);
-      else if (isRetry) this.add(offset);
+      if (isNew) unleased.push({ ...range, key });
+      if (isAnyLeased) this.#keepTurn(key, offset, !isNew);
+      else if (!isNew) this.add(offset);
     }
     // Records are put back in reverse, which restores their order.
     for (const { first: offset, after, key } of unleased.toReversed()) {
@@ -439,7 +508,18 @@ export class KeyedCandidates extends Candidates {
     for (const key of touched) this.#recheck(key, queue);
     this.#isSweepDue ||= mayBeUnblocked || (this.#hasDropped && this.#isIndexFull);
     if (this.#isSweepDue && !this.#isSweeping) void this.#sweep();
-    this.#keysByOffset.forgetBelow(queue.next);
+    this.#openShares.tick();
+    this.#offerOverLimit();
+  }
+
+  #offerOverLimit(): void {
+    let left = KEYS_AT_ONCE;
+    for (const key of this.#overLimit) {
+      if (left === 0) return;
+      left -= 1;
+      this.#overLimit.delete(key);
+      this.#markReady(key);
+    }
   }
 
   async #sweep(): Promise<void> {
@@ -471,11 +551,12 @@ export class KeyedCandidates extends Candidates {
     this.#resumeInherited(key.keyHash);
     // This also removes dropped and trimmed records from the index, which must not wait until the key has capacity.
     const hasNew = this.#firstOf(key, queue) !== undefined;
+    this.#passed.noteShrunk(key);
     // #release() schedules another check when the key has capacity again.
     if (!this.#hasCapacity(key)) return;
     const mayDispatch = this.#mayDispatch(key, queue);
-    if (mayDispatch || hasRetries(key)) this.#markReady(key);
-    const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && !hasNew;
+    if ((mayDispatch && !this.#overLimit.has(key)) || hasRetries(key)) this.#markReady(key);
+    const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && !hasNew && !this.#passed.has(key);
     if (!isIdle) return;
     if (!mayDispatch && key.last >= 0 && !queue.isDecided(key.last)) {
       if (!queue.postponed.has(key.last)) return;
@@ -484,16 +565,27 @@ export class KeyedCandidates extends Candidates {
     this.#keys.delete(key.keyHash);
     this.#leftOut.delete(key);
     this.#ready.delete(key);
+    this.#overLimit.delete(key);
   }
 
-  #from(): number {
-    return Math.max(this.#readOffset, this.#parts.queue()?.next ?? 0, this.#parts.reads.earliest);
+  #from(offset = this.#passed.end): number {
+    return Math.max(offset, this.#parts.queue()?.next ?? 0, this.#parts.reads.earliest);
   }
 
   /** @returns whether there may be more. */
   async #read(): Promise<boolean> {
     if (this.#inherited.isLoading && !(await this.#inherited.load())) return false;
-    const from = this.#from();
+    const refillFrom = this.#hasRefilled && this.#mayAdvance ? undefined : this.#passed.refillFrom();
+    this.#hasRefilled = refillFrom !== undefined;
+    if (refillFrom === undefined) return await this.#readFrom(this.#from(), this.#passed.advance());
+    const pass = this.#passed.refill(refillFrom);
+    const from = this.#parts.queue()?.ahead.nextOutside(this.#from(refillFrom)) ?? this.#passed.end;
+    if (from < this.#passed.end) return await this.#readFrom(from, pass);
+    pass.finish(from);
+    return true;
+  }
+
+  async #readFrom(from: number, pass: Pass): Promise<boolean> {
     const outcome = await this.#parts.reads.read(from, KEY_READ_BYTES);
     if (outcome.kind !== 'batches') return outcome.kind === 'trimmed';
     const { marked } = this.#parts;
@@ -505,9 +597,9 @@ export class KeyedCandidates extends Candidates {
       if (offset > next) nonJobs.push({ first: next, last: offset - 1 });
       next = Math.max(next, offset + 1);
     };
-    for (const batch of outcome.batches) await this.#indexBatch(batch, from, nonJobs, advanceTo);
+    for (const batch of outcome.batches) await this.#indexBatch(batch, from, pass, nonJobs, advanceTo);
     advanceTo(outcome.nextOffset);
-    this.#readOffset = outcome.nextOffset;
+    pass.finish(outcome.nextOffset);
     this.#parts.found(nonJobs);
     return true;
   }
@@ -515,6 +607,7 @@ export class KeyedCandidates extends Candidates {
   async #indexBatch(
     batch: Uint8Array,
     from: number,
+    pass: Pass,
     nonJobs: OffsetRange[],
     advanceTo: (offset: number) => void,
   ): Promise<void> {
@@ -523,20 +616,29 @@ export class KeyedCandidates extends Candidates {
       if (at % RECORDS_AT_ONCE === RECORDS_AT_ONCE - 1) await this.#parts.nextTick();
       advanceTo(offset);
       if (offset < from || this.#parts.queue()?.isDispatched(offset) !== false) continue;
-      const key = this.#keyState(keyHash);
+      const known = this.#keys.get(keyHash);
       const marker = offset >= this.#parts.reads.markersFrom ? markerIn(headers) : undefined;
-      if (marker === undefined) {
-        this.#index(key, offset);
-        continue;
+      if (marker !== undefined && known !== undefined) {
+        this.#deleteBelow(known, marker === 'delete' ? offset : Math.min(offset, firstLeftBy({ headers })), nonJobs);
       }
+      // A marker behind passed records stays undispatched, so that the next leader finds it too.
+      if (!pass.takes(known, offset)) continue;
+      if (marker === undefined && offset >= (known?.deletedBelow ?? 0)) this.#index(this.#keyState(keyHash), offset);
+      else nonJobs.push({ first: offset, last: offset });
+    }
+  }
+
+  /** Applies a marker to the key's records. */
+  #deleteBelow(key: KeyState, end: number, nonJobs: OffsetRange[]): void {
+    this.#touched.add(key);
+    key.deletedBelow = Math.max(key.deletedBelow, end);
+    const waiting = key.offsets.slice(key.at);
+    key.offsets = waiting.filter((offset) => offset >= end);
+    key.at = 0;
+    this.#indexed -= waiting.length - key.offsets.length;
+    for (const offset of waiting.filter((other) => other < end)) {
       nonJobs.push({ first: offset, last: offset });
-      this.#touched.add(key);
-      const end = marker === 'delete' ? offset : firstLeftBy({ headers });
-      const waiting = key.offsets.slice(key.at);
-      key.offsets = waiting.filter((other) => other >= end);
-      key.at = 0;
-      this.#indexed -= waiting.length - key.offsets.length;
-      for (const other of waiting) if (other < end) nonJobs.push({ first: other, last: other });
+      this.#keysByOffset.delete(offset);
     }
   }
 
@@ -568,6 +670,7 @@ export class KeyedCandidates extends Candidates {
   /** The key's first undispatched record. */
   #firstOf(key: KeyState, queue: Queue): number | undefined {
     while (key.at < key.offsets.length && queue.isDispatched(key.offsets[key.at]!)) {
+      this.#keysByOffset.delete(key.offsets[key.at]!);
       key.at += 1;
       this.#indexed -= 1;
     }
@@ -626,8 +729,8 @@ export class KeyedCandidates extends Candidates {
     const queue = this.#parts.queue();
     if (!key.favorsNew || queue === undefined || this.#freeSlots(key) !== 1) return false;
     const offset = this.#firstOf(key, queue);
-    if (offset === undefined || queue.open.size >= this.#limits.open || !this.#mayDispatch(key, queue)) return false;
-    if (this.#isBehindGaps(offset, queue)) return false;
+    if (offset === undefined || !this.#mayDispatch(key, queue)) return false;
+    if (this.#exceededSize(key, offset, queue) !== undefined) return false;
     this.#ready.add(key);
     // The next tick offers the retry again, in case the new job is dropped meanwhile.
     this.#touched.add(key);
@@ -686,7 +789,6 @@ export class KeyedCandidates extends Candidates {
   }
 
   #markReady(key: KeyState): void {
-    this.#isBlockedByGaps = false;
     if (hasRetries(key)) this.#retrying.add(key);
     if (key.at < key.offsets.length) this.#ready.add(key);
   }
@@ -697,6 +799,7 @@ function newKeyState(keyHash: number): KeyState {
     keyHash,
     offsets: [],
     at: 0,
+    deletedBelow: 0,
     last: -1,
     chosen: 0,
     removed: 0,

@@ -6,6 +6,8 @@ import type { Queue } from '../machine/index.ts';
 export interface QueueLimits {
   readonly open: number;
   readonly ahead: number;
+  /** The size of the read-ahead index, in records. */
+  readonly indexed: number;
   readonly workerJobs: number;
   /** Beyond this number of workers, those without a job or a request are forgotten before their leases end. */
   readonly workers: number;
@@ -14,15 +16,21 @@ export interface QueueLimits {
 export const QUEUE_LIMITS: QueueLimits = {
   open: QUEUE_OPEN_MAX,
   ahead: QUEUE_AHEAD_MAX,
+  indexed: 4_000_000,
   workerJobs: WORKER_JOBS_MAX,
   workers: 10_000,
 };
 
 export function limitsOf({ options }: QueueContext, topic: string): QueueLimits {
-  return options.queueLimits?.get(topic) ?? QUEUE_LIMITS;
+  return { ...QUEUE_LIMITS, indexed: options.keyIndexMax ?? QUEUE_LIMITS.indexed, ...options.queueLimits?.get(topic) };
 }
 
-/** Whether so many records were dispatched out of order that the oldest ones must go first. */
+/** The room on top of a limit that only keys below their share may use. */
+export function reserveOf(limit: number): number {
+  return Math.ceil(limit / 4);
+}
+
+/** Whether so many records were dispatched out of order that no dispatch may add a gap. */
 export function hasTooManyGaps(queue: Queue | undefined, limits: QueueLimits): boolean {
   return (queue?.ahead.runCount ?? 0) >= limits.ahead;
 }

@@ -1,7 +1,7 @@
-/** A map for dense, ascending offsets. It stores them in chunks, and forgets whole chunks from the start. */
+/** A map for mostly consecutive offsets. It stores them in small chunks, so that a few old entries retain little. */
 
 /** The number of offsets in one chunk. */
-const CHUNK_OFFSETS = 4_096;
+const CHUNK_OFFSETS = 32;
 
 export class OffsetMap<Value> {
   readonly #chunks = new Map<number, (Value | undefined)[]>();
@@ -20,10 +20,18 @@ export class OffsetMap<Value> {
     chunk[offset % CHUNK_OFFSETS] = value;
   }
 
-  forgetBelow(offset: number): void {
-    for (const number of this.#chunks.keys()) {
-      if ((number + 1) * CHUNK_OFFSETS > offset) return;
-      this.#chunks.delete(number);
+  delete(offset: number): void {
+    const number = Math.floor(offset / CHUNK_OFFSETS);
+    const chunk = this.#chunks.get(number);
+    if (chunk === undefined) return;
+    chunk[offset % CHUNK_OFFSETS] = undefined;
+    if (chunk.every((value) => value === undefined)) this.#chunks.delete(number);
+  }
+
+  /** The entries ascend if they were set in ascending order. */
+  *entries(): Generator<readonly [offset: number, value: Value]> {
+    for (const [number, chunk] of this.#chunks) {
+      for (const [at, value] of chunk.entries()) if (value !== undefined) yield [number * CHUNK_OFFSETS + at, value];
     }
   }
 }

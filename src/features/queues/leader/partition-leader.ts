@@ -521,13 +521,14 @@ function withProgress({ reports }: QueueLeader, job: InspectedJob): InspectedJob
   return progress === undefined ? job : { progress: JSON.parse(progress), ...job };
 }
 
-/** A topic with streams always dispatches by key, because only that finds its markers, which are not jobs. */
+/** A topic with streams is always indexed by key, because only that finds its markers, which are not jobs. */
 function rulesOf(topic: CatalogTopic | undefined, queue: string): KeyRules | undefined {
   const { order, share, perKey = 0, ratePerKey } = queueIn(topic, queue) ?? {};
-  const isPlain = order === undefined && share === undefined && perKey === 0 && ratePerKey === undefined;
+  const isInLogOrder = order === undefined && share === undefined && perKey === 0 && ratePerKey === undefined;
+  if (isInLogOrder && topic?.streams !== true) return undefined;
   const isOrdered = order === 'key';
   // Ordering implies one running job per key, and that limit also covers redriven jobs.
-  return isPlain && topic?.streams !== true ? undefined : { isOrdered, perKey: isOrdered ? 1 : perKey, ratePerKey };
+  return { isOrdered, perKey: isOrdered ? 1 : perKey, ratePerKey, isInLogOrder };
 }
 
 /** Whether the queue has rejected jobs that are unsent or in flight. */
