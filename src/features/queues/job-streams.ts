@@ -1,14 +1,12 @@
 /** Tells retention what the streams of a steps topic are for, by the state of their jobs. */
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { type Catalog, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
-import { historyStreamOf, isFinishedState, stepsTopicOf } from '../../protocol/index.ts';
+import { historyStreamOf, isFinishedState, jobsTopicOf } from '../../protocol/index.ts';
 import type { IdleStream, StreamHolder, StreamOwner, StreamRole } from '../streams/index.ts';
 import type { QueueContext } from './context.ts';
 import { inspectJobs } from './job-details.ts';
 import { findJob, type JobPosition, jobIdAt } from './job-ids.ts';
 import { queueIn } from './settings.ts';
-
-const STEPS_SUFFIX: string = stepsTopicOf('');
 
 interface JobOfStream extends JobPosition {
   readonly queue: string;
@@ -98,9 +96,4 @@ function jobOfStream(catalog: Catalog, jobs: CatalogTopic, stream: string): JobO
   const [queue = '', id = ''] = stream.split('/', 2);
   const job = findJob(catalog, jobs, id);
   return job === undefined || queueIn(jobs, queue) === undefined ? undefined : { ...job, queue, stream };
-}
-
-/** The inverse of stepsTopicOf(). Undefined for any other topic name. */
-function jobsTopicOf(stepsTopic: string): string | undefined {
-  return stepsTopic.endsWith(STEPS_SUFFIX) ? stepsTopic.slice(0, -STEPS_SUFFIX.length) : undefined;
 }
