@@ -223,7 +223,9 @@ class Renders implements WorkloadRun {
   async #inspect(it: SimClient, offset: number): Promise<void> {
     const wasCompleted = this.#completedBy.has(offset);
     const job = await it.sdk.admin.getJob(TOPIC, QUEUE, this.#idOf(offset)).catch((error: unknown) => {
-      const isLost = LogError.is(error) && error.code === 'NOT_FOUND' && (wasCompleted || offset >= this.#logStart);
+      // After a trim, only its history shows that a job has existed.
+      const isKnown = offset >= this.#logStart || (wasCompleted && !this.#mayHaveEvicted);
+      const isLost = LogError.is(error) && error.code === 'NOT_FOUND' && isKnown;
       if (isLost) throw new Violation(`getJob() does not find the job at offset ${offset}`);
       return none(error);
     });
