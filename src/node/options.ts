@@ -92,7 +92,10 @@ export interface BrokerOptions extends ClientUrls {
   /** The limit of a queue's read-ahead index, in records. Tests use less than the default. */
   readonly keyIndexMax?: number;
   /** Lets tests lower the limits of the queues of some topics, by topic name. */
-  readonly queueLimits?: ReadonlyMap<string, Readonly<Record<'open' | 'ahead' | 'workerJobs' | 'workers', number>>>;
+  readonly queueLimits?: ReadonlyMap<
+    string,
+    Readonly<Partial<Record<'open' | 'ahead' | 'indexed' | 'workerJobs' | 'workers', number>>>
+  >;
   /** Overrides the default periods in compaction.ts. */
   readonly compactionPeriods?: CompactionPeriods;
   /** The internal topics of the features. By default there are none. */

@@ -3,7 +3,9 @@
  * the run begins, and always in the same order, whatever is left out or was added later. So a seed stays the same run
  * over the years.
  */
+
 import { createHash } from 'node:crypto';
+import type { BrokerOptions } from '../../src/api/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import type { SimTopic } from './clients/client-world.ts';
 import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-process.ts';
@@ -201,7 +203,7 @@ export class Plan {
         ...compaction?.options,
         // A new segment takes several flushes, so tiny ones would overload a slow disk.
         ...(this.slowDisks !== undefined && { segmentBytes: 128 * 1024 }),
-        ...Object.assign({}, ...this.workloads.map(({ workload, random }) => workload.options?.(random))),
+        ...mergedOptions(this.workloads.map(({ workload, random }) => workload.options?.(random) ?? {})),
       },
       latencyMs: random.pick([0.3, 1, 5]),
       flushMs: random.pick([0.3, 2, 8]),
@@ -222,4 +224,10 @@ export class Plan {
     const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];
     return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];
   }
+}
+
+/** Several workloads may scale down the limits of their own queues. */
+function mergedOptions(all: readonly Partial<BrokerOptions>[]): Partial<BrokerOptions> {
+  const queueLimits = new Map(all.flatMap((options) => [...(options.queueLimits ?? [])]));
+  return Object.assign({}, ...all, { queueLimits });
 }

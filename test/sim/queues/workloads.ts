@@ -2,6 +2,7 @@ import { NAMED_JOBS } from '../names/workload.ts';
 import { SCHEDULES } from '../schedules/workload.ts';
 import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
+import { CROWDED_QUEUE } from './crowded-queue.ts';
 import { DELETED_QUEUES } from './deleted-queues.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
 import { FAILED_ATTEMPTS } from './failed-attempts.ts';
@@ -32,4 +33,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   DELETED_QUEUES,
   HISTORY,
   HELD_JOBS,
+  CROWDED_QUEUE,
 ];

@@ -62,6 +62,27 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     edits: [{ file: KEYED, from: 'if (!isIdle) return;', to: 'if (!isIdle || !mayDispatch) return;' }],
   },
   {
+    id: 'blocked-key-stops-all-at-gap-limit',
+    mistake: 'At the limit of gaps only the oldest record may start, although its key is blocked.',
+    edits: [
+      {
+        file: KEYED,
+        from: "return addsGap ? 'gap-limit'",
+        to: "return addsGap || offset !== queue.next ? 'gap-limit'",
+      },
+    ],
+  },
+  {
+    id: 'blocked-key-fills-read-ahead',
+    mistake: 'The backlog of one key fills the read-ahead and its reserve.',
+    edits: [{ file: `${QUEUES}/leader/passed-keys.ts`, from: 'sizeOf(key) < this.#share;', to: 'this.#share > 0;' }],
+  },
+  {
+    id: 'busy-key-fills-open-jobs',
+    mistake: 'The running jobs of one key use up the reserve of open jobs.',
+    edits: [{ file: `${QUEUES}/leader/open-shares.ts`, from: '+ key.chosen < this.#share', to: '+ key.chosen >= 0' }],
+  },
+  {
     id: 'deleted-queue-forgets-letter-topic',
     mistake: 'A new leader does not know the dead-letter topic of a deleted queue.',
     edits: [{ file: `${QUEUES}/dead-letters/leader.ts`, from: ' ?? machine.get(queue)?.letterTopic', to: '' }],
