@@ -19,7 +19,8 @@ import { connect, json } from 'logdrive/client';
 import { createResumableStreamContext } from './resumable-stream.mjs';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'chats', partitions: 8, streams: true });
+const retention = { maxAgeMs: 365 * 86_400_000 };
+await client.admin.ensureTopic({ name: 'chats', partitions: 8, streams: true, retention });
 const answers = createResumableStreamContext({ client });
 const chatOf = (id) => client.topic('chats', json()).stream(id);
 

@@ -28,7 +28,7 @@ export function encryptedJson(key) {
 
 if (process.argv[1] === import.meta.filename) {
   const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-  await client.admin.ensureTopic({ name: 'patients', streams: true });
+  await client.admin.ensureTopic({ name: 'patients', streams: true, retention: { maxAgeMs: 3650 * 86_400_000 } });
 
   // A real application keeps each stream's key in a key store outside the cluster.
   const [name, key] = [randomBytes(8).toString('hex'), randomBytes(32)];

@@ -1,7 +1,7 @@
 /**
  * Consume, transform and append exactly once. Each input partition has one output stream, and each output record names
  * the offset of its input, so one atomic append stores both the results and the position. `ifVersion` rejects the append
- * if another process was faster. Retention must keep the last record of each output stream.
+ * if another process was faster. Retention must keep the output longer than the input.
  */
 import { connect, json } from 'logdrive/client';
 
@@ -29,7 +29,7 @@ export async function transformPartition(input, partition, output, transform) {
 
 if (process.argv[1] === import.meta.filename) {
   const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-  await client.admin.ensureTopic({ name: 'invoices', streams: true });
+  await client.admin.ensureTopic({ name: 'invoices', streams: true, retention: { maxAgeMs: 30 * 86_400_000 } });
   const orders = client.topic('orders', json()); // producer.mjs fills this topic
   for (const partition of (await client.admin.describeTopic('orders')).partitions.keys()) {
     const invoices = client.topic('invoices', json()).stream(`orders/${partition}`);

@@ -9,6 +9,7 @@ import { tokenMinter } from 'logdrive/tokens';
 const mint = tokenMinter(JSON.parse(process.env.WEB_KEY));
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 await client.admin.ensureTopic({ name: 'exports', streams: true, retention: { maxAgeMs: 86_400_000 } });
+await client.admin.ensureTopic({ name: 'exports.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'exports', name: 'run', history: true, concurrency: 2 });
 const exports = client.topic('exports', json());
 

@@ -5,6 +5,7 @@ const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 // Children have their own queue, so that waiting parents cannot occupy all of their workers.
 for (const topic of ['shipments', 'parcels']) {
   await client.admin.ensureTopic({ name: topic, streams: true, retention: { maxAgeMs: 7 * 86_400_000 } });
+  await client.admin.ensureTopic({ name: `${topic}.dead`, retention: { maxAgeMs: 30 * 86_400_000 } });
   await client.admin.ensureQueue({ topic, name: 'run', history: true });
 }
 const shipments = client.topic('shipments', json());

@@ -5,7 +5,8 @@ node=http://${LOGDRIVE_SERVER:-127.0.0.1:4437}
 curl() { command curl --silent --show-error --fail-with-body "$@"; }
 
 # 409 TOPIC_EXISTS when it was created before.
-curl "$node/v1/topics" -H 'content-type: application/json' -d '{"name": "greetings"}' || true
+curl "$node/v1/topics" -H 'content-type: application/json' \
+  -d '{"name": "greetings", "retention": {"maxAgeMs": 604800000}}' || true
 
 # One record: the body as it is.
 curl "$node/v1/topics/greetings/records" -H 'content-type: text/plain' -d 'hello'

@@ -5,6 +5,7 @@ import { connect, json } from 'logdrive/client';
 const OLD_VALUES_MAX = 100; // of a key; then they are trimmed
 
 export async function replicatedMap(client, name) {
+  // No retention: it would remove the values of keys that rarely change.
   await client.admin.ensureTopic({ name, partitions: 8, streams: true });
   const topic = client.topic(name, json());
 

@@ -10,7 +10,8 @@ const database = new DatabaseSync('shop.db');
 database.exec('CREATE TABLE IF NOT EXISTS orders (id TEXT PRIMARY KEY, total REAL)');
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-for (const name of ['shop-orders', 'shop-mails']) await client.admin.ensureTopic({ name });
+const retention = { maxAgeMs: 7 * 86_400_000 };
+for (const name of ['shop-orders', 'shop-mails']) await client.admin.ensureTopic({ name, retention });
 
 /** Asked about an order whose process was silent for a minute. */
 const check = (id) => (database.prepare('SELECT id FROM orders WHERE id = ?').get(id) ? 'commit' : 'rollback');

@@ -22,7 +22,8 @@ const sendTo = (partner) =>
 const send = { north: sendTo('north'), south: sendTo('south') };
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'events', partitions: 2 });
+await client.admin.ensureTopic({ name: 'events', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
+await client.admin.ensureTopic({ name: 'events.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({
   topic: 'events',
   name: 'partners',

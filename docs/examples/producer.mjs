@@ -2,7 +2,7 @@
 import { connect, json } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'orders', partitions: 2 });
+await client.admin.ensureTopic({ name: 'orders', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
 const producer = client.topic('orders', json()).producer();
 
 for (let id = 1; id <= 1000; id++) {

@@ -2,7 +2,8 @@
 import { connect, json, Reject } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'orders', partitions: 2 });
+await client.admin.ensureTopic({ name: 'orders', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
+await client.admin.ensureTopic({ name: 'orders.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'orders', name: 'invoices', backoffMs: [1_000, 60_000] });
 
 async function writeInvoice({ value, deliveries }) {

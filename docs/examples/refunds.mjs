@@ -2,7 +2,8 @@
 import { connect, json } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'refunds', partitions: 2 });
+await client.admin.ensureTopic({ name: 'refunds', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
+await client.admin.ensureTopic({ name: 'refunds.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'refunds', name: 'pay', steps: true });
 const refunds = client.topic('refunds', json());
 

@@ -14,6 +14,7 @@ const findOrder = (id) => database.prepare('SELECT paid FROM orders WHERE id = ?
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 await client.admin.ensureTopic({ name: 'order-reminders', streams: true, retention: { maxAgeMs: 7 * 86_400_000 } });
+await client.admin.ensureTopic({ name: 'order-reminders.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'order-reminders', name: 'send' });
 const reminders = client.topic('order-reminders', json());
 // If a process dies between prepare() and commit(), another one looks for the order.

@@ -4,6 +4,7 @@ import { connect, json } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 await client.admin.ensureTopic({ name: 'updates', partitions: 2, streams: true, retention: { maxAgeMs: 86_400_000 } });
+await client.admin.ensureTopic({ name: 'updates.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'updates', name: 'index', order: 'key' }); // one at a time for a product
 const updates = client.topic('updates', json());
 

@@ -10,8 +10,8 @@ import { tokenMinter } from 'logdrive/tokens';
 // logdrive issuer add web --read 'prices.*,chats' --append chats --key-out web.json
 const mint = tokenMinter(JSON.parse(process.env.WEB_KEY));
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'prices.eur' });
-await client.admin.ensureTopic({ name: 'chats', streams: true });
+await client.admin.ensureTopic({ name: 'prices.eur', retention: { maxAgeMs: 7 * 86_400_000 } });
+await client.admin.ensureTopic({ name: 'chats', streams: true, retention: { maxAgeMs: 7 * 86_400_000 } });
 
 function tokenOf(visitor) {
   const own = `chats/${visitor}~*`; // all streams whose names begin so

@@ -11,7 +11,8 @@ const receiver = createServer(async (request, response) => {
 await new Promise((resolve) => receiver.listen(0, '127.0.0.1', resolve));
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'orders', partitions: 2 });
+await client.admin.ensureTopic({ name: 'orders', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
+await client.admin.ensureTopic({ name: 'orders.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'orders', name: 'crm' });
 
 const send = webhook({

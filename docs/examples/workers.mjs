@@ -2,7 +2,7 @@
 import { connect, json } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'orders', partitions: 2 });
+await client.admin.ensureTopic({ name: 'orders', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
 const orders = client.topic('orders', json()).subscribe({ group: 'billing' });
 
 // Ends the loop after the order in hand. The positions are saved, and the other workers take over at once.
