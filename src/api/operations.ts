@@ -43,7 +43,7 @@ export interface Operation<Input = Fields, Result = object> {
   withoutPermission?(fields: Input, caller: Permissions): Promise<Result> | undefined;
   /** Returns a topic that the handler's errors may name, although the caller may not know it. */
   hiddenTopic?(fields: Input, rights: Rights): string | undefined;
-  /** Whether the change is housekeeping that the audit omits. It decides from the node's state, not the caller's word. */
+  /** Whether the change is housekeeping that the audit omits. The node's state decides that, never the caller. */
   isHousekeeping?(fields: Input, caller: Permissions): boolean | Promise<boolean>;
   handle(fields: Input, signal: AbortSignal | undefined, caller: Permissions): Result | Promise<Result>;
   /** Removes from the result what the caller may not see. */

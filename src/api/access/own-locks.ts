@@ -1,4 +1,4 @@
-/** Remembers the locks that each login has asked for, to tell an owner's release from one that breaks another's lock. */
+/** Remembers the locks that each login has asked for, to tell an owner's release from the breaking of a lock. */
 import type { FieldsOf } from '../../protocol/index.ts';
 import type { Permissions } from './permissions.ts';
 
