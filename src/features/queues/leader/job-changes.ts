@@ -5,9 +5,12 @@ import type { JobChange, PartitionJob } from '../calls.ts';
 import { type DeadLetterRef, ERROR_CHARS_MAX } from '../machine/index.ts';
 import { stateOf } from './job-state.ts';
 import { describe, type JobsView, jobsOf } from './jobs.ts';
+import type { MarkedJobs } from './marked-jobs.ts';
 
 export interface JobChangeParts {
   view(): JobsView;
+  /** Undefined if the states of all jobs are certain. */
+  readonly certain?: CertainJobs | undefined;
   monotonicMs(): number;
   /** Yields to the event loop, because a scan may pass a million jobs without a match. See onePerTick(). */
   nextTick(): Promise<void>;
@@ -15,6 +18,13 @@ export interface JobChangeParts {
   change(offsets: readonly number[]): Promise<number>;
   /** Why a job is dead, as its dead letter says. */
   reasonIn(copy: DeadLetterRef): Promise<string | undefined>;
+}
+
+/** The jobs that a scan by state may select. An undispatched record beyond them may have a delay. */
+interface CertainJobs {
+  readonly before: number;
+  /** Whether they include all jobs that existed when the request arrived. */
+  readonly isAll: boolean;
 }
 
 export interface ChangedJobs {
@@ -29,8 +39,31 @@ const CHANGE_MS = 3_000;
 /** How many jobs one entry changes. */
 const JOBS_AT_ONCE = 2_000;
 
+/**
+ * Applies the delays that decide whether the wanted jobs are waiting or postponed.
+ * @throws LogError NOT_YET if that is unknown for the first of them.
+ */
+export async function applyMarks(
+  marked: MarkedJobs,
+  { offset, state, from, to, isForced }: JobChange,
+  { tail }: { readonly tail: number },
+): Promise<CertainJobs | undefined> {
+  const isAnswer = to !== undefined && isForced !== true;
+  const needsMarks = marked.isActive && !isAnswer && (state === 'waiting' || state === 'postponed');
+  if (offset !== undefined) {
+    if ((await marked.examine(offset, needsMarks)) || !needsMarks) return undefined;
+  } else {
+    if (!needsMarks) return undefined;
+    await marked.catchUp(true);
+    const before = marked.appliedBelow;
+    if (before >= tail || before > from) return { before, isAll: before >= tail };
+  }
+  const what = `The delays of the jobs from offset ${offset ?? from} on have not been read yet.`;
+  throw new LogError('NOT_YET', `${what} Retry, or select a job by its id alone.`);
+}
+
 export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Promise<ChangedJobs> {
-  const { view, monotonicMs, nextTick } = parts;
+  const { view, certain, monotonicMs, nextTick } = parts;
   const { offset, state, max } = wanted;
   if (offset !== undefined) {
     const current = stateOf(view(), offset);
@@ -45,8 +78,9 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
   checkAgeFilter(wanted, state);
   const untilMs = monotonicMs() + CHANGE_MS;
   let [records, from] = [0, wanted.from];
+  const { before = Number.POSITIVE_INFINITY } = certain ?? {};
   for (;;) {
-    const jobs = jobsOf(view(), state!, from, JOBS_AT_ONCE);
+    const jobs = jobsOf(view(), state!, from, JOBS_AT_ONCE).filter((job) => job.offset < before);
     const chosen: number[] = [];
     for (const job of jobs) {
       if (records + chosen.length === max || monotonicMs() >= untilMs) break;
@@ -55,7 +89,7 @@ export async function changeJobs(parts: JobChangeParts, wanted: JobChange): Prom
     }
     records += await changeIfStill(parts, state!, chosen);
     const isAll = jobs.length < JOBS_AT_ONCE && from > (jobs.at(-1)?.offset ?? -1);
-    if (isAll) return { records };
+    if (isAll) return certain?.isAll === false ? { records, next: before } : { records };
     if (records >= max || monotonicMs() >= untilMs) return { records, next: from };
     await nextTick();
   }

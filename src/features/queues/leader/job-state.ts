@@ -1,10 +1,14 @@
 /**
- * The definition of a job's state. Lists, counts, drops, metrics and stalls all derive from this file.
+ * The definition of a job's state and due time. Lists, counts, drops, ages, metrics and stalls derive from this file.
  *
  * A job is `dead` once it is rejected, and `running` while it is leased. Any other unsettled job is `postponed` before
  * its due time, and `waiting` from then on.
+ *
+ * A job is due at the end of its last delay: that of enqueue(), a retry, a postponement, a sleep or a wait. A redrive,
+ * an answer or runJob() makes it due at once. Without any of these, it is due when it is appended. The state learns of
+ * the first delay from MarkedJobs, which must therefore catch up before a caller asks.
  */
-import type { JobState, QueuePartitionInfo } from '../../../protocol/index.ts';
+import type { JobMark, JobState, QueuePartitionInfo } from '../../../protocol/index.ts';
 import type { OpenRecord, Queue } from '../machine/index.ts';
 
 /** A queue in one partition at one moment. */
@@ -56,7 +60,7 @@ export function offsetsIn(moment: QueueMoment, state: JobState, from: number, ma
 export function tallyOf({ queue, nowMs, tail }: QueueMoment): JobTally {
   const { leased, rejected } = queue.counts;
   const free = queue.open.size - leased - rejected;
-  let due = queue.postponed.countBefore(firstFutureMs(nowMs));
+  let due = queue.postponed.dueBefore(firstFutureMs(nowMs)).count;
   if (free > 0) for (const record of queue.open.values()) if (stateOfRecord(record, nowMs) === 'waiting') due += 1;
   return {
     held: leased,
@@ -66,6 +70,48 @@ export function tallyOf({ queue, nowMs, tail }: QueueMoment): JobTally {
     lag: Math.max(0, tail - queue.next - queue.ahead.size),
     due,
   };
+}
+
+/** Whether a job waits, runs, or will be retried. */
+export function hasActiveJobs({ queue, nowMs, tail }: QueueMoment): boolean {
+  const { count, hasDelivered } = queue.postponed.dueBefore(firstFutureMs(nowMs));
+  return queue.next < tail || queue.open.size > 0 || count > 0 || hasDelivered;
+}
+
+/** The due time that a record gives its job. */
+export function dueTimeOfRecord(appendTimeMs: number, mark: JobMark | undefined): number {
+  return Math.max(appendTimeMs, mark?.dueMs ?? 0);
+}
+
+/** What the state knows about the unsettled jobs that are due, including the running and rejected ones. */
+export interface DueJobs {
+  /** Their earliest due time, or Infinity. */
+  readonly sinceMs: number;
+  /** The first one whose due time is only in its record, or Infinity. */
+  readonly firstUndated: number;
+}
+
+/** @param from Undated jobs below this offset are ignored, because their records are gone. */
+export function dueJobsOf({ queue, nowMs, tail }: QueueMoment, from: number): DueJobs {
+  const rows = queue.postponed.dueBefore(firstFutureMs(nowMs));
+  let { sinceMs } = rows;
+  let firstUndated = Math.min(...[rows.firstUndated, queue.next].filter((offset) => from <= offset && offset < tail));
+  for (const [offset, record] of queue.open) {
+    const dueMs = storedDueTimeOf(record);
+    if (dueMs === undefined && offset >= from) firstUndated = Math.min(firstUndated, offset);
+    if (dueMs !== undefined && dueMs < firstFutureMs(nowMs)) sinceMs = Math.min(sinceMs, dueMs);
+  }
+  return { sinceMs, firstUndated };
+}
+
+/** Whether a job is unsettled, and its due time is only in its record. */
+export function isUndated(queue: Queue, offset: number): boolean {
+  const record = queue.find(offset);
+  return record === undefined ? !queue.isDispatched(offset) : storedDueTimeOf(record) === undefined;
+}
+
+function storedDueTimeOf({ dueMs, readyMs }: OpenRecord): number | undefined {
+  return dueMs || readyMs;
 }
 
 export function firstOf(rows: Iterable<{ readonly offset: number }>, max: number): readonly number[] {

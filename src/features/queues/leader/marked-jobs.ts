@@ -14,6 +14,7 @@ import {
   LATER_MS_MAX,
   LogError,
   markerOf,
+  readBatchHeader,
   recordsOfJobs,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
@@ -22,8 +23,9 @@ import { keyHashOf } from '../key-hash.ts';
 import { isFree, type OffsetRange, rangesOf } from '../machine/index.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
+import { KEY_READ_BYTES } from './record-keys.ts';
 
-interface MarkedJob extends JobMark {
+export interface MarkedJob extends JobMark {
   readonly offset: number;
   readonly key: Uint8Array | undefined;
 }
@@ -37,6 +39,8 @@ export interface MarkedJobsParts {
 const JOBS_AT_ONCE = 2_000;
 /** Bounds a due time that a producer wrote into the header itself. The extra day allows for clock skew. */
 const DELAY_MS_MAX = LATER_MS_MAX + 86_400_000;
+/** How long a request waits for the marks of a backlog. They continue to be applied afterward. */
+const CATCH_UP_MS = 500;
 const HEADER_BYTES = Buffer.from(JOB_HEADER);
 
 export class MarkedJobs {
@@ -45,6 +49,13 @@ export class MarkedJobs {
   readonly #log: QueueLog;
   readonly #parts: MarkedJobsParts;
   readonly #dropping = new Set<number>();
+  /** The marks of the records below this offset are applied. */
+  #appliedBelow = 0;
+  /** The offset up to which catchUp() reads. */
+  #wantedBelow = 0;
+  #isCatchingUp = false;
+  /** The requests in catchUp(): the function that ends each wait, and the offset that it needs. */
+  readonly #waiters = new Map<() => void, number>();
 
   constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, parts: MarkedJobsParts) {
     this.#context = context;
@@ -59,12 +70,16 @@ export class MarkedJobs {
     return (topic?.streams ?? topic?.wasSwitched) === true;
   }
 
-  /** Whether marks may be applied before a worker asks. An import would keep a deferred job that its source dropped. */
+  /** Whether marks may be applied before a worker asks. */
   get isEager(): boolean {
-    if (!this.isActive) return false;
+    return this.isActive && !this.mayImport;
+  }
+
+  /** Whether the queue may get its state from a source. An import would keep a deferred job that the source dropped. */
+  get mayImport(): boolean {
     const { paused, originalPartitions } = this.#log.settings ?? {};
-    const mayImport = paused === true && originalPartitions !== undefined;
-    return !mayImport && mirrorOf(this.#topic!) === undefined;
+    const topic = this.#topic;
+    return (paused === true && originalPartitions !== undefined) || (topic && mirrorOf(topic)) !== undefined;
   }
 
   get #topic(): CatalogTopic | undefined {
@@ -72,20 +87,83 @@ export class MarkedJobs {
   }
 
   /** Applies the marks of records that are read ahead. @returns false if they must be read again. */
-  async screen(batches: readonly Uint8Array[]): Promise<boolean> {
-    const jobs = markedIn(batches).filter(({ offset }) => this.#log.state?.isDispatched(offset) === false);
-    return jobs.length === 0 || (this.isEager && (await this.#tryApply(jobs, true)));
+  screen(batches: readonly Uint8Array[]): Promise<boolean> {
+    return this.#screen(batches, this.isEager);
   }
 
-  /** Applies the mark of one job for an operator, because the read-ahead may not have reached it. */
-  async examine(offset: number): Promise<void> {
-    if (!this.isEager || this.#log.state?.isSettled(offset) !== false) return;
-    const outcome = await this.#queue.log.reads.read(offset, 1);
-    if (outcome.kind !== 'batches') return;
-    await this.#tryApply(
-      markedIn(outcome.batches).filter((job) => job.offset === offset),
-      true,
-    );
+  async #screen(batches: readonly Uint8Array[], mayApply: boolean): Promise<boolean> {
+    const jobs = markedIn(batches).filter(({ offset }) => this.#log.state?.isDispatched(offset) === false);
+    if (jobs.length > 0 && !(mayApply && (await this.#tryApply(jobs, true)))) return false;
+    for (const { baseOffset, lastOffsetDelta } of batches.map((batch) => readBatchHeader(batch))) {
+      if (baseOffset <= this.appliedBelow)
+        this.#appliedBelow = Math.max(this.#appliedBelow, baseOffset + lastOffsetDelta + 1);
+    }
+    return true;
+  }
+
+  /** The first undispatched record whose mark may not be applied, so that its state is uncertain. */
+  get appliedBelow(): number {
+    const { earliest, tail } = this.#queue.log.reads;
+    const { state } = this.#log;
+    if (state === undefined || !this.isActive) return tail;
+    return state.ahead.nextOutside(Math.max(this.#appliedBelow, state.next, earliest));
+  }
+
+  /**
+   * Applies the marks of all records that exist now, however far the read-ahead has got. Resolves when that is done or
+   * has failed, or after CATCH_UP_MS.
+   * @param isForced Whether to do so even if the queue may be importing, because an operator is about to change jobs.
+   */
+  catchUp(isForced = false): Promise<void> | undefined {
+    const { tail } = this.#queue.log.reads;
+    if (this.appliedBelow >= tail || !(isForced || this.isEager)) return undefined;
+    this.#wantedBelow = tail;
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        timer.cancel();
+        this.#waiters.delete(wake);
+        resolve();
+      };
+      const timer = this.#context.env.timers.after(CATCH_UP_MS, wake);
+      this.#waiters.set(wake, tail);
+      if (!this.#isCatchingUp) this.#log.inBackground(this.#applyWanted());
+    });
+  }
+
+  async #applyWanted(): Promise<void> {
+    this.#isCatchingUp = true;
+    try {
+      while (!this.#log.isEnded && this.appliedBelow < this.#wantedBelow) {
+        const outcome = await this.#queue.log.reads.read(this.appliedBelow, KEY_READ_BYTES);
+        if (outcome.kind !== 'batches' || !(await this.#screen(outcome.batches, true))) return;
+        this.#appliedBelow = Math.max(this.#appliedBelow, outcome.nextOffset);
+        for (const [wake, offset] of this.#waiters) if (offset <= this.appliedBelow) wake();
+        if (this.appliedBelow < this.#wantedBelow) await this.#context.nextTick();
+      }
+    } finally {
+      this.#isCatchingUp = false;
+      for (const wake of this.#waiters.keys()) wake();
+    }
+  }
+
+  /**
+   * Applies the mark of one job for an operator, because the read-ahead may not have reached it.
+   * @param isForced See catchUp().
+   * @returns false if the job may have a mark that is not applied.
+   */
+  async examine(offset: number, isForced = false): Promise<boolean> {
+    const { reads } = this.#queue.log;
+    if (!this.isActive || this.#log.state?.isSettled(offset) !== false || offset >= reads.tail) return true;
+    if (!(isForced || this.isEager)) return false;
+    const outcome = await reads.read(offset, 1);
+    const marked = outcome.kind === 'batches' ? markedIn(outcome.batches) : undefined;
+    const isApplied =
+      marked !== undefined &&
+      (await this.#tryApply(
+        marked.filter((job) => job.offset === offset),
+        true,
+      ));
+    return isApplied || offset < this.appliedBelow || this.#log.state?.isDispatched(offset) === true;
   }
 
   /** Whether a `take` command may ask for these records. Applying that command leaves out the replaced ones. */
@@ -185,7 +263,7 @@ export class MarkedJobs {
 }
 
 /** Only the batches that contain the name of the header are decoded. */
-function markedIn(batches: readonly Uint8Array[]): readonly MarkedJob[] {
+export function markedIn(batches: readonly Uint8Array[]): readonly MarkedJob[] {
   return batches
     .filter((batch) => Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(HEADER_BYTES))
     .flatMap((batch) => recordsOfJobs(batch).records)

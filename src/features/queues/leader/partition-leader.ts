@@ -29,14 +29,14 @@ import { queueIn } from '../settings.ts';
 import { adoptLetters } from './adoption.ts';
 import { batchingLog } from './batching-log.ts';
 import { CatalogCheck } from './catalog-check.ts';
-import { changeJobs, hasAgeFilter } from './job-changes.ts';
+import { applyMarks, changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand, importOutcomes } from './job-export.ts';
 import { stateOf } from './job-state.ts';
 import { endsWait } from './job-waiters.ts';
 import { describe, describeFinished, inspect, type JobsView, jobsOf, type WorkerWait } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { QueueLeader } from './queue-leader.ts';
-import { configureCommand } from './queue-log.ts';
+import { configureCommand, levelCommand } from './queue-log.ts';
 
 /** How long the creation of a queue waits here for its start, before the caller retries. */
 const START_MS = 100;
@@ -129,6 +129,7 @@ export class PartitionLeader implements Leader {
     // A deposed leader would report the queue as drained, or a tail that lets an added partition overtake its jobs.
     if (mayBeStale !== true) await expectLeading(this.log);
     else if (!this.#queues.has(name)) await this.#startNow(name);
+    if (mayBeStale !== true) await this.expectQueue(name).dispatcher.marked.catchUp();
     const queue = this.expectQueue(name);
     const stopped = this.#context.deadLetters.stallReason(this.groupId, name);
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};
@@ -161,6 +162,7 @@ export class PartitionLeader implements Leader {
     const leader = this.expectQueue(name);
     if (state === 'dead') await this.#adopt(name);
     await expectLeading(this.log);
+    if (state === 'waiting' || state === 'postponed') await leader.dispatcher.marked.catchUp();
     const jobs = jobsOf(this.#viewOf(leader, name), state, from, max);
     if (state !== 'waiting' || withBlockers !== true) return { jobs };
     return { jobs: jobs.map((job) => ({ ...job, blockedBy: leader.dispatcher.blockOf(job.offset)?.blockedBy })) };
@@ -170,7 +172,8 @@ export class PartitionLeader implements Leader {
     const { queue: name, inspect: offsets, withBlockers } = request;
     const leader = this.expectQueue(name);
     await this.#adopt(name);
-    if (offsets.length === 1) await leader.dispatcher.marked.examine(offsets[0]!);
+    const { marked } = leader.dispatcher;
+    await (offsets.length === 1 ? marked.examine(offsets[0]!) : marked.catchUp());
     // A deposed leader would show a job in a state that it has left, or not at all.
     await expectLeading(this.log);
     const view = this.#viewOf(leader, name);
@@ -192,6 +195,8 @@ export class PartitionLeader implements Leader {
     const untilMs = clock.monotonicMs() + waitMs;
     const leader = this.expectQueue(name);
     await Promise.all([this.#adopt(name), leader.configure()]);
+    // A caller that only waits for the end of the job sees no other state.
+    if (waitMs === 0 || after !== undefined) await leader.dispatcher.marked.examine(offset);
     for (let [isConfirmed, hasWaited] = [false, false]; !leader.isEnded || !hasWaited; ) {
       if (leader.isEnded) throw new LogError('NOT_LEADER');
       const view = this.#viewOf(leader, name);
@@ -222,7 +227,7 @@ export class PartitionLeader implements Leader {
     const view = (): JobsView => this.#viewOf(leader, name);
     // The dead letters of earlier releases count as dead jobs too.
     if (state === 'dead' || offset !== undefined) await this.#adopt(name);
-    if (offset !== undefined) await leader.dispatcher.marked.examine(offset);
+    const certain = await applyMarks(leader.dispatcher.marked, change, this.log.reads);
     const isDead = offset !== undefined && stateOf(view(), offset) === 'dead';
     if (state === 'dead' || (state === undefined && isDead)) await this.#archive.restore(name);
     // The requested dead letter may belong to the in-flight batch.
@@ -235,6 +240,7 @@ export class PartitionLeader implements Leader {
     const changed = await changeJobs(
       {
         view,
+        certain,
         monotonicMs: () => env.clock.monotonicMs(),
         nextTick,
         change: async (offsets) => {
@@ -411,7 +417,8 @@ export class PartitionLeader implements Leader {
     const { partition } = topic.partitions.find(({ groupId }) => groupId === this.groupId)!;
     const start = (): void => this.#start(topic, partition, name);
     const open = { kind: 'open', queue: name, next: firstOffsetOf(queue, partition, this.log) } as const;
-    const configure = configureCommand(this.#context.host, queue);
+    const { host } = this.#context;
+    const setUp = [configureCommand(host, queue), levelCommand(host, name)].filter((command) => command !== undefined);
     if (this.machine.get(name) !== undefined) start();
     else if (!this.#catalogCheck.poll()) this.#reconciledVersion = undefined;
     else if (!this.#context.jobsLevel.isReached) this.#propose(open, start);
@@ -419,7 +426,7 @@ export class PartitionLeader implements Leader {
       // The dead letters of a restored queue come from the backup, so it needs no new archive.
       for (const command of this.#archive.forgetDelivered(name, open.next)) this.#propose(command);
       this.#propose(open, () => this.#adoptInBackground(name));
-      if (configure !== undefined) this.#propose(configure);
+      for (const command of setUp) this.#propose(command);
     } else {
       // An imported queue gets the dead jobs of its source instead of those that this cluster has archived.
       const isImported = queue.originalPartitions !== undefined;
@@ -428,7 +435,7 @@ export class PartitionLeader implements Leader {
       for (const command of isImported ? [closeArchive] : this.#archive.beforeOpen(name, open.next))
         this.#propose(command);
       this.#propose(open);
-      if (configure !== undefined) this.#propose(configure);
+      for (const command of setUp) this.#propose(command);
       this.#propose({ kind: 'adopt', queue: name, isLast: true, dead: [] }, start);
     }
   }

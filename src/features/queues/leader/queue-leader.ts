@@ -40,12 +40,13 @@ import { type Dispatched, Dispatcher, NOTHING, type Poll } from './dispatcher.ts
 import { Expiry } from './expiry.ts';
 import { HistoryWriter } from './history-writer.ts';
 import { JobReports } from './job-reports.ts';
-import { type JobTally, type QueueMoment, tallyOf } from './job-state.ts';
+import { hasActiveJobs, type JobTally, type QueueMoment, tallyOf } from './job-state.ts';
 import { JobWaiters } from './job-waiters.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 import { Leases, type Renewal } from './leases.ts';
 import { hasCutNames, withAllNames } from './long-waits.ts';
 import { Meter } from './meter.ts';
+import { oldestAgeMs } from './oldest-job.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
 import { notCompleted, SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
 import { revokedJobs, type Worker } from './worker.ts';
@@ -100,7 +101,7 @@ export class QueueLeader {
       isExempt: () => log.settings?.paused === true || log.isDemoted || topic.startsWith('.'),
       hasWorkers: () => this.#leases.workers.size > 0,
       hasWaitingJobs: () => this.counts().waiting > 0,
-      hasActiveJobs: () => log.state !== undefined && log.state.firstLate(env.clock.nowMs()) < queue.log.reads.tail,
+      hasActiveJobs: () => this.#moment !== undefined && hasActiveJobs(this.#moment),
     });
     this.#answers = new AnswerWatcher({
       env,
@@ -293,6 +294,9 @@ export class QueueLeader {
       metrics.add('logdrive_queue_trimmed_total', trimmed);
     }
     this.#dispatcher.tick(trimmed > 0);
+    const { candidates, marked } = this.#dispatcher;
+    // Workers make the leader read ahead. Without them, a job would not know the key rule that holds it back.
+    if (this.#leases.workers.size === 0 && !marked.isActive && !marked.mayImport) void candidates.readAhead();
     this.#answers.tick();
     this.#endUnstoredWaits();
     this.stallTimer.tick();
@@ -338,15 +342,12 @@ export class QueueLeader {
     return queue && { queue, tail: this.#queue.log.reads.tail, nowMs: this.#context.env.clock.nowMs() };
   }
 
-  /** The age of the oldest unsettled record that is not deliberately postponed, or 0 if there is none. */
+  /** How long the oldest unsettled job has been due, or 0 if none is. */
   async oldestMs(): Promise<number> {
-    const { reads } = this.#queue.log;
-    const { clock } = this.#context.env;
-    const first = this.#log.state?.firstLate(clock.nowMs()) ?? reads.tail;
-    if (first >= reads.tail) return 0;
-    const outcome = await reads.read(first, 1);
-    const [appendTimeMs] = outcome.kind === 'batches' ? outcome.appendTimes : [];
-    return appendTimeMs === undefined ? 0 : Math.max(0, clock.nowMs() - appendTimeMs);
+    const moment = this.#moment;
+    return moment === undefined
+      ? 0
+      : await oldestAgeMs(moment, this.#queue.log.reads, this.#dispatcher.marked.isActive);
   }
 
   allocateSlots(): Slots {

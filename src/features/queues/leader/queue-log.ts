@@ -12,6 +12,7 @@ import {
   type QueueCommand,
   type QueueOutcome,
   type Queues,
+  READY_TIMES_LEVEL,
 } from '../machine/index.ts';
 import { queueIn } from '../settings.ts';
 import type { KeyRules } from './keyed-candidates.ts';
@@ -37,6 +38,12 @@ export function configureCommand(
   return { kind: 'configure', queue: name, hasHistory: history === true, catalogIndex };
 }
 
+/** The command that lets a queue store what the cluster's feature level allows. Undefined if there is no need. */
+export function levelCommand(host: Context['host'], queue: string, storedLevel = 0): QueueCommand | undefined {
+  const isDue = storedLevel < READY_TIMES_LEVEL && host.catalog.level >= READY_TIMES_LEVEL;
+  return isDue ? { kind: 'level', queue, level: READY_TIMES_LEVEL } : undefined;
+}
+
 export class QueueLog {
   readonly #context: Pick<Context, 'env' | 'host'>;
   readonly #queue: QueuePartition;
@@ -48,6 +55,7 @@ export class QueueLog {
   #proposedLetterTopic: string | false | undefined;
   /** The `configure` command in flight. */
   #configuring: { readonly hasHistory: boolean; readonly applied: Promise<unknown> } | undefined;
+  #isRaisingLevel = false;
   #isEnded = false;
 
   constructor(context: Pick<Context, 'env' | 'host'>, queue: QueuePartition) {
@@ -118,11 +126,23 @@ export class QueueLog {
     }
   }
 
-  /** Keeps the stored settings current: `history`, and the dead-letter topic while there are rejected jobs. */
+  /** Keeps the stored settings current: `history`, the level, and the dead-letter topic of rejected jobs. */
   tick(): void {
     void this.configure();
+    this.#raiseLevel();
     this.#letterTopic = this.settings?.deadLetters ?? this.#letterTopic;
     if ((this.state?.counts.rejected ?? 0) > 0) this.#storeLetterTopic();
+  }
+
+  #raiseLevel(): void {
+    const { state } = this;
+    const command = state && levelCommand(this.#context.host, state.name, state.level);
+    if (command === undefined || this.#isRaisingLevel) return;
+    this.#isRaisingLevel = true;
+    const raised = this.propose(command).finally(() => {
+      this.#isRaisingLevel = false;
+    });
+    this.inBackground(raised);
   }
 
   /** The command precedes a rejection in the log, so a leader that finds the rejected job also finds its topic. */

@@ -141,6 +141,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   listed: [23, { queue: text, sequence: varint, jobs: granted }],
   'letter-topic': [24, { queue: text, topic: LETTER_TOPIC }],
   narrow: [40, { queue: text, before: varint }],
+  level: [41, { queue: text, level: varint }],
   defer: [30, { queue: text, jobs: list(varint, deferred) }],
   replace: [31, { queue: text, ranges: RANGES }],
   configure: [25, { queue: text, hasHistory: flag, catalogIndex: varint }],

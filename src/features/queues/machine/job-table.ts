@@ -14,11 +14,30 @@ export interface JobRow {
   readonly grant: number;
   /** When a postponed job is due, or when a dead job died, in ms since the epoch. */
   readonly timeMs: number;
+  /** With a `timeMs` of 0: see OpenRecord. */
+  readonly readyMs?: number | undefined;
   readonly deliveries: number;
   readonly losses: number;
   readonly keyHash: number;
   /** The job's dead letter. Undefined if it has none, or if its position is unknown. */
   readonly copy: DeadLetterRef | undefined;
+}
+
+/** The rows whose time lies before a given one. */
+export interface DueRows {
+  readonly count: number;
+  /** The earliest time at which one of them became due, or Infinity. */
+  readonly sinceMs: number;
+  /** The first of them for which that time is unknown, or Infinity. */
+  readonly firstUndated: number;
+  /** Whether any row of the table, due or not, has a delivery that counts. */
+  readonly hasDelivered: boolean;
+}
+
+/** The result for one chunk, which holds for all times in (afterMs, untilMs]. */
+interface Summary extends DueRows {
+  readonly afterMs: number;
+  readonly untilMs: number;
 }
 
 interface Chunk {
@@ -28,10 +47,14 @@ interface Chunk {
   rows: number;
   /** A lower bound for the times of its rows. */
   earliestMs: number;
+  /** Cached until the chunk changes. */
+  summary: Summary | undefined;
 }
 
 const COLUMNS = 8;
-const [TIME, DELIVERIES] = [2, 3];
+/** The column with `timeMs`, or with the negated `readyMs` if that is 0. */
+const TIME = 2;
+const DELIVERIES = 3;
 /** The column with the Raft group of the dead letter, or 0 if there is none. */
 const GROUP = 6;
 const ROWS_MAX = 512;
@@ -89,8 +112,9 @@ export class JobTable {
       chunk.rows += 1;
       this.#size += 1;
     }
-    const { grant, deliveries, losses, keyHash, copy } = row;
-    values.set([offset, grant, timeMs, deliveries, losses, keyHash, copy?.group ?? 0, copy?.offset ?? 0], start);
+    const { grant, readyMs, deliveries, losses, keyHash, copy } = row;
+    const time = timeMs === 0 && readyMs !== undefined ? -readyMs : timeMs;
+    values.set([offset, grant, time, deliveries, losses, keyHash, copy?.group ?? 0, copy?.offset ?? 0], start);
     chunk.earliestMs = Math.min(chunk.earliestMs, timeMs);
   }
 
@@ -157,38 +181,28 @@ export class JobTable {
       const chunk = this.#chunks[at]!;
       if (chunk.earliestMs >= toMs) continue;
       for (let position = positionIn(chunk, offset); position < chunk.rows; position += 1) {
-        const timeMs = chunk.values[position * COLUMNS + TIME]!;
+        const timeMs = Math.max(0, chunk.values[position * COLUMNS + TIME]!);
         if (fromMs <= timeMs && timeMs < toMs) yield rowAt(chunk, position);
       }
     }
   }
 
-  /** How many rows have a time before `timeMs`. */
-  countBefore(timeMs: number): number {
-    let count = 0;
-    for (const { values, rows, earliestMs } of this.#chunks) {
-      if (earliestMs >= timeMs) continue;
-      for (let position = 0; position < rows; position += 1)
-        if (values[position * COLUMNS + TIME]! < timeMs) count += 1;
-    }
-    return count;
-  }
-
   /**
-   * Returns the first offset among the first `max` jobs that is due or has been delivered, or Infinity. It allocates no
-   * rows, because a node calls it for many partitions in one event-loop tick.
+   * Summarizes the rows with a time before `timeMs`. A node calls it for many partitions in one event-loop tick, so it
+   * scans only the chunks that have changed, or in which a row has become due.
    */
-  firstLate(nowMs: number, max: number): number {
-    let left = max;
-    for (const { values, rows } of this.#chunks) {
-      const end = Math.min(rows, left) * COLUMNS;
-      for (let start = 0; start < end; start += COLUMNS) {
-        if (values[start + TIME]! <= nowMs || values[start + DELIVERIES]! > 0) return values[start]!;
-      }
-      left -= rows;
-      if (left <= 0) break;
+  dueBefore(timeMs: number): DueRows {
+    const all = { count: 0, sinceMs: Infinity, firstUndated: Infinity, hasDelivered: false };
+    for (const chunk of this.#chunks) {
+      if (chunk.summary === undefined || timeMs <= chunk.summary.afterMs || timeMs > chunk.summary.untilMs)
+        chunk.summary = summaryOf(chunk, timeMs);
+      const { count, sinceMs, firstUndated, hasDelivered } = chunk.summary;
+      all.count += count;
+      all.sinceMs = Math.min(all.sinceMs, sinceMs);
+      all.firstUndated = Math.min(all.firstUndated, firstUndated);
+      all.hasDelivered ||= hasDelivered;
     }
-    return Number.POSITIVE_INFINITY;
+    return all;
   }
 
   /** The lowest offset, from `from` on, of the rows' dead letters in a Raft group, or Infinity. */
@@ -212,21 +226,22 @@ export class JobTable {
     return copy;
   }
 
-  *encode(writer: ByteWriter): Chunked<void> {
+  *encode(writer: ByteWriter, hasReadyTimes = false): Chunked<void> {
     writer.varint(this.#size);
     let [before, count] = [0, 0];
-    for (const { offset, grant, timeMs, deliveries, losses, keyHash, copy } of this.from()) {
+    for (const { offset, grant, timeMs, readyMs = 0, deliveries, losses, keyHash, copy } of this.from()) {
       for (const number of [offset - before, grant, timeMs, deliveries, losses, keyHash]) writer.varint(number);
       // No Raft group has the id 0.
       writer.varint(copy?.group ?? 0);
       if (copy !== undefined) writer.varint(copy.offset);
+      if (hasReadyTimes && timeMs === 0) writer.varint(readyMs);
       before = offset;
       count += 1;
       if (count % ROWS_PER_YIELD === 0) yield;
     }
   }
 
-  static *decode(reader: ByteReader): Chunked<JobTable> {
+  static *decode(reader: ByteReader, hasReadyTimes = false): Chunked<JobTable> {
     const rows = new JobTable();
     let offset = 0;
     for (let left = reader.varint(); left > 0; left -= 1) {
@@ -234,7 +249,8 @@ export class JobTable {
       const [grant, timeMs, deliveries] = [reader.varint(), reader.varint(), reader.varint()];
       const [losses, keyHash, group] = [reader.varint(), reader.varint(), reader.varint()];
       const copy = group === 0 ? undefined : { group, offset: reader.varint() };
-      rows.set({ offset, grant, timeMs, deliveries, losses, keyHash, copy });
+      const readyMs = hasReadyTimes && timeMs === 0 ? reader.varint() || undefined : undefined;
+      rows.set({ offset, grant, timeMs, readyMs, deliveries, losses, keyHash, copy });
       if (left % ROWS_PER_YIELD === 0) yield;
     }
     return rows;
@@ -252,10 +268,11 @@ export class JobTable {
     return low;
   }
 
+  /** Returns a chunk that may be changed. */
   #own(at: number): Chunk {
     const chunk = this.#chunks[at]!;
-    if (chunk.owner === this.#owner) return chunk;
-    const own = { ...chunk, owner: this.#owner, values: chunk.values.slice() };
+    const own = chunk.owner === this.#owner ? chunk : { ...chunk, owner: this.#owner, values: chunk.values.slice() };
+    own.summary = undefined;
     this.#chunks[at] = own;
     return own;
   }
@@ -273,7 +290,25 @@ export class JobTable {
 function emptyChunk(owner: object): Chunk {
   // The extra row is the sentinel.
   const values = new Float64Array((ROWS_MAX + 1) * COLUMNS).fill(-1);
-  return { owner, values, rows: 0, earliestMs: Number.POSITIVE_INFINITY };
+  return { owner, values, rows: 0, earliestMs: Number.POSITIVE_INFINITY, summary: undefined };
+}
+
+function summaryOf({ values, rows }: Chunk, beforeMs: number): Summary {
+  let [count, sinceMs, firstUndated, hasDelivered] = [0, Infinity, Infinity, false];
+  let [afterMs, untilMs] = [-Infinity, Infinity];
+  for (let start = 0; start < rows * COLUMNS; start += COLUMNS) {
+    const time = values[start + TIME]!;
+    hasDelivered ||= values[start + DELIVERIES]! > 0;
+    if (time >= beforeMs) {
+      untilMs = Math.min(untilMs, time);
+      continue;
+    }
+    count += 1;
+    afterMs = Math.max(afterMs, time);
+    if (time === 0) firstUndated = Math.min(firstUndated, values[start]!);
+    else sinceMs = Math.min(sinceMs, Math.abs(time));
+  }
+  return { count, sinceMs, firstUndated, hasDelivered, afterMs, untilMs };
 }
 
 /** The position in the chunk where the row of an offset is, or would be inserted. */
@@ -291,10 +326,12 @@ function positionIn({ values, rows }: Chunk, offset: number): number {
 function rowAt({ values }: Chunk, position: number): JobRow {
   const start = position * COLUMNS;
   const group = values[start + GROUP]!;
+  const time = values[start + TIME]!;
   return {
     offset: values[start]!,
     grant: values[start + 1]!,
-    timeMs: values[start + TIME]!,
+    timeMs: Math.max(0, time),
+    readyMs: time < 0 ? -time : undefined,
     deliveries: values[start + DELIVERIES]!,
     losses: values[start + 4]!,
     keyHash: values[start + 5]!,

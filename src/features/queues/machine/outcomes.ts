@@ -9,6 +9,7 @@ import type { Chunked } from '../../../base/chunks.ts';
 import { flag } from '../../../machines/index.ts';
 import type { FinishedJobs, FinishedState } from '../../../protocol/index.ts';
 import { FINISHED_JOBS, RANGES } from './commands.ts';
+import { LATE_OUTCOMES_MIN, LateOutcomes } from './late-outcomes.ts';
 import { type OffsetRange, OffsetSet } from './offset-set.ts';
 
 export const DROPPED_RANGES_MAX = 50_000;
@@ -25,6 +26,7 @@ export class Outcomes {
   #hasHistory = false;
   #dropped = new OffsetSet();
   #unknownBelow = 0;
+  #late = new LateOutcomes();
   #pending: FinishedJobs[] = [];
   #pendingBytes = 0;
   #recorded = 0;
@@ -50,6 +52,10 @@ export class Outcomes {
     return this.#unknownBelow;
   }
 
+  get late(): Pick<LateOutcomes, 'clear' | 'encode' | 'decode'> {
+    return this.#late;
+  }
+
   /** The pending rows, oldest first. */
   get pending(): readonly FinishedJobs[] {
     return this.#pending;
@@ -73,7 +79,7 @@ export class Outcomes {
   /** @param offset A job that is settled and not dead. */
   stateOf(offset: number): FinishedState {
     if (this.#dropped.has(offset)) return 'dropped';
-    return offset < this.#unknownBelow ? 'finished' : 'completed';
+    return offset < this.#unknownBelow ? (this.#late.get(offset) ?? 'finished') : 'completed';
   }
 
   pendingAt(offset: number): FinishedJobs | undefined {
@@ -97,11 +103,18 @@ export class Outcomes {
     for (const range of ranges) this.#dropped.add(range);
     const forgotten = this.#dropped.runs[this.#dropped.runCount - DROPPED_RANGES_MAX - 1];
     if (forgotten !== undefined) this.markUnknown(this.#dropped.passFrom(forgotten.last));
+    let left = 2 * LATE_OUTCOMES_MIN;
+    for (const { first, last } of ranges) {
+      // A trim can drop billions of records. Those that are noted displace all earlier outcomes.
+      for (let offset = first; offset <= last && offset < this.#unknownBelow && left > 0; offset += 1, left -= 1)
+        this.#late.set(offset, 'dropped');
+    }
   }
 
   /** A dropped job can still succeed, after a redrive from another queue or an import. */
   markCompleted(offset: number): void {
     if (!this.#dropped.isEmpty) this.#dropped.delete(offset);
+    if (offset < this.#unknownBelow) this.#late.set(offset, 'completed');
   }
 
   /** Drops are never refused, so they get no row while the table is full. They still read as dropped. */
@@ -131,6 +144,7 @@ export class Outcomes {
     copy.#hasHistory = this.#hasHistory;
     copy.#dropped = this.#dropped.copy();
     copy.#unknownBelow = this.#unknownBelow;
+    copy.#late = this.#late.copy();
     copy.#pending = [...this.#pending];
     copy.#pendingBytes = this.#pendingBytes;
     copy.#recorded = this.#recorded;

@@ -35,8 +35,9 @@ export const REDRIVE = '.redrive';
 /** Maximum length of the error that is stored for a job. */
 export const ERROR_CHARS_MAX = 200;
 
-/** How many postponed jobs firstLate() scans. */
-const SCANNED_MAX = 10_000;
+/** The feature level of the command `level`, from which on a queue stores `readyMs` and its late outcomes. */
+export const READY_TIMES_LEVEL = 12;
+
 /** Beyond this number of cuts, the oldest one is forgotten. */
 const CUTS_MAX = 64;
 
@@ -64,6 +65,8 @@ export class Queue {
   #waits = new Waits();
   /** Whether the dead letters of earlier releases and of backups have been imported into `dead`. */
   #hasAdopted = false;
+  /** The feature level of the last `level` command, or 0. */
+  #level = 0;
   /** When a worker last used the queue, in ms since the epoch, or 0 if unknown. */
   usedAtMs = 0;
   barrier: Barrier | undefined;
@@ -115,7 +118,7 @@ export class Queue {
     return this.#open;
   }
 
-  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'countBefore'> {
+  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'dueBefore'> {
     return this.#postponed;
   }
 
@@ -134,6 +137,25 @@ export class Queue {
   /** Whether `dead` covers all dead letters of the queue. */
   get hasAdopted(): boolean {
     return this.#hasAdopted;
+  }
+
+  get level(): number {
+    return this.#level;
+  }
+
+  raiseLevel(level: number): void {
+    // The replicas that were restored from a snapshot lack them.
+    if (!this.#hasReadyTimes) this.outcomes.late.clear();
+    this.#level = Math.max(this.#level, level);
+  }
+
+  get #hasReadyTimes(): boolean {
+    return this.#level >= READY_TIMES_LEVEL;
+  }
+
+  /** The `readyMs` of a job that became due at this time. */
+  #readyAt(timeMs: number | undefined): number | undefined {
+    return (this.#hasReadyTimes && timeMs) || undefined;
   }
 
   /** Finds a record that is open or postponed. */
@@ -197,7 +219,10 @@ export class Queue {
         const deliveries = (before?.deliveries ?? 0) + 1;
         const losses = before?.losses ?? 0;
         const record = { keyHash, deliveries, losses, grant, worker, dueMs: 0, reason: undefined };
-        this.set(offset, before?.copy === undefined ? record : { ...record, copy: before.copy });
+        this.set(
+          offset,
+          before ? withOptional(record, before.copy, this.#readyAt(before.dueMs || before.readyMs)) : record,
+        );
         const run = dispatched.at(-1);
         if (run?.last === offset - 1 && run.deliveries === deliveries) run.last = offset;
         else dispatched.push({ first: offset, last: offset, deliveries });
@@ -382,7 +407,7 @@ export class Queue {
       const row = this.#postponed.get(offset)!;
       if (row.timeMs === 0) continue;
       this.onChange?.(offset, offset);
-      this.#postponed.set({ ...row, timeMs: 0 });
+      this.#postponed.set({ ...row, timeMs: 0, readyMs: this.#readyAt(Math.min(row.timeMs, nowMs)) });
       this.#notes.delete(offset);
       this.#waits.delete(offset);
       jobs += 1;
@@ -394,7 +419,7 @@ export class Queue {
       // If the target queue has not settled the record, it will dispatch it anyway.
       if (!to.isSettled(row.offset)) continue;
       to.#dead.delete(row.offset);
-      to.#postponed.set({ ...row, grant: index, timeMs: 0, deliveries: 0, losses: 0 });
+      to.#postponed.set({ ...row, grant: index, timeMs: 0, readyMs: to.#readyAt(nowMs), deliveries: 0, losses: 0 });
     }
     return jobs;
   }
@@ -422,7 +447,7 @@ export class Queue {
   }
 
   /** Adds exported state. A repeated import changes nothing, as long as no worker has taken a job in between. */
-  import({ ranges, jobs }: Extract<QueueCommand, { kind: 'import' }>, grant: number): void {
+  import({ ranges, jobs }: Extract<QueueCommand, { kind: 'import' }>, grant: number, nowMs: number): void {
     for (const range of ranges) this.#markDispatched(range);
     for (const { state, error, worker, awaits, ...job } of jobs) {
       const { offset } = job;
@@ -430,7 +455,8 @@ export class Queue {
       this.#markDispatched({ first: offset, last: offset });
       const row = { ...job, grant };
       if (state === 'rejected') this.set(offset, { ...recordOf(row), dueMs: 0, reason: error });
-      else (state === 'dead' ? this.#dead : this.#postponed).set(row);
+      else if (state === 'dead') this.#dead.set(row);
+      else this.#postponed.set({ ...row, readyMs: this.#readyAt(nowMs) });
       if (state === 'open' && awaits.length > 0) this.#waits.set(offset, awaits);
       if (error !== '' || worker !== '') this.#notes.set(offset, noteOf(error, worker));
     }
@@ -574,11 +600,6 @@ export class Queue {
     return this.name === REDRIVE ? this.#first : Math.min(this.#next, this.#first);
   }
 
-  /** Like firstUnsettled, but ignores jobs that have never failed and are postponed until after `nowMs`. */
-  firstLate(nowMs: number): number {
-    return Math.min(this.#next, this.#firstOpen, this.#postponed.firstLate(nowMs, SCANNED_MAX));
-  }
-
   /** The first dead letter in a Raft group, from an offset on, whose job was redriven and is unsettled, or Infinity. */
   firstLetter(group: number, from: number): number {
     let first = this.#postponed.firstLetter(group, from);
@@ -671,6 +692,7 @@ export class Queue {
     copy.#notes = this.#notes.copy();
     copy.#waits = this.#waits.copy();
     copy.#hasAdopted = this.#hasAdopted;
+    copy.#level = this.#level;
     copy.usedAtMs = this.usedAtMs;
     copy.replaced = this.replaced;
     copy.barrier = this.barrier;
@@ -697,8 +719,13 @@ export class Queue {
     for (const [offset, { copy }] of copies)
       for (const number of [offset, copy!.group, copy!.offset]) writer.varint(number);
     this.#notes.encode(writer);
-    yield* this.#postponed.encode(writer);
+    yield* this.#postponed.encode(writer, this.#hasReadyTimes);
     yield* this.#dead.encode(writer);
+    if (!this.#hasReadyTimes) return;
+    const ready = [...this.#open].filter(([, { readyMs }]) => readyMs !== undefined).sort(([a], [b]) => a - b);
+    writer.varint(ready.length);
+    for (const [offset, { readyMs }] of ready) for (const number of [offset, readyMs!]) writer.varint(number);
+    yield;
   }
 
   *decodeJobs(reader: ByteReader): Chunked<void> {
@@ -711,8 +738,16 @@ export class Queue {
       this.set(offset, { ...record, copy });
     }
     this.#notes = Notes.decode(reader);
-    this.#postponed = yield* JobTable.decode(reader);
+    this.#postponed = yield* JobTable.decode(reader, this.#hasReadyTimes);
     this.#dead = yield* JobTable.decode(reader);
+    if (!this.#hasReadyTimes) return;
+    for (let left = reader.varint(); left > 0; left -= 1) {
+      const [offset, readyMs] = [reader.varint(), reader.varint()];
+      const record = this.#open.get(offset);
+      if (record === undefined) throw new MalformedBytes('a due time of a record that is not open');
+      this.set(offset, { ...record, readyMs });
+    }
+    yield;
   }
 
   *decodeWaits(reader: ByteReader): Chunked<void> {
@@ -774,9 +809,15 @@ function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undef
   }
 }
 
-function recordOf({ timeMs: dueMs, deliveries, losses, grant, keyHash, copy }: JobRow): OpenRecord {
+function recordOf({ timeMs: dueMs, readyMs, deliveries, losses, grant, keyHash, copy }: JobRow): OpenRecord {
   const record = { keyHash, deliveries, losses, grant, worker: undefined, dueMs, reason: undefined };
-  return copy === undefined ? record : { ...record, copy };
+  return withOptional(record, copy, readyMs);
+}
+
+/** Adds only the fields that are defined, so that most records have one shape. */
+function withOptional(record: OpenRecord, copy: OpenRecord['copy'], readyMs: number | undefined): OpenRecord {
+  const withCopy = copy === undefined ? record : { ...record, copy };
+  return readyMs === undefined ? withCopy : { ...withCopy, readyMs };
 }
 
 function noteOf(reason: string, worker: string): Note {

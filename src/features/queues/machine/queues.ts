@@ -110,7 +110,7 @@ export class Queues implements StateMachine {
         queue.forget(command, appendTimeMs);
         return DONE;
       case 'import':
-        queue.import(command, index);
+        queue.import(command, index, appendTimeMs);
         return DONE;
       case 'defer':
         queue.defer(command.jobs);
@@ -156,6 +156,9 @@ export class Queues implements StateMachine {
         queue.outcomes.markUnknown(command.unknownBelow);
         queue.outcomes.markDropped(command.dropped);
         for (const jobs of command.finished) queue.outcomes.addPending(jobs);
+        return DONE;
+      case 'level':
+        queue.raiseLevel(command.level);
         return DONE;
       case 'used':
         queue.usedAtMs = appendTimeMs;

@@ -6,7 +6,8 @@
  * Version 1 is a version byte and then, for each queue: name, id, next, ahead, workers, leases, open records and
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
  * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier, the dead-letter topic
- * and the outcomes. The cuts follow the barrier.
+ * and the outcomes. The cuts follow the barrier. Version 5 adds the queue's feature level, and with it the times at
+ * which jobs became due and the late outcomes.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
@@ -16,7 +17,7 @@ import { UnsupportedEntry } from '../../../machines/index.ts';
 import { BARRIER, CUTS, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import { Outcomes } from './outcomes.ts';
-import { Queue } from './queue.ts';
+import { Queue, READY_TIMES_LEVEL } from './queue.ts';
 import { RemovedJobs } from './removed-jobs.ts';
 import type { DeliveryState, OpenRecord } from './types.ts';
 
@@ -24,6 +25,7 @@ const FIRST_VERSION = 1;
 const VERSION_WITH_JOBS = 2;
 const VERSION_WITH_WAITS = 3;
 const VERSION_WITH_LEASES = 4;
+const VERSION_WITH_LEVEL = 5;
 /** How many open records are encoded or decoded between two yields. */
 const RECORDS_PER_YIELD = 2_000;
 
@@ -51,6 +53,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     queue.encodeAhead(writer);
     yield* writeOpen(writer, queue.open);
     writeTargets(writer, queue.targets);
+    if (version >= VERSION_WITH_LEVEL) writer.varint(queue.level);
     if (version >= VERSION_WITH_JOBS) yield* queue.encodeJobs(writer);
     if (version >= VERSION_WITH_WAITS) yield* queue.waits.encode(writer);
     if (version < VERSION_WITH_LEASES) continue;
@@ -63,11 +66,13 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     writer.u8(queue.letterTopic === undefined ? 0 : 1);
     if (queue.letterTopic !== undefined) LETTER_TOPIC.write(writer, queue.letterTopic);
     yield* queue.outcomes.encode(writer);
+    if (queue.level >= READY_TIMES_LEVEL) yield* queue.outcomes.late.encode(writer);
   }
   return writer.finish();
 }
 
 function versionOf(queue: Queue): number {
+  if (queue.level > 0) return VERSION_WITH_LEVEL;
   if (queue.leaseMs > 0 || queue.barrier !== undefined || queue.letterTopic !== undefined) return VERSION_WITH_LEASES;
   if (queue.replaced.size > 0 || queue.cuts.length > 0) return VERSION_WITH_LEASES;
   if (queue.outcomes.isTracked) return VERSION_WITH_LEASES;
@@ -80,7 +85,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
   if (bytes.length === 0) return [];
   const reader = new ByteReader(bytes);
   const version = reader.u8();
-  if (version < FIRST_VERSION || version > VERSION_WITH_LEASES)
+  if (version < FIRST_VERSION || version > VERSION_WITH_LEVEL)
     throw new UnsupportedEntry(`a state of work queues of version ${version}`);
   const queues: Queue[] = [];
   while (!reader.isAtEnd) {
@@ -90,6 +95,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
     const queue = Queue.of(name, id, next, OffsetSet.decode(reader, next));
     yield* readOpen(reader, queue);
     readTargets(reader, queue);
+    if (version >= VERSION_WITH_LEVEL) queue.raiseLevel(reader.varint());
     if (version >= VERSION_WITH_JOBS) yield* queue.decodeJobs(reader);
     if (version >= VERSION_WITH_WAITS) yield* queue.decodeWaits(reader);
     if (version >= VERSION_WITH_LEASES) {
@@ -101,6 +107,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
       if ((order & ORDER.cuts) !== 0) queue.cuts = CUTS.read(reader);
       if (reader.u8() === 1) queue.letterTopic = LETTER_TOPIC.read(reader);
       queue.outcomes = yield* Outcomes.decode(reader);
+      if (queue.level >= READY_TIMES_LEVEL) yield* queue.outcomes.late.decode(reader);
     }
     queues.push(queue);
   }

@@ -16,6 +16,11 @@ export interface OpenRecord {
   readonly worker: string | undefined;
   /** When it may be dispatched again, in ms since the epoch. */
   readonly dueMs: number;
+  /**
+   * When it last became due, if `dueMs` is 0. It only tells the job's age, so no clock can make the job wait for it.
+   * Absent if the job has been due since it was enqueued, and below feature level 12.
+   */
+  readonly readyMs?: number | undefined;
   /** Why it was rejected. Set only while it is on its way to the dead-letter topic. */
   readonly reason: string | undefined;
   /** The dead letter of a redriven job, which still has the record after retention has removed the original. */
@@ -238,6 +243,8 @@ export type QueueCommand =
   | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
   /** Adds a cut, or marks the one with these tails as passed. Needs feature level 11. */
   | ({ readonly kind: 'cut'; readonly queue: string } & Barrier)
+  /** Lets the queue store the state that needs this feature level. Needs feature level 12. */
+  | { readonly kind: 'level'; readonly queue: string; readonly level: number }
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */
   | {
       readonly kind: 'import';

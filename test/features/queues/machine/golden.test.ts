@@ -124,6 +124,21 @@ const LEASE_COMMANDS: readonly QueueCommand[] = [
   },
 ];
 
+/** The commands of feature level 12. */
+const LEVEL_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'configure', queue, hasHistory: false, catalogIndex: 40 },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 4, keyHash: 0, after: -1 }] },
+  { kind: 'level', queue, level: 12 },
+  { kind: 'settle', queue, grant: 3, settlement: { kind: 'postpone', dueMs: 5_000 }, ranges: [{ first: 0, last: 2 }] },
+  { kind: 'reopen', queue, to: '', ranges: [{ first: 0, last: 1 }] },
+  { kind: 'take', queue, worker: B, perKey: 0, ranges: [{ first: 1, last: 2, keyHash: 0, after: -1 }] },
+  { kind: 'import-outcomes', queue, unknownBelow: 5, dropped: [], finished: [] },
+  { kind: 'settle', queue, grant: 3, settlement: { kind: 'ack' }, ranges: [{ first: 3, last: 3 }] },
+  { kind: 'skip', queue, ranges: [{ first: 4, last: 4 }] },
+  { kind: 'open', queue: 'other', next: 0 },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -133,6 +148,7 @@ test.each([
   ['v2', NEW_COMMANDS],
   ['v3', WAIT_COMMANDS],
   ['v4', LEASE_COMMANDS],
+  ['v5', LEVEL_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);
@@ -150,6 +166,8 @@ test.each([
   restoreMachine(copy, stored.at(-1)!);
   expect(hexOf(encodeMachine(copy))).toBe(hexOf(stored.at(-1)!));
   expect([...copy.get(queue)!.targets]).toEqual([...machine.get(queue)!.targets]);
+  expect(copy.get(queue)!.open).toEqual(machine.get(queue)!.open);
+  expect([...copy.get(queue)!.postponed.from()]).toEqual([...machine.get(queue)!.postponed.from()]);
   expect(copy.get(queue)!.unsent).toEqual(machine.get(queue)!.unsent);
 });
 

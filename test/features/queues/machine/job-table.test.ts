@@ -45,6 +45,28 @@ describe('rows', () => {
   });
 });
 
+test('the cached summary of due rows follows changes, copies and a clock that goes both ways', () => {
+  const random = new Prng(5);
+  let rows = new JobTable();
+  for (let round = 0; round < 60; round += 1) {
+    for (let step = random.pick([0, 1, 300]); step > 0; step -= 1) {
+      const [offset, timeMs] = [random.below(3_000), random.chance(0.01) ? 0 : 1 + random.below(50_000)];
+      if (random.chance(0.3)) rows.delete(offset);
+      else rows.set({ ...rowOf(offset, timeMs), readyMs: random.pick([undefined, 1 + random.below(50_000)]) });
+    }
+    if (random.chance(0.2)) rows = rows.copy();
+    if (random.chance(0.1)) rows.trim(random.below(1_000));
+    const beforeMs = random.pick([1, 25_000, 25_001, 1 + random.below(50_000)]);
+    const due = [...rows.within(0, beforeMs)];
+    expect(rows.dueBefore(beforeMs)).toEqual({
+      count: due.length,
+      sinceMs: Math.min(...due.map(({ timeMs, readyMs = Infinity }) => timeMs || readyMs)),
+      firstUndated: due.find(({ timeMs, readyMs }) => timeMs === 0 && readyMs === undefined)?.offset ?? Infinity,
+      hasDelivered: rows.size > 0,
+    });
+  }
+});
+
 test('a trim removes rows that have no dead letter, in one moment', { tags: 'slow' }, () => {
   const random = new Prng(11);
   for (const fraction of [0, 0.5, 1]) {

@@ -5,6 +5,7 @@ import {
   type QueueCommand,
   Queues,
 } from '../../../../src/features/queues/machine/index.ts';
+import { LATE_OUTCOMES_MIN } from '../../../../src/features/queues/machine/late-outcomes.ts';
 import type { AppliedAt } from '../../../../src/machines/index.ts';
 import { atOnce } from '../../../partition/support/state-bytes.ts';
 
@@ -94,4 +95,31 @@ test('jobs up to a forgotten range read as finished', { tags: 'slow' }, () => {
     'completed',
     'dropped',
   ]);
+});
+
+const LEVEL = { kind: 'level', queue, level: 12 } as const;
+const FORGET = { kind: 'import-outcomes', queue, unknownBelow: 2 ** 40, dropped: [], finished: [] } as const;
+
+test('a job that ends below the forgotten ranges has an outcome', { tags: 'slow' }, () => {
+  const ranges = Array.from({ length: DROPPED_RANGES_MAX + 1 }, (_, at) => ({ first: 2 * at + 5, last: 2 * at + 5 }));
+  const skip = { kind: 'skip', queue, ranges } as const;
+  const start = [CONFIGURE, LEVEL, take(0, 2), complete(2, 3, '1')];
+  const outcomes = outcomesAfter(...start, skip, complete(0, 3, '1'), drop(1, 1));
+  expect([0, 1, 2].map((offset) => outcomes.stateOf(offset))).toEqual(['completed', 'dropped', 'finished']);
+});
+
+test('only the last of these outcomes are kept', { tags: 'slow' }, () => {
+  const last = 2 * LATE_OUTCOMES_MIN;
+  const ack = { kind: 'settle', queue, grant: 4, ranges: [{ first: 0, last }], settlement: { kind: 'ack' } } as const;
+  const outcomes = outcomesAfter({ ...CONFIGURE, hasHistory: false }, LEVEL, FORGET, take(0, last), ack, 2 ** 39);
+  expect([0, last, last + 1].map((offset) => outcomes.stateOf(offset))).toEqual(['finished', 'finished', 'dropped']);
+});
+
+test('replicas agree on them from feature level 12 on, whether or not they were restored before', () => {
+  const commands = [CONFIGURE, FORGET, take(0, 1), complete(0, 3, '1'), LEVEL, complete(1, 3, '1')];
+  const machine = new Queues();
+  for (const [index, command] of [{ kind: 'open', queue, next: 0 } as const, ...commands].entries())
+    machine.apply(encodeQueueCommand(command), { index, appendTimeMs: 1_000 + index } as AppliedAt);
+  for (const outcomes of [machine.get(queue)!.outcomes, outcomesAfter(...commands)])
+    expect([outcomes.stateOf(0), outcomes.stateOf(1)]).toEqual(['finished', 'completed']);
 });

@@ -1,5 +1,6 @@
 /** The state machine of work queues. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { dueJobsOf, hasActiveJobs } from '../../../../src/features/queues/leader/job-state.ts';
 import { encodeQueueCommand } from '../../../../src/features/queues/machine/commands.ts';
 import { JobTable } from '../../../../src/features/queues/machine/job-table.ts';
 import { type OffsetRange, offsetsOf } from '../../../../src/features/queues/machine/offset-set.ts';
@@ -44,7 +45,7 @@ describe('a queue', () => {
     expect([queue.next, queue.open.size, queue.leasedBy(A).size]).toEqual([15, 15, 10]);
   });
 
-  test('is not late because of jobs that wait for their time, unless one has failed', () => {
+  test('is not active because of jobs that wait for their time, unless one has failed', () => {
     const log = opened();
     const queue = log.machine.get('mails')!;
     const settle = (offset: number, settlement: Settlement): void => {
@@ -52,13 +53,13 @@ describe('a queue', () => {
       log.apply({ kind: 'settle', queue: 'mails', grant: log.index, settlement, ranges: ranges(offset) });
     };
     for (const offset of [0, 1]) settle(offset, { kind: 'postpone', dueMs: 5_000 });
-    expect([queue.firstUnsettled, queue.firstLate(4_000), queue.firstLate(5_000)]).toEqual([0, 2, 0]);
+    expect([4_000, 5_000].map((nowMs) => hasActiveJobs({ queue, tail: 2, nowMs }))).toEqual([false, true]);
     settle(2, { kind: 'fail', dueMs: 5_000, error: 'no answer', worker: 'w' });
     settle(3, { kind: 'ack' });
-    expect(queue.firstLate(4_000)).toBe(2);
+    expect(hasActiveJobs({ queue, tail: 4, nowMs: 4_000 })).toBe(true);
   });
 
-  test('finds a late job behind thousands that wait without making a row of each', () => {
+  test('finds a due job behind thousands that wait without making a row of each', () => {
     const log = opened();
     const queue = log.machine.get('mails')!;
     const postpone = (range: readonly [number, number], dueMs: number): void => {
@@ -66,12 +67,13 @@ describe('a queue', () => {
       const settlement = { kind: 'postpone', dueMs } as const;
       log.apply({ kind: 'settle', queue: 'mails', grant: log.index, settlement, ranges: ranges(range) });
     };
-    postpone([0, 1_999], 9_000);
-    postpone([2_000, 2_999], 5_000);
+    postpone([0, 10_999], 9_000);
+    postpone([11_000, 11_999], 5_000);
     // A node does this for many partitions in one tick, and rows take a hundred times as long.
     const rows = vi.spyOn(JobTable.prototype, 'from');
     onTestFinished(() => rows.mockRestore());
-    expect([4_000, 5_000, 9_000].map((nowMs) => queue.firstLate(nowMs))).toEqual([3_000, 2_000, 0]);
+    const sinceAt = (nowMs: number): number => dueJobsOf({ queue, tail: 12_000, nowMs }, 0).sinceMs;
+    expect([4_000, 5_000, 9_000].map(sinceAt)).toEqual([Infinity, 5_000, 5_000]);
     expect(rows).not.toHaveBeenCalled();
   });
 

@@ -48,7 +48,7 @@ export const TESTED_NAME_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'deferred-during-import',
     mistake: 'A queue defers jobs before its import has said which ones were dropped.',
-    edits: [{ file: MARKED, from: 'return !mayImport && mirrorOf(this.#topic!) === undefined;', to: 'return true;' }],
+    edits: [{ file: MARKED, from: 'this.isActive && !this.mayImport;', to: 'this.isActive;' }],
     test: 'test/bin/marked-jobs.test.ts',
   },
 ];
