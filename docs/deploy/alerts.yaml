@@ -133,8 +133,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A job has been unsettled for an hour.
-          description: Start workers, or look for a failing job. Raise the threshold for long jobs.
+          summary: A job has been due for an hour, and is not settled.
+          description: Start workers if `logdrive_queue_waiting` is high, or ask `logdrive queue job` why the job waits. Raise the threshold for long jobs.
 
       # Each node sees only the partitions that it leads. A worker or a success on any node rules out a stall.
       - alert: LogdriveQueueStalled

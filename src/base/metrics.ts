@@ -93,6 +93,7 @@ export type MetricName =
   | 'logdrive_operations_total'
   | 'logdrive_group_lag_records'
   | 'logdrive_group_changes_total'
+  | 'logdrive_queue_waiting'
   | 'logdrive_queue_dead'
   | 'logdrive_queue_open'
   | 'logdrive_queue_lag_records'
@@ -211,10 +212,11 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_operations_total: { kind: 'counter', help: 'Operations on topics and nodes.', labels: ['operation', 'protocol', 'result'] },
   logdrive_group_lag_records: { kind: 'gauge', help: "Records between a consumer group's saved positions and the tail, reported by its coordinator.", labels: ['group', 'topic'] },
   logdrive_group_changes_total: { kind: 'counter', help: 'Joins and departures in the groups and locks that this node coordinates.', labels: [] },
+  logdrive_queue_waiting: { kind: 'gauge', help: 'Jobs that are due and not running: new ones, and delayed jobs, retries and sleeps whose time has come. Scale workers by it.', labels: ['topic', 'queue'] },
   logdrive_queue_dead: { kind: 'gauge', help: 'Dead jobs that were neither redriven nor dropped.', labels: ['topic', 'queue'] },
-  logdrive_queue_open: { kind: 'gauge', help: 'Running and postponed jobs.', labels: ['topic', 'queue'] },
-  logdrive_queue_lag_records: { kind: 'gauge', help: 'Jobs that were never delivered to a worker.', labels: ['topic', 'queue'] },
-  logdrive_queue_oldest_seconds: { kind: 'gauge', help: 'Age of the oldest unsettled job, excluding those that wait for a time or an answer.', labels: ['topic', 'queue'] },
+  logdrive_queue_open: { kind: 'gauge', help: 'Running and postponed jobs, including postponed ones that have become due.', labels: ['topic', 'queue'] },
+  logdrive_queue_lag_records: { kind: 'gauge', help: 'Jobs that were never delivered to a worker, without delayed ones.', labels: ['topic', 'queue'] },
+  logdrive_queue_oldest_seconds: { kind: 'gauge', help: 'Age of the oldest unsettled job, excluding those that wait for a time or an answer. It counts from the time at which the job last became due.', labels: ['topic', 'queue'] },
   logdrive_queue_stalled_seconds: { kind: 'gauge', help: 'How long jobs have waited without a worker (`no-worker`), or all attempts have failed (`failing`), in the worst partition.', labels: ['topic', 'queue', 'reason'] },
   logdrive_queue_healthy_age_seconds: { kind: 'gauge', help: 'Time since any partition had a worker (`no-worker`) or a successful attempt (`failing`), was paused, or changed its leader.', labels: ['topic', 'queue', 'reason'] },
   logdrive_queue_settled_total: { kind: 'counter', help: 'Jobs settled by workers.', labels: ['how'] },

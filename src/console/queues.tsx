@@ -46,10 +46,10 @@ function List(now: Session): JSX.Element {
           columns={[
             { title: 'Queue', cell: ({ topic, queue }) => <a href={linkTo(['queues', topic, queue])}>{queue}</a> },
             { title: 'Topic', cell: ({ topic }) => <a href={linkTo(['topics', topic])}>{topic}</a> },
-            { title: 'Waiting', cell: ({ waiting }) => count(waiting), isNumber: true },
-            { title: 'Running', cell: ({ running }) => count(running), isNumber: true },
-            { title: 'Postponed', cell: ({ postponed }) => count(postponed), isNumber: true },
-            { title: 'Dead', cell: ({ dead }) => count(dead), isNumber: true },
+            { title: 'Waiting', cell: (row) => count((row.jobs ?? row).waiting), isNumber: true },
+            { title: 'Running', cell: (row) => count((row.jobs ?? row).running), isNumber: true },
+            { title: 'Postponed', cell: (row) => count((row.jobs ?? row).postponed), isNumber: true },
+            { title: 'Dead', cell: (row) => count((row.jobs ?? row).dead), isNumber: true },
             { title: 'Completed/s', cell: ({ donePerSecond }) => short(donePerSecond), isNumber: true },
             { title: 'Oldest active job', cell: ({ oldestSeconds }) => age(oldestSeconds), isNumber: true },
           ]}

@@ -1,4 +1,5 @@
 /** The state of a cluster for the people who run it. */
+import type { JobCounts } from './queues.ts';
 
 /** Points of each chart, one for 10 seconds. */
 export const SERIES_POINTS_MAX = 360;
@@ -69,6 +70,8 @@ export interface TopicOverview {
 export interface QueueOverview {
   readonly topic: string;
   readonly queue: string;
+  /** The number of jobs in each state, as listJobs() lists them. Absent from a node before 0.6.0. */
+  readonly jobs?: JobCounts | undefined;
   /** Jobs that no worker has had yet. */
   readonly waiting: number;
   /** Jobs that workers have. */
@@ -77,7 +80,7 @@ export interface QueueOverview {
   readonly postponed: number;
   /** Jobs completed per second. */
   readonly donePerSecond: number;
-  /** Age of the oldest job that is not settled. */
+  /** Age of the oldest job that is not settled, counted from its due time. */
   readonly oldestSeconds: number;
   /** Dead jobs that were neither redriven nor dropped. */
   readonly dead: number;

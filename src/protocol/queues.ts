@@ -124,7 +124,7 @@ export interface QueuePartitionInfo {
   readonly dead?: number | undefined;
   /** The number of jobs that were never delivered. */
   readonly lag: number;
-  /** The age of the oldest unsettled job, or 0 if there is none. */
+  /** The age of the oldest unsettled job, counted from its due time, or 0 if none is due. */
   readonly oldestSeconds?: number | undefined;
   /** Jobs completed per second. */
   readonly donePerSecond?: number | undefined;
@@ -150,6 +150,11 @@ export function jobCountsOf(
   due = 0,
 ): JobCounts {
   return { waiting: lag + due, running: held, postponed: waiting - due, dead: dead + leaving };
+}
+
+export function sumOfCounts(counts: readonly JobCounts[]): JobCounts {
+  const sum = (state: JobState): number => counts.reduce((total, jobs) => total + jobs[state], 0);
+  return { waiting: sum('waiting'), running: sum('running'), postponed: sum('postponed'), dead: sum('dead') };
 }
 
 /** The rule that keeps a waiting job from a free worker. Later versions may add values. */

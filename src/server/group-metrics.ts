@@ -1,6 +1,6 @@
 /** Consumer groups and work queues in a scrape. */
 import { type GroupLag, mergeStalls, type QueueUse, STALL_REASONS, type Stall } from '../api/index.ts';
-import type { QueueCount } from '../protocol/index.ts';
+import { type QueueCount, sumOfCounts } from '../protocol/index.ts';
 import { limitRows, OTHERS } from './limited-rows.ts';
 import type { PrometheusMetrics } from './prometheus.ts';
 
@@ -30,6 +30,7 @@ export function reportQueues(metrics: Rows, uses: readonly QueueUse[], rowsMax: 
       return {
         topic: OTHERS,
         queue: OTHERS,
+        jobs: sumOfCounts(others.map((other) => other.jobs ?? other)),
         waiting: sum('waiting'),
         running: sum('running'),
         postponed: sum('postponed'),
@@ -45,6 +46,7 @@ export function reportQueues(metrics: Rows, uses: readonly QueueUse[], rowsMax: 
       name,
       rows.map((use) => ({ labels: { topic: use.topic, queue: use.queue }, value: value(use) })),
     );
+  set('logdrive_queue_waiting', (use) => (use.jobs ?? use).waiting);
   set('logdrive_queue_dead', ({ dead }) => dead);
   set('logdrive_queue_open', openIn);
   set('logdrive_queue_lag_records', ({ waiting }) => waiting);

@@ -76,6 +76,25 @@ def test_a_name_gives_one_job_in_any_partition(either):
     assert either.get_job(topic, "jobs", ids[0])["outcome"] == "completed"
 
 
+def test_a_held_job_names_its_blocker(either):
+    topic = create_queue(either, paused=True)
+    assert either.get_job(topic, "jobs", either.enqueue(topic, 1).id)["waitsFor"]["blockedBy"] == "paused"
+
+
+def test_a_node_that_refuses_the_parameter_for_blockers_still_describes_jobs(client, monkeypatch):
+    topic = create_queue(client, paused=True)
+    job = client.enqueue(topic, 1).id
+    send = Transport.send
+
+    async def send_unknown_parameter(transport, request):
+        request.path = request.path.replace("blockers=", "unknown=")
+        return await send(transport, request)
+
+    monkeypatch.setattr(Transport, "send", send_unknown_parameter)
+    wait = client.get_job(topic, "jobs", job)["waitsFor"]
+    assert wait == {"kind": "worker", "workers": 0, "ahead": 0, "isPaused": True}
+
+
 def test_lost_responses_and_taken_names_neither_duplicate_nor_lose_a_job(client, either, proxy):
     topic = create_queue(client)
     calls = [{}, {"name": "a"}, {"name": "a"}, {"name": "a", "replace": True}, {"after_ms": HOUR}, {"key": "k"}]

@@ -169,6 +169,9 @@ async function useQueues(call: Call): Promise<void> {
     expect((await call('listJobs', { ...queue, state })).jobs, state).not.toEqual([]);
   }
   for (const job of [...jobs, { id }]) await call('getJob', { ...queue, job: job.id });
+  await call('overview', { jobs: true });
+  await call('listJobs', { ...queue, state: 'waiting', blockers: true });
+  for (const job of [...jobs, { id }]) await call('getJob', { ...queue, job: job.id, blockers: true });
   await call('jobResult', { ...queue, job: jobs[0].id });
   await call('findJobs', { ...queue, key: 'b' });
   for (const partition of [0, 1, 2]) await call('exportJobs', { ...queue, partition });

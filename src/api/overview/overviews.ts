@@ -27,6 +27,7 @@ import {
   type Problem,
   type QueueCount,
   SERIES_POINTS_MAX,
+  sumOfCounts,
   type TopicOverview,
 } from '../../protocol/index.ts';
 import { CachedResult } from './cached-result.ts';
@@ -248,6 +249,8 @@ function mergeQueues(reports: readonly NodeReport[]): readonly QueueUse[] {
     merged.set(`${topic} ${queue}`, {
       topic,
       queue,
+      // The other counts of a node before 0.6.0 differ in that its due jobs are still postponed.
+      jobs: sumOfCounts([row.jobs ?? row, ...(known?.jobs === undefined ? [] : [known.jobs])]),
       waiting: sum('waiting'),
       running: sum('running'),
       postponed: sum('postponed'),

@@ -18,6 +18,7 @@ import {
   type FieldsOf,
   type JobRange,
   type JobSource,
+  jobCountsOf,
   LogError,
   ORIGIN_HEADER,
   QUEUE_HEADER,
@@ -25,6 +26,7 @@ import {
   type QueueInfo,
   READ_BYTES_MAX,
   splitBatches,
+  sumOfCounts,
   type TakeBody,
   WAIT_MS_MAX,
   WORKER_JOBS_MAX,
@@ -236,6 +238,8 @@ export class Queues implements Feature {
   /** Job counts for each queue, summed over the partitions that this node leads. */
   async uses(): Promise<readonly QueueUse[]> {
     const { host, nextTick } = this.#context;
+    const leaders = [...this.#leaders.values()].flatMap(({ queues }) => [...queues.values()]);
+    await Promise.all(leaders.flatMap((leader) => leader.dispatcher.marked.catchUp() ?? []));
     let visits = 0;
     const totals = new Map<string, { -readonly [Name in keyof QueueUse]: QueueUse[Name] }>();
     for (const { groupId, queues } of [...this.#leaders.values()]) {
@@ -246,7 +250,9 @@ export class Queues implements Feature {
         const { stalls } = leader.stallTimer;
         const total = totals.get(key) ?? { topic, queue, stalls, ...NO_JOBS };
         total.stalls = mergeStalls(total.stalls, stalls);
-        const { held: running, waiting: postponed, leaving: rejected, dead = 0, lag } = leader.info();
+        const info = leader.info();
+        const { held: running, waiting: postponed, leaving: rejected, dead = 0, lag } = info;
+        total.jobs = sumOfCounts([jobCountsOf(info, info.due), total.jobs ?? NO_JOBS]);
         total.waiting += lag;
         total.running += running;
         total.postponed += postponed + rejected;

@@ -25,7 +25,17 @@ class JobRef:
         self._by_name = {} if name is None else {"byName": True}
 
     async def describe(self) -> Json:
-        job: Json = await self._transport.send(Request("GET", route(*self._queue, "jobs", self._text, **self._by_name)))
+        try:
+            return await self._describe(blockers=True)
+        except LogError as error:
+            # A node before 0.6.0 refuses the parameter. Any other mistake is reported again.
+            if error.code != "INVALID":
+                raise
+        return await self._describe()
+
+    async def _describe(self, **query: bool) -> Json:
+        path = route(*self._queue, "jobs", self._text, **self._by_name, **query)
+        job: Json = await self._transport.send(Request("GET", path))
         return job
 
     async def answer(self, question: str, value: Any) -> bool:

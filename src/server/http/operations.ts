@@ -10,8 +10,6 @@ import {
   type ClusterInfo,
   checkNames,
   type Fields,
-  type JobDetails,
-  type JobList,
   LogError,
   OPERATIONS,
   type OperationName,
@@ -20,6 +18,7 @@ import {
 } from '../../protocol/index.ts';
 import { expectUtf8Names, type HttpRequest } from './exchange.ts';
 import { whileConditionsHold } from './key-stream.ts';
+import { isOptedIn, OPT_INS } from './opt-ins.ts';
 import { expectNoVersion, Preconditions, unquoted } from './preconditions.ts';
 import { numberOf } from './values.ts';
 import { numberWarning } from './warnings.ts';
@@ -60,18 +59,11 @@ export async function runOperation(
   request: HttpRequest,
   signal: AbortSignal,
 ): Promise<string> {
+  const optIn = OPT_INS[name];
+  const omit = optIn === undefined || isOptedIn(request, optIn.parameter) ? undefined : optIn.omit;
   const result = await runIfConditionsHold(broker, name, request, signal);
-  const answer = name === 'cluster' ? clusterAnswer(result as ClusterInfo) : withoutBlockers(name, result);
+  const answer = name === 'cluster' ? clusterAnswer(result as ClusterInfo) : (omit?.(result) ?? result);
   return JSON.stringify(answer, (_, value) => (value === undefined ? null : value));
-}
-
-/** Clients that were generated from the OpenAPI document of 0.5.0 fail on fields that it lacks. */
-function withoutBlockers(name: OperationName, result: object): object {
-  if (name === 'listJobs') return { ...result, jobs: (result as JobList).jobs.map(({ blockedBy: _, ...job }) => job) };
-  const wait = name === 'getJob' ? (result as JobDetails).waitsFor : undefined;
-  if (wait?.kind !== 'worker') return result;
-  const { blockedBy: _blockedBy, reason: _reason, behind: _behind, ...waitsFor } = wait;
-  return { ...result, waitsFor };
 }
 
 /** If-Match and If-None-Match become the `ifVersion` of an operation that has one. */
@@ -122,14 +114,17 @@ function fieldsOf(name: OperationName, request: HttpRequest): Fields {
   const { fields, http } = OPERATIONS[name];
   const isRead = http.startsWith('GET ');
   const names = namesOutsidePath(name, request);
-  checkNames(query, isRead ? names : [], 'parameter');
+  const optIn = OPT_INS[name]?.parameter;
+  checkNames(query, isRead ? [...names, ...(optIn === undefined ? [] : [optIn])] : [], 'parameter');
   expectUtf8Names(request);
   const valueInUrl = (field: string, text: unknown): unknown => {
     if (/^(number|count)/.test(fields[field]!)) return numberOf(text, field, 0);
     const isFlag = fields[field]!.startsWith('flag') && (text === 'true' || text === 'false');
     return isFlag ? text === 'true' : text;
   };
-  const inUrl = Object.entries({ ...query, ...path }).map(([field, text]) => [field, valueInUrl(field, text)]);
+  const inUrl = Object.entries({ ...query, ...path })
+    .filter(([field]) => field !== optIn)
+    .map(([field, text]) => [field, valueInUrl(field, text)]);
   if (isRead) return Object.fromEntries(inUrl);
   const given = readsBody(name, request) ? objectOf(parseJson(bytesOf(request)), names, 'the body') : {};
   // Generated clients may send null for a list that is not set.

@@ -64,7 +64,14 @@ test('a job that lacks only a free handler has no blocker, until the queue is pa
   expect(await blockers()).toEqual(['paused', 'paused']);
 });
 
-test('HTTP responses keep the fields that generated clients know', async () => {
+test('a queue without workers names the job in front', async () => {
+  const { append, waitOf } = await scene({ order: 'key' });
+  const [first, second] = [await append('k'), await append('k')];
+  await sleep(400);
+  expect(await waitOf(second)).toMatchObject({ workers: 0, blockedBy: 'order', behind: first });
+});
+
+test('HTTP responses name blockers only on request, because generated clients refuse new fields', async () => {
   const { broker, append } = await scene({ paused: true }, { listen: true });
   const job = await append('k');
   const jobs = new URL('/v1/topics/orders/queues/ship/jobs', broker.url!.replace(/^ws/, 'http'));
@@ -73,6 +80,10 @@ test('HTTP responses keep the fields that generated clients know', async () => {
   const list = await get('?state=waiting');
   expect(list).toMatchObject({ jobs: [{ job }] });
   expect(list).not.toHaveProperty('jobs.0.blockedBy');
+  expect(await get(`/${job}?blockers=true`)).toHaveProperty('waitsFor.blockedBy', 'paused');
+  expect(await get('?state=waiting&blockers=true')).toHaveProperty('jobs.0.blockedBy', 'paused');
+  expect(await get('?state=waiting&blockers=false')).toEqual(list);
+  expect(JSON.stringify(await get('?state=waiting&blockers=1'))).toContain('blockers must be true or false');
 });
 
 test('asking requests no time slot', async () => {

@@ -2,6 +2,7 @@
 import { DESCRIPTIONS } from '../../../src/protocol/descriptions.ts';
 import * as protocol from '../../../src/protocol/index.ts';
 import { isBodyOptional } from '../../../src/server/http/operations.ts';
+import { OPT_INS } from '../../../src/server/http/opt-ins.ts';
 import { INTEGER, nullable, optional, type Schema, type Schemas } from './schemas.ts';
 
 /** Schemas by media type. */
@@ -121,6 +122,8 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
       parameters.push({ name: field, in: 'query', required: !type.endsWith('?'), schema });
     else properties[field] = type.endsWith('?') ? optional(schema) : schema;
   }
+  const optIn = OPT_INS[name];
+  if (optIn !== undefined) parameters.push(query(optIn.parameter, { type: 'boolean' }, optIn.description));
   const required = Object.keys(properties).filter((field) => !fields[field]!.endsWith('?'));
   const body = { type: 'object', ...(required.length > 0 && { required }), properties, additionalProperties: false };
   return {

@@ -27,8 +27,8 @@ const FRACTIONAL = [
   /^BalancePlan\.seconds$/,
 ];
 
-/** The properties that src/server/http/operations.ts removes from results. */
-const NOT_OVER_HTTP = /^(ListedJob|JobDetails)\.blockedBy$|\.waitsFor\.(blockedBy|reason|behind)$/;
+/** Later versions may add values to these properties, and generated clients refuse unknown members of an enum. */
+const OPEN_CHOICES: ReadonlySet<string> = new Set(['blockedBy']);
 
 export function readSchemas(): Schemas {
   const api = new API({ cwd: ROOT });
@@ -159,9 +159,10 @@ class Converter {
     const required: string[] = [];
     for (const property of checker.getPropertiesOfType(type)) {
       const { name, flags } = property;
-      if (NOT_OVER_HTTP.test(`${path}.${name}`)) continue;
       const own = checker.getTypeOfSymbol(property)!;
-      const converted = this.convert(own, `${path}.${name}`, table);
+      const converted = OPEN_CHOICES.has(name)
+        ? { type: ['string', 'null'] }
+        : this.convert(own, `${path}.${name}`, table);
       const schema = table === 'Requests' && flags & SymbolFlags.Optional ? optional(converted) : converted;
       const description = checker.getDocumentationCommentOfSymbol(property).replace(/\s+/g, ' ').trim();
       properties[name] = description === '' ? schema : { ...schema, description };
