@@ -4,6 +4,7 @@
  * - A job that never reaches the last worker matched the filter of some call, and no call removed more jobs than its
  *   `count`, or than it reported. A call that failed with outcome `none` removed nothing.
  * - A job that was dropped by its id does not reach the last worker.
+ * - A job with a delay is postponed from its acknowledgment on: no other state selects it, or lists it.
  */
 import type { DropOptions } from '../../../src/client/admin.ts';
 import { Violation } from '../invariants/view.ts';
@@ -13,6 +14,7 @@ import type { Scheduler } from '../world/scheduler.ts';
 interface JobStory {
   /** The start and the end of its append. Undefined: that was not acknowledged. */
   append?: { readonly began: number; readonly ended: number };
+  isDelayed?: boolean;
   begun?: number;
   rejected?: number;
   readonly reasons: Set<string>;
@@ -40,8 +42,13 @@ export class DropOracle {
     this.#fail = fail;
   }
 
-  appended(id: string, began: number): void {
-    this.#storyOf(id).append = { began, ended: this.#scheduler.nowMs };
+  appended(id: string, began: number, isDelayed = false): void {
+    Object.assign(this.#storyOf(id), { append: { began, ended: this.#scheduler.nowMs }, isDelayed });
+  }
+
+  problemInWaiting(ids: readonly string[]): string | undefined {
+    const delayed = ids.find((id) => this.#jobs.get(id)?.isDelayed === true);
+    return delayed && `job ${delayed} has a delay, but is listed as waiting`;
   }
 
   began(id: string): void {
@@ -84,12 +91,14 @@ export class DropOracle {
     if (gone.length > most) throw new Violation(`${gone.length} jobs are gone after dropJobs(): ${calls.join('; ')}`);
   }
 
-  #mayMatch({ filter, began, result }: Drop, id: string, { append, begun, rejected, reasons }: JobStory): boolean {
+  #mayMatch({ filter, began, result }: Drop, id: string, story: JobStory): boolean {
+    const { append, isDelayed = false, begun, rejected, reasons } = story;
     const { job = id, state, reason, olderThanMs = 0, newerThanMs = Number.POSITIVE_INFINITY } = filter;
     const ended = result?.ended ?? this.#scheduler.nowMs;
     const hasDied = rejected !== undefined && rejected <= ended;
     if (job !== id || append!.began > ended || (reason !== undefined && !reasons.has(reason))) return false;
-    if ((state === 'dead' && !hasDied) || (state === 'postponed' && begun === undefined)) return false;
+    if (isDelayed && (state ?? 'postponed') !== 'postponed') return false;
+    if ((state === 'dead' && !hasDied) || (state === 'postponed' && begun === undefined && !isDelayed)) return false;
     // The age of a dead job counts from its death. No other job is younger than its record.
     const since = state === 'dead' ? rejected! : append!.began;
     // Nodes notice skipped time one after the other, and a jump changes ages too.

@@ -1,4 +1,4 @@
-/** Mistakes in steps, schedules and the administration of queues. Version 0.3.0 had each of them. */
+/** Mistakes in steps, schedules and the administration of queues. An earlier release had each of them. */
 import type { Mutant } from '../mutant.ts';
 
 const JOB_CHANGES = 'src/features/queues/leader/job-changes.ts';
@@ -13,6 +13,22 @@ export const JOB_MUTANTS: readonly Mutant[] = [
       { file: JOB_CHANGES, from: "state === undefined || state === 'dead') return;", to: 'true) return;' },
       { file: JOB_CHANGES, from: 'if (job.deadSinceMs === undefined) return false;', to: '' },
       { file: JOB_CHANGES, from: 'view().nowMs - job.deadSinceMs', to: 'view().nowMs - (job.deadSinceMs ?? Infinity)' },
+    ],
+  },
+  {
+    id: 'delayed-job-dropped-as-waiting',
+    mistake: 'A drop by state takes a delayed job for a waiting one until the leader has read ahead to it.',
+    edits: [{ file: JOB_CHANGES, from: 'if (!needsMarks) return undefined;', to: 'return undefined;' }],
+  },
+  {
+    id: 'delayed-job-counted-as-waiting',
+    mistake: 'A delayed job counts as waiting until the leader has read ahead to it, although lists leave it out.',
+    edits: [
+      {
+        file: 'src/features/queues/leader/partition-leader.ts',
+        from: 'if (mayBeStale !== true) await this.expectQueue(name).dispatcher.marked.catchUp();',
+        to: '',
+      },
     ],
   },
   {
