@@ -115,6 +115,18 @@ test("waits for results leave a user's quota of requests to its steps", async ()
   await runLongJob(client);
 });
 
+test('a user above its quota of requests keeps its lock', async () => {
+  const node = await openNode();
+  const owner = await clientOf(node);
+  await owner.admin.createTopic({ name: 'orders' });
+  await owner.admin.setUser({ name: 'shop', read: ['orders'], names: ['*'], quota: { requestsPerSecond: 10 } });
+  const client = await clientOf(node, (await owner.admin.createToken('shop')).token);
+  const lock = await client.lock('billing', { sessionMs: 2_000 });
+  await Promise.all(Array.from({ length: 100 }, () => client.admin.describeTopic('orders')));
+  await sleep(2_000);
+  expect(lock.signal.reason).toBeUndefined();
+});
+
 test('long polls over HTTP that use all connections leave a reserve to workers', async () => {
   const node = await openNode({ limits: { connectionsMax: 20 } });
   const owner = await clientOf(node);

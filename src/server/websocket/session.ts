@@ -54,6 +54,8 @@ const STUCK_HEARTBEATS_MAX = 4;
 const PARTIAL_PING_MS = 500;
 /** How long a probed client may stay silent. */
 const PROBE_MS = 5_000;
+/** No quota counts these operations. A client that paused them would lose its locks and partitions. */
+const UNTHROTTLED: ReadonlySet<string> = new Set(['acquireLock', 'syncConsumer', 'savePositions']);
 
 export interface SessionOptions {
   readonly face: 'ws' | 'embedded';
@@ -482,7 +484,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
         const hasRecords = answer.body.kind === 'read' || answer.body.kind === 'taken';
         const requestRate = body.kind === 'operation' ? requestRateOf(body.name, body.fields) : 'requestsPerSecond';
         const rate = hasRecords ? 'readBytesPerSecond' : requestRate;
-        const throttleMs = this.broker.throttleMs(rate);
+        const isRenewal = body.kind === 'operation' && UNTHROTTLED.has(body.name);
+        const throttleMs = isRenewal ? undefined : this.broker.throttleMs(rate);
         this.send(0, { kind: 'response', requestId, body: answer.body, throttleMs }, answer.payload);
       })
       // This also catches a response that does not fit into a frame, such as a very long list of topics.
