@@ -32,8 +32,10 @@ export interface SheddingParts {
 
 export class Shedding {
   readonly #parts: SheddingParts;
+  /** How many of STEPS are refused for any topic, and for all topics. */
   #refused = 0;
-  /** The only topic whose requests are refused. Undefined: all topics. */
+  #refusedForAll = 0;
+  /** The topic that last dominated the appends in flight. It alone gets the steps beyond #refusedForAll. */
   #topicId: number | undefined;
   #sinceMs: number;
   #ticks = 0;
@@ -51,8 +53,8 @@ export class Shedding {
    * @throws LogError OVERLOADED while the node refuses such work.
    */
   expect(work: ShedWork, topicId?: number, applies: () => boolean = () => true): void {
-    if (this.#refused === 0 || STEPS.indexOf(work) >= this.#refused) return;
-    if ((this.#topicId !== undefined && topicId !== this.#topicId) || !applies()) return;
+    const refused = topicId !== undefined && topicId === this.#topicId ? this.#refused : this.#refusedForAll;
+    if (refused === 0 || STEPS.indexOf(work) >= refused || !applies()) return;
     const what = `This node is overloaded, and refuses ${work} for now.`;
     throw new LogError('OVERLOADED', what, { details: { retryAfterMs: STEP_MS } });
   }
@@ -80,18 +82,17 @@ export class Shedding {
     const { fraction, dominantTopicId } = this.#parts.inflightUse();
     reportLimit(metrics, 'NODE_INFLIGHT_BYTES_MAX', fraction);
     const causes = this.#causes(tookMs / Math.max(1, this.#ticks), fraction);
-    if (causes.length > 0) this.#topicId = causes.length === 1 && fraction > USAGE_MAX ? dominantTopicId : undefined;
+    const topicId = fraction > USAGE_MAX ? dominantTopicId : undefined;
+    this.#topicId = topicId ?? this.#topicId;
     this.#sinceMs = nowMs;
     this.#ticks = 0;
     const before = this.#refused;
-    this.#refused = Math.min(STEPS.length, Math.max(0, before + (causes.length > 0 ? 1 : -1)));
+    this.#refused = nextStep(before, causes.length > 0);
+    this.#refusedForAll = nextStep(this.#refusedForAll, causes.length > (topicId === undefined ? 0 : 1));
     if (this.#refused === before) return;
     metrics.set('logdrive_shedding_step', this.#refused);
     if (this.#refused > before) {
-      env.logger.warn(
-        { refused: STEPS[before], causes, topicId: this.#topicId },
-        'this node is overloaded, and refuses some work',
-      );
+      env.logger.warn({ refused: STEPS[before], causes, topicId }, 'this node is overloaded, and refuses some work');
     } else {
       env.logger.info({ accepted: STEPS[this.#refused] }, 'this node accepts work again');
     }
@@ -106,4 +107,8 @@ export class Shedding {
       ...(memoryShare() > USAGE_MAX ? [`${percent(memoryShare())} of the memory is in use`] : []),
     ];
   }
+}
+
+function nextStep(step: number, isOverloaded: boolean): number {
+  return Math.min(STEPS.length, Math.max(0, step + (isOverloaded ? 1 : -1)));
 }

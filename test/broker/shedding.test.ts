@@ -12,17 +12,17 @@ const ORDER: readonly ShedWork[] = [
 ];
 
 function node() {
-  const state = { nowMs: 0, inflight: 0, memory: 0 };
+  const state = { nowMs: 0, inflight: 0, memory: 0, dominantTopicId: undefined as number | undefined };
   const lines: { message: string; fields: object }[] = [];
   const log = (fields: object, message: string): void => void lines.push({ message, fields });
   const env = { clock: { monotonicMs: () => state.nowMs }, logger: { warn: log, info: log } } as unknown as Env;
   const metrics = { set: () => undefined } as unknown as Metrics;
-  const shares = { inflightUse: () => ({ fraction: state.inflight }), memoryShare: () => state.memory };
-  const shedding = new Shedding({ env, metrics, ...shares });
-  const refused = (): string[] =>
+  const inflightUse = () => ({ fraction: state.inflight, dominantTopicId: state.dominantTopicId });
+  const shedding = new Shedding({ env, metrics, inflightUse, memoryShare: () => state.memory });
+  const refused = (topicId?: number): string[] =>
     ORDER.filter((work) => {
       try {
-        shedding.expect(work);
+        shedding.expect(work, topicId);
         return false;
       } catch (error) {
         expect(error).toMatchObject({ code: 'OVERLOADED', outcome: 'none', details: { retryAfterMs: 1_000 } });
@@ -57,6 +57,15 @@ test('sheds one more kind of work each second, and restores them in reverse orde
   expect(lines[0]).toMatchObject({
     fields: { refused: 'reads from disk', causes: [expect.stringContaining('125 ms')] },
   });
+});
+
+test('the other topics do not inherit the steps of a stuck topic', () => {
+  const { state, refused, second } = node();
+  Object.assign(state, { inflight: 1, dominantTopicId: 7 });
+  for (const _ of ORDER) second(10);
+  expect([refused(7), refused(8)]).toEqual([ORDER, []]);
+  second(125);
+  expect(refused(8)).toEqual(['reads from disk']);
 });
 
 test('a single process pause sheds nothing', () => {
