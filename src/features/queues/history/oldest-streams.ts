@@ -30,7 +30,8 @@ export class OldestStreams {
   /** Starts again at the oldest stream. @throws LogError if the log cannot be read. */
   async *list(nowMs: number): AsyncGenerator<OldStream, undefined> {
     if (this.#spared !== undefined && nowMs - this.#spared.sinceMs >= REVISIT_MS) {
-      [this.#found, this.#next, this.#spared] = [[], this.#spared.offset, undefined];
+      const from = Math.min(this.#spared.offset, this.#found[0]?.offset ?? this.#next);
+      [this.#found, this.#next, this.#spared] = [[], from, undefined];
     }
     const first = this.#found.findIndex((stream) => this.isLive(stream));
     this.#found = first < 0 ? [] : this.#found.slice(first);
