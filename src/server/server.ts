@@ -29,6 +29,7 @@ import {
   textWithoutSecrets,
 } from '../api/index.ts';
 import type { Env, Logger } from '../base/env.ts';
+import { reportLimit } from '../base/shares.ts';
 import { type Config, isLoopback, parseAddress } from '../config/config.ts';
 import { reportJournalEvent } from '../node/index.ts';
 import { LogError } from '../protocol/index.ts';
@@ -305,8 +306,7 @@ export class NodeServer {
       'forwarded-requests': this.#peers?.callsRatio ?? 0,
       'limits.connectionsMax': this.#http?.connectionsRatio ?? 0,
     };
-    for (const [limit, ratio] of Object.entries(ratios))
-      this.#metrics.set('logdrive_limit_used_ratio', ratio, { limit });
+    for (const [limit, ratio] of Object.entries(ratios)) reportLimit(this.#metrics, limit, ratio);
   }
 
   #openSession(socket: ClientSocket, checksToken: boolean): void {

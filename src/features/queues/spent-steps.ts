@@ -1,5 +1,5 @@
 /** Recognizes the streams that a worker deletes once it has completed a job. */
-import { isFinishedState, LogError, stepsTopicOf } from '../../protocol/index.ts';
+import { isFinishedState, jobsTopicOf, LogError } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 import { inspectJobs } from './job-details.ts';
 import { findJob } from './job-ids.ts';
@@ -11,8 +11,8 @@ import { queueIn } from './settings.ts';
  */
 export async function areSpentSteps(context: QueueContext, topic: string, stream: string): Promise<boolean> {
   const { host, jobsLevel } = context;
-  const jobs = host.catalog.topic(topic.slice(0, -stepsTopicOf('').length));
-  if (jobs === undefined || stepsTopicOf(jobs.name) !== topic || !jobsLevel.isReached) return false;
+  const jobs = host.catalog.topic(jobsTopicOf(topic) ?? '');
+  if (jobs === undefined || !jobsLevel.isReached) return false;
   const [queue = '', id = ''] = stream.split('/', 2);
   const settings = queueIn(jobs, queue);
   const job = findJob(host.catalog, jobs, id);
