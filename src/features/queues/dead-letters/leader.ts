@@ -38,7 +38,7 @@ export class DeadLetterLeader {
   readonly #partition: QueuePartition & DeadLetterLeaderParts;
   /** The deliveries that have something to send, by queue and target. */
   readonly #deliveries = new Map<string, Delivery>();
-  /** The dead-letter topic of each queue, including deleted queues, or false if its rejected records are dropped. */
+  /** The dead-letter topic of each queue, or false if it has none. A deleted queue stays while the machine has it. */
   readonly #topics = new Map<string, string | false>();
   readonly #drops: Background;
   /** The stall reasons of the queues whose dead-letter topic does not exist. */
@@ -56,6 +56,8 @@ export class DeadLetterLeader {
 
   /** Takes the current settings from the catalog. */
   setQueues(queues: readonly QueueSettings[]): void {
+    const { machine } = this.#partition;
+    for (const name of this.#topics.keys()) if (machine.get(name) === undefined) this.#topics.delete(name);
     for (const { name, deadLetters } of queues) this.#topics.set(name, deadLetters);
   }
 
