@@ -1,0 +1,76 @@
+/** A year without an operator: once every retention has passed, nothing grows. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { AgingNode, type Usage } from './support/aging-node.ts';
+import { DAY_MS, Shop } from './support/shop.ts';
+
+/** The shop works once a week, and the clock leaps in between. */
+const WEEKS = 52;
+/** The longest retention that passes is that of the audit: 90 days, and a quarter more. */
+const SETTLED_WEEK = 18;
+const MIDDLE_WEEK = 35;
+/** Counting rows takes seconds. */
+const COUNTED_WEEKS = [MIDDLE_WEEK - 5, MIDDLE_WEEK, WEEKS - 5, WEEKS];
+
+/** The segments of `orders`, which its sleeping jobs pin. The tables list the segments of all topics. */
+const PINNED = /^(orders: (segment|manifest) |Segments\.#(sealed|manifest):)/;
+/** Tables with a fixed capacity that this year does not reach. */
+const CAPPED = [
+  // 128 open files.
+  'HandleCache.#handles',
+  // The trims among 2^18 offsets.
+  'IndexRange.#trims',
+  // TRACKED_MAX commits.
+  'OutboxLeader.#deliveries',
+  // DROPPED_RANGES_MAX ranges of canceled jobs.
+  'Outcomes.#dropped',
+  // PACK_ENTRIES_MIN verdicts in each shard, which forgets the expired ones at its next lookup.
+  'Shard.#unpacked',
+  // `limits.cacheBytesMax`.
+  'TailCache.#entries',
+  // COMPACT_AT points in each log.
+  'TailPoints.#points',
+].map((table) => `${table}: rows`);
+
+/**
+ * Usage rises and falls with segments and periodic cleanups, so the peaks of two periods are compared. Whatever grows
+ * steadily from the first week is half as large again in the second.
+ */
+function growthOf(first: Usage, second: Usage): string[] {
+  return [...second].flatMap(([what, peak]) => {
+    if (PINNED.test(what) || CAPPED.includes(what)) return [];
+    const earlier = first.get(what) ?? 0;
+    const margin = what.endsWith('bytes') ? 512 : what.endsWith('rows') ? 8 : 1;
+    return peak > earlier * 1.1 + margin ? `${what} grew from ${earlier} to ${peak}` : [];
+  });
+}
+
+test('a steady mix of every feature stops growing, and jobs that wait all year keep their steps', async () => {
+  await using node = await AgingNode.start();
+  const shop = new Shop(node);
+  await shop.open(7 * WEEKS);
+  const peaks: [Usage, Usage] = [new Map(), new Map()];
+  for (let week = 1; week <= WEEKS; week += 1) {
+    await shop.work(week);
+    await node.advance(7 * DAY_MS);
+    if (week <= SETTLED_WEEK) continue;
+    const peak = peaks[week <= MIDDLE_WEEK ? 0 : 1];
+    const usage = [...(await node.storage()), ...(COUNTED_WEEKS.includes(week) ? node.memory() : [])];
+    for (const [what, amount] of usage) peak.set(what, Math.max(peak.get(what) ?? 0, amount));
+  }
+  expect.soft(growthOf(...peaks)).toEqual([]);
+
+  await node.idle();
+  await shop.endYear();
+  await node.advance(14 * DAY_MS);
+  await node.idle();
+  const weekly = ['plain', 'retry', 'nap', 'ask', 'die'].map((kind) => `order ${kind}`);
+  weekly.push('mail named', 'mail delayed', 'mail prepared', 'export named');
+  expect.soft(Object.fromEntries(shop.done)).toMatchObject({
+    ...Object.fromEntries(weekly.map((work) => [work, WEEKS])),
+    'order sleep all year': 2,
+    'order ask all year': 2,
+    'export dead all year': 2,
+  });
+  expect([...shop.stepRuns].filter(([, runs]) => runs !== 1)).toEqual([]);
+});
