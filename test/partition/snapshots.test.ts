@@ -317,6 +317,21 @@ describe('stored snapshots', () => {
     expect([log.base.index, log.snapshotIndexes]).toEqual([13, [13, 14]]);
   });
 
+  test('do not become the oldest one if they are damaged, because followers need that', async () => {
+    const made = await bench();
+    const { log, snapshots, write, apply, failures } = made;
+    const list = await sealFive(made);
+    const { index, term, appendTimeMs, chain } = list[3]!.header;
+    await log.saveSnapshot({ index, term, nextOffset: 4, appendTimeMs, chain, state: stateAfter(list, 4) });
+    await log.home.disk.remove(`${log.home.directory}/${snapshotName(4)}`);
+    apply(await write(trim(4)));
+    await snapshots.settled();
+    expect([log.base.index, failures[0]?.code]).toEqual([0, 'CORRUPT']);
+    apply(await write(trim(10)));
+    await snapshots.settled();
+    expect([log.base.index, log.snapshotIndexes]).toEqual([10, [10]]);
+  });
+
   test.each([
     ['small segments', SPACING_BYTES_MIN / 4, 1, [4, 8, 9]],
     ['full segments', 2 * SPACING_BYTES_MIN, 1, [1, 2, 3, 4, 5, 6, 7, 8, 9]],

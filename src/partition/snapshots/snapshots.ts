@@ -274,6 +274,8 @@ export class Snapshots {
     const { log, onTrimmed } = this.#parts;
     const boundary = log.snapshotIndexes.findLast((index) => index < keep);
     if (boundary === undefined || boundary < log.firstIndex) return;
+    // Throws if the file was damaged since it was stored. Followers and later trims need the oldest snapshot.
+    await log.snapshotAt(boundary);
     await log.trimPrefix(boundary + 1);
     onTrimmed();
   }
