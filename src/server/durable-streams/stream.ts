@@ -182,7 +182,9 @@ export class DurableStream {
       const refusal = isStale ? staleSequence(last) : conditions?.failure(tagsOf(state));
       if (refusal !== undefined && producer === undefined) throw refusal;
       const unmarked: Condition = { began: state.began, marked: state.version };
-      const unchanged = kept === undefined && conditions === undefined ? unmarked : state.version;
+      // A clear marker follows the version, so `unmarked` would never hold.
+      const isCleared = state.last[MARKER_HEADER] === 'clear';
+      const unchanged = kept === undefined && conditions === undefined && !isCleared ? unmarked : state.version;
       const condition = refusal === undefined ? unchanged : ONLY_DUPLICATES;
       const result = await this.#appendOpen(state, content, records, condition);
       if (result === undefined && refusal !== undefined) throw refusal;
