@@ -13,7 +13,7 @@ import { countOf } from '../cli/render.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { ignoring } from '../copy/refusal.ts';
-import { specOf } from '../copy/topic-settings.ts';
+import { sendRetention, specOf } from '../copy/topic-settings.ts';
 import {
   copyCondition,
   DELAYED,
@@ -138,7 +138,7 @@ async function takesDeadLetters({ admin }: Client, name: string): Promise<boolea
 }
 
 async function createTopic(restoring: Restoring, at: number): Promise<CreatedTopic> {
-  const { client, backup, file, nodes } = restoring;
+  const { client, backup, file, nodes, report } = restoring;
   const { clusterId, topics } = backup.plan;
   const topic = topics[at]!;
   // Streams may have been enabled after a saved tail. A marker below that offset would not close or delete its stream.
@@ -155,7 +155,11 @@ async function createTopic(restoring: Restoring, at: number): Promise<CreatedTop
     );
     const mirror = { source: 'a backup that is being restored', clusterId, topicId: topic.id, epoch: MIRROR_EPOCH };
     const copy = mirrorEpoch !== undefined && { mirror, timelines: historyOf(topic, clusterId) };
-    const info = await client.admin.createTopic({ ...spec, ...copy });
+    const info = await sendRetention(
+      spec.retention,
+      (retention) => client.admin.createTopic({ ...spec, ...copy, retention }),
+      ({ message }) => report.warn(`${topic.name}: retention.trimDeleted was not restored. Set it again. ${message}`),
+    );
     return { info, isCopy: mirrorEpoch !== undefined, partitions };
   };
   return (await create(MIRROR_EPOCH).catch(ignoring('UNSUPPORTED'))) ?? (await create(undefined));

@@ -7,7 +7,7 @@ import { sleep } from '../../src/base/sleep.ts';
 import type { Client } from '../../src/client/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
-import type { TopicSettings } from '../copy/topic-settings.ts';
+import { boundsOf, type TopicSettings } from '../copy/topic-settings.ts';
 import type { Report } from './summary.ts';
 
 /** How long a hold outlasts a backup that has died, and so the time for a --resume that loses nothing. */
@@ -84,8 +84,6 @@ export class RetentionHold {
 }
 
 /** Whether a topic has a rule that a hold suspends. */
-function hasRetention({ retention, removesSettled }: TopicSettings): boolean {
-  return (
-    removesSettled === true || Object.entries(retention).some(([rule, limit]) => rule !== 'maxBytes' && limit !== null)
-  );
+function hasRetention(topic: TopicSettings): boolean {
+  return topic.removesSettled === true || Object.keys(boundsOf(topic)).some((rule) => rule !== 'maxBytes');
 }

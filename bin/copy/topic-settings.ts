@@ -1,5 +1,7 @@
 /** The settings of a topic that carry over to a backup or to a copy in another cluster. */
 import type { RetentionSpec, TopicInfo, TopicSpec } from '../../src/client/index.ts';
+import type { LogError } from '../../src/protocol/index.ts';
+import { isRefusal, isUnknownField } from './refusal.ts';
 
 /** Backup files store these fields under the same names. */
 export interface TopicSettings {
@@ -14,10 +16,12 @@ export interface TopicSettings {
   readonly streamsFrom?: readonly number[];
   /** Set if retention also removes the records that all queues have settled. */
   readonly removesSettled?: true;
+  /** `retention.trimDeleted`. It is stored apart, because tools before 0.6.0 pass on all of `retention`. */
+  readonly trimsDeleted?: true;
 }
 
 export function settingsOf({ name, retention, compaction, streams, partitions }: TopicInfo): TopicSettings {
-  const { maxBytes = null, maxAgeMs = null, maxRecords = null, streamIdleMs, settled } = retention;
+  const { maxBytes = null, maxAgeMs = null, maxRecords = null, streamIdleMs, settled, trimDeleted } = retention;
   const streamsFrom = partitions.map((partition) => partition.streamsFrom ?? 0);
   return {
     name,
@@ -28,6 +32,7 @@ export function settingsOf({ name, retention, compaction, streams, partitions }:
     ...(streams === true && { streams }),
     ...(streamsFrom.some((offset) => offset > 0) && { streamsFrom }),
     ...(settled === true && { removesSettled: true as const }),
+    ...(trimDeleted === true && { trimsDeleted: true as const }),
   };
 }
 
@@ -46,6 +51,35 @@ export function specOf(topic: TopicSettings, firstOffsets: readonly number[], re
   };
 }
 
-export function boundsOf({ retention }: Pick<TopicSettings, 'retention'>): RetentionSpec {
-  return Object.fromEntries(Object.entries(retention).filter(([, bound]) => bound !== null));
+export function boundsOf({
+  retention,
+  trimsDeleted,
+}: Pick<TopicSettings, 'retention' | 'trimsDeleted'>): RetentionSpec {
+  const bounds = Object.fromEntries(Object.entries(retention).filter(([, bound]) => bound !== null));
+  return { ...bounds, ...(trimsDeleted && { trimDeleted: true }) };
+}
+
+export function withoutTrimDeleted({ trimDeleted: _, ...others }: RetentionSpec = {}): RetentionSpec {
+  return others;
+}
+
+/**
+ * Sends a retention to a cluster, and again without `trimDeleted` if the cluster cannot reach feature level 12. The
+ * topic then only keeps more, which is better than no copy at all.
+ * @param onOmitted Called with the refusal, once the rest has been accepted.
+ */
+export async function sendRetention<Result>(
+  retention: RetentionSpec | undefined,
+  send: (retention: RetentionSpec) => Promise<Result>,
+  onOmitted?: (refusal: LogError) => void,
+): Promise<Result> {
+  try {
+    return await send(retention ?? {});
+  } catch (error) {
+    const isTooNew = isRefusal(error, 'UNSUPPORTED') || isUnknownField(error, 'trimDeleted');
+    if (retention?.trimDeleted !== true || !isTooNew) throw error;
+    const result = await send(withoutTrimDeleted(retention));
+    onOmitted?.(error as LogError);
+    return result;
+  }
 }

@@ -17,7 +17,7 @@ import { forkOf, historyOf, isSameTimeline, LogError, type OpenTransactions } fr
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
-import { settingsOf, specOf } from '../copy/topic-settings.ts';
+import { sendRetention, settingsOf, specOf, withoutTrimDeleted } from '../copy/topic-settings.ts';
 import {
   copyCondition,
   DELAYED,
@@ -328,13 +328,16 @@ export class Adoption {
     const spec = specOf(settings, firstOffsets, Math.min(settings.replicas, nodes.length));
     const mirror = this.#markOf(topic);
     try {
-      return await admin.createTopic({ ...spec, mirror, timelines: this.#historyOf(topic) });
+      const timelines = this.#historyOf(topic);
+      return await sendRetention(spec.retention, (retention) =>
+        admin.createTopic({ ...spec, retention, mirror, timelines }),
+      );
     } catch (error) {
       await this.#expectNoTimelines(error);
     }
     // A cluster that is too old for copies refuses this, and gets no topic.
     await admin.setMirror(name, mirror).catch(ignoring('TOPIC_NOT_FOUND'));
-    const copy = await admin.createTopic(spec);
+    const copy = await admin.createTopic({ ...spec, retention: withoutTrimDeleted(spec.retention) });
     await admin.setMirror(name, mirror);
     return { ...copy, mirror };
   }

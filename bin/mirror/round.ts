@@ -188,7 +188,7 @@ export class Round {
       rounds.problem = visit.problem ?? rounds.problem;
       if (failure !== undefined || now.partitions.length !== found.length) continue;
       // The polls apply changes of the settings, and may have missed one so far.
-      const isWhole = gap === undefined && hasSameRetention(now, info) && now.streams === info.streams;
+      const isWhole = gap === undefined && hasSameRetention(now, visit.copy) && now.streams === info.streams;
       const start = { startedAtMs: this.#startedAtMs, request: this.#request, isComplete: isWhole };
       const offsets = (found as Tail[]).map(({ offset }) => offset);
       const stepTails = hasAllQueues ? visit.stepTails : new Map();

@@ -6,6 +6,7 @@ import { emptyAs, erasedAs } from '../copy/fill-gaps.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { jobsTopicOf } from '../copy/steps.ts';
+import { sendRetention } from '../copy/topic-settings.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
 import { Adoption, type AdoptionParts, Undecided } from './adoption.ts';
 import { FillingWriter, type Writer } from './filling-writer.ts';
@@ -40,7 +41,11 @@ export interface ActiveCopy {
   readonly rounds: TopicRounds;
   /** The last report of an earlier mirror about the same copy. */
   readonly known: Report | undefined;
+  /** Set while the target refuses `retention.trimDeleted`: when it is asked again, on the monotonic clock. */
+  trimRetryAtMs?: number | undefined;
 }
+
+const TRIM_RETRY_MS = 60_000;
 
 export class TopicCopy {
   readonly name: string;
@@ -58,6 +63,7 @@ export class TopicCopy {
   #pollAtMs = 0;
   /** The retention that this session has asked the target for. */
   #sentRetention: string | undefined;
+  #hasLoggedTrimRefusal = false;
 
   constructor(parts: TopicCopyParts, name: string) {
     this.name = name;
@@ -156,8 +162,9 @@ export class TopicCopy {
     if (this.#active !== undefined) await this.#startOverIfNeeded(topic, this.#active);
     this.#active ??= await this.#adopt(topic);
     const active = this.#active;
+    if (this.#parts.env.clock.monotonicMs() >= (active.trimRetryAtMs ?? 0)) active.trimRetryAtMs = undefined;
     // An outdated retention could make the topic delete records after its promotion.
-    const settings = hasSameRetention(topic, active.info) ? topic : await this.#confirmSource();
+    const settings = hasSameRetention(topic, active) ? topic : await this.#confirmSource();
     if (settings !== undefined) await this.#followSettings(active, settings);
     if (active !== this.#active) return;
     // Records before the start of the streams must not close or delete one, so the copy switches at the same offsets.
@@ -278,9 +285,9 @@ export class TopicCopy {
     const { name, info: copy } = active;
     const wanted = retentionOf(topic);
     const isSwitching = topic.streams === true && copy.streams !== true;
-    // A topic without streams refuses `streamIdleMs`.
+    // A topic without streams refuses `streamIdleMs` and `trimDeleted`.
     const retention = JSON.stringify(wanted);
-    const isChanged = !isSwitching && !hasSameRetention(topic, copy);
+    const isChanged = !isSwitching && !hasSameRetention(topic, active);
     if ((this.#sentRetention ?? retention) !== retention) {
       // A late repetition of the earlier request could undo this change, unless a new session fences it.
       throw new LogError('PRODUCER_FENCED', `The retention of topic "${name}" has changed again.`);
@@ -299,10 +306,22 @@ export class TopicCopy {
     }
     if (isChanged) {
       this.#sentRetention = retention;
-      await ifCopy(condition, (fields) => admin.run('setRetention', { topic: name, ...wanted, ...fields }));
+      active.trimRetryAtMs = undefined;
+      await sendRetention(
+        wanted,
+        (limits) => ifCopy(condition, (fields) => admin.run('setRetention', { topic: name, ...limits, ...fields })),
+        (refusal) => this.#postponeTrimDeleted(active, refusal),
+      );
     }
     if (isSwitchDue && (await this.#enableStreams(active, topic))) this.drop();
     else active.info = { ...(await new Lookups(target).run('describeTopic', { topic: name })), mirror: copy.mirror };
+  }
+
+  #postponeTrimDeleted(active: ActiveCopy, { message }: LogError): void {
+    const { env, log } = this.#parts;
+    active.trimRetryAtMs = env.clock.monotonicMs() + TRIM_RETRY_MS;
+    if (!this.#hasLoggedTrimRefusal) log(`topic "${this.name}" is copied without retention.trimDeleted. ${message}`);
+    this.#hasLoggedTrimRefusal = true;
   }
 
   /** @returns false if the copy must first follow a trim that made the switch possible in the source. */

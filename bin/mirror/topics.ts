@@ -4,7 +4,7 @@ import { isCovered, LogError } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
-import { boundsOf, settingsOf } from '../copy/topic-settings.ts';
+import { boundsOf, settingsOf, withoutTrimDeleted } from '../copy/topic-settings.ts';
 import { STATE_TOPIC } from './rows.ts';
 
 /** A topic that is a copy, or was one until its promotion. */
@@ -33,8 +33,13 @@ export function retentionOf(topic: TopicInfo): RetentionSpec {
   return boundsOf(settingsOf(topic));
 }
 
-export function hasSameRetention(a: TopicInfo, b: TopicInfo): boolean {
-  return JSON.stringify(retentionOf(a)) === JSON.stringify(retentionOf(b));
+/** Whether a copy has the retention of its source, as far as its cluster accepts it. */
+export function hasSameRetention(
+  source: TopicInfo,
+  copy: { readonly info: TopicInfo; readonly trimRetryAtMs?: number | undefined },
+): boolean {
+  const wanted = copy.trimRetryAtMs === undefined ? retentionOf(source) : withoutTrimDeleted(retentionOf(source));
+  return JSON.stringify(wanted) === JSON.stringify(retentionOf(copy.info));
 }
 
 /**

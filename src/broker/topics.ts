@@ -31,8 +31,12 @@ import {
   LogError,
   PARTITIONS_PER_TOPIC_MAX,
   type PartitionInfo,
+  RETENTION_NAMES,
   type ResultOf,
+  type Retention,
+  retentionFrom,
   SCHEDULES_TOPIC,
+  settingsIn,
   type TOPIC_OPERATIONS,
   TOPICS_MAX,
   type TopicInfo,
@@ -170,7 +174,7 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
       throw invalid('A topic that is created as a copy needs both mirror and timelines, and is not promoted yet.');
     }
     const deadlineMs = this.#deadline();
-    if (!streams && retention.streamIdleMs !== undefined) throw withoutStreams(name);
+    if (!streams && needsStreams(retention)) throw withoutStreams(name);
     const policies = { retention, compaction, firstOffsets, streams, streamsFrom } as const;
     const command = { kind: 'create-topic', name, partitions, replicas, ...policies, mirror, timelines } as const;
     let outcome = await this.change(command, deadlineMs);
@@ -254,12 +258,13 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   async setRetention(fields: FieldsOf<'setRetention'>): Promise<object> {
     const { routes } = this.#parts;
     routes.expectMember();
-    const { topic, maxBytes, maxAgeMs, maxRecords, settled, streamIdleMs } = fields;
-    if (streamIdleMs !== undefined && routes.topic({ name: topic }).streams !== true) throw withoutStreams(topic);
-    const idle = streamIdleMs !== undefined && { streamIdleMs };
-    const retention = { maxBytes, maxAgeMs, maxRecords, ...(settled === true && { settled }), ...idle };
+    const { topic } = fields;
+    const retention = retentionFrom((name) => fields[name]);
+    if (needsStreams(retention) && routes.topic({ name: topic }).streams !== true) throw withoutStreams(topic);
     const merge = fields.raiseOnly === true ? 'higher' : fields.keepOmitted === true && 'given';
-    const partial = merge && ({ merge, retention: { ...retention, settled } } as const);
+    // A merge also needs the switches that are turned off.
+    const given = Object.fromEntries(RETENTION_NAMES.map((name) => [name, fields[name]]));
+    const partial = merge && ({ merge, retention: given } as const);
     const outcome = await this.change({ kind: 'set-retention', name: topic, retention, ...partial }, this.#deadline());
     if (outcome === 'not-found') throw topicNotFound(topic);
     return partial ? { topic } : { topic, retention };
@@ -592,6 +597,10 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
   #deadline(): number {
     return this.#now() + OPERATION_TIMEOUT_MS;
   }
+}
+
+function needsStreams(retention: Partial<Retention>): boolean {
+  return settingsIn(retention).some((setting) => setting.needsStreams);
 }
 
 function isCount(value: number, max: number): boolean {

@@ -57,6 +57,7 @@ import { jobFieldsOf } from './enqueue.ts';
 import { checkSpec } from './spec-options.ts';
 import {
   differencesOf,
+  RETENTION_OPTIONS,
   type RetentionSpec,
   TOPIC_OPTIONS,
   type TopicDifference,
@@ -533,7 +534,7 @@ export class ClientAdmin implements Admin {
     checkOptions('A topic', spec, TOPIC_OPTIONS);
     checkName(topicNameProblem(spec.name));
     const created = this.#requests.run('createTopic', checkedFields('createTopic', { ...spec }), options);
-    const topic = await requiringNewFields(['mirror', 'timelines'], created);
+    const topic = await requiringNewFields(['mirror', 'timelines', 'trimDeleted'], created);
     this.#directory.learn(topic);
     return topic;
   }
@@ -667,9 +668,10 @@ export class ClientAdmin implements Admin {
   }
 
   async setRetention(topic: string, retention: RetentionSpec, options?: AdminCallOptions): Promise<void> {
-    const bounds = { maxBytes: true, maxAgeMs: true, maxRecords: true, streamIdleMs: true, settled: true } as const;
-    checkOptions('retention', retention, bounds);
-    await this.#run('setRetention', { topic, ...retention }, options);
+    checkOptions('retention', retention, RETENTION_OPTIONS);
+    // Nodes before 0.6.0 refuse the field even if it is false.
+    const fields = { topic, ...retention, ...(retention.trimDeleted === false && { trimDeleted: undefined }) };
+    await requiringNewFields(['trimDeleted'], this.#run('setRetention', fields, options));
   }
 
   async setReplicas(topic: string, replicas: number, options?: AdminCallOptions): Promise<void> {

@@ -1,5 +1,12 @@
 /** The specification of a topic, and how an existing topic differs from it. */
-import { type MirrorMark, type Timeline, TOMBSTONE_RETENTION_MS_DEFAULT, type TopicInfo } from '../protocol/index.ts';
+import {
+  type MirrorMark,
+  RETENTION_NAMES,
+  RETENTION_SETTINGS,
+  type Timeline,
+  TOMBSTONE_RETENTION_MS_DEFAULT,
+  type TopicInfo,
+} from '../protocol/index.ts';
 import type { OptionNames } from './connection/options.ts';
 
 /** The retention limits of a topic. Only whole segments are deleted, so up to one more segment is kept. */
@@ -14,7 +21,13 @@ export interface RetentionSpec {
   readonly streamIdleMs?: number | undefined;
   /** Deletes records once all work queues of the topic have settled them. Default: false. */
   readonly settled?: boolean | undefined;
+  /** Frees the log of deleted streams, by trimming it below the oldest live record. Default: false. */
+  readonly trimDeleted?: boolean | undefined;
 }
+
+export const RETENTION_OPTIONS = Object.fromEntries(
+  RETENTION_NAMES.map((name) => [name, true]),
+) as OptionNames<RetentionSpec>;
 
 export interface TopicSpec {
   /** The name: 1 to 200 characters of `A-Z a-z 0-9 . _ -`, without a leading dot. */
@@ -77,10 +90,10 @@ export function differencesOf(spec: TopicSpec, topic: TopicInfo): readonly Topic
     pairs.push(['replicas', replicas, copies.find((count) => count !== replicas) ?? replicas]);
   }
   if (retention !== undefined) {
-    for (const bound of ['maxBytes', 'maxAgeMs', 'maxRecords', 'streamIdleMs'] as const) {
-      pairs.push([`retention.${bound}`, retention[bound], topic.retention[bound]]);
+    for (const name of RETENTION_NAMES) {
+      const off = RETENTION_SETTINGS[name].isFlag ? false : undefined;
+      pairs.push([`retention.${name}`, retention[name] ?? off, topic.retention[name] ?? off]);
     }
-    pairs.push(['retention.settled', retention.settled === true, topic.retention.settled === true]);
   }
   if (compaction !== undefined) {
     const { tombstoneRetentionMs = TOMBSTONE_RETENTION_MS_DEFAULT } = compaction;

@@ -86,7 +86,7 @@ export class TopicUpdater {
     if (changes.length === 0) return;
     const flag = mayLower ? 'keepOmitted' : 'raiseOnly';
     const fields = { topic: this.#spec.name, [flag]: true, ...Object.fromEntries(changes) };
-    await requiringNewFields([flag], this.#requests.run('setRetention', fields, this.#options));
+    await requiringNewFields([flag, 'trimDeleted'], this.#requests.run('setRetention', fields, this.#options));
     this.hasChanged = true;
   }
 

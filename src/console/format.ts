@@ -87,13 +87,15 @@ export function timeOrDate(ms: number): string {
 
 /** Describes the retention of a topic. */
 export function kept({ retention, compaction }: Pick<TopicInfo, 'retention' | 'compaction'>): string {
-  const { maxAgeMs, maxBytes, maxRecords, settled } = retention;
+  const { maxAgeMs, maxBytes, maxRecords, settled, streamIdleMs, trimDeleted } = retention;
   const parts = [
     ...(compaction == null ? [] : ['latest record per key']),
     ...(settled === true ? ['until settled by all queues'] : []),
     ...(maxAgeMs == null ? [] : [duration(maxAgeMs)]),
     ...(maxBytes == null ? [] : [`${size(maxBytes)} per partition`]),
     ...(maxRecords == null ? [] : [`${count(maxRecords)} records per partition`]),
+    ...(streamIdleMs == null ? [] : [`streams until idle for ${duration(streamIdleMs)}`]),
+    ...(trimDeleted === true ? ['deleted streams are trimmed'] : []),
   ];
   return parts.length === 0 ? 'unlimited' : parts.join(', ');
 }

@@ -10,6 +10,8 @@ import { Action, type Entered, Facts } from './ui.tsx';
 const HOUR_MS = 3_600_000;
 const MB = 1e6;
 
+type Flag = 'settled' | 'trimDeleted';
+
 interface SettingsProps extends Session {
   readonly topic: TopicInfo;
   readonly refresh: () => void;
@@ -17,12 +19,14 @@ interface SettingsProps extends Session {
 
 export function TopicSettings({ client: { admin }, caller, topic, refresh }: SettingsProps): JSX.Element {
   const { name, partitions, retention, compaction, streams } = topic;
-  const { maxAgeMs, maxBytes, maxRecords, settled } = retention;
+  const { maxAgeMs, maxBytes, maxRecords } = retention;
   const replicas = partitions[0]?.replicas.length ?? 1;
   const isFixed = streams === true || compaction != null;
   const part = (value: number | null | undefined, unit: number): string => (value == null ? '' : String(value / unit));
   const shown = { hours: part(maxAgeMs, HOUR_MS), megabytes: part(maxBytes, MB), records: part(maxRecords, 1) };
-  const isSettled = settled === true ? 'on' : '';
+  const checked = (flag: Flag): string => (retention[flag] === true ? 'on' : '');
+  const checkbox = (flag: Flag, label: string) =>
+    ({ name: flag, label, type: 'checkbox', value: checked(flag) }) as const;
   const keep = async (entered: Entered): Promise<void> => {
     // Fields that the user did not edit keep their current values, which someone else may have changed meanwhile.
     const { retention: now } = await admin.describeTopic(name);
@@ -31,12 +35,15 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
       if (text === shown[field]) return current ?? undefined;
       return text === '' ? undefined : Math.round(Number(text) * unit);
     };
+    const isOn = (flag: Flag): boolean =>
+      (entered[flag] ?? '') === checked(flag) ? now[flag] === true : entered[flag] === 'on';
     await admin.setRetention(name, {
+      ...now,
       maxAgeMs: bound('hours', HOUR_MS, now.maxAgeMs),
       maxBytes: bound('megabytes', MB, now.maxBytes),
       maxRecords: bound('records', 1, now.maxRecords),
-      settled: (entered.settled ?? '') === isSettled ? now.settled === true : entered.settled === 'on',
-      ...(now.streamIdleMs != null && { streamIdleMs: now.streamIdleMs }),
+      settled: isOn('settled'),
+      trimDeleted: isOn('trimDeleted'),
     });
     refresh();
   };
@@ -59,12 +66,8 @@ export function TopicSettings({ client: { admin }, caller, topic, refresh }: Set
               { name: 'hours', label: 'Hours', type: 'number', value: shown.hours },
               { name: 'megabytes', label: 'MB per partition', type: 'number', value: shown.megabytes },
               { name: 'records', label: 'Records per partition', type: 'number', value: shown.records },
-              {
-                name: 'settled',
-                label: 'Delete records once all queues have settled them',
-                type: 'checkbox',
-                value: isSettled,
-              },
+              checkbox('settled', 'Delete records once all queues have settled them'),
+              ...(streams === true ? [checkbox('trimDeleted', 'Trim the log of deleted streams')] : []),
             ]}
             run={keep}
           />

@@ -91,10 +91,10 @@ export function isSealDue(active: SegmentView, rules: SealRules): boolean {
   if (records === 0) return false;
   // Compaction covers sealed segments only: without this a slow topic would keep all records of a key, and its
   // tombstones, forever.
-  const { maxAgeMs = Infinity, streamIdleMs = Infinity, maxRecords = Infinity, settled } = retention;
+  const { maxAgeMs = Infinity, streamIdleMs = Infinity, maxRecords = Infinity, settled, trimDeleted } = retention;
   if (ageMs > Math.min(maxAgeMs, compaction?.tombstoneRetentionMs ?? Infinity) * LIMIT_SHARE) return true;
   if (records < (active.firstOffset - logStart) * BACKLOG_SHARE) return false;
   if (ageMs > streamIdleMs * LIMIT_SHARE) return true;
   // `maxBytes` waits for a full segment: it removes unfinished jobs, and its users may rely on that margin.
-  return ageMs > UNTIMED_SEAL_MS && (settled === true || records >= maxRecords * LIMIT_SHARE);
+  return ageMs > UNTIMED_SEAL_MS && (settled === true || trimDeleted === true || records >= maxRecords * LIMIT_SHARE);
 }

@@ -204,6 +204,11 @@ export class Reads {
     return Math.min(Math.max(this.earliest, this.#parts.streams?.firstOf(name) ?? 0), this.tail);
   }
 
+  /** The lowest offset at which a trimmed stream begins. Infinity if there is none, and 0 without an index. */
+  async earliestOfTrimmed(): Promise<Offset> {
+    return (await this.#parts.streams?.lowestFirst(this.earliest)) ?? 0;
+  }
+
   /** The first offset that readers do not see yet: the high watermark, or less while there is a read barrier. */
   get tail(): Offset {
     return this.#barrier?.tail ?? this.#parts.state.highWatermark;

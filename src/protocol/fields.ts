@@ -24,6 +24,7 @@ import {
 } from './limits.ts';
 import { TIMELINES_MAX, type Timeline } from './timelines.ts';
 import type { Compaction, MirrorMark, Retention } from './topics.ts';
+import { RETENTION_NAMES, RETENTION_SETTINGS, retentionFrom } from './topics.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -65,7 +66,6 @@ const CURSOR_CHARS_MAX = 2 * PARTITIONS_PER_TOPIC_MAX * `${NUMBER_MAX}-`.length;
 
 const TOPIC_RIGHTS_AND_NAMES = [...TOPIC_RIGHTS, 'names'] as const;
 const RIGHTS = [...TOPIC_RIGHTS_AND_NAMES, 'monitor', 'admin'] as const;
-const BOUNDS = ['maxBytes', 'maxAgeMs', 'maxRecords', 'streamIdleMs'] as const;
 /** The fields of a JSON Web Key that are kept. */
 const KEY_MEMBERS = ['kty', 'crv', 'x', 'y', 'n', 'e', 'kid', 'alg', 'use'] as const;
 
@@ -101,13 +101,11 @@ export const FIELD_CHECKS: {
   },
   retention(value, name) {
     if (value === null) return undefined;
-    const given = objectOf(value, [...BOUNDS, 'settled'], name);
-    const [maxBytes, maxAgeMs, maxRecords, streamIdleMs] = BOUNDS.map((bound) =>
-      FIELD_CHECKS.bound(given[bound], `${name}.${bound}`),
-    );
-    const settled = given.settled !== undefined && FIELD_CHECKS.flag(given.settled, `${name}.settled`);
-    const idle = streamIdleMs !== undefined && { streamIdleMs };
-    return { maxBytes, maxAgeMs, maxRecords, ...(settled && { settled }), ...idle };
+    const given = objectOf(value, RETENTION_NAMES, name);
+    return retentionFrom((setting) => {
+      const check = RETENTION_SETTINGS[setting].isFlag ? FIELD_CHECKS.flag : FIELD_CHECKS.bound;
+      return given[setting] === undefined ? undefined : check(given[setting], `${name}.${setting}`);
+    });
   },
   compaction(value, name) {
     if (value === null) return undefined;

@@ -185,6 +185,7 @@ export const TOPIC_OPERATIONS = {
       keepOmitted: 'flag?',
       raiseOnly: 'flag?',
       ifCopy: 'text?',
+      trimDeleted: 'flag?',
     },
     result: 'done',
   },

@@ -12,6 +12,40 @@ export interface Retention {
   readonly streamIdleMs?: number | undefined;
   /** Records are deleted once all work queues of the topic have settled them. */
   readonly settled?: boolean | undefined;
+  /** The log is trimmed below the oldest record that no deletion or trim of a stream has hidden. */
+  readonly trimDeleted?: boolean | undefined;
+}
+
+interface RetentionSetting {
+  /** The feature level that a topic with this setting needs. */
+  readonly level: number;
+  /** The setting is a switch, which removes records while it is on. The others are upper limits. */
+  readonly isFlag?: true;
+  readonly needsStreams?: true;
+}
+
+/** The order of the rows is that of the fields in the catalog's snapshot. */
+export const RETENTION_SETTINGS: Readonly<Record<keyof Retention, RetentionSetting>> = {
+  maxBytes: { level: 0 },
+  maxAgeMs: { level: 0 },
+  maxRecords: { level: 0 },
+  settled: { level: 3, isFlag: true },
+  streamIdleMs: { level: 5, needsStreams: true },
+  trimDeleted: { level: 12, isFlag: true, needsStreams: true },
+};
+
+export const RETENTION_NAMES = Object.keys(RETENTION_SETTINGS) as readonly (keyof Retention)[];
+
+/** Builds a retention in canonical form: it names the three original limits, and the other settings if they are on. */
+export function retentionFrom(settingOf: (name: keyof Retention) => number | boolean | undefined): Retention {
+  const settings = RETENTION_NAMES.map((name) => [name, settingOf(name)]);
+  const set = settings.filter(([, value]) => value !== undefined && value !== false);
+  return { maxBytes: undefined, maxAgeMs: undefined, maxRecords: undefined, ...Object.fromEntries(set) };
+}
+
+/** The rows of the settings that are on. */
+export function settingsIn(retention: Partial<Retention>): readonly RetentionSetting[] {
+  return RETENTION_NAMES.filter((name) => retention[name]).map((name) => RETENTION_SETTINGS[name]);
 }
 
 /** The policy of a topic that keeps the latest record of each key. */

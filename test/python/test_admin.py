@@ -21,6 +21,16 @@ def test_ensure_topic_enables_streams_and_warns_of_other_differences(client, cap
         client.ensure_topic(topic, partitons=2)
 
 
+def test_ensure_topic_compares_and_updates_trim_deleted(client, caplog):
+    def ensure(is_on, **options):
+        topic = client.ensure_topic("trimmed", streams=True, retention={"trim_deleted": is_on}, **options)
+        return topic["retention"].get("trimDeleted", False)
+
+    assert [ensure(True), ensure(True), ensure(False, update=True)] == [True, True, False]
+    assert ensure(True, update=True, lower_retention=True)
+    assert caplog.messages == []
+
+
 def test_ensure_queue_refuses_other_settings(client):
     topic = create_topic(client)
     for _ in range(2):

@@ -28,6 +28,8 @@ export interface StreamHolder {
   areIn(topic: string): boolean;
   /** @throws LogError if that cannot be determined now. */
   isNeeded(stream: IdleStream): Promise<boolean>;
+  /** Called before the log of deleted streams is trimmed. See MaintenanceParts.release(). */
+  release?(partition: Partition, before: number): Promise<number>;
 }
 
 interface Deletions {

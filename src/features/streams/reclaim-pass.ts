@@ -3,6 +3,7 @@ import type { Context } from '../../broker/feature.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { SegmentView } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
+import type { StreamHolder } from './idle-streams.ts';
 import { type LiveRecord, liveRecords } from './live-records.ts';
 import { RELOCATION_LEVEL, relocate } from './relocation.ts';
 
@@ -17,6 +18,11 @@ export interface ReclaimPolicy {
   rolesOf(streams: readonly string[]): Promise<ReadonlyMap<string, StreamRole>>;
   /** See Relocation. */
   readonly keepsLastOnly?: boolean;
+  /**
+   * Keeps what the readers of a trimmed stream need: its create marker, and the offset after its last hidden record,
+   * where a reader that has missed nothing continues.
+   */
+  readonly keepsCursors?: boolean;
 }
 
 export interface StreamDeletions {
@@ -27,6 +33,7 @@ export interface PassParts {
   readonly topic: CatalogTopic;
   readonly partition: Partition;
   readonly policy: ReclaimPolicy;
+  readonly holders: readonly StreamHolder[];
   readonly segments: readonly SegmentView[];
   /** The topic's limits on age and count remove the records below this offset, unless they are needed. */
   readonly expiredBelow: number;
@@ -81,16 +88,31 @@ export class ReclaimPass {
         for (const fate of await this.#change(page)) left.add(fate);
       }
       hasExpired = left.delete('expired') || hasExpired;
-      if (left.size > 0 || !mayWrite() || to > (partition.keepFrom ?? to)) return;
+      if (left.size > 0 || !this.#mayTrim(to)) return;
       // Retention removes expired records itself, because other features may have to release them.
-      if (!hasExpired && (await partition.proposeTrim(to)).kind !== 'appended') return;
+      if (!hasExpired && !(await this.#trim(to))) return;
       [from, gain, cost, hasLive] = [to, 0, 0, false];
     }
   }
 
+  #mayTrim(before: number): boolean {
+    const { partition, mayWrite } = this.#parts;
+    return mayWrite() && before <= (partition.keepFrom ?? before);
+  }
+
+  /** Trims a prefix that has no live record. @returns whether it did. */
+  async #trim(before: number): Promise<boolean> {
+    const { partition, policy, holders } = this.#parts;
+    // This follows the scan, so a stream that is trimmed later hides only records from `before` on.
+    if (policy.keepsCursors === true && (await partition.reads.earliestOfTrimmed()) < before) return false;
+    for (const holder of holders) if (((await holder.release?.(partition, before)) ?? before) < before) return false;
+    return this.#mayTrim(before) && (await partition.proposeTrim(before)).kind === 'appended';
+  }
+
   async *#pages(from: number, to: number): AsyncGenerator<readonly LiveRecord[]> {
-    for await (const page of liveRecords(this.#context, this.#parts.partition, from, to)) {
-      yield page.filter(({ isHidden }) => isHidden !== true);
+    const { partition, policy } = this.#parts;
+    for await (const page of liveRecords(this.#context, partition, from, to)) {
+      yield policy.keepsCursors === true ? page : page.filter(({ isHidden }) => isHidden !== true);
     }
   }
 

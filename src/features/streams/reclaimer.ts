@@ -1,6 +1,7 @@
 /**
  * Frees what deleted streams leave in a log: their markers, and the headers of their entries. The leader trims the
  * oldest segments once they have no live record. If they have only a few, it first relocates those streams.
+ * A user's topic is trimmed only with `retention.trimDeleted`, and its streams are never relocated.
  *
  * A trim is proposed in the term in which the segments were scanned. It therefore follows every deletion and copy that
  * it relies on, and cannot commit without them.
@@ -11,6 +12,7 @@ import { type CatalogTopic, isReadOnly, isRetentionHeld } from '../../machines/i
 import { SegmentTimes, type SegmentView, trimTarget } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { SCHEDULES_TOPIC } from '../../protocol/index.ts';
+import type { StreamHolder } from './idle-streams.ts';
 import { type LiveRecord, liveRecords } from './live-records.ts';
 import { ReclaimPass, type ReclaimPolicy, type StreamDeletions, type StreamRole } from './reclaim-pass.ts';
 
@@ -40,11 +42,14 @@ const SCHEDULES: ReclaimPolicy = {
   rolesOf: (streams) => Promise.resolve(new Map(streams.map((stream) => [stream, 'needed']))),
   keepsLastOnly: true,
 };
+/** The offsets of a user's streams are versions and cursors. Streams without a role stay where they are. */
+const IN_PLACE: ReclaimPolicy = { rolesOf: () => Promise.resolve(new Map()), keepsCursors: true };
 
 export class Reclaimer {
   readonly #context: Context;
   readonly #deletions: StreamDeletions;
   readonly #owners: StreamOwner[] = [];
+  readonly #holders: StreamHolder[] = [];
   readonly #segmentTimes = new SegmentTimes();
   readonly #task: Background;
   /** When the last pass over a partition began, in ms since the epoch. */
@@ -60,6 +65,10 @@ export class Reclaimer {
 
   addOwner(owner: StreamOwner): void {
     this.#owners.push(owner);
+  }
+
+  addHolder(holder: StreamHolder): void {
+    this.#holders.push(holder);
   }
 
   tick(): void {
@@ -127,6 +136,7 @@ export class Reclaimer {
       topic,
       partition,
       policy: this.#policyOf(topic)!,
+      holders: this.#holders.filter((holder) => holder.areIn(topic.name)),
       segments: this.#oldSegments(partition, topic),
       expiredBelow: trimTarget(this.#segmentsOf(partition), limits, this.#context.removalClock.nowMs()),
       mayWrite: () =>
@@ -145,10 +155,12 @@ export class Reclaimer {
 
   #policyOf(topic: CatalogTopic): ReclaimPolicy | undefined {
     if (topic.name === SCHEDULES_TOPIC) return SCHEDULES;
-    const { streamIdleMs, maxAgeMs, maxRecords } = topic.retention;
-    // Backups hold the retention only of topics with one of these limits.
-    const owner = (streamIdleMs ?? maxAgeMs ?? maxRecords) === undefined ? undefined : this.#ownerOf(topic);
-    return owner && { rolesOf: (streams) => owner.rolesOf(topic.name, streams) };
+    const { streamIdleMs, maxAgeMs, maxRecords, trimDeleted } = topic.retention;
+    // Backups hold the retention only of topics with one of these settings.
+    if ((streamIdleMs ?? maxAgeMs ?? maxRecords ?? trimDeleted) === undefined) return undefined;
+    const owner = this.#ownerOf(topic);
+    if (owner !== undefined) return { rolesOf: (streams) => owner.rolesOf(topic.name, streams) };
+    return trimDeleted === true ? IN_PLACE : undefined;
   }
 
   #ownerOf({ name }: CatalogTopic): StreamOwner | undefined {

@@ -83,6 +83,7 @@ export class Streams implements Feature {
   /** The streams that `holder` needs are not deleted when they are idle. */
   addHolder(holder: StreamHolder): void {
     this.#idle.addHolder(holder);
+    this.reclaimer.addHolder(holder);
   }
 
   listStreams(fields: FieldsOf<'listStreams'>): Promise<ResultOf<'listStreams'>> {

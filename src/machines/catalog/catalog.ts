@@ -16,6 +16,7 @@ import {
   PARTITIONS_PER_TOPIC_MAX,
   QUEUES_PER_TOPIC_MAX,
   type Retention,
+  settingsIn,
   type Timeline,
   TOPICS_MAX,
   topicIdBaseOf,
@@ -634,6 +635,11 @@ export function isInternalName(name: string): boolean {
 
 /** The feature level that the cluster has to have before a command is proposed. */
 export function levelNeededBy(command: CatalogCommand): number {
+  const settings = 'retention' in command ? settingsIn(command.retention) : [];
+  return Math.max(levelWithoutRetention(command), ...settings.map(({ level }) => level));
+}
+
+function levelWithoutRetention(command: CatalogCommand): number {
   if (command.kind === 'raise-level') return command.level;
   // An older node would drop these fields, and its catalog would diverge.
   if (command.kind === 'set-retention' && command.merge !== undefined) return RETENTION_MERGE_LEVEL;
@@ -642,15 +648,12 @@ export function levelNeededBy(command: CatalogCommand): number {
   if (command.kind === 'set-mirror' && command.topicId !== undefined) return TIMELINES_LEVEL;
   if (command.kind === 'create-topic' && command.streams === true) return 5;
   if (command.kind === 'create-internal-topic' && command.streams === true) return 8;
-  if ('retention' in command && command.retention.streamIdleMs !== undefined) return 5;
   if (command.kind === 'set-queue') {
     return Math.max(levelOfQueue(command.queue), command.queue.expirySetAtMs === undefined ? 0 : EXPIRY_START_LEVEL);
   }
   const rights =
     command.kind === 'set-user' ? [command.rights] : command.kind === 'set-issuer' ? command.issuer.grants : [];
-  if (rights.some(hasStreamRights)) return 6;
-  const isBySettlement = 'retention' in command && command.retention.settled === true;
-  return isBySettlement ? 3 : (COMMAND_TRAITS[command.kind].level ?? 0);
+  return rights.some(hasStreamRights) ? 6 : (COMMAND_TRAITS[command.kind].level ?? 0);
 }
 
 function hasBalancingFields(command: CatalogCommand): boolean {

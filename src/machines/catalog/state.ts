@@ -14,6 +14,7 @@ import {
   FEATURE_LEVEL,
   type MirrorMark,
   type Retention,
+  retentionFrom,
   type Timeline,
 } from '../../protocol/index.ts';
 import { UnsupportedEntry } from '../machine.ts';
@@ -126,22 +127,14 @@ function* takeRows<Row>(text: string, list: LongList): Chunked<{ readonly rows: 
 
 /** Names every limit, because JSON omits those that are undefined. */
 export function boundsOf(given: Partial<Retention>): Retention {
-  const { maxBytes, maxAgeMs, maxRecords, settled, streamIdleMs } = given;
-  const bounds = { maxBytes, maxAgeMs, maxRecords };
-  return { ...bounds, ...(settled === true && { settled }), ...(streamIdleMs !== undefined && { streamIdleMs }) };
+  return retentionFrom((name) => given[name]);
 }
 
 /** Applies only the given settings that keep more records. A limit that is not set cannot be raised. */
 export function raisedBounds(current: Retention, given: Partial<Retention>): Retention {
-  const [maxBytes, maxAgeMs, maxRecords, streamIdleMs] = (
-    ['maxBytes', 'maxAgeMs', 'maxRecords', 'streamIdleMs'] as const
-  ).map((name) => current[name] && Math.max(current[name], given[name] ?? 0));
-  return boundsOf({
-    maxBytes,
-    maxAgeMs,
-    maxRecords,
-    streamIdleMs,
-    settled: given.settled !== false && current.settled,
+  return retentionFrom((name) => {
+    const [now, asked] = [current[name], given[name]];
+    return typeof now === 'number' ? Math.max(now, Number(asked ?? 0)) : now && asked !== false;
   });
 }
 

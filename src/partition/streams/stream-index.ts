@@ -320,6 +320,14 @@ export class StreamIndex {
     return this.#trims.firstOf(this.#hash);
   }
 
+  /** The lowest firstOf() in the log among the trimmed streams that still exist. Infinity if there is none. */
+  lowestFirst(logStart: Offset): Promise<Offset> {
+    const row = newRow();
+    const exists = (hash: KeyHash, marker: Offset): boolean =>
+      this.#table.get(hash, row) && !row.isDeleted && row.first <= marker;
+    return runInChunks(this.#trims.lowestFirst(logStart, exists), this.#files.timers);
+  }
+
   /** The offset of the marker that set firstOf(), if the name was trimmed. */
   lastTrimOf(key: Uint8Array): Offset | undefined {
     hashKey(this.#secret, key, this.#hash);

@@ -156,6 +156,20 @@ export class StreamTable {
     }
   }
 
+  /** Visits every row, a part of the table at a time. */
+  *forEach(visit: (row: StreamRow, hash: KeyHash) => void): Chunked<void> {
+    const row = newRow();
+    for (let slot = 0; slot < PARTS && this.#size > 0; slot += 1) {
+      if (slot % PARTS_PER_CHUNK === 0) yield;
+      const { rows } = this.#parts[slot] ?? { rows: NO_ROWS };
+      for (let at = 0; at < rows.length; at += WORDS) {
+        if (rows[at + 3] === 0) continue;
+        read(rows, at, row);
+        visit(row, { a: rows[at]!, b: rows[at + 1]! });
+      }
+    }
+  }
+
   /**
    * The newest record of each of at most `max` streams that have none from `before` on.
    * @param from The log start. Rows of streams that a trim has removed may still be in the table.

@@ -84,6 +84,16 @@ export class Trims {
     return this.#row(hash)?.last;
   }
 
+  /** The lowest offset, from `from` on, at which a committed trim lets a stream begin. Infinity if there is none. */
+  *lowestFirst(from: Offset, counts: (hash: KeyHash, marker: Offset) => boolean): Chunked<Offset> {
+    let lowest = Number.POSITIVE_INFINITY;
+    yield* this.#table.forEach(({ last }, hash) => {
+      const first = this.firstOf(hash);
+      if (from <= first && first < lowest && counts(hash, last)) lowest = first;
+    });
+    return lowest;
+  }
+
   /** The trim whose marker is at this offset, committed or not. */
   at(offset: Offset, hash: KeyHash): Trim | undefined {
     if (this.#pending.length === 0 && this.#table.size === 0) return undefined;

@@ -31,7 +31,9 @@ async def ensure_topic(
         if error.code not in ("TOPIC_EXISTS", "FORBIDDEN") and error.outcome == "none":
             raise
         refusal = error
-    describe = Request("GET", route("topics", name, linearizable=update or None))
+    # Nodes before 0.6.0 refuse the parameter, which adds the setting to the response.
+    shows_trim = "trimDeleted" in fields.get("retention", {}) or None
+    describe = Request("GET", route("topics", name, linearizable=update or None, trimDeleted=shows_trim))
     try:
         topic: Json = await transport.send(describe)
     except LogError as error:
@@ -96,7 +98,7 @@ def _retention_change(current: Json, wanted: Json, may_lower: bool) -> Json | No
 
 
 def _amount_kept(limit: float | None) -> float:
-    """Order the values of one retention setting, including `settled`, by how much they keep."""
+    """Order the values of one retention setting, including the switches, by how much they keep."""
     return 0 if limit is True else limit or math.inf
 
 

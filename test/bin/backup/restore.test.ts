@@ -427,3 +427,28 @@ describe('a topic that has replaced the restored one', () => {
     expect(outcome).toMatchObject({ code: 'TOPIC_NOT_FOUND' });
   });
 });
+
+test('trimDeleted is held and restored, and left out with a warning below feature level 12', async () => {
+  foundClustersAt(11);
+  await using scene = await Scene.start();
+  const retention = { trimDeleted: true };
+  await scene.source.admin.createTopic({ name: 'chats', streams: true, retention });
+  await scene.source.topic('chats', utf8).stream('ann').append('hello');
+  const operations: unknown[] = [];
+  const client = intercepted(scene.source, (_, [operation], call) => {
+    operations.push(operation);
+    return call();
+  });
+  await scene.save('backup', { client });
+  expect(operations).toContain('holdRetention');
+  await scene.restore();
+  expect((await scene.target.admin.describeTopic('chats')).retention).toEqual(retention);
+
+  await using us = await testBroker({ nodes: 3 });
+  const target = us.client();
+  await us.kill('n3');
+  await scene.restore('backup', { client: target, replicas: 1 });
+  expect(scene.lines.join('\n')).toMatch(/chats: retention.trimDeleted was not restored/);
+  expect((await target.admin.describeTopic('chats')).retention).toEqual({});
+  expect(await target.topic('chats').stream('ann').info()).toMatchObject({ records: 1 });
+});

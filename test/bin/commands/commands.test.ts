@@ -247,6 +247,18 @@ describe('topic', () => {
     expect(await kept('--forever')).toMatch(/kept forever/);
   });
 
+  test('the trimming of deleted streams stays on until it is turned off', async () => {
+    const topic = newTopic();
+    const { stdout } = await logdriveOk(['topic', 'create', topic, '--streams', '--retention-trim-deleted', ...server]);
+    expect(stdout.toString()).toMatch(/kept: from the oldest live record/);
+    const kept = async (...flags: readonly string[]): Promise<string> =>
+      (await logdriveOk(['topic', 'set', topic, ...flags, ...server])).stderr;
+    expect(await kept('--retention-records', '5')).toMatch(/kept: 5 records, from the oldest live record/);
+    expect(await kept('--retention-records', '5', '--no-retention-trim-deleted')).toMatch(/kept: 5 records\.$/m);
+    expect(await kept('--retention-trim-deleted')).toMatch(/kept: from the oldest live record/);
+    expect(await kept('--forever')).toMatch(/kept forever/);
+  });
+
   test('refuses an existing name and an invalid one', async () => {
     const topic = newTopic();
     await logdriveOk(['topic', 'create', topic, ...server]);
