@@ -15,6 +15,8 @@ import type { StreamCall, StreamOracle, Version } from './stream-oracle.ts';
 
 const WRITERS = 3;
 const PACE_MS = 40;
+/** The idle time is also the age at which segments are trimmed. Most streams live longer. */
+const TRIM_DELETED = { streamIdleMs: 400, trimDeleted: true };
 const FATES = [
   ...Array<'append'>(6).fill('append'),
   'decide',
@@ -43,11 +45,13 @@ export async function useStreams(
     await writeOld(it);
     await retry(it, [], () => it.sdk.admin.enableStreams(CHATS_TOPIC));
   }
+  if (oracle.trimsDeleted) await retry(it, [], () => it.sdk.admin.setRetention(CHATS_TOPIC, TRIM_DELETED));
   const writers = Array.from({ length: WRITERS }, (_, at) => new Writer(newClient(`c${at}`), oracle));
   const readers = NAMES.map((name) => new Reader(newClient(`r-${name}`), oracle, name));
   const isRead = Promise.all(readers.map((reader) => reader.run()));
   const trimmed = trims === undefined ? [] : [trimStreams(newClient('trims'), trims)];
-  await Promise.all([...writers.map((writer) => writer.run()), trim(it), useNodes(it, oracle), ...trimmed]);
+  if (!oracle.trimsDeleted) trimmed.push(trim(it));
+  await Promise.all([...writers.map((writer) => writer.run()), useNodes(it, oracle), ...trimmed]);
   for (const reader of readers) reader.finish();
   await isRead;
   await compareList(it, oracle);

@@ -5,6 +5,7 @@
  *   during the call.
  * - Nothing follows the end of a closed stream but its deletion.
  * - A reader gets each record of its stream once and in order, none of others, and nothing that was deleted before.
+ * - `retention.trimDeleted` trims no live record, and not the place where a trimmed stream begins.
  */
 import { MARKS } from '../../../src/partition/streams/index-range.ts';
 import type { ListedStream, LogError } from '../../../src/protocol/index.ts';
@@ -55,13 +56,17 @@ export class StreamOracle {
   readonly #wanted = new Map<string, Version>();
   readonly #refused = new Set<string>();
   readonly invariant: Invariant;
+  /** Whether the topic gets `retention.trimDeleted`. Nothing else trims it then. */
+  trimsDeleted = false;
 
   /** @param isOfTopic Whether a Raft group is one of the topic. */
   constructor(logged: LoggedRecords, isOfTopic: (group: number) => boolean) {
     this.invariant = {
       committed: followCommitted(logged, isOfTopic, (group, record) => this.#follow(group, record)),
       applied: ({ id }, _, { logStart }) => {
-        if (logStart > (this.#logStarts.get(id) ?? 0)) this.#logStarts.set(id, logStart);
+        if (logStart <= (this.#logStarts.get(id) ?? 0)) return;
+        this.#logStarts.set(id, logStart);
+        if (this.trimsDeleted) this.#checkTrim(id, logStart);
       },
     };
   }
@@ -102,6 +107,16 @@ export class StreamOracle {
     const wanted = this.#wanted.get(value);
     if (wanted === undefined || this.#isAt(stream, before, wanted)) return;
     throw new Violation(`${what} for version ${wanted}, and had version ${before.version}`);
+  }
+
+  #checkTrim(group: number, logStart: number): void {
+    for (const [stream, story] of this.#stories) {
+      const { version, deletedAt, first } = story.states.at(-1)!;
+      if (story.group !== group || version === undefined) continue;
+      const needed = first > deletedAt + 1 ? first : story.records.find(({ offset }) => offset > deletedAt)!.offset;
+      if (needed < logStart)
+        throw new Violation(`the log is trimmed to ${logStart}, and ${stream} begins at ${needed}`);
+    }
   }
 
   /** A stream whose records were all trimmed is new again. */

@@ -49,4 +49,26 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'live-stream-trimmed',
+    mistake: 'The trim of deleted streams keeps only the records that belong to no stream.',
+    edits: [
+      {
+        file: 'src/features/streams/reclaim-pass.ts',
+        from: 'policy.keepsCursors === true ? page :',
+        to: 'policy.keepsCursors === true ? page.filter(({ stream }) => stream === undefined) :',
+      },
+    ],
+  },
+  {
+    id: 'trimmed-stream-loses-cursor',
+    mistake: 'The trim of deleted streams passes the offset at which readers of a trimmed stream continue.',
+    edits: [
+      {
+        file: 'src/features/streams/reclaim-pass.ts',
+        from: '(await partition.reads.earliestOfTrimmed()) < before',
+        to: 'false',
+      },
+    ],
+  },
 ];
