@@ -123,6 +123,13 @@ async function acceptLoss(): Promise<ReadonlySet<string>> {
 async function useTopics(call: Call): Promise<void> {
   await call('createTopic', { name: topic, partitions: 2, retention: { maxAgeMs: 3_600_000 } });
   await call('createTopic', { name: 'table', compaction: {} });
+  const trimmed = { topic: 'trimmed' };
+  await call('createTopic', { name: trimmed.topic, streams: true });
+  await call('setRetention', { ...trimmed, trimDeleted: true });
+  expect((await call('describeTopic', trimmed)).retention).not.toHaveProperty('trimDeleted');
+  expect((await call('describeTopic', { ...trimmed, trimDeleted: true })).retention.trimDeleted).toBe(true);
+  expect(JSON.stringify(await call('listTopics', {}))).not.toContain('trimDeleted');
+  expect(JSON.stringify(await call('listTopics', { trimDeleted: true }))).toContain('trimDeleted');
   await call('setPartitions', { topic, partitions: 3 });
   const { token } = await call('appendRecords', { topic, records: RECORDS, ...PRODUCER });
   expect(await call('appendRecords', { topic, records: RECORDS, ...PRODUCER })).toMatchObject({ duplicate: true });

@@ -115,7 +115,7 @@ function fieldsOf(name: OperationName, request: HttpRequest): Fields {
   const isRead = http.startsWith('GET ');
   const names = namesOutsidePath(name, request);
   const optIn = OPT_INS[name]?.parameter;
-  checkNames(query, isRead ? [...names, ...(optIn === undefined ? [] : [optIn])] : [], 'parameter');
+  checkNames(query, [...(isRead ? names : []), ...(optIn === undefined ? [] : [optIn])], 'parameter');
   expectUtf8Names(request);
   const valueInUrl = (field: string, text: unknown): unknown => {
     if (/^(number|count)/.test(fields[field]!)) return numberOf(text, field, 0);

@@ -2,7 +2,14 @@
  * The fields of results that HTTP responses have only on request, because clients that were generated from the OpenAPI
  * document of 0.5.0 fail on fields that it lacks.
  */
-import { type JobDetails, type JobList, LogError, type OperationName, type Overview } from '../../protocol/index.ts';
+import {
+  type JobDetails,
+  type JobList,
+  LogError,
+  type OperationName,
+  type Overview,
+  type TopicInfo,
+} from '../../protocol/index.ts';
 import type { HttpRequest } from './exchange.ts';
 
 export interface OptIn {
@@ -13,7 +20,20 @@ export interface OptIn {
   readonly omit: (result: object) => object;
 }
 
+const TRIM_DELETED = { parameter: 'trimDeleted', description: 'Adds `trimDeleted` to `retention`, if it is set.' };
+
+function withoutTrimDeleted(topic: object): object {
+  const { trimDeleted: _, ...retention } = (topic as TopicInfo).retention;
+  return { ...topic, retention };
+}
+
 export const OPT_INS: Readonly<Partial<Record<OperationName, OptIn>>> = {
+  describeTopic: { ...TRIM_DELETED, omit: withoutTrimDeleted },
+  promoteTopic: { ...TRIM_DELETED, omit: withoutTrimDeleted },
+  listTopics: {
+    ...TRIM_DELETED,
+    omit: (result) => ({ ...result, topics: (result as { topics: object[] }).topics.map(withoutTrimDeleted) }),
+  },
   listJobs: {
     parameter: 'blockers',
     description: 'Adds `blockedBy` to waiting jobs.',
