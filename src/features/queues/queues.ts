@@ -44,6 +44,7 @@ import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { checkReports } from './leader/job-reports.ts';
+import { LimitUse } from './leader/limit-use.ts';
 import { findName } from './leader/name-index.ts';
 import { growthVersionOf, storeCuts } from './leader/order-cuts.ts';
 import { PartitionLeader } from './leader/partition-leader.ts';
@@ -84,6 +85,7 @@ export class Queues implements Feature {
   readonly #operations: QueueOperations;
   readonly #pruner: DeadJobPruner;
   readonly #eviction: HistoryEviction;
+  readonly #limitUse: LimitUse;
 
   constructor(context: Context, streams: Streams) {
     this.#leaders = new LocalLeaders<PartitionLeader, QueueCalls>(context, QUEUE_CALLS, ({ groupId }) => groupId, {
@@ -130,6 +132,7 @@ export class Queues implements Feature {
       nextTick,
     };
     this.#operations = new QueueOperations(this.#context);
+    this.#limitUse = new LimitUse(this.#context);
     this.#pruner = new DeadJobPruner(this.#context);
     this.#eviction = new HistoryEviction(this.#context);
     this.operations = handlersOf(QUEUE_OPERATIONS, this.#operations);
@@ -154,6 +157,7 @@ export class Queues implements Feature {
     time.tick();
     for (const leader of this.#leaders.values()) leader.tick();
     if (jobsLevel.isReached) this.#pruner.tick(this.#leaders.values());
+    this.#limitUse.tick([...this.#leaders.values()]);
     deadLetters.tick();
     attempts.tick();
     this.#eviction.tick();

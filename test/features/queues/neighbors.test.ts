@@ -1,13 +1,13 @@
 /** One key or queue at a limit leaves the others their turns, leases and results. See docs/shared-limits.md. */
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
-import { QUEUE_LIMITS, type QueueLimits } from '../../../src/features/queues/leader/limits.ts';
+import type { QueueLimits } from '../../../src/features/queues/leader/limits.ts';
 import { countOf } from '../../../src/features/queues/machine/index.ts';
 import { DROPPED_RANGES_MAX } from '../../../src/features/queues/machine/outcomes.ts';
 import { type JobBlocker, type JobSettlement, QUEUES_PER_TOPIC_MAX } from '../../../src/protocol/index.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { appendTo, describeQueue, PLACE } from './dead-letters/support/queue-cluster.ts';
-import { A, B, changeLeader, take, withQueue } from './workers.ts';
+import { A, B, changeLeader, leaderOf, take, withQueue } from './workers.ts';
 
 const DAY_MS = 86_400_000;
 type Outcome = Pick<JobSettlement, 'how' | 'delayMs' | 'reason'>;
@@ -16,8 +16,8 @@ const POSTPONE: Outcome = { how: 'return', delayMs: DAY_MS };
 const REJECT: Outcome = { how: 'reject', reason: 'broken' };
 
 function queueWith(settings: object, limits: Partial<QueueLimits> = {}): Promise<SimCluster> {
-  const queueLimits = new Map([['mails', { ...QUEUE_LIMITS, ...limits }]]);
-  return withQueue(0, { holdMs: 600_000, ...settings }, { queueLimits, keyIndexMax: limits.indexed });
+  const queueLimits = new Map([['mails', limits]]);
+  return withQueue(0, { holdMs: 600_000, ...settings }, { queueLimits });
 }
 
 /** Appends one batch. Each letter is the key and the value of a job. */
@@ -59,6 +59,15 @@ async function dropPostponed(cluster: SimCluster): Promise<void> {
   await cluster.wait(cluster.broker('n1').run('dropJobs', { ...PLACE, state: 'postponed' }));
 }
 
+/** What the gauge of a limit shows on the leader, and how often the log has named the queue. */
+async function reportOf(cluster: SimCluster, limit: string): Promise<readonly [used: number, warnings: number]> {
+  const { metrics, lines } = cluster.node(await leaderOf(cluster));
+  const warnings = lines
+    .map((line) => JSON.stringify(line))
+    .filter((line) => line.includes(limit) && line.includes('send'));
+  return [metrics.get(limit)!, warnings.length];
+}
+
 function isAscending(offsets: readonly number[]): boolean {
   return offsets.every((offset, at) => at === 0 || offsets[at - 1]! < offset);
 }
@@ -82,8 +91,10 @@ describe('gaps between delivered jobs', () => {
     expect((await work(cluster)).keys).toBe('cde');
     expect(await blockersOf(cluster)).toEqual(['order', 'gap-limit']);
     expect((await describeQueue(cluster)).partitions[0]!.blocked).toContain('3 ranges');
+    expect(await reportOf(cluster, 'QUEUE_AHEAD_MAX')).toEqual([1, 1]);
     await dropPostponed(cluster);
     expect([...(await work(cluster)).keys].sort().join('')).toBe('aaaaaxy');
+    expect(await reportOf(cluster, 'QUEUE_AHEAD_MAX')).toEqual([0, 1]);
   });
 
   test('delayed jobs that exceed the limit stop no runnable key, also beside a blocked one', async () => {
@@ -122,6 +133,7 @@ describe('the read-ahead', () => {
       cluster.broker('n1').run('listJobs', { ...PLACE, state: 'waiting', max: 1_000 }),
     );
     expect([jobs[0]!.blockedBy, jobs.at(-1)!.blockedBy]).toEqual(['order', 'read-ahead']);
+    expect(await reportOf(cluster, 'QUEUE_INDEXED_MAX')).toEqual([expect.closeTo(1, 1), 1]);
     await dropPostponed(cluster);
     const { offsets } = await work(cluster);
     expect([offsets.length, isAscending(offsets)]).toEqual([803, true]);
@@ -157,6 +169,7 @@ describe('open jobs', () => {
     await append(cluster, 'bcb');
     expect((await work(cluster)).keys).toBe('bcb');
     expect(await blockersOf(cluster)).toEqual(['open-limit']);
+    expect(await reportOf(cluster, 'QUEUE_OPEN_MAX')).toEqual([1, 1]);
     await changeLeader(cluster);
     await append(cluster, 'd');
     expect((await work(cluster)).keys).toBe('d');
@@ -275,6 +288,7 @@ test('a topic with too many queues refuses another one, and the others keep thei
   await expect(create('extra')).rejects.toMatchObject({ message: expect.stringContaining('64 queues') });
   await append(cluster, 'ab');
   expect((await work(cluster)).keys).toBe('ab');
+  expect(await reportOf(cluster, 'QUEUES_PER_TOPIC_MAX')).toEqual([1, 0]);
 });
 
 describe('a queue without key settings on a topic with streams', () => {

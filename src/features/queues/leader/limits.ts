@@ -13,10 +13,16 @@ export interface QueueLimits {
   readonly workers: number;
 }
 
+const QUEUE_INDEXED_MAX = 4_000_000;
+
+/** The names under which the use of a limit is reported. */
+export const SHARED_LIMITS = ['QUEUE_OPEN_MAX', 'QUEUE_AHEAD_MAX', 'QUEUE_INDEXED_MAX'] as const;
+export type SharedLimit = (typeof SHARED_LIMITS)[number];
+
 export const QUEUE_LIMITS: QueueLimits = {
   open: QUEUE_OPEN_MAX,
   ahead: QUEUE_AHEAD_MAX,
-  indexed: 4_000_000,
+  indexed: QUEUE_INDEXED_MAX,
   workerJobs: WORKER_JOBS_MAX,
   workers: 10_000,
 };
