@@ -79,8 +79,8 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   },
   {
     id: 'busy-key-fills-open-jobs',
-    mistake: 'The running jobs of one key use up the reserve of open jobs.',
-    edits: [{ file: `${QUEUES}/leader/open-shares.ts`, from: '+ key.chosen < this.#share', to: '+ key.chosen >= 0' }],
+    mistake: 'No key gets the reserve, so the running jobs of one key stop all others.',
+    edits: [{ file: `${QUEUES}/leader/open-shares.ts`, from: '+ key.chosen < this.#share', to: '+ key.chosen < 0' }],
   },
   {
     id: 'deleted-queue-forgets-letter-topic',
