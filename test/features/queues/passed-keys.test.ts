@@ -3,7 +3,11 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { keyHashOf } from '../../../src/features/queues/key-hash.ts';
-import { KeyedCandidates, type KeyedParts } from '../../../src/features/queues/leader/keyed-candidates.ts';
+import {
+  KeyedCandidates,
+  type KeyedParts,
+  type KeyRules,
+} from '../../../src/features/queues/leader/keyed-candidates.ts';
 import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import { Queue, type WantedRange } from '../../../src/features/queues/machine/index.ts';
 import { crc32cPortable, encodeRecordBatch, patchBatch } from '../../../src/protocol/index.ts';
@@ -16,7 +20,7 @@ class Partition {
   readonly queue = new Queue('q', 0, 0);
   readonly candidates: KeyedCandidates;
 
-  constructor(indexed: number) {
+  constructor(indexed: number, rules: KeyRules = { isOrdered: true, perKey: 1 }) {
     const { keys, queue } = this;
     const read = async (from: number) => {
       const records = keys
@@ -35,7 +39,7 @@ class Partition {
       read,
     };
     this.candidates = new KeyedCandidates({
-      rules: { isOrdered: true, perKey: 1 },
+      rules,
       limits: { ...QUEUE_LIMITS, indexed },
       reads: reads as unknown as KeyedParts['reads'],
       nextTick: async () => undefined,
@@ -106,4 +110,37 @@ test('other partitions wait for a key whose older jobs are all missing in the in
   await partition.tick();
   partition.settle(0, 649);
   expect(partition.candidates.unfinishedKeys(0, 700).keyHashes).toEqual([keyHashOf(Buffer.from('a'))]);
+});
+
+test('a queue without a key setting runs a backlog beyond its index in log order', { tags: 'slow' }, async () => {
+  const partition = new Partition(40_000, { isOrdered: false, perKey: 0, isInLogOrder: true });
+  const { keys, queue, candidates } = partition;
+  // The index fills up within the run of one key. Other keys follow between its later jobs.
+  keys.push(...Array.from({ length: 48_000 }, (_, at) => (at < 40_100 || at % 32 !== 0 ? 'a' : 'b')));
+  keys.fill('c', 0, 30_000);
+  const started: number[] = [];
+  for (let round = 0; round < 100; round += 1) {
+    await partition.tick();
+    const chosen = candidates.takeNew(1_000);
+    queue.take('worker', chosen, 0, 1);
+    candidates.finishDispatch(chosen, () => true);
+    queue.settle(chosen, 1, { kind: 'ack' });
+    started.push(...chosen.map(({ first }) => first));
+  }
+  expect(started.length).toBe(keys.length);
+  expect(started.findIndex((offset, at) => offset !== at)).toBe(-1);
+});
+
+test('in log order, jobs that were put back out of order hold up no others', async () => {
+  const partition = new Partition(40_000, { isOrdered: false, perKey: 0, isInLogOrder: true });
+  const { keys, queue, candidates } = partition;
+  keys.push(...new Array<string>(8_000).fill('a'));
+  await partition.tick();
+  const dispatches = Array.from({ length: 7 }, () => candidates.takeNew(1_000));
+  // Each response has room for one job.
+  for (const chosen of dispatches) {
+    queue.take('worker', chosen.slice(0, 1), 0, 1);
+    candidates.finishDispatch(chosen, (offset) => offset === chosen[0]!.first);
+  }
+  expect(candidates.takeNew(10)).toHaveLength(10);
 });

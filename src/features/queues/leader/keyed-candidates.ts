@@ -122,7 +122,9 @@ export class KeyedCandidates extends Candidates {
     super(parts);
     this.#parts = parts;
     this.#inherited = new InheritedJobs(parts, parts.rules.isOrdered);
-    this.#passed = new PassedKeys(this.#limits.indexed, () => this.#indexSize);
+    // In log order, no key is passed over: the reader stops when the index is full.
+    const passFrom = this.#takesTurns ? this.#limits.indexed : Number.POSITIVE_INFINITY;
+    this.#passed = new PassedKeys(passFrom, () => this.#indexSize);
     this.#openShares = new OpenShares(this.#limits.open);
   }
 
@@ -385,7 +387,8 @@ export class KeyedCandidates extends Candidates {
         this.#ready.delete(key);
         yield key;
       } else misses += 1;
-      if (misses === KEYS_AT_ONCE) return;
+      // Concurrent dispatches may have put back a key's records out of order. Its first one must still be found.
+      if (misses === KEYS_AT_ONCE) return yield* this.#next();
     }
   }
 
