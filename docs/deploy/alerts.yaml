@@ -134,7 +134,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A job has been due for an hour, and is not settled.
-          description: Start workers if `logdrive_queue_waiting` is high, or ask `logdrive queue job` why the job waits. Raise the threshold for long jobs.
+          description: Start workers if `logdrive_queue_waiting` is high, or ask `logdrive queue job` why the job waits or fails. Raise the threshold for long jobs.
 
       # Each node sees only the partitions that it leads. A worker or a success on any node rules out a stall.
       - alert: LogdriveQueueStalled

@@ -216,7 +216,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_queue_dead: { kind: 'gauge', help: 'Dead jobs that were neither redriven nor dropped.', labels: ['topic', 'queue'] },
   logdrive_queue_open: { kind: 'gauge', help: 'Running and postponed jobs, including postponed ones that have become due.', labels: ['topic', 'queue'] },
   logdrive_queue_lag_records: { kind: 'gauge', help: 'Jobs that were never delivered to a worker, without delayed ones.', labels: ['topic', 'queue'] },
-  logdrive_queue_oldest_seconds: { kind: 'gauge', help: 'Age of the oldest unsettled job, excluding those that wait for a time or an answer. It counts from the time at which the job last became due.', labels: ['topic', 'queue'] },
+  logdrive_queue_oldest_seconds: { kind: 'gauge', help: 'Age of the oldest unsettled job, excluding those that wait for a time or an answer. It counts from the due time, and keeps growing across retries.', labels: ['topic', 'queue'] },
   logdrive_queue_stalled_seconds: { kind: 'gauge', help: 'How long jobs have waited without a worker (`no-worker`), or all attempts have failed (`failing`), in the worst partition.', labels: ['topic', 'queue', 'reason'] },
   logdrive_queue_healthy_age_seconds: { kind: 'gauge', help: 'Time since any partition had a worker (`no-worker`) or a successful attempt (`failing`), was paused, or changed its leader.', labels: ['topic', 'queue', 'reason'] },
   logdrive_queue_settled_total: { kind: 'counter', help: 'Jobs settled by workers.', labels: ['how'] },

@@ -99,7 +99,6 @@ describe('a delayed job is postponed from its acknowledgment on', () => {
 
 describe('the age of a job counts from its due time', () => {
   test.each<[string, (job: Job<string, string>) => unknown]>([
-    ['a retry', () => Promise.reject(new Error('no mail server'))],
     ['a postponement', (job) => job.postpone({ afterMs: DAY_MS })],
     ['a sleep', (job) => job.sleep('pause', DAY_MS)],
   ])('after %s', async (_, handler) => {
@@ -112,6 +111,34 @@ describe('the age of a job counts from its due time', () => {
     expect(await hours()).toBe(2);
     await once(forever);
     expect(await hours()).toBe(2);
+  });
+
+  test.each([11, 12])('and grows while it keeps failing, at feature level %i', async (level) => {
+    foundClustersAt(level);
+    const { broker, remind, once, hours } = await scene({ backoffMs: [HOUR_MS], maxDeliveries: 100 });
+    await remind(DAY_MS);
+    await broker.advance(DAY_MS);
+    for (const expected of [1, 2, 3]) {
+      await broker.advance(HOUR_MS);
+      await once(() => Promise.reject(new Error('no mail server')));
+      expect(await hours()).toBe(expected);
+    }
+  });
+
+  test('which a sleep resets, unlike a failure', async () => {
+    const { broker, remind, once, hours } = await scene({ backoffMs: [HOUR_MS] });
+    const fail = (): Promise<never> => Promise.reject(new Error('no mail server'));
+    await remind(0);
+    await once(fail);
+    await broker.advance(HOUR_MS);
+    await once((job) => job.sleep('pause', DAY_MS));
+    expect(await hours()).toBe(0);
+    await broker.advance(DAY_MS + 2 * HOUR_MS);
+    await once(fail);
+    expect(await hours()).toBe(2);
+    await broker.advance(HOUR_MS);
+    await once(forever);
+    expect(await hours()).toBe(3);
   });
 
   test.each([11, 12])('after a delay, at feature level %i', async (level) => {

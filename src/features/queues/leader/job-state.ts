@@ -7,9 +7,11 @@
  * A job is due at the end of its last delay: that of enqueue(), a retry, a postponement, a sleep or a wait. A redrive,
  * an answer or runJob() makes it due at once. Without any of these, it is due when it is appended. The state learns of
  * the first delay from MarkedJobs, which must therefore catch up before a caller asks.
+ *
+ * A job's age counts from its due time, except that a retry keeps the age that the job had.
  */
 import type { JobMark, JobState, QueuePartitionInfo } from '../../../protocol/index.ts';
-import type { OpenRecord, Queue } from '../machine/index.ts';
+import { type OpenRecord, type Queue, READY_TIMES_LEVEL } from '../machine/index.ts';
 
 /** A queue in one partition at one moment. */
 export interface QueueMoment {
@@ -74,8 +76,8 @@ export function tallyOf({ queue, nowMs, tail }: QueueMoment): JobTally {
 
 /** Whether a job waits, runs, or will be retried. */
 export function hasActiveJobs({ queue, nowMs, tail }: QueueMoment): boolean {
-  const { count, hasDelivered } = queue.postponed.dueBefore(firstFutureMs(nowMs));
-  return queue.next < tail || queue.open.size > 0 || count > 0 || hasDelivered;
+  const { count, firstDelivered } = queue.postponed.dueBefore(firstFutureMs(nowMs));
+  return queue.next < tail || queue.open.size > 0 || count > 0 || firstDelivered < Infinity;
 }
 
 /** The due time that a record gives its job. */
@@ -83,7 +85,7 @@ export function dueTimeOfRecord(appendTimeMs: number, mark: JobMark | undefined)
   return Math.max(appendTimeMs, mark?.dueMs ?? 0);
 }
 
-/** What the state knows about the unsettled jobs that are due, including the running and rejected ones. */
+/** What the state knows about the unsettled jobs that are due, running, rejected or to be retried. */
 export interface DueJobs {
   /** Their earliest due time, or Infinity. */
   readonly sinceMs: number;
@@ -95,7 +97,11 @@ export interface DueJobs {
 export function dueJobsOf({ queue, nowMs, tail }: QueueMoment, from: number): DueJobs {
   const rows = queue.postponed.dueBefore(firstFutureMs(nowMs));
   let { sinceMs } = rows;
-  let firstUndated = Math.min(...[rows.firstUndated, queue.next].filter((offset) => from <= offset && offset < tail));
+  // Below this level, a retry cannot be told from a sleep after a failure.
+  const firstRetry = queue.level < READY_TIMES_LEVEL ? rows.firstDelivered : Infinity;
+  let firstUndated = Math.min(
+    ...[rows.firstUndated, firstRetry, queue.next].filter((offset) => from <= offset && offset < tail),
+  );
   for (const [offset, record] of queue.open) {
     const dueMs = storedDueTimeOf(record);
     if (dueMs === undefined && offset >= from) firstUndated = Math.min(firstUndated, offset);
@@ -111,7 +117,7 @@ export function isUndated(queue: Queue, offset: number): boolean {
 }
 
 function storedDueTimeOf({ dueMs, readyMs }: OpenRecord): number | undefined {
-  return dueMs || readyMs;
+  return (readyMs ?? dueMs) || undefined;
 }
 
 export function firstOf(rows: Iterable<{ readonly offset: number }>, max: number): readonly number[] {

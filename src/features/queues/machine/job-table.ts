@@ -14,7 +14,7 @@ export interface JobRow {
   readonly grant: number;
   /** When a postponed job is due, or when a dead job died, in ms since the epoch. */
   readonly timeMs: number;
-  /** With a `timeMs` of 0: see OpenRecord. */
+  /** See OpenRecord. */
   readonly readyMs?: number | undefined;
   readonly deliveries: number;
   readonly losses: number;
@@ -23,15 +23,16 @@ export interface JobRow {
   readonly copy: DeadLetterRef | undefined;
 }
 
-/** The rows whose time lies before a given one. */
+/** A summary of the table at a given time. */
 export interface DueRows {
+  /** The number of rows that are due. */
   readonly count: number;
-  /** The earliest time at which one of them became due, or Infinity. */
+  /** The earliest time from which the age of a row counts, or Infinity. Only due rows and retries have an age. */
   readonly sinceMs: number;
-  /** The first of them for which that time is unknown, or Infinity. */
+  /** The first row whose age counts from the due time of its record, or Infinity. */
   readonly firstUndated: number;
-  /** Whether any row of the table, due or not, has a delivery that counts. */
-  readonly hasDelivered: boolean;
+  /** The first row, due or not, with a delivery that counts, or Infinity. */
+  readonly firstDelivered: number;
 }
 
 /** The result for one chunk, which holds for all times in (afterMs, untilMs]. */
@@ -51,12 +52,12 @@ interface Chunk {
   summary: Summary | undefined;
 }
 
-const COLUMNS = 8;
-/** The column with `timeMs`, or with the negated `readyMs` if that is 0. */
-const TIME = 2;
-const DELIVERIES = 3;
+const COLUMNS = 9;
+const [TIME, DELIVERIES] = [2, 3];
 /** The column with the Raft group of the dead letter, or 0 if there is none. */
 const GROUP = 6;
+/** The column with `readyMs`, or -1 if there is none. */
+const READY = 8;
 const ROWS_MAX = 512;
 /** How many rows are encoded or decoded between two yields. */
 const ROWS_PER_YIELD = 5_000;
@@ -112,9 +113,9 @@ export class JobTable {
       chunk.rows += 1;
       this.#size += 1;
     }
-    const { grant, readyMs, deliveries, losses, keyHash, copy } = row;
-    const time = timeMs === 0 && readyMs !== undefined ? -readyMs : timeMs;
-    values.set([offset, grant, time, deliveries, losses, keyHash, copy?.group ?? 0, copy?.offset ?? 0], start);
+    const { grant, readyMs = -1, deliveries, losses, keyHash, copy } = row;
+    const [group, letter] = [copy?.group ?? 0, copy?.offset ?? 0];
+    values.set([offset, grant, timeMs, deliveries, losses, keyHash, group, letter, readyMs], start);
     chunk.earliestMs = Math.min(chunk.earliestMs, timeMs);
   }
 
@@ -181,7 +182,7 @@ export class JobTable {
       const chunk = this.#chunks[at]!;
       if (chunk.earliestMs >= toMs) continue;
       for (let position = positionIn(chunk, offset); position < chunk.rows; position += 1) {
-        const timeMs = Math.max(0, chunk.values[position * COLUMNS + TIME]!);
+        const timeMs = chunk.values[position * COLUMNS + TIME]!;
         if (fromMs <= timeMs && timeMs < toMs) yield rowAt(chunk, position);
       }
     }
@@ -192,15 +193,15 @@ export class JobTable {
    * scans only the chunks that have changed, or in which a row has become due.
    */
   dueBefore(timeMs: number): DueRows {
-    const all = { count: 0, sinceMs: Infinity, firstUndated: Infinity, hasDelivered: false };
+    const all = { count: 0, sinceMs: Infinity, firstUndated: Infinity, firstDelivered: Infinity };
     for (const chunk of this.#chunks) {
       if (chunk.summary === undefined || timeMs <= chunk.summary.afterMs || timeMs > chunk.summary.untilMs)
         chunk.summary = summaryOf(chunk, timeMs);
-      const { count, sinceMs, firstUndated, hasDelivered } = chunk.summary;
+      const { count, sinceMs, firstUndated, firstDelivered } = chunk.summary;
       all.count += count;
       all.sinceMs = Math.min(all.sinceMs, sinceMs);
       all.firstUndated = Math.min(all.firstUndated, firstUndated);
-      all.hasDelivered ||= hasDelivered;
+      all.firstDelivered = Math.min(all.firstDelivered, firstDelivered);
     }
     return all;
   }
@@ -229,12 +230,12 @@ export class JobTable {
   *encode(writer: ByteWriter, hasReadyTimes = false): Chunked<void> {
     writer.varint(this.#size);
     let [before, count] = [0, 0];
-    for (const { offset, grant, timeMs, readyMs = 0, deliveries, losses, keyHash, copy } of this.from()) {
+    for (const { offset, grant, timeMs, readyMs = -1, deliveries, losses, keyHash, copy } of this.from()) {
       for (const number of [offset - before, grant, timeMs, deliveries, losses, keyHash]) writer.varint(number);
       // No Raft group has the id 0.
       writer.varint(copy?.group ?? 0);
       if (copy !== undefined) writer.varint(copy.offset);
-      if (hasReadyTimes && timeMs === 0) writer.varint(readyMs);
+      if (hasReadyTimes) writer.varint(readyMs + 1);
       before = offset;
       count += 1;
       if (count % ROWS_PER_YIELD === 0) yield;
@@ -249,7 +250,7 @@ export class JobTable {
       const [grant, timeMs, deliveries] = [reader.varint(), reader.varint(), reader.varint()];
       const [losses, keyHash, group] = [reader.varint(), reader.varint(), reader.varint()];
       const copy = group === 0 ? undefined : { group, offset: reader.varint() };
-      const readyMs = hasReadyTimes && timeMs === 0 ? reader.varint() || undefined : undefined;
+      const readyMs = hasReadyTimes ? reader.varint() - 1 : -1;
       rows.set({ offset, grant, timeMs, readyMs, deliveries, losses, keyHash, copy });
       if (left % ROWS_PER_YIELD === 0) yield;
     }
@@ -294,21 +295,20 @@ function emptyChunk(owner: object): Chunk {
 }
 
 function summaryOf({ values, rows }: Chunk, beforeMs: number): Summary {
-  let [count, sinceMs, firstUndated, hasDelivered] = [0, Infinity, Infinity, false];
+  let [count, sinceMs, firstUndated, firstDelivered] = [0, Infinity, Infinity, Infinity];
   let [afterMs, untilMs] = [-Infinity, Infinity];
   for (let start = 0; start < rows * COLUMNS; start += COLUMNS) {
-    const time = values[start + TIME]!;
-    hasDelivered ||= values[start + DELIVERIES]! > 0;
-    if (time >= beforeMs) {
-      untilMs = Math.min(untilMs, time);
-      continue;
-    }
-    count += 1;
-    afterMs = Math.max(afterMs, time);
-    if (time === 0) firstUndated = Math.min(firstUndated, values[start]!);
-    else sinceMs = Math.min(sinceMs, Math.abs(time));
+    const [offset, timeMs, readyMs] = [values[start]!, values[start + TIME]!, values[start + READY]!];
+    if (values[start + DELIVERIES]! > 0) firstDelivered = Math.min(firstDelivered, offset);
+    if (timeMs < beforeMs) {
+      count += 1;
+      afterMs = Math.max(afterMs, timeMs);
+    } else untilMs = Math.min(untilMs, timeMs);
+    const fromMs = readyMs < 0 ? timeMs : readyMs;
+    if (fromMs === 0) firstUndated = Math.min(firstUndated, offset);
+    else if (readyMs > 0 || timeMs < beforeMs) sinceMs = Math.min(sinceMs, fromMs);
   }
-  return { count, sinceMs, firstUndated, hasDelivered, afterMs, untilMs };
+  return { count, sinceMs, firstUndated, firstDelivered, afterMs, untilMs };
 }
 
 /** The position in the chunk where the row of an offset is, or would be inserted. */
@@ -326,12 +326,12 @@ function positionIn({ values, rows }: Chunk, offset: number): number {
 function rowAt({ values }: Chunk, position: number): JobRow {
   const start = position * COLUMNS;
   const group = values[start + GROUP]!;
-  const time = values[start + TIME]!;
+  const readyMs = values[start + READY]!;
   return {
     offset: values[start]!,
     grant: values[start + 1]!,
-    timeMs: Math.max(0, time),
-    readyMs: time < 0 ? -time : undefined,
+    timeMs: values[start + TIME]!,
+    readyMs: readyMs < 0 ? undefined : readyMs,
     deliveries: values[start + DELIVERIES]!,
     losses: values[start + 4]!,
     keyHash: values[start + 5]!,

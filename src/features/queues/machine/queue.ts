@@ -221,7 +221,7 @@ export class Queue {
         const record = { keyHash, deliveries, losses, grant, worker, dueMs: 0, reason: undefined };
         this.set(
           offset,
-          before ? withOptional(record, before.copy, this.#readyAt(before.dueMs || before.readyMs)) : record,
+          before ? withOptional(record, before.copy, this.#readyAt(before.readyMs ?? before.dueMs)) : record,
         );
         const run = dispatched.at(-1);
         if (run?.last === offset - 1 && run.deliveries === deliveries) run.last = offset;
@@ -275,7 +275,7 @@ export class Queue {
     const next = settled(record, settlement);
     if (next === record) return;
     if (next !== undefined && ['postpone', 'wait', 'await', 'fail'].includes(settlement.kind))
-      this.#postpone(offset, next);
+      this.#postpone(offset, next, settlement.kind === 'fail');
     else this.set(offset, next);
     if (settlement.kind === 'await') this.#waits.set(offset, settlement.names);
     if ('error' in settlement) this.#notes.set(offset, noteOf(settlement.error, settlement.worker));
@@ -353,11 +353,14 @@ export class Queue {
     return this.#ahead.gapsIn({ first: Math.max(first, this.#next), last });
   }
 
-  #postpone(offset: number, { grant, dueMs, deliveries, losses, keyHash, copy }: OpenRecord): void {
+  /** @param hasFailed The job keeps its age, so that it is noticed if it fails for hours. */
+  #postpone(offset: number, record: OpenRecord, hasFailed: boolean): void {
+    const { grant, dueMs, deliveries, losses, keyHash, copy } = record;
+    const readyMs = hasFailed && this.#hasReadyTimes ? (record.readyMs ?? 0) : undefined;
     const note = this.#notes.get(offset);
     this.set(offset, undefined);
     if (note !== undefined) this.#notes.set(offset, note);
-    this.#postponed.set({ offset, grant, timeMs: dueMs, deliveries, losses, keyHash, copy });
+    this.#postponed.set({ offset, grant, timeMs: dueMs, readyMs, deliveries, losses, keyHash, copy });
   }
 
   /**
@@ -456,7 +459,7 @@ export class Queue {
       const row = { ...job, grant };
       if (state === 'rejected') this.set(offset, { ...recordOf(row), dueMs: 0, reason: error });
       else if (state === 'dead') this.#dead.set(row);
-      else this.#postponed.set({ ...row, readyMs: this.#readyAt(nowMs) });
+      else this.#postponed.set({ ...row, readyMs: row.timeMs === 0 ? this.#readyAt(nowMs) : undefined });
       if (state === 'open' && awaits.length > 0) this.#waits.set(offset, awaits);
       if (error !== '' || worker !== '') this.#notes.set(offset, noteOf(error, worker));
     }

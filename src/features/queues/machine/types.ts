@@ -17,8 +17,8 @@ export interface OpenRecord {
   /** When it may be dispatched again, in ms since the epoch. */
   readonly dueMs: number;
   /**
-   * When it last became due, if `dueMs` is 0. It only tells the job's age, so no clock can make the job wait for it.
-   * Absent if the job has been due since it was enqueued, and below feature level 12.
+   * The time from which the job's age counts, where that differs from `dueMs`: it is running, was woken, or has failed.
+   * In both fields, 0 stands for the due time of its record. No job waits for this time. Absent below feature level 12.
    */
   readonly readyMs?: number | undefined;
   /** Why it was rejected. Set only while it is on its way to the dead-letter topic. */

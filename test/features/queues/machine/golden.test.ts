@@ -137,6 +137,14 @@ const LEVEL_COMMANDS: readonly QueueCommand[] = [
   { kind: 'settle', queue, grant: 3, settlement: { kind: 'ack' }, ranges: [{ first: 3, last: 3 }] },
   { kind: 'skip', queue, ranges: [{ first: 4, last: 4 }] },
   { kind: 'open', queue: 'other', next: 0 },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 5, last: 5, keyHash: 0, after: -1 }] },
+  {
+    kind: 'settle',
+    queue,
+    grant: 12,
+    settlement: { kind: 'fail', dueMs: 6_000, error: '', worker: '' },
+    ranges: [{ first: 5, last: 5 }],
+  },
 ];
 
 function hexOf(bytes: Uint8Array): string {

@@ -52,17 +52,18 @@ test('the cached summary of due rows follows changes, copies and a clock that go
     for (let step = random.pick([0, 1, 300]); step > 0; step -= 1) {
       const [offset, timeMs] = [random.below(3_000), random.chance(0.01) ? 0 : 1 + random.below(50_000)];
       if (random.chance(0.3)) rows.delete(offset);
-      else rows.set({ ...rowOf(offset, timeMs), readyMs: random.pick([undefined, 1 + random.below(50_000)]) });
+      else rows.set({ ...rowOf(offset, timeMs), readyMs: random.pick([undefined, 0, 1 + random.below(50_000)]) });
     }
     if (random.chance(0.2)) rows = rows.copy();
     if (random.chance(0.1)) rows.trim(random.below(1_000));
     const beforeMs = random.pick([1, 25_000, 25_001, 1 + random.below(50_000)]);
     const due = [...rows.within(0, beforeMs)];
+    const aging = [...rows.from()].filter(({ timeMs, readyMs }) => timeMs < beforeMs || readyMs !== undefined);
     expect(rows.dueBefore(beforeMs)).toEqual({
       count: due.length,
-      sinceMs: Math.min(...due.map(({ timeMs, readyMs = Infinity }) => timeMs || readyMs)),
-      firstUndated: due.find(({ timeMs, readyMs }) => timeMs === 0 && readyMs === undefined)?.offset ?? Infinity,
-      hasDelivered: rows.size > 0,
+      sinceMs: Math.min(...aging.map(({ timeMs, readyMs = timeMs }) => readyMs || Infinity)),
+      firstUndated: aging.find(({ timeMs, readyMs = timeMs }) => readyMs === 0)?.offset ?? Infinity,
+      firstDelivered: rows.first,
     });
   }
 });
