@@ -6,6 +6,7 @@
 
 import { createHash } from 'node:crypto';
 import type { BrokerOptions } from '../../src/api/index.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import type { SimTopic } from './clients/client-world.ts';
 import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-process.ts';
@@ -53,6 +54,7 @@ export const KINDS: readonly string[] = [
   ...FEATURES,
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
   ...['scrub', 'compaction', 'packing', 'erasing', 'interrupted-change', 'single-founder', 'small-buckets'],
+  'trim-deleted',
   SLOW_DISKS,
   ...COORDINATED,
   ...LEVEL_KINDS,
@@ -85,6 +87,8 @@ export class Plan {
   readonly inProcess: readonly InProcessKind[];
   readonly coordinated: readonly CoordinatedKind[];
   readonly workloads: readonly { readonly workload: Workload; readonly random: Prng }[];
+  /** Whether the topic of the stream clients has `retention.trimDeleted`. */
+  readonly trimsDeleted: boolean;
   readonly levels: LevelPlan;
   readonly slowDisks: SlowDisks | undefined;
   /** The random stream for growing the cluster from one node; undefined: all nodes found it. */
@@ -208,6 +212,8 @@ export class Plan {
       latencyMs: random.pick([0.3, 1, 5]),
       flushMs: random.pick([0.3, 2, 8]),
     };
+    const mayTrim = this.coordinated.includes('streams') && this.levels.initialLevel === FEATURE_LEVEL;
+    this.trimsDeleted = mayTrim && new Prng(seed * 64 + 52).chance(0.4) && !without.includes('trim-deleted');
     this.unlucky = random.pick(nodeIds);
   }
 
@@ -222,6 +228,7 @@ export class Plan {
     const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];
     const erasing = this.coordinated.includes('streams') && this.cluster.broker.eraseMs ? ['erasing'] : [];
     const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];
+    if (this.trimsDeleted) storage.push('trim-deleted');
     return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];
   }
 }

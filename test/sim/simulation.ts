@@ -6,7 +6,6 @@
 
 import { type Counts, checkHistory, describeAnomalies, Recorder } from '../../bin/crash-lab/history/index.ts';
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
-import { FEATURE_LEVEL } from '../../src/protocol/index.ts';
 import { Prng } from '../raft/support/prng.ts';
 import { type ClientWorld, type PlatformChange, SimClient } from './clients/client-world.ts';
 import type { DirectChanges } from './clients/direct-changes.ts';
@@ -362,16 +361,14 @@ class Simulation {
         useQueue(it, this.#queueOracle, this.#letterOracle, (name) => this.#newClient(name, it.random)),
       );
     const trims = new Prng(this.#options.seed * 64 + 53);
-    const shape = new Prng(this.#options.seed * 64 + 54);
-    const isSwitched = shape.chance(0.5);
-    this.#streamOracle.trimsDeleted = levels.initialLevel === FEATURE_LEVEL && shape.chance(0.4);
+    this.#streamOracle.trimsDeleted = this.#plan.trimsDeleted;
     if (coordinated.includes('streams'))
       this.#startClient('streams', (it) =>
         useStreams(
           it,
           this.#streamOracle,
           (name) => this.#newClient(name, it.random),
-          isSwitched,
+          new Prng(this.#options.seed * 64 + 54).chance(0.5),
           trims.chance(0.3) ? trims : undefined,
         ),
       );
