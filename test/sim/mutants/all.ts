@@ -22,6 +22,7 @@ import { PROVEN_LOSS_MUTANTS, TESTED_PROVEN_LOSS_MUTANTS } from './list/proven-l
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
 import { RAFT_MUTANTS } from './list/raft.ts';
 import { READ_MUTANTS } from './list/reads.ts';
+import { RECLAIMING_MUTANTS, TESTED_RECLAIMING_MUTANTS } from './list/reclaiming.ts';
 import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
 import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
@@ -42,6 +43,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_LATER_MUTANTS,
   ...TESTED_NAME_MUTANTS,
   ...TESTED_QUEUE_MUTANTS,
+  ...TESTED_RECLAIMING_MUTANTS,
   ...TESTED_REGION_MUTANTS,
   ...TESTED_SLOW_DISK_MUTANTS,
   ...TESTED_PROVEN_LOSS_MUTANTS,
@@ -75,6 +77,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...NAME_MUTANTS,
   ...ATTEMPT_MUTANTS,
   ...WAIT_MUTANTS,
+  ...RECLAIMING_MUTANTS,
   ...HISTORY_MUTANTS,
   ...REGION_MUTANTS,
 ];

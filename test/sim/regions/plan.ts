@@ -25,6 +25,7 @@ export const MIRROR_FAULTS = ['mirror-kill', 'mirror-outage', 'mirror-pause', 'm
  * - `old-mirror`: the mirror goes on after a promotion, and its source returns.
  * - `forgotten`: a producer of reminders keeps writing to the source during a switch, and after it.
  * - `steady`: reminders keep coming due during switches and failbacks.
+ * - `reclaiming`: the steps of waiting jobs are relocated, and their topic is trimmed.
  */
 const HABITS = [
   'same-setup',
@@ -35,6 +36,7 @@ const HABITS = [
   'slow-link',
   'forgotten',
   'steady',
+  'reclaiming',
 ] as const;
 
 /** Recovery points are times, and workers measure their leases, so no fault changes a clock. */

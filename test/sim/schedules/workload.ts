@@ -4,10 +4,13 @@
  * then the next ones, and then one more on request.
  */
 import type { ScheduleInfo } from '../../../src/client/index.ts';
+import { SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members } from '../groups/members.ts';
 import { listOf, none, settle, untilOver } from '../queues/settling.ts';
+import { isGarbage, leaveGarbage, ReclaimOracle } from '../streams/reclaiming.ts';
+import { HOUR_MS } from '../workloads/skip-time.ts';
 import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
 import { Application, RECORD } from './application.ts';
 import { FastClock } from './fast-clock.ts';
@@ -33,9 +36,11 @@ export const SCHEDULES: Workload = {
 
 function create(context: WorkloadContext): WorkloadRun {
   let records: RunOracle | undefined;
+  const reclaimed = new ReclaimOracle(context, SCHEDULES_TOPIC, (stream) => !isGarbage(stream));
+  const runs = followRuns(context.logged, RECORD.value, (dueMs, group) => records?.appended(dueMs, group));
   return {
-    invariants: [followRuns(context.logged, RECORD.value, (dueMs, group) => records?.appended(dueMs, group))],
-    run(it) {
+    invariants: [runs, reclaimed.invariant],
+    async run(it) {
       const periodMs = it.random.chance(0.5) ? anyPeriod(it.random) : undefined;
       const clock = new FastClock(it.process.scheduler, periodMs);
       const oracleOf = (name: string): RunOracle => {
@@ -44,14 +49,15 @@ function create(context: WorkloadContext): WorkloadRun {
         return new RunOracle(timetable, clock, context.fail);
       };
       records = oracleOf('invoices');
-      return useSchedules(it, context, clock, records, oracleOf('report'));
+      await useSchedules(it, context, clock, records, oracleOf('report'));
+      it.world.done['schedule relocated'] = reclaimed.relocations;
     },
   };
 }
 
 async function useSchedules(
   it: SimClient,
-  { newClient }: WorkloadContext,
+  { newClient, kinds }: WorkloadContext,
   clock: FastClock,
   records: RunOracle,
   handlers: RunOracle,
@@ -75,6 +81,10 @@ async function useSchedules(
     watch(it, handlers),
     random.chance(0.6) && addPartitions(it),
     ...[records, handlers].map((oracle) => random.chance(0.5) && requestRuns(it, oracle)),
+    // The oracle of compaction knows no skipped time.
+    random.chance(0.3) &&
+      !kinds.includes('compaction') &&
+      Promise.all([leaveGarbage(it, SCHEDULES_TOPIC), passDay(it)]),
   ]);
   clock.slowDownAt(clock.nowMs());
   await untilOver(it);
@@ -149,6 +159,13 @@ function requestCheck(it: SimClient, oracle: RunOracle, clock: FastClock): () =>
     const hasRun = succeededBefore !== undefined && oracle.succeeded > succeededBefore;
     return hasRun ? undefined : `schedule ${oracle.timetable.name} has not run on request`;
   };
+}
+
+/** Makes the log old enough to be reclaimed. */
+async function passDay(it: SimClient): Promise<void> {
+  const { random, world, process } = it;
+  await it.sleep(500 + random.below(2_000));
+  if (!world.isHealed && process.scheduler.skippedMs === 0) process.scheduler.skippedMs += 26 * HOUR_MS;
 }
 
 async function addPartitions(it: SimClient): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * Jobs with steps that wait for people. Workers die and stall, two people answer early, late and against each other,
- * hours pass, and idle streams are deleted. After the faults every question is answered, and every job has to finish.
+ * hours pass, and the steps topic gets any retention. After the faults every question is answered, and every job has to finish.
  */
 import { json } from '../../../src/client/records/codec.ts';
 import { JOBS_LEVEL, WAITS_LEVEL } from '../../../src/features/queues/machine/index.ts';
@@ -10,6 +10,7 @@ import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS } from '../groups/members.ts';
 import { listOf, none, settle, untilOver } from '../queues/settling.ts';
+import { leaveGarbage, ReclaimOracle } from '../streams/reclaiming.ts';
 import { HOUR_MS } from '../workloads/skip-time.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
 import { OrderWorker } from './order-worker.ts';
@@ -27,7 +28,18 @@ export const STEPS: Workload = {
   chance: 0.1,
   // Workers measure their lease themselves, and the oracle of compaction knows no skipped time.
   excludes: ['clock-drift', 'compaction'],
-  create: (context) => ({ run: (it) => new Shop(it, context).run() }),
+  create(context) {
+    let shop: Shop | undefined;
+    const reclaimed = new ReclaimOracle(context, stepsTopicOf(TOPIC), (stream) => shop!.needs(stream));
+    return {
+      invariants: [reclaimed.invariant],
+      async run(it) {
+        shop = new Shop(it, context);
+        await shop.run();
+        it.world.done['steps relocated'] = reclaimed.relocations;
+      },
+    };
+  },
 };
 
 class Shop {
@@ -68,7 +80,7 @@ class Shop {
       this.#order(topicId, partitions),
       ...PEOPLE.map((person) => this.#answerSome(person)),
       random.chance(0.5) && this.#passTime(),
-      random.chance(0.3) && this.#shortenRetention(),
+      random.chance(0.6) && this.#shortenRetention(),
     ]);
     await untilOver(it);
     await settle(it, () => {
@@ -76,6 +88,11 @@ class Shop {
       return this.#finish();
     });
     await members.drain();
+  }
+
+  /** Whether a stream has the steps or an answer of an unfinished job. */
+  needs(stream: string): boolean {
+    return this.#oracle.unfinished.some(({ id }) => stream.split('/')[1] === id);
   }
 
   /** Names the running processes of the nodes, if each of them has applied the feature level of waiting jobs. */
@@ -151,8 +168,12 @@ class Shop {
   async #shortenRetention(): Promise<void> {
     const it = this.#it;
     await it.sleep(it.random.below(1_000));
-    const streamIdleMs = it.random.pick([1_000, HOUR_MS]);
-    await it.sdk.admin.setRetention(stepsTopicOf(TOPIC), { streamIdleMs }).catch(none);
+    const { random, sdk } = it;
+    const someMs = (): number => random.pick([1, 300, 1_000, HOUR_MS]);
+    const limits = [{ streamIdleMs: someMs() }, { maxAgeMs: someMs() }, { maxRecords: random.pick([1, 20]) }];
+    const retention = Object.assign({}, ...limits.filter(() => random.chance(0.3)), random.pick(limits));
+    await sdk.admin.setRetention(stepsTopicOf(TOPIC), retention).catch(none);
+    if (random.chance(0.8)) await leaveGarbage(it, stepsTopicOf(TOPIC));
   }
 
   /** Answers what is still open. @returns what keeps the run from ending. */

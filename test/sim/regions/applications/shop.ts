@@ -9,6 +9,7 @@ import { none } from '../../queues/settling.ts';
 import { OrderWorker } from '../../steps/order-worker.ts';
 import { type Order, type Part, QUEUE, someParts, someResults, TOPIC } from '../../steps/orders.ts';
 import { type Attempt, type OrderStory, StepOracle } from '../../steps/step-oracle.ts';
+import { leaveGarbage } from '../../streams/reclaiming.ts';
 import type { TopicRules } from '../lineage.ts';
 import {
   type Application,
@@ -23,7 +24,9 @@ const STEPS_TOPIC = stepsTopicOf(TOPIC);
 const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 10_000, backoffMs: [10, 100], deadLetters: false } as const;
 
 export class Shop implements Application {
-  readonly topics: readonly TopicRules[] = [{ name: TOPIC }, { name: STEPS_TOPIC, hasSteps: true }];
+  readonly topics: readonly TopicRules[];
+  /** The steps topic is trimmed, and its streams are relocated, within seconds. */
+  readonly #isReclaimed: boolean;
   readonly #context: ApplicationContext;
   readonly #oracle: MovingStepOracle;
   readonly #parts: readonly Part[];
@@ -37,11 +40,14 @@ export class Shop implements Application {
     this.#oracle = new MovingStepOracle(context);
     this.#parts = someParts(context.random).filter((part) => part !== 'park');
     this.#results = someResults(context.random);
+    this.#isReclaimed = context.world.plan.has('reclaiming');
+    this.topics = [{ name: TOPIC }, { name: STEPS_TOPIC, hasSteps: true, isFedByNodes: this.#isReclaimed }];
   }
 
   async setUp({ sdk: { admin } }: SimClient): Promise<void> {
     await admin.ensureTopic({ name: TOPIC });
     await admin.ensureQueue({ topic: TOPIC, name: QUEUE, steps: true, ...SETTINGS });
+    if (this.#isReclaimed) await admin.setRetention(STEPS_TOPIC, { streamIdleMs: 500 });
   }
 
   async work(it: SimClient, newClient: NewClient): Promise<void> {
@@ -49,6 +55,7 @@ export class Shop implements Application {
     await Promise.all([
       repeat(it, 600, () => this.#order(it)),
       this.#answerAll(it),
+      this.#isReclaimed && leaveGarbage(it, STEPS_TOPIC),
       runMembers({ it, slots: ['shipper1', 'shipper2'], newClient, workOf }),
     ]);
   }
