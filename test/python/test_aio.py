@@ -429,6 +429,7 @@ async def test_many_waits_for_results_start_in_turn_poll_rarely_and_stop_without
         await asyncio.Event().wait()
 
     monkeypatch.setattr(aio._connections.SessionPool, "exchange", hang)
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (4_096, 4_096))
     async with connect(node.servers) as own:
         calls = [own.result("t", "q", name="n", stop=stop) for _ in range(2_000)]
         results = asyncio.gather(*calls, return_exceptions=True)
@@ -438,3 +439,36 @@ async def test_many_waits_for_results_start_in_turn_poll_rarely_and_stop_without
         assert 19_000 < min(waits_ms) < max(waits_ms) < 30_000
         stop.set()
         assert {error.code for error in await results} == {"ABORTED"}
+
+
+@on_loop
+async def test_waits_for_results_take_turns_within_the_file_limit_and_on_their_own_connections(
+    node, client, monkeypatch
+):
+    topic = create_queue(client, history=True)
+    job = client.enqueue(topic, 1).id
+    exchange, stop = aio._connections.SessionPool.exchange, asyncio.Event()
+    polls, pools = [0], {True: set(), False: set()}
+
+    async def count(pool, attempt):
+        is_poll = "/result?" in attempt.path
+        pools[is_poll].add(pool)
+        polls.append(polls[-1] + is_poll)
+        try:
+            return await exchange(pool, attempt)
+        finally:
+            polls.append(polls[-1] - is_poll)
+
+    monkeypatch.setattr(aio._connections.SessionPool, "exchange", count)
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (8, 8))
+    async with connect(node.servers) as own:
+        results = asyncio.gather(*[own.result(topic, "jobs", job) for _ in range(30)])
+        await until(lambda: polls[-1] == 6)
+        with fails_with("TIMEOUT"):
+            await own.result(topic, "jobs", job, timeout_ms=50)
+        worker = asyncio.create_task(own.work(topic, "jobs", lambda _: asyncio.sleep(0, "done"), stop=stop))
+        assert await results == ["done"] * 30
+        stop.set()
+        await worker
+    assert max(polls) == 6
+    assert pools[True].isdisjoint(pools[False])

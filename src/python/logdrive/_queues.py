@@ -58,9 +58,11 @@ class JobRef:
         reported = None
         limits.begin_wait()
         while not limits.is_stopped():
-            wait_ms = limits.wait_ms()
-            path = route(*self._queue, "result", **{self._field: self._text}, waitMs=wait_ms, after=after)
-            if status := await self._transport.try_send(limits.request(path, wait_ms)):
+            async with limits.turn():
+                wait_ms = limits.wait_ms()
+                path = route(*self._queue, "result", **{self._field: self._text}, waitMs=wait_ms, after=after)
+                status = await self._transport.try_send(limits.request(path, wait_ms))
+            if status:
                 if on_progress is not None:
                     after = status["cursor"]
                     if "progress" in status and (text := json.dumps(status["progress"])) != reported:

@@ -1,5 +1,6 @@
 """Reads of partitions and streams, page by page."""
 
+import contextlib
 import math
 import time
 from collections.abc import Iterable
@@ -38,7 +39,14 @@ class Limits:
 
     def check_timeout(self, awaited: str = "record") -> None:
         if time.monotonic() >= self._deadline and not self.is_stopped():
-            raise LogError("TIMEOUT", f"No {awaited} arrived within {self._timeout_ms} ms.", retriable=True)
+            raise self._timeout(awaited)
+
+    def _timeout(self, awaited: str) -> LogError:
+        return LogError("TIMEOUT", f"No {awaited} arrived within {self._timeout_ms} ms.", retriable=True)
+
+    def turn(self) -> contextlib.AbstractAsyncContextManager[None]:
+        """Hold the caller's place among the long polls of its client, for one poll."""
+        return contextlib.nullcontext()
 
     def wait_ms(self) -> int:
         """Return how long the next wait may take."""

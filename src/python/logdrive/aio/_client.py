@@ -114,6 +114,8 @@ class Client:
         self._topics = Topics(self._transport, self._producers)
         self._append_slots = AppendSlots(self._topics)
         self._results = Results()
+        # Waits for results have their own connections, or they would take over those that renew leases.
+        self._result_transport = Transport(AsyncioRuntime(), servers, token, ca, plaintext, request_timeout_ms)
         self._consumers: weakref.WeakSet[Subscription | Supervisor] = weakref.WeakSet()
         self._reads: weakref.WeakSet[Records] = weakref.WeakSet()
 
@@ -138,6 +140,7 @@ class Client:
     async def _close(self) -> None:
         await asyncio.gather(*[consumer.close() for consumer in self._consumers])
         await self._transport.close()
+        await self._result_transport.close()
         await asyncio.gather(*[records.cancel_request() for records in self._reads])
 
     async def ensure_topic(
@@ -268,7 +271,8 @@ class Client:
 
         `on_progress` may be an `async def` function. Canceling this call does not cancel the job.
         """
-        return await self._results.wait(JobRef(self._transport, topic, queue, job, name), on_progress, stop, timeout_ms)
+        ref = JobRef(self._result_transport, topic, queue, job, name)
+        return await self._results.wait(ref, on_progress, stop, timeout_ms)
 
     async def get_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> Json:
         """Describe the job with this id or name, as the HTTP API does. Fails with NOT_FOUND if there is none."""
