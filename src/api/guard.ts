@@ -2,6 +2,7 @@
  * The BrokerApi of one caller: each method checks the caller's permission and quota, then calls the broker or a
  * feature. Listeners get nothing else. The permission of an operation is in its row in src/protocol/operations.ts.
  */
+import { onLogError } from '../base/background.ts';
 import { sleep } from '../base/sleep.ts';
 import type {
   AppendRequest,
@@ -416,12 +417,14 @@ export class Guard implements BrokerApi {
     const handle = async (waitSignal?: AbortSignal): Promise<object> => {
       if (typeof ifCopy === 'string') this.#expectCopy(ifCopy);
       const hidden = operation.hiddenTopic?.(fields, permissions.principal.rights);
-      if (operation.isHousekeeping !== undefined)
-        details.isHousekeeping = await operation.isHousekeeping(fields, permissions);
+      // The audit neither delays the change nor fails it: what cannot be recognized as housekeeping is recorded.
+      const isHousekeeping = operation.isHousekeeping?.(fields, permissions).catch(onLogError(() => false));
       try {
         return await operation.handle(fields, waitSignal, permissions);
       } catch (error) {
         throw hidden === undefined ? error : withoutTopic(error, hidden);
+      } finally {
+        if (isHousekeeping !== undefined) details.isHousekeeping = await isHousekeeping;
       }
     };
     const result = await this.#context.latest.confirmed(

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict';
 import { catchUp, catchUpIfReachable, expectCurrentCatalog, UNCONFIRMED } from '../broker/catalog-sync.ts';
 import { expectDemotionLevel } from '../broker/demotion.ts';
 import type { OperationHandlers } from '../broker/feature.ts';
-import { withoutEffect } from '../broker/fetch.ts';
 import { failAsUnknown } from '../broker/leader-requests.ts';
 import {
   deadLettersOf,
@@ -44,7 +43,7 @@ export interface Operation<Input = Fields, Result = object> {
   /** Returns a topic that the handler's errors may name, although the caller may not know it. */
   hiddenTopic?(fields: Input, rights: Rights): string | undefined;
   /** Whether the change is housekeeping that the audit omits. The node's state decides that, never the caller. */
-  isHousekeeping?(fields: Input, caller: Permissions): boolean | Promise<boolean>;
+  isHousekeeping?(fields: Input, caller: Permissions): Promise<boolean>;
   handle(fields: Input, signal: AbortSignal | undefined, caller: Permissions): Result | Promise<Result>;
   /** Removes from the result what the caller may not see. */
   visible?(result: Result, rights: Rights, fields: Input): Result;
@@ -180,15 +179,14 @@ function rulesOf(context: ApiContext): Rules {
         return lock;
       },
     },
-    releaseLock: { ...changesGroup, isHousekeeping: (fields, caller) => ownLocks.remove(caller, fields) },
+    releaseLock: { ...changesGroup, isHousekeeping: async (fields, caller) => ownLocks.remove(caller, fields) },
 
     listStreams: { resources: someStreams, handle: (fields, _signal, caller) => listStreams(context, fields, caller) },
     deleteStream: { isHousekeeping: ({ topic, stream }) => queues.areSpentSteps(topic, stream) },
     // Only the last record of a schedule's stream matters.
     trimStream: {
       isHousekeeping: async ({ topic, stream, before }) =>
-        topic === SCHEDULES_TOPIC &&
-        before <= ((await withoutEffect(streams.streamEnds(topic, stream)))?.version ?? -1),
+        topic === SCHEDULES_TOPIC && before <= ((await streams.streamEnds(topic, stream))?.version ?? -1),
     },
 
     cancelLater: {

@@ -1,5 +1,5 @@
 /** Recognizes the streams that a worker deletes once it has completed a job. */
-import { isFinishedState, jobsTopicOf, LogError } from '../../protocol/index.ts';
+import { isFinishedState, jobsTopicOf } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 import { inspectJobs } from './job-details.ts';
 import { findJob } from './job-ids.ts';
@@ -7,7 +7,8 @@ import { queueIn } from './settings.ts';
 
 /**
  * Whether a stream certainly has the steps or an answer of a finished job, in a queue that keeps no history. Nothing
- * reads such a stream again. False if the leader of the job's partition cannot be asked.
+ * reads such a stream again.
+ * @throws LogError if the leader of the job's partition cannot be asked.
  */
 export async function areSpentSteps(context: QueueContext, topic: string, stream: string): Promise<boolean> {
   const { host, jobsLevel } = context;
@@ -17,11 +18,6 @@ export async function areSpentSteps(context: QueueContext, topic: string, stream
   const settings = queueIn(jobs, queue);
   const job = findJob(host.catalog, jobs, id);
   if (job === undefined || settings === undefined || settings.history === true) return false;
-  try {
-    const [found] = await inspectJobs(context, jobs, job.partition, queue, [job.offset]);
-    return found !== undefined && isFinishedState(found.state);
-  } catch (error) {
-    if (!LogError.is(error)) throw error;
-    return false;
-  }
+  const [found] = await inspectJobs(context, jobs, job.partition, queue, [job.offset]);
+  return found !== undefined && isFinishedState(found.state);
 }

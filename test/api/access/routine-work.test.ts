@@ -30,7 +30,7 @@ async function shop(history = false): Promise<Shop> {
   return { broker, client, audited };
 }
 
-test('workers delete the steps and answers of completed jobs without a trace, and answers are counted', async () => {
+test('workers delete the steps and answers of completed jobs without a trace, and each answer is audited', async () => {
   const { broker, client, audited } = await shop();
   const orders = client.topic('orders', utf8);
   const queue = orders.queue('ship');
@@ -40,7 +40,7 @@ test('workers delete the steps and answers of completed jobs without a trace, an
   });
   for (let at = 0; at < 5; at++) await queue.answer((await orders.enqueue({ value: 'chair' })).id, 'approval', true);
   await broker.idle();
-  expect(await audited()).toEqual(['answerJob']);
+  expect(await audited()).toEqual(Array(5).fill('answerJob'));
   expect(await client.admin.run('listStreams', { topic: 'orders.steps' })).toMatchObject({ streams: [] });
 });
 
