@@ -13,7 +13,10 @@ public class Mails {
   static final QueuesApi queues = new QueuesApi();
 
   public static void main(String[] args) throws Exception {
-    new TopicsApi().createTopic(new CreateTopicRequest().name(TOPIC));
+    var retention = new CreateTopicRequestRetention().maxAgeMs(7 * 86_400_000L);
+    for (String name : new String[] {TOPIC, TOPIC + ".dead"}) {
+      new TopicsApi().createTopic(new CreateTopicRequest().name(name).retention(retention));
+    }
     queues.createQueue(TOPIC, new CreateQueueRequest().queue(QUEUE).holdMs(3000L));
 
     Appended first = append("welcome", null);

@@ -21,7 +21,11 @@ var (
 
 func main() {
 	ctx := context.Background()
-	must(client.TopicsAPI.CreateTopic(ctx).CreateTopicRequest(api.CreateTopicRequest{Name: topic}).Execute())
+	retention := api.CreateTopicRequestRetention{MaxAgeMs: api.PtrInt64(7 * 86_400_000)}
+	for _, name := range []string{topic, topic + ".dead"} {
+		request := api.CreateTopicRequest{Name: name, Retention: &retention}
+		must(client.TopicsAPI.CreateTopic(ctx).CreateTopicRequest(request).Execute())
+	}
 	settings := api.CreateQueueRequest{Queue: queue, HoldMs: api.PtrInt64(3000)}
 	must(client.QueuesAPI.CreateQueue(ctx, topic).CreateQueueRequest(settings).Execute())
 
