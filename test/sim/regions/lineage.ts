@@ -20,6 +20,8 @@ export interface TopicRules {
   readonly removesSettled?: boolean;
   /** Nodes append to it on their own, so it can have new records right after a promotion. */
   readonly isFedByNodes?: boolean;
+  /** Nodes delete and relocate its streams right after a promotion, so only its log shows what has arrived. */
+  readonly isReclaimed?: boolean;
 }
 
 /** How a region has received its topics. */
@@ -103,7 +105,9 @@ export class Lineage {
     { recoveryMs, isRestore }: Arrival,
   ): Prefix {
     const { anomalies, plan } = this.#world;
-    const { records: copied, earliest, tail } = copy ?? { ...EMPTY, records: new Map() };
+    const { records: read, earliest, tail } = copy ?? { ...EMPTY, records: new Map() };
+    const arrived = log.records.filter(({ offset }) => offset < tail);
+    const copied = topic.isReclaimed === true ? new Map(arrived.map((record) => [record.offset, record])) : read;
     const originals = new Map(source.records.map((record) => [record.offset, record]));
     const [foreign] =
       [...copied].find(([offset, { key, value }]) => {

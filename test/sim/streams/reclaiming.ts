@@ -22,6 +22,7 @@ interface StreamModel {
 }
 
 const SCRATCH = 'scratch';
+const GARBAGE_MAX = 60;
 
 export class ReclaimOracle {
   readonly invariant: Invariant;
@@ -69,14 +70,14 @@ export class ReclaimOracle {
   }
 }
 
-/** Writes and deletes streams until the faults end, so that relocating the others is worth its cost. */
+/** Writes and deletes streams during the faults, so that relocating the others is worth its cost. */
 export async function leaveGarbage(it: SimClient, topic: string): Promise<void> {
   const { random, sdk, world } = it;
-  while (!world.isHealed) {
+  for (let left = GARBAGE_MAX; left > 0 && !world.isHealed; left -= 1) {
     const stream = sdk.topic(topic).stream(`${SCRATCH} ${random.below(3)}`);
     await stream.append(new Uint8Array(random.pick([500, 4_000, 4_000])).fill(120)).catch(none);
     await stream.delete().catch(none);
-    await it.sleep(random.below(60));
+    await it.sleep(random.below(150));
   }
 }
 

@@ -41,7 +41,8 @@ export class Shop implements Application {
     this.#parts = someParts(context.random).filter((part) => part !== 'park');
     this.#results = someResults(context.random);
     this.#isReclaimed = context.world.plan.has('reclaiming');
-    this.topics = [{ name: TOPIC }, { name: STEPS_TOPIC, hasSteps: true, isFedByNodes: this.#isReclaimed }];
+    const rules = { isFedByNodes: this.#isReclaimed, isReclaimed: this.#isReclaimed };
+    this.topics = [{ name: TOPIC }, { name: STEPS_TOPIC, hasSteps: true, ...rules }];
   }
 
   async setUp({ sdk: { admin } }: SimClient): Promise<void> {
