@@ -22,6 +22,7 @@ import { LogError } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
 import type { Host } from './host.ts';
 import { type BrokerDependencies, type BrokerOptions, type CompactionPeriods, ERASE_MS } from './options.ts';
+import { LIMIT_SHARE } from './retention.ts';
 
 export interface CompactionDriverParts extends Pick<NodeContext, 'nodeId' | 'env' | 'metrics' | 'peers' | 'host'> {
   readonly bytesPerSecond: number;
@@ -109,13 +110,15 @@ export class CompactionDriver {
   }
 
   async #compact({ groupId, cleaner }: Partition, policy: Policy): Promise<void> {
-    const { env, mapBytes } = this.#parts;
+    const { env, host, mapBytes } = this.#parts;
     const map = new KeyMap(mapBytes);
     const startedMs = env.clock.monotonicMs();
     this.#isInPass = true;
     try {
       const pace = (bytes: number): Promise<void> => this.#pace(bytes);
-      const outcome = await cleaner.run({ policy, map, nowMs: env.clock.nowMs(), pace });
+      const { maxAgeMs = Number.POSITIVE_INFINITY } = host.catalog.topicOfGroup(groupId)?.retention ?? {};
+      const mergedSpanMs = maxAgeMs * LIMIT_SHARE;
+      const outcome = await cleaner.run({ policy, map, mergedSpanMs, nowMs: env.clock.nowMs(), pace });
       this.#ended(groupId, outcome, env.clock.monotonicMs() - startedMs);
     } catch (error) {
       // If a write failed, storage has ended the process.

@@ -23,7 +23,7 @@ export const HOUSEKEEPING_BYTES_MAX: number = 1024 * 1024;
  * The active segment is sealed when it reaches this fraction of a limit on age or records. So a partition exceeds the
  * limit by no more than this fraction, and a slow topic has only a few segments.
  */
-const LIMIT_SHARE = 1 / 4;
+export const LIMIT_SHARE: number = 1 / 4;
 /** Age at which a segment is sealed for a retention that names no time, so that it acts within an hour. */
 const UNTIMED_SEAL_MS = 30 * 60_000;
 /**

@@ -154,6 +154,7 @@ export class Compactor {
       log: this.#log,
       segments: sealed.filter(({ firstIndex }) => firstIndex <= clean.index),
       segmentBytes: this.#segmentBytes,
+      mergedSpanMs: run.mergedSpanMs,
       keep: (entry) => this.#keep(entry, pass),
       pace: (bytes) => run.pace(bytes),
     });

@@ -8,6 +8,8 @@ import type { KeyMap } from './state/key-map.ts';
 export interface PassRun {
   /** An empty map that is lent to the pass. Its size limits the memory of a pass, whatever the number of keys. */
   readonly map: KeyMap;
+  /** A merged segment covers at most this much time, because retention goes by its newest record. */
+  readonly mergedSpanMs?: number | undefined;
   /** Called after each chunk of work with the bytes read and written; the pass continues when it resolves. */
   pace(bytes: number): Promise<void>;
 }
@@ -30,9 +32,11 @@ export interface SealedSegment {
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
   readonly bytes: number;
+  readonly firstAppendTimeMs: number;
+  readonly lastAppendTimeMs: number;
 }
 
-export interface Thinning {
+export interface Thinning extends Pick<PassRun, 'mergedSpanMs'> {
   readonly log: Log;
   readonly segments: readonly SealedSegment[];
   /** Largest size of a rewritten segment: small adjacent segments are merged up to it. */
@@ -48,9 +52,9 @@ const READ_BYTES = 256 * 1024;
 export async function thinSegments(
   thinning: Thinning,
 ): Promise<{ readonly reclaimedBytes: number; readonly segmentsRewritten: number } | undefined> {
-  const { log, segments, segmentBytes, keep, pace } = thinning;
+  const { log, keep, pace } = thinning;
   let [reclaimedBytes, segmentsRewritten] = [0, 0];
-  for (const group of groupsOf(segments, segmentBytes)) {
+  for (const group of groupsOf(thinning)) {
     // Merges small segments even if nothing is removed: otherwise a slow topic would keep several segments for every
     // day of its life.
     if (group.length === 1 && !(await hasLess(group[0]!, thinning))) continue;
@@ -80,12 +84,13 @@ async function hasLess({ firstIndex, lastIndex }: SealedSegment, { log, keep, pa
 }
 
 /** Groups adjacent segments that fit into one segment together. */
-function groupsOf(segments: readonly SealedSegment[], bytesMax: number): SealedSegment[][] {
+function groupsOf({ segments, segmentBytes, mergedSpanMs = Number.POSITIVE_INFINITY }: Thinning): SealedSegment[][] {
   const groups: SealedSegment[][] = [];
   let bytes = 0;
   for (const segment of segments) {
     const group = groups.at(-1);
-    if (group === undefined || bytes + segment.bytes > bytesMax) {
+    const spanMs = segment.lastAppendTimeMs - (group?.[0] ?? segment).firstAppendTimeMs;
+    if (group === undefined || bytes + segment.bytes > segmentBytes || spanMs > mergedSpanMs) {
       groups.push([segment]);
       bytes = segment.bytes;
     } else {
