@@ -37,7 +37,7 @@ export class JobStreams implements StreamHolder, StreamOwner {
     // The queues of a mirror appear when it is promoted, which may be after the promotion of its steps topic.
     if (mirrorOf(jobs) !== undefined) return true;
     const job = jobOfStream(host.catalog, jobs, stream);
-    if (job === undefined) return false;
+    if (job === undefined || queueIn(jobs, job.queue) === undefined) return false;
     const { queue } = job;
     const { groupId } = jobs.partitions[job.partition]!;
     // Below that level, a leader may not know the request.
@@ -66,9 +66,11 @@ export class JobStreams implements StreamHolder, StreamOwner {
     for (const stream of streams) {
       const job = jobOfStream(host.catalog, jobs, stream);
       if (job === undefined) continue;
+      const isDeleted = queueIn(jobs, job.queue) === undefined;
+      roles.set(stream, isDeleted ? 'leftover' : 'in-use');
+      if (isDeleted) continue;
       const place = `${job.partition} ${job.queue}`;
       if (byPlace.get(place)?.push(job) === undefined) byPlace.set(place, [job]);
-      roles.set(stream, 'in-use');
     }
     for (const some of jobsLevel.isReached ? byPlace.values() : []) {
       const { queue, partition } = some[0]!;
@@ -91,9 +93,9 @@ export class JobStreams implements StreamHolder, StreamOwner {
   }
 }
 
-/** The job whose steps or answer a stream holds. Undefined for any other stream, or if the job's queue is gone. */
+/** The job whose steps or answer a stream holds. Undefined for any other stream. */
 function jobOfStream(catalog: Catalog, jobs: CatalogTopic, stream: string): JobOfStream | undefined {
   const [queue = '', id = ''] = stream.split('/', 2);
   const job = findJob(catalog, jobs, id);
-  return job === undefined || queueIn(jobs, queue) === undefined ? undefined : { ...job, queue, stream };
+  return job && { ...job, queue, stream };
 }

@@ -55,7 +55,7 @@ export async function relocate({ env, options }: Pick<Context, 'env' | 'options'
   let ifVersion = row.version;
   const append = async (records: readonly NewRecord[]): Promise<boolean> => {
     const batch = encodeRecordBatch(records, { nowMs: env.clock.nowMs(), crc32c, isStored: true });
-    if (batch.length > BATCH_BYTES_MAX || !it.mayWrite()) return false;
+    if (!it.mayWrite()) return false;
     const outcome = await partition.append(batch, readBatchHeader(batch), undefined, { ifVersion });
     if (outcome.kind === 'appended') ifVersion = outcome.baseOffset! + records.length - 1;
     return outcome.kind === 'appended';
@@ -63,11 +63,13 @@ export async function relocate({ env, options }: Pick<Context, 'env' | 'options'
   // A closed stream accepts no records, so it is deleted and written again, which must happen in one batch.
   const hiding = { [MARKER_HEADER]: row.isClosed ? 'delete' : 'trim', [TRIM_HEADER]: `${row.last + 1}` };
   const hide = { key: name, value: NO_BYTES, headers: headersOf(hiding) };
-  const bytesMax = options.batchBytesMax - BATCH_OVERHEAD_BYTES - 2 * recordBytes(hide);
+  const overhead = BATCH_OVERHEAD_BYTES + 2 * recordBytes(hide);
+  // One record that fits into no batch would interrupt every attempt, and each would leave copies behind.
+  for await (const copy of copiesOf(it)) if (overhead + recordBytes(copy) > BATCH_BYTES_MAX) return false;
   let [records, bytes]: [NewRecord[], number] = [[], 0];
   for await (const copy of copiesOf(it)) {
     if (it.keepsLastOnly && copy.value.length > 0) [records, bytes] = [[], 0];
-    if (records.length > 0 && bytes + recordBytes(copy) > bytesMax) {
+    if (records.length > 0 && overhead + bytes + recordBytes(copy) > options.batchBytesMax) {
       if (row.isClosed || !(await append(records))) return false;
       [records, bytes] = [[], 0];
     }

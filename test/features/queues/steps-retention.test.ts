@@ -126,6 +126,14 @@ test('the steps of a canceled job do not pin the log, and end when they have bee
   expect(await stream.info().catch(() => ({ isDeleted: true }))).toMatchObject({ isDeleted: true });
 });
 
+test('the steps of a deleted queue do not pin the log', async () => {
+  const it = await shop();
+  const stream = it.client.topic('orders.steps', utf8).stream(`old/${await it.add('plain')}`);
+  await stream.append('a step');
+  await untilTrimmed(it);
+  expect(await stream.info()).toMatchObject({ records: 1 });
+});
+
 test('a history stays for its retention, and its log is trimmed after that', async () => {
   const it = await shop({ queue: { history: true } });
   const id = await it.add('plain');
