@@ -79,8 +79,6 @@ export const COORDINATOR_NOTE_BYTES_MAX: number = 64 * MiB;
 export const QUEUES_PER_TOPIC_MAX = 64;
 /** Open records of a queue in a partition. Above the limit only these are delivered; the backlog waits in the log. */
 export const QUEUE_OPEN_MAX = 20_000;
-/** Ranges of delivered records after the first undelivered one. At the limit, no delivery may add a range. */
-export const QUEUE_AHEAD_MAX = 250_000;
 /** Why a job is rejected: stored with the record until its dead letter is written. Longer strings are cut. */
 export const REASON_CHARS_MAX = 1_000;
 /** Jobs that one worker may have in flight in a partition. */

@@ -172,7 +172,6 @@ export type JobBlocker =
   | 'isolation'
   | 'unknown-key'
   | 'open-limit'
-  | 'gap-limit'
   | 'read-ahead';
 
 /** A job as operators see it. Its record is in the topic, at this partition and offset. */

@@ -5,7 +5,6 @@ import {
   type KeyedParts,
   type KeyRules,
 } from '../../../src/features/queues/leader/keyed-candidates.ts';
-import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { WantedRange } from '../../../src/features/queues/machine/types.ts';
 import {
@@ -16,8 +15,7 @@ import {
   patchBatch,
 } from '../../../src/protocol/index.ts';
 
-const LIMITS = { ...QUEUE_LIMITS, ahead: 100 };
-const GIVEN = LIMITS.ahead - 1;
+const GIVEN = 99;
 const RECORDS = 2 * GIVEN + 2;
 
 /** @param keys The keys of the records in the log. A word after a space makes the record a marker. */
@@ -49,7 +47,6 @@ async function candidatesOf(
   };
   const candidates: KeyedCandidates = new KeyedCandidates({
     rules,
-    limits: LIMITS,
     reads: reads as unknown as KeyedParts['reads'],
     nextTick: async () => atYield(candidates),
     queue: () => queue,
@@ -67,21 +64,21 @@ function candidatesWith(keys: number): Promise<KeyedCandidates> {
   return candidatesOf(queue, numbers);
 }
 
-test('with too many gaps records that close one go on, whatever keys there are', async () => {
+test('with many gaps records that close one go on, whatever keys there are', async () => {
   const candidates = await candidatesWith(RECORDS);
   expect(candidates.takeNew(3).map(({ first }) => first)).toEqual([0, 2, 4]);
   expect(candidates.has(RECORDS, 0, false)).toBe(true);
 });
 
-test('with too many gaps a key that has a job holds back its next one', async () => {
+test('with many gaps a key that has a job holds back its next one', async () => {
   const candidates = await candidatesWith(2);
   expect(candidates.takeNew(4).map(({ first }) => first)).toEqual([0, 2]);
   expect(candidates.takeNew(4)).toEqual([]);
   expect(candidates.has(RECORDS, 0, false)).toBe(false);
 });
 
-test('with too many gaps, an endless retry does not keep the oldest record waiting', async () => {
-  const runs = LIMITS.ahead + 10;
+test('with many gaps, an endless retry does not keep the oldest record waiting', async () => {
+  const runs = 110;
   const queue = new Queue('q', 0, 0);
   queue.skip(Array.from({ length: runs }, (_, at) => ({ first: 2 * at + 1, last: 2 * at + 1 })));
   const keys = new Array<string>(2 * runs).fill('a');

@@ -83,22 +83,8 @@ describe('gaps between delivered jobs', () => {
     expect(await blockersOf(cluster)).toEqual(['order']);
   });
 
-  test('at the limit, jobs that add no gap still start, and the others name the limit', async () => {
-    const cluster = await queueWith({ order: 'key' }, { ahead: 3 });
-    await append(cluster, 'aababab');
-    expect((await work(cluster, postponingA)).keys).toBe('abbb');
-    await append(cluster, 'cdeayax');
-    expect((await work(cluster)).keys).toBe('cde');
-    expect(await blockersOf(cluster)).toEqual(['order', 'gap-limit']);
-    expect((await describeQueue(cluster)).partitions[0]!.blocked).toContain('3 ranges');
-    expect(await reportOf(cluster, 'QUEUE_AHEAD_MAX')).toEqual([1, 1]);
-    await dropPostponed(cluster);
-    expect([...(await work(cluster)).keys].sort().join('')).toBe('aaaaaxy');
-    expect(await reportOf(cluster, 'QUEUE_AHEAD_MAX')).toEqual([0, 1]);
-  });
-
-  test('delayed jobs that exceed the limit stop no runnable key, also beside a blocked one', async () => {
-    const cluster = await queueWith({ order: 'key' }, { ahead: 3 });
+  test('delayed jobs stop no runnable key, also beside a blocked one', async () => {
+    const cluster = await queueWith({ order: 'key' });
     await cluster.wait(cluster.broker('n1').run('enableStreams', { topic: 'mails' }));
     await cluster.time.advance(2_000);
     await append(cluster, 'a');

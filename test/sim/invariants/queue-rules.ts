@@ -106,12 +106,14 @@ function countProblem(queue: Queue): string | undefined {
     if (queue.open.has(offset) || queue.dead.has(offset)) return `${offset} is postponed, and not only that`;
   }
   for (const { offset } of queue.dead.from()) if (!queue.isSettled(offset)) return `${offset} is dead, and open`;
-  return queue.ahead.runs.some(({ first }) => first <= queue.next) ? `next is ${queue.next}, behind ahead` : undefined;
+  return queue.ahead.runs().some(({ first }) => first <= queue.next)
+    ? `next is ${queue.next}, behind ahead`
+    : undefined;
 }
 
 /** Every record that was given out before still is; each new one is open, unless skipped, trimmed or imported. */
 function givenProblem(before: Queue, queue: Queue, change: QueueChange): string | undefined {
-  const isKept = before.ahead.runs.every(({ first, last }) => queue.isDispatched(first) && queue.isDispatched(last));
+  const isKept = before.ahead.runs().every(({ first, last }) => queue.isDispatched(first) && queue.isDispatched(last));
   if (queue.next < before.next || !isKept) return 'what was given out is no more';
   if (change.kind === 'trim' || change.kind === 'skip' || change.kind === 'import' || change.kind === 'drop')
     return undefined;
@@ -121,7 +123,7 @@ function givenProblem(before: Queue, queue: Queue, change: QueueChange): string 
 }
 
 function givenCount({ next, ahead }: Queue): number {
-  return ahead.runs.reduce((sum, { first, last }) => sum + last - first + 1, next);
+  return ahead.runs().reduce((sum, { first, last }) => sum + last - first + 1, next);
 }
 
 function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: number): string | undefined {

@@ -1,8 +1,7 @@
 /**
  * One key of a queue is blocked, and its jobs fill a limit that all keys share. The limits are scaled down.
  *
- * - Once the faults are over, the jobs of the other keys finish. Only at the limit of gaps may one wait, and only if it
- *   would add a gap.
+ * - Once the faults are over, the jobs of the other keys finish.
  * - When the key is released, all its jobs finish too, and in order if the queue is ordered.
  */
 import type { Job } from '../../../src/client/queue/job.ts';
@@ -24,7 +23,6 @@ const SETTLE_MS = 90_000;
 /** The blocked key gets `jobs` jobs per round. They are postponed in an ordered queue, and otherwise keep running. */
 const SCENES = [
   { topic: 'crowded-index', isOrdered: true, jobs: 40, limits: { indexed: 200 } },
-  { topic: 'crowded-gaps', isOrdered: true, jobs: 2, limits: { ahead: 4 } },
   { topic: 'crowded-open', isOrdered: false, jobs: 2, limits: { open: 8 } },
 ] as const;
 
@@ -99,21 +97,8 @@ class CrowdedQueue {
   }
 
   async #heldNeighbor(): Promise<string | undefined> {
-    const { topic, limits } = this.#scene;
-    const { admin } = this.#it.sdk;
-    const left = [...this.#appended].filter(([offset, key]) => key !== BLOCKED && !this.#finished.has(offset));
-    if (left.length === 0) return undefined;
-    if (!('ahead' in limits)) return `job ${left[0]![0]} waits, although only another key is blocked`;
-    const waiting = await listOf(admin.listJobs(topic, QUEUE, { state: 'waiting' }));
-    const offsets = new Set(waiting.map(({ offset }) => offset));
-    const { offset: tail } = await this.#it.sdk.topic(topic).tail(0);
-    const isDelivered = (offset: number): boolean => offset < tail && !offsets.has(offset);
-    const gaps = [...offsets].filter((offset) => isDelivered(offset + 1)).length;
-    const held = waiting.find(({ key, offset }) => {
-      const isFirstOfKey = key !== BLOCKED && !waiting.some((other) => other.key === key && other.offset < offset);
-      return isFirstOfKey && (gaps < limits.ahead || isDelivered(offset - 1) || isDelivered(offset + 1));
-    });
-    return held && `job ${held.offset} waits, although it would not exceed the limit of gaps`;
+    const left = [...this.#appended].find(([offset, key]) => key !== BLOCKED && !this.#finished.has(offset));
+    return left && `job ${left[0]} waits, although only another key is blocked`;
   }
 
   async #unfinishedJob(): Promise<string | undefined> {

@@ -48,7 +48,7 @@ export const LEASES: Workload = {
   shape: () => ({ chaosMsMin: 6_000 }),
   options(random) {
     const small = (): number => within(random, 1, 6);
-    const limits = { open: small(), ahead: small(), workerJobs: small(), workers: small() };
+    const limits = { open: small(), workerJobs: small(), workers: small() };
     return { queueLimits: new Map([[CRAMPED_TOPIC, limits]]) };
   },
   create: (context) => ({ run: (it) => new ChangingQueue(it, context).run() }),

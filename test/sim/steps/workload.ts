@@ -1,6 +1,7 @@
 /**
  * Jobs with steps that wait for people. Workers die and stall, two people answer early, late and against each other,
- * hours pass, and the steps topic gets any retention. After the faults every question is answered, and every job has to finish.
+ * hours pass, and the steps topic gets any retention. After the faults every question is answered, and every job has
+ * to finish.
  */
 import { json } from '../../../src/client/records/codec.ts';
 import { JOBS_LEVEL, WAITS_LEVEL } from '../../../src/features/queues/machine/index.ts';

@@ -5,7 +5,7 @@ type Field = readonly [name: string, value: unknown];
 type Owned = readonly [owner: string, value: object];
 
 /** The rows of these general-purpose classes count for the field that holds them. */
-const CONTAINERS = new Set(['DueQueue', 'Fifo', 'OffsetMap', 'OffsetSet']);
+const CONTAINERS = new Set(['DueQueue', 'Fifo', 'OffsetMap', 'OffsetSet', 'RunList']);
 /** The inspector reaches the objects of this module only through a global. */
 const SLOT = 'logdriveInspected';
 

@@ -40,8 +40,6 @@ export function reasonOf(blocker: JobBlocker, limits: QueueLimits): string {
       return 'a dropped or trimmed job whose key is unknown may still be running';
     case 'open-limit':
       return `${limits.open} records are open: only these are delivered`;
-    case 'gap-limit':
-      return `${limits.ahead} ranges of records were delivered ahead of others: only their neighbors may start`;
     case 'read-ahead':
       return `the read-ahead of ${limits.indexed} jobs is full, and earlier jobs must run first`;
   }

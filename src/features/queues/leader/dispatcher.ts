@@ -31,7 +31,7 @@ import { type Block, blockBy, reasonOf } from './blockers.ts';
 import { Candidates } from './candidates.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import { letterCopies } from './letter-copies.ts';
-import { hasTooManyGaps, limitsOf, type QueueLimits, type SharedLimit } from './limits.ts';
+import { limitsOf, type QueueLimits, type SharedLimit } from './limits.ts';
 import { MarkedJobs } from './marked-jobs.ts';
 import { OrderBarrier } from './order-barrier.ts';
 import { OrderCuts } from './order-cuts.ts';
@@ -159,7 +159,6 @@ export class Dispatcher {
     if (blocker === 'unknown-key') return reasonOf(blocker, this.#limits);
     if (this.#lacksDeadLetters) return reasonOf('dead-letter', this.#limits);
     if ((this.#log.state?.open.size ?? 0) >= this.#limits.open) return reasonOf('open-limit', this.#limits);
-    if (hasTooManyGaps(this.#log.state, this.#limits)) return reasonOf('gap-limit', this.#limits);
     return this.candidates.blockedReason;
   }
 
@@ -168,8 +167,6 @@ export class Dispatcher {
     switch (limit) {
       case 'QUEUE_OPEN_MAX':
         return (this.#log.state?.open.size ?? 0) / this.#limits.open;
-      case 'QUEUE_AHEAD_MAX':
-        return (this.#log.state?.ahead.runCount ?? 0) / this.#limits.ahead;
       case 'QUEUE_INDEXED_MAX':
         return this.candidates.readAheadUsed;
     }

@@ -28,13 +28,12 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
       if (left === 0) break;
     }
   }
-  const { pending, unknownBelow } = queue.outcomes;
+  const { pending, unknownBelow, dropped: allDropped } = queue.outcomes;
+  const ahead = queue.ahead.runs(from, RANGES_MAX + 1);
   const jobs: PartitionExportedJob[] = [];
-  const ends = [
-    endOfRows(within(pending, from)),
-    endOfRanges(queue.ahead.runs, from),
-    endOfRanges(queue.outcomes.dropped, from),
-  ].filter((end) => end !== undefined);
+  const ends = [endOfRows(within(pending, from)), endOfRanges(ahead, from), endOfRanges(allDropped, from)].filter(
+    (end) => end !== undefined,
+  );
   let next = ends.length === 0 ? undefined : Math.min(...ends);
   let chars = 0;
   for (const [at, offset] of [...candidates].sort((a, b) => a - b).entries()) {
@@ -48,11 +47,11 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
     jobs.push(job);
     chars += `${job.error}${job.worker}${job.awaits}`.length;
   }
-  const runs = [{ first: 0, last: queue.next - 1 }, ...queue.ahead.runs];
+  const runs = [{ first: 0, last: queue.next - 1 }, ...ahead];
   const unarchivedBelow = archive?.hasAdopted === false ? archive.next : undefined;
   // Below feature level 7 a queue does not know its dead jobs, so any dispatched record may have a dead letter.
-  const unscannedBelow = queue.hasAdopted ? unarchivedBelow : runs.at(-1)!.last + 1;
-  const [dropped, finished] = [within(queue.outcomes.dropped, from, next), within(pending, from, next)];
+  const unscannedBelow = queue.hasAdopted ? unarchivedBelow : (queue.ahead.lastOffset ?? queue.next - 1) + 1;
+  const [dropped, finished] = [within(allDropped, from, next), within(pending, from, next)];
   return {
     firstOpen: queue.firstUnsettled,
     dispatched: within(runs, from, next),

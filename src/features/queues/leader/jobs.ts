@@ -79,11 +79,7 @@ export function describeFinished({ outcomes }: Queue, offset: number): Inspected
 
 /** How many records below an offset have never been dispatched. */
 function newBelow({ next, ahead }: Queue, offset: number): number {
-  const dispatched = ahead.runs.reduce(
-    (sum, { first, last }) => sum + Math.max(0, Math.min(last + 1, offset) - first),
-    0,
-  );
-  return Math.max(0, offset - next - dispatched);
+  return Math.max(0, offset - next - ahead.sizeBelow(offset));
 }
 
 /** The state keeps only the start of an error, so one that fills its limit is taken to be cut. */

@@ -14,7 +14,7 @@ import { type Block, blockBy } from './blockers.ts';
 import { Candidates, type CandidatesParts, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { unsettledOffsets } from './jobs.ts';
-import { hasTooManyGaps, QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
+import { QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
 import { OpenShares } from './open-shares.ts';
 import { type Pass, PassedKeys } from './passed-keys.ts';
@@ -70,8 +70,6 @@ const RECORDS_AT_ONCE = 2_000;
 const KEYS_AT_ONCE = 5_000;
 /** In the index, a key uses as much memory as this many records. */
 const RECORDS_PER_KEY = 32;
-/** Applying a lease may copy all dispatched ranges once per job. This bounds the ranges that one dispatch copies. */
-const RANGES_AT_ONCE = 10_000_000;
 /** The limit for keys with due retries. */
 const RETRYING_MAX = 100_000;
 
@@ -190,7 +188,7 @@ export class KeyedCandidates extends Candidates {
     const key = this.#keysByOffset.get(offset);
     if (key === undefined) return this.#isBeyondIndex(offset) ? { blockedBy: 'read-ahead' } : undefined;
     const block = key.keyHash === 0 ? undefined : this.#blockOfNew(key, offset, queue);
-    return block ?? blockBy(this.#exceededSize(key, offset, queue));
+    return block ?? blockBy(this.#exceededSize(key, queue));
   }
 
   /** Whether a record that is missing in the index stays so until other jobs have run. */
@@ -214,12 +212,8 @@ export class KeyedCandidates extends Candidates {
   }
 
   /** The size limit that dispatching a new record of the key would exceed. In log order, no key is singled out. */
-  #exceededSize(key: KeyState, offset: number, queue: Queue): JobBlocker | undefined {
-    if (!this.#takesTurns) return undefined;
-    if (!this.#openShares.admits(queue, key, this.#chosen.size)) return 'open-limit';
-    if (!hasTooManyGaps(queue, this.#limits)) return undefined;
-    const addsGap = [offset - 1, offset + 1].every((other) => !queue.isDispatched(other) && !this.#chosen.has(other));
-    return addsGap ? 'gap-limit' : undefined;
+  #exceededSize(key: KeyState, queue: Queue): JobBlocker | undefined {
+    return !this.#takesTurns || this.#openShares.admits(queue, key, this.#chosen.size) ? undefined : 'open-limit';
   }
 
   override unfinishedKeys(from: number, before: number): KeyPage {
@@ -337,12 +331,11 @@ export class KeyedCandidates extends Candidates {
   override takeNew(max: number): readonly WantedRange[] {
     const queue = this.#parts.queue();
     if (queue === undefined || max <= 0) return [];
-    const jobsMax = Math.min(max, Math.ceil(RANGES_AT_ONCE / (queue.ahead.runCount + 1)));
     const chosen: WantedRange[] = [];
     for (const key of this.#takesTurns || this.#mayBeUnreadable ? this.#next() : this.#inLogOrder(queue)) {
       const offset = this.#firstOf(key, queue);
       if (offset === undefined || !this.#mayDispatch(key, queue) || this.#yieldToRetry(key)) continue;
-      if (this.#exceededSize(key, offset, queue) !== undefined) {
+      if (this.#exceededSize(key, queue) !== undefined) {
         this.#overLimit.add(key);
         continue;
       }
@@ -354,10 +347,7 @@ export class KeyedCandidates extends Candidates {
       this.#choose(offset, key);
       this.#ready.add(key);
       this.#passed.noteShrunk(key);
-      // The following record no longer adds a gap.
-      const neighbor = this.#overLimit.size === 0 ? undefined : this.#keysByOffset.get(offset + 1);
-      if (neighbor !== undefined && this.#overLimit.delete(neighbor)) this.#ready.add(neighbor);
-      if (chosen.length === jobsMax) break;
+      if (chosen.length === max) break;
     }
     return chosen;
   }
@@ -733,7 +723,7 @@ export class KeyedCandidates extends Candidates {
     if (!key.favorsNew || queue === undefined || this.#freeSlots(key) !== 1) return false;
     const offset = this.#firstOf(key, queue);
     if (offset === undefined || !this.#mayDispatch(key, queue)) return false;
-    if (this.#exceededSize(key, offset, queue) !== undefined) return false;
+    if (this.#exceededSize(key, queue) !== undefined) return false;
     this.#ready.add(key);
     // The next tick offers the retry again, in case the new job is dropped meanwhile.
     this.#touched.add(key);

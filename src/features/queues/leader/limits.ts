@@ -1,11 +1,9 @@
 /** The limits of one queue in one partition. */
-import { QUEUE_AHEAD_MAX, QUEUE_OPEN_MAX, WORKER_JOBS_MAX } from '../../../protocol/index.ts';
+import { QUEUE_OPEN_MAX, WORKER_JOBS_MAX } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import type { Queue } from '../machine/index.ts';
 
 export interface QueueLimits {
   readonly open: number;
-  readonly ahead: number;
   /** The size of the read-ahead index, in records. */
   readonly indexed: number;
   readonly workerJobs: number;
@@ -16,12 +14,11 @@ export interface QueueLimits {
 const QUEUE_INDEXED_MAX = 4_000_000;
 
 /** The names under which the use of a limit is reported. */
-export const SHARED_LIMITS = ['QUEUE_OPEN_MAX', 'QUEUE_AHEAD_MAX', 'QUEUE_INDEXED_MAX'] as const;
+export const SHARED_LIMITS = ['QUEUE_OPEN_MAX', 'QUEUE_INDEXED_MAX'] as const;
 export type SharedLimit = (typeof SHARED_LIMITS)[number];
 
 export const QUEUE_LIMITS: QueueLimits = {
   open: QUEUE_OPEN_MAX,
-  ahead: QUEUE_AHEAD_MAX,
   indexed: QUEUE_INDEXED_MAX,
   workerJobs: WORKER_JOBS_MAX,
   workers: 10_000,
@@ -34,9 +31,4 @@ export function limitsOf({ options }: QueueContext, topic: string): QueueLimits 
 /** The room on top of a limit that only keys below their share may use. */
 export function reserveOf(limit: number): number {
   return Math.ceil(limit / 4);
-}
-
-/** Whether so many records were dispatched out of order that no dispatch may add a gap. */
-export function hasTooManyGaps(queue: Queue | undefined, limits: QueueLimits): boolean {
-  return (queue?.ahead.runCount ?? 0) >= limits.ahead;
 }

@@ -18,7 +18,7 @@ interface Census {
 export class OpenShares {
   readonly #limit: number;
   readonly #share: number;
-  /** Counting visits every open job, so it is repeated only after a tick, or when their number has changed by a share. */
+  /** Counting visits every open job, so it is repeated only after a tick, or a change by a share. */
   #census: Census | undefined;
 
   constructor(limit: number) {

@@ -2,13 +2,11 @@
  * A set of offsets, stored as sorted runs. In a snapshot, each chunk of 65,536 offsets is written as runs or as a
  * bitmap, whichever is shorter.
  */
-import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
+import { type ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
+import type { Chunked } from '../../../base/chunks.ts';
+import { type OffsetRange, RunList } from './run-list.ts';
 
-/** An inclusive range. */
-export interface OffsetRange {
-  readonly first: number;
-  readonly last: number;
-}
+export type { OffsetRange };
 
 export function offsetsOf(ranges: readonly OffsetRange[]): number[] {
   const offsets: number[] = [];
@@ -36,73 +34,75 @@ const AS_RUNS = 0;
 const AS_BITS = 1;
 /** Approximate size of a run in a snapshot. */
 const RUN_BYTES = 3;
+const RUNS_PER_YIELD = 2_000;
 
 export class OffsetSet {
-  /** The runs are sorted and never adjacent. */
-  #runs: OffsetRange[] = [];
-  #size = 0;
+  /** The runs are never adjacent. */
+  #runs = new RunList();
 
   /** The number of offsets in the set. */
   get size(): number {
-    return this.#size;
+    return this.#runs.size;
   }
 
   get isEmpty(): boolean {
-    return this.#runs.length === 0;
+    return this.#runs.count === 0;
   }
 
   /** The number of runs, which determines the memory use. */
   get runCount(): number {
-    return this.#runs.length;
+    return this.#runs.count;
   }
 
-  get runs(): readonly OffsetRange[] {
-    return this.#runs;
+  get lastOffset(): number | undefined {
+    return this.#runs.lastOffset;
+  }
+
+  /** The first `max` runs that end at or after `offset`. */
+  runs(offset = 0, max: number = Number.POSITIVE_INFINITY): readonly OffsetRange[] {
+    const runs: OffsetRange[] = [];
+    for (const run of this.#runs.from(offset)) if (runs.push(run) >= max) break;
+    return runs;
+  }
+
+  sizeBelow(offset: number): number {
+    return this.#runs.sizeBelow(offset);
   }
 
   has(offset: number): boolean {
-    const run = this.#runs[this.#at(offset)];
-    return run !== undefined && run.first <= offset;
+    return this.nextOutside(offset) > offset;
   }
 
   /** The first offset at or after `offset` that is not in the set. */
   nextOutside(offset: number): number {
-    const run = this.#runs[this.#at(offset)];
+    const run = this.#runs.find(offset);
     return run !== undefined && run.first <= offset ? run.last + 1 : offset;
   }
 
   add({ first, last }: OffsetRange): void {
     // Adjacent and overlapping runs are merged with the new one.
-    const from = this.#at(first - 1);
-    let to = from;
-    while (to < this.#runs.length && this.#runs[to]!.first <= last + 1) to += 1;
     const joined = {
-      first: Math.min(first, this.#runs[from]?.first ?? first),
-      last: Math.max(last, this.#runs[to - 1]?.last ?? last),
+      first: Math.min(first, this.#runs.find(first - 1)?.first ?? first),
+      last: this.nextOutside(last + 1) - 1,
     };
-    this.#size += lengthOf(joined);
-    for (let at = from; at < to; at += 1) this.#size -= lengthOf(this.#runs[at]!);
-    if (to === from) this.#runs.splice(from, 0, { first, last });
-    else this.#runs.splice(from, to - from, joined);
+    this.#runs.replace(joined, [joined]);
   }
 
   delete(offset: number): void {
-    const at = this.#at(offset);
-    const run = this.#runs[at];
+    const run = this.#runs.find(offset);
     if (run === undefined || run.first > offset) return;
     const parts = [
       { first: run.first, last: offset - 1 },
       { first: offset + 1, last: run.last },
-    ];
-    this.#runs.splice(at, 1, ...parts.filter(({ first, last }) => first <= last));
-    this.#size -= 1;
+    ].filter(({ first, last }) => first <= last);
+    this.#runs.replace(run, parts);
   }
 
   /** The parts of a range that are not in the set. */
   gapsIn(range: OffsetRange): readonly OffsetRange[] {
     const gaps: OffsetRange[] = [];
     for (let first = this.nextOutside(range.first); first <= range.last; ) {
-      const last = Math.min(range.last, (this.#runs[this.#at(first)]?.first ?? Number.POSITIVE_INFINITY) - 1);
+      const last = Math.min(range.last, (this.#runs.find(first)?.first ?? Number.POSITIVE_INFINITY) - 1);
       gaps.push({ first, last });
       first = this.nextOutside(last + 1);
     }
@@ -113,67 +113,61 @@ export class OffsetSet {
    * Removes everything below `offset`, and the run that contains it. @returns nextOutside(offset) before the removal.
    */
   passFrom(offset: number): number {
-    let passed = 0;
-    let next = offset;
-    while (passed < this.#runs.length && this.#runs[passed]!.first <= next) {
-      next = Math.max(next, this.#runs[passed]!.last + 1);
-      this.#size -= lengthOf(this.#runs[passed]!);
-      passed += 1;
-    }
-    if (passed > 0) this.#runs = this.#runs.slice(passed);
+    const next = this.nextOutside(offset);
+    this.#runs.replace({ first: 0, last: offset }, []);
     return next;
   }
 
   copy(): OffsetSet {
     const copy = new OffsetSet();
-    copy.#runs = [...this.#runs];
-    copy.#size = this.#size;
+    copy.#runs = this.#runs.copy();
     return copy;
   }
 
   /** @param base A lower bound for the offsets in the set. */
-  encode(writer: ByteWriter, base: number): void {
-    const chunks = new Map<number, OffsetRange[]>();
-    for (const { first, last } of this.#runs) {
+  *encode(writer: ByteWriter, base: number): Chunked<void> {
+    const body = new ByteWriter();
+    let count = 0;
+    for (const [chunk, runs] of this.#chunks(base)) {
+      body.varint(chunk);
+      const bitBytes = Math.floor(runs.at(-1)!.last / 8) + 1;
+      if (runs.length * RUN_BYTES <= bitBytes) writeRuns(body, runs);
+      else writeBits(body, runs, bitBytes);
+      count += 1;
+      if (runs.length > RUNS_PER_YIELD) yield;
+    }
+    writer.varint(count);
+    writer.raw(body.finish());
+  }
+
+  /** Yields the number of each chunk that has offsets, with its runs relative to its start. */
+  *#chunks(base: number): Generator<readonly [chunk: number, runs: readonly OffsetRange[]]> {
+    let current: [number, OffsetRange[]] | undefined;
+    for (const { first, last } of this.#runs.from(0)) {
       for (let from = first; from <= last; ) {
         const chunk = Math.floor((from - base) / CHUNK_OFFSETS);
-        const to = Math.min(last, base + (chunk + 1) * CHUNK_OFFSETS - 1);
+        if (current !== undefined && current[0] !== chunk) yield current;
+        if (current?.[0] !== chunk) current = [chunk, []];
         const start = base + chunk * CHUNK_OFFSETS;
-        const runs = chunks.get(chunk) ?? [];
-        runs.push({ first: from - start, last: to - start });
-        chunks.set(chunk, runs);
+        const to = Math.min(last, start + CHUNK_OFFSETS - 1);
+        current[1].push({ first: from - start, last: to - start });
         from = to + 1;
       }
     }
-    writer.varint(chunks.size);
-    for (const [chunk, runs] of chunks) {
-      writer.varint(chunk);
-      const bitBytes = Math.floor(runs.at(-1)!.last / 8) + 1;
-      if (runs.length * RUN_BYTES <= bitBytes) writeRuns(writer, runs);
-      else writeBits(writer, runs, bitBytes);
-    }
+    if (current !== undefined) yield current;
   }
 
-  static decode(reader: ByteReader, base: number): OffsetSet {
+  static *decode(reader: ByteReader, base: number): Chunked<OffsetSet> {
     const set = new OffsetSet();
     for (let left = reader.varint(); left > 0; left -= 1) {
       const start = base + reader.varint() * CHUNK_OFFSETS;
       const runs = reader.u8() === AS_RUNS ? readRuns(reader) : readBits(reader);
-      for (const { first, last } of runs) set.add({ first: start + first, last: start + last });
+      for (const { first, last } of runs) {
+        set.add({ first: start + first, last: start + last });
+        if (set.runCount % RUNS_PER_YIELD === 0) yield;
+      }
     }
     return set;
-  }
-
-  /** The index of the first run that ends at or after `offset`. */
-  #at(offset: number): number {
-    let low = 0;
-    let high = this.#runs.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.#runs[middle]!.last < offset) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }
 

@@ -44,7 +44,7 @@ export class Outcomes {
   }
 
   get dropped(): readonly OffsetRange[] {
-    return this.#dropped.runs;
+    return this.#dropped.runs();
   }
 
   /** Below this offset, `dropped` may be incomplete. */
@@ -101,7 +101,8 @@ export class Outcomes {
   markDropped(ranges: readonly OffsetRange[]): void {
     if (!this.isTracked) return;
     for (const range of ranges) this.#dropped.add(range);
-    const forgotten = this.#dropped.runs[this.#dropped.runCount - DROPPED_RANGES_MAX - 1];
+    const excess = this.#dropped.runCount - DROPPED_RANGES_MAX;
+    const forgotten = excess > 0 ? this.#dropped.runs(0, excess).at(-1) : undefined;
     if (forgotten !== undefined) this.markUnknown(this.#dropped.passFrom(forgotten.last));
     let left = 2 * LATE_OUTCOMES_MIN;
     for (const { first, last } of ranges) {
@@ -155,7 +156,7 @@ export class Outcomes {
     writer.varint(this.#configuredBy);
     if (!this.isTracked) return;
     flag.write(writer, this.#hasHistory);
-    RANGES.write(writer, this.#dropped.runs);
+    RANGES.write(writer, this.#dropped.runs());
     for (const number of [this.#unknownBelow, this.#recorded, this.#pending.length]) writer.varint(number);
     for (const [at, row] of this.#pending.entries()) {
       if (at % ROWS_PER_YIELD === 0) yield;

@@ -109,7 +109,7 @@ export class Queue {
     return this.#next;
   }
 
-  get ahead(): Pick<OffsetSet, 'has' | 'isEmpty' | 'nextOutside' | 'runCount' | 'runs' | 'size'> {
+  get ahead(): Pick<OffsetSet, 'has' | 'isEmpty' | 'lastOffset' | 'nextOutside' | 'runs' | 'size' | 'sizeBelow'> {
     return this.#ahead;
   }
 
@@ -569,9 +569,7 @@ export class Queue {
   trimmed(logStart: number): void {
     if (this.outcomes.isTracked) this.#noteTrimmed(logStart);
     if (logStart > this.#next) {
-      let dispatched = 0;
-      for (const { first, last } of this.#ahead.runs) dispatched += Math.max(0, Math.min(last + 1, logStart) - first);
-      if (this.name !== REDRIVE) this.#trimmed += logStart - this.#next - dispatched;
+      if (this.name !== REDRIVE) this.#trimmed += logStart - this.#next - this.#ahead.sizeBelow(logStart);
       this.#next = this.#ahead.passFrom(logStart);
     }
     if (this.#first >= logStart) return;
@@ -678,8 +676,8 @@ export class Queue {
     else this.#leasedOfKey.set(record.keyHash, count);
   }
 
-  encodeAhead(writer: ByteWriter): void {
-    this.#ahead.encode(writer, this.#next);
+  encodeAhead(writer: ByteWriter): Chunked<void> {
+    return this.#ahead.encode(writer, this.#next);
   }
 
   /** A copy-on-write clone for a snapshot. A partition may have 64 queues with 20,000 open records each. */

@@ -50,7 +50,7 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     writer.text(queue.name);
     writer.varint(queue.id);
     writer.varint(queue.next);
-    queue.encodeAhead(writer);
+    yield* queue.encodeAhead(writer);
     yield* writeOpen(writer, queue.open);
     writeTargets(writer, queue.targets);
     if (version >= VERSION_WITH_LEVEL) writer.varint(queue.level);
@@ -92,7 +92,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
     const name = reader.text();
     const id = reader.varint();
     const next = reader.varint();
-    const queue = Queue.of(name, id, next, OffsetSet.decode(reader, next));
+    const queue = Queue.of(name, id, next, yield* OffsetSet.decode(reader, next));
     yield* readOpen(reader, queue);
     readTargets(reader, queue);
     if (version >= VERSION_WITH_LEVEL) queue.raiseLevel(reader.varint());

@@ -66,8 +66,8 @@ export const TESTED_CATALOG_MUTANTS: readonly TestedMutant[] = [
     edits: [
       {
         file: 'src/machines/catalog/state.ts',
-        from: 'Math.max(current[name], given[name] ?? 0)',
-        to: '(given[name] ?? current[name])',
+        from: 'Math.max(now, Number(asked ?? 0))',
+        to: 'Number(asked ?? now)',
       },
     ],
   },

@@ -62,17 +62,6 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     edits: [{ file: KEYED, from: 'if (!isIdle) return;', to: 'if (!isIdle || !mayDispatch) return;' }],
   },
   {
-    id: 'blocked-key-stops-all-at-gap-limit',
-    mistake: 'At the limit of gaps only the oldest record may start, although its key is blocked.',
-    edits: [
-      {
-        file: KEYED,
-        from: "return addsGap ? 'gap-limit'",
-        to: "return addsGap || offset !== queue.next ? 'gap-limit'",
-      },
-    ],
-  },
-  {
     id: 'blocked-key-fills-read-ahead',
     mistake: 'The backlog of one key fills the read-ahead and its reserve.',
     edits: [{ file: `${QUEUES}/leader/passed-keys.ts`, from: 'sizeOf(key) < this.#share;', to: 'this.#share > 0;' }],
