@@ -50,7 +50,11 @@ export class Shop {
     await admin.ensureTopic({ name: 'exports.dead', retention: { maxAgeMs: 2 * days * DAY_MS } });
     await admin.ensureTopic({ name: 'ticks', retention: { maxRecords: 4 } });
     await admin.ensureTopic({ name: 'logs', retention: { maxBytes: 100_000 } });
-    await admin.ensureTopic({ name: 'chats', streams: true, retention: { streamIdleMs: 10 * DAY_MS, ...FORTNIGHT } });
+    await admin.ensureTopic({
+      name: 'chats',
+      streams: true,
+      retention: { streamIdleMs: 10 * DAY_MS, trimDeleted: true },
+    });
     await admin.ensureTopic({ name: 'prices', compaction: {}, retention: FORTNIGHT });
     const retries = { maxDeliveries: 2, backoffMs: [10] };
     await admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true, ...retries });
@@ -147,8 +151,10 @@ export class Shop {
     for (const key of ['gold', `share-${round}`]) await prices.append({ key, value: TEXT });
     await prices.append({ key: `share-${round - 1}`, value: '' });
     const chats = client.topic('chats', json<string>());
-    for (const name of ['lobby', `idle-${round}`, `closed-${round}`, `deleted-${round}`])
-      await chats.stream(name).append(TEXT);
+    // A stream that lives all year is trimmed, or it would keep the whole log.
+    const { offset } = await chats.stream('lobby').append(TEXT);
+    await chats.stream('lobby').trim(offset!);
+    for (const name of [`idle-${round}`, `closed-${round}`, `deleted-${round}`]) await chats.stream(name).append(TEXT);
     await chats.stream(`closed-${round}`).close();
     await chats.stream(`deleted-${round}`).delete();
   }
