@@ -3,6 +3,7 @@ import type { Timers } from '../../../base/env.ts';
 import { crc32c } from '../../../partition/index.ts';
 import { isFinishedState } from '../../../protocol/index.ts';
 import type { InspectedJob } from '../calls.ts';
+import { offsetsOf } from '../machine/index.ts';
 
 type Observed = Pick<InspectedJob, 'offset' | 'state' | 'progress'>;
 
@@ -48,7 +49,9 @@ export class JobWaiters {
 
   wake(first: number, last: number): void {
     if (this.#waiters.size === 0) return;
-    for (const offset of first === last ? [first] : this.#waiters.keys()) {
+    // A trim reports either one huge range, or a short one for each gap.
+    const offsets = last - first < this.#waiters.size ? offsetsOf([{ first, last }]) : this.#waiters.keys();
+    for (const offset of offsets) {
       if (first <= offset && offset <= last) for (const wake of this.#waiters.get(offset) ?? []) wake();
     }
   }

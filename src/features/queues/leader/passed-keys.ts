@@ -109,7 +109,7 @@ export class PassedKeys {
     };
   }
 
-  /** Even without a reserve a key may have one record, because all others may be waiting for it to close a gap. */
+  /** Even without a reserve a key may have one record, or it would wait for the keys that fill the index. */
   get #share(): number {
     return this.#indexSize() < this.#limit + reserveOf(this.#limit) ? Math.ceil(this.#limit * SHARE) : 1;
   }

@@ -4,7 +4,7 @@
  */
 import { type ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
-import { type OffsetRange, RunList } from './run-list.ts';
+import { INSERTED_RUNS_MAX, type OffsetRange, RunList } from './run-list.ts';
 
 export type { OffsetRange };
 
@@ -65,6 +65,11 @@ export class OffsetSet {
     return runs;
   }
 
+  /** The run with this many runs before it. */
+  runAt(index: number): OffsetRange | undefined {
+    return this.#runs.at(index);
+  }
+
   sizeBelow(offset: number): number {
     return this.#runs.sizeBelow(offset);
   }
@@ -88,6 +93,25 @@ export class OffsetSet {
     this.#runs.replace(joined, [joined]);
   }
 
+  /** Like add() for each range, but much faster if many of them ascend between two runs of the set. */
+  addAll(ranges: readonly OffsetRange[]): void {
+    for (let at = 0; at < ranges.length; ) {
+      const range = ranges[at]!;
+      this.add(range);
+      at += 1;
+      let end = this.nextOutside(range.last);
+      const nextRun = this.#runs.find(end)?.first ?? Number.POSITIVE_INFINITY;
+      const apart: OffsetRange[] = [];
+      for (; at < ranges.length && apart.length < INSERTED_RUNS_MAX; at += 1) {
+        const other = ranges[at]!;
+        if (other.first <= end || other.last + 1 >= nextRun) break;
+        apart.push(other);
+        end = other.last + 1;
+      }
+      if (apart.length > 0) this.#runs.replace({ first: apart[0]!.first, last: end - 1 }, apart);
+    }
+  }
+
   delete(offset: number): void {
     const run = this.#runs.find(offset);
     if (run === undefined || run.first > offset) return;
@@ -101,11 +125,13 @@ export class OffsetSet {
   /** The parts of a range that are not in the set. */
   gapsIn(range: OffsetRange): readonly OffsetRange[] {
     const gaps: OffsetRange[] = [];
-    for (let first = this.nextOutside(range.first); first <= range.last; ) {
-      const last = Math.min(range.last, (this.#runs.find(first)?.first ?? Number.POSITIVE_INFINITY) - 1);
-      gaps.push({ first, last });
-      first = this.nextOutside(last + 1);
+    let { first } = range;
+    for (const run of this.#runs.from(first)) {
+      if (run.first > range.last) break;
+      if (first < run.first) gaps.push({ first, last: run.first - 1 });
+      first = run.last + 1;
     }
+    if (first <= range.last) gaps.push({ first, last: range.last });
     return gaps;
   }
 
@@ -162,10 +188,9 @@ export class OffsetSet {
     for (let left = reader.varint(); left > 0; left -= 1) {
       const start = base + reader.varint() * CHUNK_OFFSETS;
       const runs = reader.u8() === AS_RUNS ? readRuns(reader) : readBits(reader);
-      for (const { first, last } of runs) {
-        set.add({ first: start + first, last: start + last });
-        if (set.runCount % RUNS_PER_YIELD === 0) yield;
-      }
+      const before = set.runCount;
+      set.addAll(runs.map(({ first, last }) => ({ first: start + first, last: start + last })));
+      if (Math.floor(set.runCount / RUNS_PER_YIELD) > Math.floor(before / RUNS_PER_YIELD)) yield;
     }
     return set;
   }

@@ -100,9 +100,9 @@ export class Outcomes {
 
   markDropped(ranges: readonly OffsetRange[]): void {
     if (!this.isTracked) return;
-    for (const range of ranges) this.#dropped.add(range);
+    this.#dropped.addAll(ranges);
     const excess = this.#dropped.runCount - DROPPED_RANGES_MAX;
-    const forgotten = excess > 0 ? this.#dropped.runs(0, excess).at(-1) : undefined;
+    const forgotten = excess > 0 ? this.#dropped.runAt(excess - 1) : undefined;
     if (forgotten !== undefined) this.markUnknown(this.#dropped.passFrom(forgotten.last));
     let left = 2 * LATE_OUTCOMES_MIN;
     for (const { first, last } of ranges) {

@@ -13,9 +13,13 @@ export interface OffsetRange {
 type Block = readonly number[];
 
 const BLOCK_NUMBERS_MAX = 256;
+/** The number of runs that one replace() may insert. */
+export const INSERTED_RUNS_MAX: number = BLOCK_NUMBERS_MAX / 4;
 
 export class RunList {
   #blocks: Block[] = [];
+  /** The number of offsets in each block. */
+  #sizes: number[] = [];
   #count = 0;
   #size = 0;
 
@@ -41,6 +45,16 @@ export class RunList {
     return { first: block[at]!, last: block[at + 1]! };
   }
 
+  /** The run with this many runs before it. */
+  at(index: number): OffsetRange | undefined {
+    let at = 2 * index;
+    for (const block of this.#blocks) {
+      if (at < block.length) return { first: block[at]!, last: block[at + 1]! };
+      at -= block.length;
+    }
+    return undefined;
+  }
+
   /** Yields the runs that end at or after `offset`. The list must not change meanwhile. */
   *from(offset: number): Generator<OffsetRange> {
     for (let index = this.#blockAt(offset); index < this.#blocks.length; index += 1) {
@@ -51,13 +65,9 @@ export class RunList {
 
   /** The number of offsets below `offset`. */
   sizeBelow(offset: number): number {
-    let size = 0;
-    for (const block of this.#blocks) {
-      for (let at = 0; at < block.length; at += 2) {
-        if (block[at]! >= offset) return size;
-        size += Math.min(block[at + 1]! + 1, offset) - block[at]!;
-      }
-    }
+    const end = this.#blockAt(offset);
+    let size = sizeOf(this.#blocks[end] ?? [], offset);
+    for (let index = 0; index < end; index += 1) size += this.#sizes[index]!;
     return size;
   }
 
@@ -69,31 +79,26 @@ export class RunList {
     const start = runAt(head, first);
     let end = runAt(tail, last);
     if (end < tail.length && tail[end]! <= last) end += 2;
-    for (let index = from; index <= to; index += 1) {
-      const block = this.#blocks[index] ?? [];
-      this.#tally(block, index === from ? start : 0, index === to ? end : block.length, -1);
-    }
-    const added = runs.flatMap((run) => [run.first, run.last]);
-    this.#tally(added, 0, added.length, 1);
-    const joined = head.slice(0, start).concat(added, tail.slice(end));
+    const joined = head.slice(0, start);
+    for (const run of runs) joined.push(run.first, run.last);
+    for (let at = end; at < tail.length; at += 1) joined.push(tail[at]!);
     const middle = joined.length > BLOCK_NUMBERS_MAX ? 2 * Math.floor(joined.length / 4) : 0;
-    const blocks = middle === 0 ? [joined] : [joined.slice(0, middle), joined.slice(middle)];
-    this.#blocks.splice(from, to - from + 1, ...(joined.length === 0 ? [] : blocks));
+    // The slices have no spare capacity, unlike an array that has grown.
+    const blocks = [joined.slice(0, middle), joined.slice(middle)].filter(({ length }) => length > 0);
+    const sizes = blocks.map((block) => sizeOf(block));
+    for (const { length } of this.#blocks.splice(from, to - from + 1, ...blocks)) this.#count -= length / 2;
+    for (const size of this.#sizes.splice(from, to - from + 1, ...sizes)) this.#size -= size;
+    this.#count += joined.length / 2;
+    for (const size of sizes) this.#size += size;
   }
 
   copy(): RunList {
     const copy = new RunList();
     copy.#blocks = [...this.#blocks];
+    copy.#sizes = [...this.#sizes];
     copy.#count = this.#count;
     copy.#size = this.#size;
     return copy;
-  }
-
-  #tally(block: Block, start: number, end: number, sign: 1 | -1): void {
-    for (let at = start; at < end; at += 2) {
-      this.#count += sign;
-      this.#size += sign * (block[at + 1]! - block[at]! + 1);
-    }
   }
 
   /** The index of the first block that ends at or after `offset`. */
@@ -107,6 +112,14 @@ export class RunList {
     }
     return low;
   }
+}
+
+/** The number of offsets in a block that are below `end`. */
+function sizeOf(block: Block, end = Number.POSITIVE_INFINITY): number {
+  let size = 0;
+  for (let at = 0; at < block.length && block[at]! < end; at += 2)
+    size += Math.min(block[at + 1]! + 1, end) - block[at]!;
+  return size;
 }
 
 /** The position in a block of the first run that ends at or after `offset`. */
