@@ -72,7 +72,7 @@ export class ReclaimPass {
     const { partition, segments, mayWrite } = this.#parts;
     // The segments in [from, to) wait until they are worth their copies.
     let [from, to] = [partition.reads.earliest, partition.reads.earliest];
-    let [gain, cost, hasLive, hasExpired] = [0, 0, false, false];
+    let [gain, cost, hasLive, hadLive] = [0, 0, false, false];
     for (const { nextOffset, bytes } of segments) {
       for await (const page of this.#pages(to, nextOffset)) {
         const fates = await this.#fatesOf(page);
@@ -87,10 +87,12 @@ export class ReclaimPass {
       for await (const page of hasLive ? this.#pages(from, to) : []) {
         for (const fate of await this.#change(page)) left.add(fate);
       }
-      hasExpired = left.delete('expired') || hasExpired;
+      left.delete('expired');
       if (left.size > 0 || !this.#mayTrim(to)) return;
-      // Retention removes expired records itself, because other features may have to release them.
-      if (!hasExpired && !(await this.#trim(to))) return;
+      // Retention removes expired records itself. The originals of copies stay until the next pass, because backup tools
+      // before 0.5.0 hold no retention, and may have planned to end before the copies.
+      hadLive ||= hasLive;
+      if (!hadLive && !(await this.#trim(to))) return;
       [from, gain, cost, hasLive] = [to, 0, 0, false];
     }
   }
