@@ -38,6 +38,7 @@ export { readJobs, readLetterTopics } from './queue-export.ts';
 export {
   deadLetterTopicsOf,
   hasDrops,
+  inPieces,
   lettersItem,
   pendingHistoryIn,
   type Span,

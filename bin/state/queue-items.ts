@@ -17,6 +17,8 @@ export const QUEUES = 'queues';
 export const SETTLED_KEY = '/settled';
 
 const SPAN_OFFSETS = 1_024;
+/** The number of dispatched ranges in one piece of a partition's item, which is about 36 MB of JSON. */
+const PIECE_RANGES = 1_000_000;
 
 interface SettingsValue {
   readonly kind: 'settings';
@@ -69,7 +71,20 @@ interface SpanValue extends Span, Drops {
   readonly kind: 'span';
 }
 
-export type QueueValue = SettingsValue | LettersValue | PartitionValue | SpanValue | { readonly kind: 'settled' };
+/** Continues the dispatched ranges of a partition's item. See inPieces(). */
+interface DispatchedValue extends Pick<JobExport, 'dispatched'> {
+  readonly kind: 'dispatched';
+  readonly queue: string;
+  readonly partition: number;
+}
+
+export type QueueValue =
+  | SettingsValue
+  | LettersValue
+  | PartitionValue
+  | DispatchedValue
+  | SpanValue
+  | { readonly kind: 'settled' };
 
 /** A queue as its items describe it. */
 export interface ExportedQueue {
@@ -97,6 +112,25 @@ export function lettersItem(topic: string, value: Omit<LettersValue, 'kind'>): S
 export function partitionItem(topic: string, value: Omit<PartitionValue, 'kind'>): StateItem<QueueValue> {
   const key = `${encodeURIComponent(value.queue)}/${value.partition}`;
   return { feature: QUEUES, topic, key, value: { kind: 'partition', ...value } };
+}
+
+/**
+ * Splits the item of a partition with millions of gaps, which would not fit into a block of a backup. The pieces must
+ * stay in order, and never be mixed with those of another export. A release before 0.6.0 reads only the first ranges,
+ * and repeats the jobs of the others.
+ */
+export function inPieces(item: StateItem): readonly StateItem[] {
+  const value = item.feature === QUEUES ? (item.value as QueueValue) : undefined;
+  if (value?.kind !== 'partition' || value.exact === undefined) return [item];
+  const { queue, partition, exact } = value;
+  const pieces: StateItem<QueueValue>[] = [];
+  for (let at = PIECE_RANGES; at < exact.dispatched.length; at += PIECE_RANGES) {
+    const dispatched = exact.dispatched.slice(at, at + PIECE_RANGES);
+    const key = `${item.key}/dispatched/${at}`;
+    pieces.push({ ...item, key, value: { kind: 'dispatched', queue, partition, dispatched } });
+  }
+  const first = { ...exact, dispatched: exact.dispatched.slice(0, PIECE_RANGES) };
+  return [...pieces, { ...item, value: { ...value, exact: first } }];
 }
 
 export function spanOf({ offset }: Pick<ExportedJob, 'offset'>): number {
@@ -181,6 +215,7 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
     values.filter((value) => value.kind === 'partition'),
     ({ queue }) => queue,
   );
+  const pieces = values.filter((value) => value.kind === 'dispatched');
   const others = values.filter((value) => value.kind === 'letters');
   const queues = values.filter((value) => value.kind === 'settings');
   return queues
@@ -189,7 +224,12 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
       const rows = (partitions.get(settings.name) ?? []).map((value) => {
         const own = spans.get(`${value.queue} ${value.partition}`) ?? [];
         const jobs = own.flatMap((span) => span.jobs);
-        const exact = value.exact && { ...value.exact, ...mergedDrops([value.exact, ...own]) };
+        const more = pieces.filter(({ queue, partition }) => queue === value.queue && partition === value.partition);
+        const exact = value.exact && {
+          ...value.exact,
+          dispatched: [value.exact, ...more].flatMap(({ dispatched }) => dispatched),
+          ...mergedDrops([value.exact, ...own]),
+        };
         return [value.partition, { ...value, ...(exact && { exact }), jobs }] as const;
       });
       const letters = new Map(
