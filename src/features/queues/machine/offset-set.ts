@@ -153,14 +153,17 @@ export class OffsetSet {
   /** @param base A lower bound for the offsets in the set. */
   *encode(writer: ByteWriter, base: number): Chunked<void> {
     const body = new ByteWriter();
-    let count = 0;
+    let [count, runsSinceYield] = [0, 0];
     for (const [chunk, runs] of this.#chunks(base)) {
       body.varint(chunk);
       const bitBytes = Math.floor(runs.at(-1)!.last / 8) + 1;
       if (runs.length * RUN_BYTES <= bitBytes) writeRuns(body, runs);
       else writeBits(body, runs, bitBytes);
       count += 1;
-      if (runs.length > RUNS_PER_YIELD) yield;
+      runsSinceYield += runs.length;
+      if (runsSinceYield < RUNS_PER_YIELD) continue;
+      runsSinceYield = 0;
+      yield;
     }
     writer.varint(count);
     writer.raw(body.finish());
