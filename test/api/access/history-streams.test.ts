@@ -1,8 +1,9 @@
 /** A worker may write steps, but not the streams that hold the outcomes of jobs. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, Reject, utf8 } from '../../../src/client/index.ts';
+import { RejectedRecords } from '../../../src/features/queues/dead-letters/rejected-records.ts';
 import { MARKER_HEADER, type Rights } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
@@ -106,5 +107,24 @@ test('a dead letter that goes to a steps topic loses a key that names a history'
   forms.queue('check').work(() => Promise.reject(new Reject('invalid')), { onFailed: () => undefined });
   await sleep(2_000);
   expect((await owner.admin.describeTopic(STEPS)).partitions[0]!.tail).toBe(2);
+  expect(await result()).toBe('sent');
+});
+
+test('so does the dead letter of a queue that is deleted before the letter is written', async () => {
+  const { owner, history, result } = await setUp();
+  await owner.admin.createTopic({ name: 'forms' });
+  await owner.admin.ensureQueue({ topic: 'forms', name: 'check', deadLetters: STEPS });
+  const forms = owner.topic('forms', utf8);
+  await forms.append({ key: history, value: FORGED });
+  const heldBack = vi.spyOn(RejectedRecords.prototype, 'next').mockResolvedValue(undefined);
+  onTestFinished(() => heldBack.mockRestore());
+  const worker = forms.queue('check').work(() => Promise.reject(new Reject('invalid')), { onFailed: () => undefined });
+  await sleep(1_000);
+  await worker.drain();
+  await owner.admin.deleteQueue('forms', 'check');
+  heldBack.mockRestore();
+  await sleep(2_000);
+  expect((await owner.admin.describeTopic(STEPS)).partitions[0]!.tail).toBe(2);
+  expect((await stepsOf(owner).stream(history).info()).records).toBe(1);
   expect(await result()).toBe('sent');
 });

@@ -38,7 +38,6 @@ import {
   REDRIVE,
   rangesOf,
 } from '../machine/index.ts';
-import { queueIn } from '../settings.ts';
 import { deadLetter, type Found, readRecords, redriven } from './letters.ts';
 
 /** The partition whose queues reject records. */
@@ -196,7 +195,7 @@ export class RejectedRecords implements Source<LetterBatch> {
     const origin = jobIdOf({ offset, headers }, jobSourceOf(topic, partition));
     const letter = deadLetter(found, { reason, deliveries, origin, topic: topic.name, queue: queue.name });
     // The producer of a job chooses its key, and must not write the outcome of another job that way.
-    const isForSteps = jobsTopicOf(queueIn(topic, queue.name)?.deadLetters || '') !== undefined;
+    const isForSteps = jobsTopicOf(catalog().topicOfGroup(this.#target)?.name ?? '') !== undefined;
     return isForSteps && isHistoryStream(Buffer.from(letter.key ?? []).toString())
       ? { ...letter, key: undefined }
       : letter;
