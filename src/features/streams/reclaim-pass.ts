@@ -114,7 +114,8 @@ export class ReclaimPass {
   async *#pages(from: number, to: number): AsyncGenerator<readonly LiveRecord[]> {
     const { partition, policy } = this.#parts;
     for await (const page of liveRecords(this.#context, partition, from, to)) {
-      yield policy.keepsCursors === true ? page : page.filter(({ isHidden }) => isHidden !== true);
+      const kept = policy.keepsCursors === true ? page : page.filter(({ isHidden }) => isHidden !== true);
+      if (kept.length > 0) yield kept;
     }
   }
 

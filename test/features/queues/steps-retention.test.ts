@@ -3,6 +3,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, json, type RetentionSpec, utf8 } from '../../../src/client/index.ts';
 import { Partition } from '../../../src/partition/index.ts';
+import { MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
@@ -132,6 +133,15 @@ test('the steps of a deleted queue do not pin the log', async () => {
   await stream.append('a step');
   await untilTrimmed(it);
   expect(await stream.info()).toMatchObject({ records: 1 });
+});
+
+test('a create marker that a trim has hidden does not pin the log', async () => {
+  const it = await shop();
+  const key = `old/${await it.add('plain')}`;
+  const steps = it.client.topic('orders.steps', utf8);
+  await steps.append({ key, value: '', headers: { [MARKER_HEADER]: 'create' } });
+  await steps.append({ key, value: 'a step' });
+  await untilTrimmed(it);
 });
 
 test('a history stays for its retention, and its log is trimmed after that', async () => {
