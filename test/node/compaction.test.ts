@@ -20,7 +20,7 @@ test('a partition that is always due does not keep the others waiting', async ()
   const driver = new CompactionDriver({
     env: simEnv(time, 1, [], { isOver: false, skewMs: 0 }),
     metrics: { add: () => undefined },
-    host: { catalog: { topics: () => [topic] }, get: partitionOf },
+    host: { catalog: { topics: () => [topic], topicOfGroup: () => topic }, get: partitionOf },
     mapBytes: 1_536,
     periods: { lookMs: 100, retryMs: 100, reportMs: 100 },
   } as unknown as CompactionDriverParts);
