@@ -12,7 +12,7 @@ import type { Lookups } from '../copy/lookups.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { jobsTopicOf } from '../copy/steps.ts';
 import { settingsOf } from '../copy/topic-settings.ts';
-import { DELAYED, exportState, type Gap, inPieces, type StateItem } from '../state/index.ts';
+import { DELAYED, exportState, type Gap, type StateItem } from '../state/index.ts';
 import { type BackupPlan, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
 import { PendingHistory } from './pending-history.ts';
 import type { RetentionHold } from './retention-hold.ts';
@@ -258,7 +258,7 @@ async function writeState(
     if (pending.length > 0) await writer.write({ kind: 'state', state: { exportedAt, items: pending.splice(0) } });
   };
   const gaps = await exportState({ client, topics, withoutMajority }, async (items) => {
-    for (const item of items.flatMap(inPieces)) {
+    for (const item of items) {
       pending.push(item);
       history.noteSaved(item);
       if (item.feature === DELAYED) withDelayed.add(item.topic);

@@ -38,7 +38,6 @@ export { readJobs, readLetterTopics } from './queue-export.ts';
 export {
   deadLetterTopicsOf,
   hasDrops,
-  inPieces,
   lettersItem,
   pendingHistoryIn,
   type Span,

@@ -12,10 +12,13 @@ import {
 import { concurrently } from '../copy/concurrently.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import type { ExportContext } from './feature-state.ts';
+import { packRanges } from './packed-ranges.ts';
 import { lettersItem, partitionItem, settingsItem, settledItem, spanItems, spanOf, spansIn } from './queue-items.ts';
 
 /** A summary lists no more dead jobs of a queue than this. */
 const SUMMARY_JOBS_MAX = 10_000;
+/** Dispatched ranges beyond this number are packed. A blocked key can leave millions. */
+const PLAIN_RANGES_MAX = 100_000;
 
 export function exportQueues(context: ExportContext): Promise<void> {
   const { lookups, topics, attempt, write } = context;
@@ -105,6 +108,8 @@ async function exportPartition(
 ): Promise<ReadonlySet<string>> {
   const letterTopics = new Set<string>();
   const pages: Pick<JobExport, 'dispatched' | 'dropped' | 'finished'>[] = [];
+  const packed: string[] = [];
+  let ranges = 0;
   let firstOpen = Number.POSITIVE_INFINITY;
   let held: readonly ExportedJob[] = [];
   let unscannedBelow: number | undefined;
@@ -112,7 +117,10 @@ async function exportPartition(
   let page: JobExport | undefined;
   do {
     page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next });
-    pages.push({ dispatched: page.dispatched, dropped: page.dropped, finished: page.finished });
+    const isPacked = ranges >= PLAIN_RANGES_MAX;
+    ranges += page.dispatched.length;
+    if (isPacked) packed.push(packRanges(page.dispatched));
+    pages.push({ dispatched: isPacked ? [] : page.dispatched, dropped: page.dropped, finished: page.finished });
     for (const { letter } of page.jobs) if (letter?.topic !== undefined) letterTopics.add(letter.topic);
     firstOpen = Math.min(firstOpen, page.firstOpen);
     // A scan that ends between two pages has not added its jobs to the earlier ones.
@@ -140,7 +148,8 @@ async function exportPartition(
     orderCuts,
     ...outcomes,
   };
-  await write([partitionItem(topic, { queue, partition, firstOpen, exact })], letters());
+  const more = packed.length > 0 && { moreDispatched: packed };
+  await write([partitionItem(topic, { queue, partition, firstOpen, exact, ...more })], letters());
   return letterTopics;
 }
 

@@ -10,6 +10,7 @@
 import type { ExportedJob, JobExport, QueueSettings, Timeline } from '../../src/protocol/index.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import type { StateItem } from './items.ts';
+import { unpackRanges } from './packed-ranges.ts';
 import type { SavedQueue, TopicState } from './summary.ts';
 
 export const QUEUES = 'queues';
@@ -17,8 +18,6 @@ export const QUEUES = 'queues';
 export const SETTLED_KEY = '/settled';
 
 const SPAN_OFFSETS = 1_024;
-/** The number of dispatched ranges in one piece of a partition's item, which is about 36 MB of JSON. */
-const PIECE_RANGES = 1_000_000;
 
 interface SettingsValue {
   readonly kind: 'settings';
@@ -54,6 +53,8 @@ export interface PartitionValue {
     | 'unknownBelow'
     | 'finished'
   >;
+  /** Continues `exact.dispatched`, in texts of packed-ranges.ts. A release before 0.6.0 repeats the jobs of these. */
+  readonly moreDispatched?: readonly string[] | undefined;
   /** In a summary, the offsets of the dead jobs. If they are unknown, every dead letter stands for one. */
   readonly dead?: readonly number[] | undefined;
 }
@@ -71,20 +72,7 @@ interface SpanValue extends Span, Drops {
   readonly kind: 'span';
 }
 
-/** Continues the dispatched ranges of a partition's item. See inPieces(). */
-interface DispatchedValue extends Pick<JobExport, 'dispatched'> {
-  readonly kind: 'dispatched';
-  readonly queue: string;
-  readonly partition: number;
-}
-
-export type QueueValue =
-  | SettingsValue
-  | LettersValue
-  | PartitionValue
-  | DispatchedValue
-  | SpanValue
-  | { readonly kind: 'settled' };
+export type QueueValue = SettingsValue | LettersValue | PartitionValue | SpanValue | { readonly kind: 'settled' };
 
 /** A queue as its items describe it. */
 export interface ExportedQueue {
@@ -112,25 +100,6 @@ export function lettersItem(topic: string, value: Omit<LettersValue, 'kind'>): S
 export function partitionItem(topic: string, value: Omit<PartitionValue, 'kind'>): StateItem<QueueValue> {
   const key = `${encodeURIComponent(value.queue)}/${value.partition}`;
   return { feature: QUEUES, topic, key, value: { kind: 'partition', ...value } };
-}
-
-/**
- * Splits the item of a partition with millions of gaps, which would not fit into a block of a backup. The pieces must
- * stay in order, and never be mixed with those of another export. A release before 0.6.0 reads only the first ranges,
- * and repeats the jobs of the others.
- */
-export function inPieces(item: StateItem): readonly StateItem[] {
-  const value = item.feature === QUEUES ? (item.value as QueueValue) : undefined;
-  if (value?.kind !== 'partition' || value.exact === undefined) return [item];
-  const { queue, partition, exact } = value;
-  const pieces: StateItem<QueueValue>[] = [];
-  for (let at = PIECE_RANGES; at < exact.dispatched.length; at += PIECE_RANGES) {
-    const dispatched = exact.dispatched.slice(at, at + PIECE_RANGES);
-    const key = `${item.key}/dispatched/${at}`;
-    pieces.push({ ...item, key, value: { kind: 'dispatched', queue, partition, dispatched } });
-  }
-  const first = { ...exact, dispatched: exact.dispatched.slice(0, PIECE_RANGES) };
-  return [...pieces, { ...item, value: { ...value, exact: first } }];
 }
 
 export function spanOf({ offset }: Pick<ExportedJob, 'offset'>): number {
@@ -215,7 +184,6 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
     values.filter((value) => value.kind === 'partition'),
     ({ queue }) => queue,
   );
-  const pieces = values.filter((value) => value.kind === 'dispatched');
   const others = values.filter((value) => value.kind === 'letters');
   const queues = values.filter((value) => value.kind === 'settings');
   return queues
@@ -224,10 +192,9 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
       const rows = (partitions.get(settings.name) ?? []).map((value) => {
         const own = spans.get(`${value.queue} ${value.partition}`) ?? [];
         const jobs = own.flatMap((span) => span.jobs);
-        const more = pieces.filter(({ queue, partition }) => queue === value.queue && partition === value.partition);
         const exact = value.exact && {
           ...value.exact,
-          dispatched: [value.exact, ...more].flatMap(({ dispatched }) => dispatched),
+          dispatched: value.exact.dispatched.concat(value.moreDispatched?.flatMap(unpackRanges) ?? []),
           ...mergedDrops([value.exact, ...own]),
         };
         return [value.partition, { ...value, ...(exact && { exact }), jobs }] as const;

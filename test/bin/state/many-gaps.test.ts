@@ -1,17 +1,32 @@
 import { expect, test } from 'vitest';
-import { BODY_BYTES_MAX } from '../../../bin/backup/format.ts';
-import { inPieces, partitionItem, queuesIn, settingsItem } from '../../../bin/state/queue-items.ts';
-import type { QueueSettings } from '../../../src/protocol/index.ts';
+import type { ExportContext } from '../../../bin/state/feature-state.ts';
+import type { StateItem } from '../../../bin/state/index.ts';
+import { exportQueues } from '../../../bin/state/queue-export.ts';
+import { queuesIn } from '../../../bin/state/queue-items.ts';
+import { exportPage } from '../../../src/features/queues/leader/job-export.ts';
+import { Queue } from '../../../src/features/queues/machine/queue.ts';
 
-test('a partition with millions of gaps fits into the blocks of a backup', { tags: 'slow' }, () => {
-  const dispatched = Array.from({ length: 2_100_000 }, (_, at) => ({ first: 1e8 + 2 * at, last: 1e8 + 2 * at }));
-  const exact = { dispatched, originalPartitions: 1 };
-  const item = partitionItem('orders', { queue: 'mails', partition: 0, firstOpen: 0, exact });
-  expect(JSON.stringify(item).length).toBeGreaterThan(BODY_BYTES_MAX);
-  const pieces = inPieces(item);
-  for (const piece of pieces) expect(JSON.stringify(piece).length).toBeLessThan(BODY_BYTES_MAX);
-  const settings = { name: 'mails', deadLetters: false } as QueueSettings;
-  const [queue] = queuesIn([...pieces, settingsItem('orders', { settings })]);
-  const restored = queue!.partitions.get(0)!.exact!.dispatched;
-  expect([restored.length, restored.every((range, at) => range === dispatched[at])]).toEqual([dispatched.length, true]);
+test('the gaps of a blocked key take little room in backups and mirrors, and all return', {
+  tags: 'slow',
+}, async () => {
+  const queue = new Queue('mails', 0, 0);
+  // The other keys have finished one to three jobs behind each of its 600,000.
+  const ranges = Array.from({ length: 600_000 }, (_, at) => ({ first: 5 * at + 1, last: 5 * at + 1 + ((at % 7) % 3) }));
+  queue.skip(ranges);
+  const items: StateItem[] = [];
+  const admin = {
+    describeQueue: async () => ({ partitions: [{ partition: 0 }] }),
+    run: async (_: string, { from = 0 }) => exportPage(queue, undefined, from),
+  };
+  await exportQueues({
+    client: { admin },
+    lookups: { run: async () => ({ queues: [{ name: 'mails', deadLetters: false }] }) },
+    topics: [{ name: 'orders', partitions: [{}], retention: {} }],
+    attempt: (_topic: string, _what: string, work: () => Promise<void>) => work(),
+    write: async (some: readonly StateItem[]) => void items.push(...some),
+  } as unknown as ExportContext);
+  const stored = JSON.stringify(items);
+  expect(stored.length).toBeLessThan(35 * 100_000 + 500_000);
+  const { dispatched } = queuesIn(JSON.parse(stored))[0]!.partitions.get(0)!.exact!;
+  expect(JSON.stringify(dispatched)).toBe(JSON.stringify(ranges));
 });
