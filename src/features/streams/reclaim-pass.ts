@@ -89,8 +89,8 @@ export class ReclaimPass {
       }
       left.delete('expired');
       if (left.size > 0 || !this.#mayTrim(to)) return;
-      // Retention removes expired records itself. The originals of copies stay until the next pass, because backup tools
-      // before 0.5.0 hold no retention, and may have planned to end before the copies.
+      // Retention removes expired records itself. The originals of copies stay until the next pass, because backup
+      // tools before 0.5.0 hold no retention, and may have planned to end before the copies.
       hadLive ||= hasLive;
       if (!hadLive && !(await this.#trim(to))) return;
       [from, gain, cost, hasLive] = [to, 0, 0, false];

@@ -17,8 +17,7 @@ export interface SimNode {
   readonly id: string;
   disk: Disk;
   readonly lines: LogLine[];
-  /** Gauges of this node, as last set. */
-  /** The gauges by name, and `logdrive_limit_used_ratio` by its label. */
+  /** The last value of each gauge by its name, and of `logdrive_limit_used_ratio` by its label. */
   readonly metrics: Map<string, number>;
   broker: Broker | undefined;
   directory: DataDirectory | undefined;
