@@ -24,6 +24,8 @@ const CAPPED = [
   'OutboxLeader.#deliveries',
   // DROPPED_RANGES_MAX ranges of canceled jobs.
   'Outcomes.#dropped',
+  // Three quarters of `limits.cacheBytesMax`, at 512 bytes or more for each row.
+  'ReadCache.#order',
   // PACK_ENTRIES_MIN verdicts in each shard, which forgets the expired ones at its next lookup.
   'Shard.#unpacked',
   // `limits.cacheBytesMax`.
