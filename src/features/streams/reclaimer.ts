@@ -28,7 +28,7 @@ interface Needs {
   readonly term: number;
   /** No record below this offset is needed. */
   from: number;
-  /** Until then, the record at `from` is assumed to be still needed. */
+  /** The monotonic time until which the record at `from` is assumed to be still needed. */
   keptUntilMs: number;
 }
 

@@ -32,7 +32,7 @@ const ROOMY = 3 / 4;
 export class PassedKeys {
   readonly #limit: number;
   readonly #indexSize: () => number;
-  /** For each key, the offset from which its records are missing in the index. */
+  /** The offset from which the records of each key are missing in the index. */
   readonly #missingFrom = new Map<IndexedKey, number>();
   /** The keys that may have run low. */
   readonly #shrunk = new Set<IndexedKey>();
