@@ -37,6 +37,7 @@ export function topicNamedBy(command: CatalogCommand): string | undefined {
     case 'set-mirror':
     case 'begin-streams':
     case 'streams-begun':
+    case 'use-job-options':
       return command.name;
     default:
       return undefined;

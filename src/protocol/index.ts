@@ -18,6 +18,7 @@ export * from './groups.ts';
 export type * from './job-details.ts';
 export * from './job-history.ts';
 export * from './job-marks.ts';
+export * from './job-options.ts';
 export * from './key-partition.ts';
 export * from './later.ts';
 export * from './leases.ts';

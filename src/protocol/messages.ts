@@ -64,6 +64,8 @@ export const MESSAGES = {
       // set by a mirror, whose batch must carry the correct base offset; see "Mirrors" in protocol.md
       mirrorEpoch: [10, 'count?'],
       job: [11, 'JobOptions?'], // enqueues the only record as a job; a node below feature level 11 would ignore it
+      // enqueues each record as a job; see "Jobs" in protocol.md. A node below feature level 12 would ignore it
+      isJobList: [12, 'flag?', 'job_list'],
     },
   },
   // A majority of the replicas has flushed the batch. Its records have the offsets baseOffset to
@@ -87,6 +89,7 @@ export const MESSAGES = {
       throttleMs: [12, 'u32?'], // how long a client over its quota should wait before the next APPEND
       dueMs: [13, 'u64?'], // due time of an APPEND_LATER batch, in ms since the epoch
       jobId: [14, 'text?'], // id of the job, for an APPEND with job options
+      jobs: [15, 'EnqueuedJob[]?'], // one for each record of an APPEND with job_list
     },
   },
   nack: {
@@ -247,6 +250,10 @@ export const PARTS = {
     name: [1, 'text?'], // becomes the key of the record, so the partition must be that of this key
     afterMs: [2, 'u64?'], // delay, counted from now
     replace: [3, 'flag?'], // replaces the job that has the name
+  },
+  EnqueuedJob: {
+    id: [1, 'text?'], // empty if the request is a repeat whose first answer is no longer known
+    isNew: [2, 'flag', 'is_new'], // if not set, the name was taken, and the id is that of the job that has it
   },
   // The last record that the client appended or read. The values come from an ACK, or from a record batch, whose leader
   // epoch is the term. As text, in HTTP and in the SDK, dots join the four numbers: 7.0.1042.3.
@@ -498,7 +505,7 @@ export type ResponseMessage = MessageOf<'response'>;
 export type NodeInfo = MembersOf<Parts['Node']>;
 export type SeenLog = MembersOf<Parts['SeenLog']>;
 export type ReadToken = MembersOf<Parts['ReadToken']>;
-export type JobOptions = MembersOf<Parts['JobOptions']>;
+export type EnqueuedJob = MembersOf<Parts['EnqueuedJob']>;
 export type JobRange = MembersOf<Parts['JobRange']>;
 export type JobReport = MembersOf<Parts['JobReport']>;
 export type JobSettlement = MembersOf<Parts['JobSettlement']>;

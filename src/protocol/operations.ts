@@ -126,6 +126,9 @@ interface ResultTypes {
   readonly done: object;
 }
 
+/** The key within which the name of a job is unique, as text or as bytes. */
+const KEY_OF_NAME = { key: 'text?', keyBase64: 'text?' } as const;
+
 export const TOPIC_OPERATIONS = {
   createTopic: {
     http: 'POST /v1/topics',
@@ -654,7 +657,8 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'work',
-    fields: { topic: 'text', queue: 'text', job: 'text', byName: 'flag?' },
+    fields: { topic: 'text', queue: 'text', job: 'text', byName: 'flag?', ...KEY_OF_NAME },
+    secretFields: ['key', 'keyBase64'],
     result: 'job',
     level: 10,
   },
@@ -663,8 +667,16 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'work',
-    fields: { topic: 'text', queue: 'text', job: 'text?', name: 'text?', waitMs: 'number?', after: 'text?' },
-    secretFields: ['name'],
+    fields: {
+      topic: 'text',
+      queue: 'text',
+      job: 'text?',
+      name: 'text?',
+      ...KEY_OF_NAME,
+      waitMs: 'number?',
+      after: 'text?',
+    },
+    secretFields: ['name', 'key', 'keyBase64'],
     result: 'jobStatus',
     level: 11,
   },
@@ -699,13 +711,14 @@ export const QUEUE_OPERATIONS = {
       count: 'count?',
       job: 'text?',
       name: 'text?',
+      ...KEY_OF_NAME,
       reason: 'text?',
       olderThanMs: 'count?',
       newerThanMs: 'count?',
       after: 'text?',
       partial: 'flag?',
     },
-    secretFields: ['name'],
+    secretFields: ['name', 'key', 'keyBase64'],
     result: 'redriven',
     level: 7,
   },
@@ -714,8 +727,8 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'work',
-    fields: { topic: 'text', queue: 'text', job: 'text', byName: 'flag?', name: 'text', value: 'json' },
-    secretFields: ['value'],
+    fields: { topic: 'text', queue: 'text', job: 'text', byName: 'flag?', ...KEY_OF_NAME, name: 'text', value: 'json' },
+    secretFields: ['value', 'key', 'keyBase64'],
     result: 'answered',
     level: 7,
   },

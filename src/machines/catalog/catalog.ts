@@ -13,6 +13,7 @@ import {
   hasStreamRights,
   levelOfQueue,
   type MirrorMark,
+  OPTIONS_LEVEL,
   PARTITIONS_PER_TOPIC_MAX,
   QUEUES_PER_TOPIC_MAX,
   type Retention,
@@ -105,6 +106,8 @@ export type CatalogCommand =
   | { readonly kind: 'begin-streams'; readonly name: string }
   /** All logs have begun streams. Clients learn of streams only now, or a close could be stored as a record. */
   | { readonly kind: 'streams-begun'; readonly name: string }
+  /** Sets `hasJobOptions`. */
+  | { readonly kind: 'use-job-options'; readonly name: string }
   | { readonly kind: 'delete-topic'; readonly name: string }
   /** Replaces all retention limits, unless it merges. */
   | {
@@ -160,6 +163,7 @@ export const COMMAND_TRAITS: Readonly<Record<CatalogCommand['kind'], CommandTrai
   'create-internal-topic': { level: 1, places: 'partitions' },
   'begin-streams': { level: 5 },
   'streams-begun': { level: 5 },
+  'use-job-options': { level: OPTIONS_LEVEL },
   'set-queue': { level: 3 },
   'delete-queue': { level: 3, makesRoom: true },
   'set-mirror': { level: 9 },
@@ -399,6 +403,8 @@ export class Catalog implements StateMachine {
         this.#replace(topic, { ...topic, streams: true });
         return 'done';
       }
+      case 'use-job-options':
+        return this.#useJobOptions(command.name);
       case 'set-queue':
         return this.#setQueue(command);
       case 'delete-queue':
@@ -561,6 +567,14 @@ export class Catalog implements StateMachine {
     return 'done';
   }
 
+  #useJobOptions(name: string): CatalogOutcome {
+    const topic = this.#index.byName.get(name);
+    if (topic === undefined) return 'not-found';
+    if (topic.compaction !== undefined || isInternalName(name)) return 'invalid';
+    this.#replace(topic, { ...topic, hasJobOptions: true });
+    return 'done';
+  }
+
   #setQueue({ topic: name, queue }: Extract<CatalogCommand, { kind: 'set-queue' }>): CatalogOutcome {
     const topic = this.#index.byName.get(name);
     if (topic === undefined) return 'not-found';
@@ -704,6 +718,7 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
     case 'delete-topic':
     case 'begin-streams':
     case 'streams-begun':
+    case 'use-job-options':
       return typeof name === 'string' ? undefined : 'malformed';
     case 'set-partitions':
     case 'create-internal-topic':

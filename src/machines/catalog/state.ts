@@ -162,6 +162,7 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     demotion: topic.demotion && { reason: topic.demotion.reason, clusterId: topic.demotion.clusterId },
     demotionEpoch: topic.demotionEpoch,
     writableAtMs: topic.writableAtMs,
+    hasJobOptions: topic.hasJobOptions,
   };
 }
 

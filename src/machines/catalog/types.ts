@@ -103,6 +103,8 @@ export interface CatalogTopic {
    * once `streams` is set.
    */
   readonly wasSwitched?: true | undefined;
+  /** Its records may have job options, so its leaders scan them before they lease them. It is never unset. */
+  readonly hasJobOptions?: true | undefined;
   /** Its work queues. Absent: it has none. */
   readonly queues?: readonly CatalogQueue[] | undefined;
   /** The source of a copy. It is absent if the topic never was one. See mirrorOf(). */
