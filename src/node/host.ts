@@ -4,6 +4,7 @@
  * delete or move. docs/raft.md, "Returning to a node", has the rules for creating and removing logs.
  */
 
+import { onePerTick } from '../base/chunks.ts';
 import type { Logger } from '../base/env.ts';
 import { largestOf, reportLimit } from '../base/shares.ts';
 import { CurrentCatalog } from '../cluster/index.ts';
@@ -115,7 +116,8 @@ export class Host {
     // A peer that is down has had no handshake, but it is admitted only if it supports the cluster's level.
     const featureLevelOf = (peer: string): number =>
       Math.max(this.catalog.level, transport.list.find(({ id }) => id === peer)?.featureLevel ?? 0);
-    this.#partitionDependencies = { ...shared, diskSpace: diskHealth, featureLevelOf, fetchEntry };
+    const nextTick = onePerTick(env.timers);
+    this.#partitionDependencies = { ...shared, diskSpace: diskHealth, nextTick, featureLevelOf, fetchEntry };
     this.logEnds = new LogEnds(dependencies, () => this.open());
     this.forgottenTopics = new ForgottenTopics({
       nodeId: options.nodeId,

@@ -85,6 +85,8 @@ export interface PartitionDependencies {
    * The rate limit that all partitions of the node share. Absent: snapshots are sent as fast as followers accept them.
    */
   readonly snapshotPace?: SnapshotPace;
+  /** Yields to the event loop. All partitions of the node share it. See onePerTick(). */
+  nextTick(): Promise<void>;
   /** The highest feature level that a peer supports, according to its last handshake. */
   featureLevelOf(peer: NodeId): number;
   /**

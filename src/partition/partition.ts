@@ -187,6 +187,7 @@ export class Partition implements Replica {
       streams,
       clock,
       timers,
+      nextTick: dependencies.nextTick,
       mayTake,
       isLeading,
       isMajorityFull: () => eligibility.isMajorityFull,

@@ -45,6 +45,20 @@ describe('appending', () => {
     expect(replica.events.filter(({ kind }) => kind === 'flush')).toHaveLength(1);
   });
 
+  test('a round that indexes many records waits for a tick of its own, and keeps the order of appends', async () => {
+    const ticks: (() => void)[] = [];
+    const nextTick = (): Promise<void> => new Promise((resolve) => ticks.push(resolve));
+    const streamPlacement = () => ({ partition: 0, partitions: 1 });
+    const replica = await leader({ ...ALONE, streamsFrom: 0, streamPlacement, nextTick });
+    expect(await replica.wait(replica.append(['a']))).toMatchObject({ baseOffset: 0 });
+    const many = replica.append(Array.from({ length: 1_000 }, () => 'b'));
+    expect(await soFar(replica, many)).toBe('waiting');
+    const later = replica.append(['c']);
+    expect(await soFar(replica, later)).toBe('waiting');
+    for (const tick of ticks) tick();
+    expect(await replica.wait(Promise.all([many, later]))).toMatchObject([{ baseOffset: 1 }, { baseOffset: 1_001 }]);
+  });
+
   test("the leader sets offset and epoch without invalidating the producer's checksum", async () => {
     const replica = await leader(ALONE);
     await replica.wait(replica.append(['a', 'b']));

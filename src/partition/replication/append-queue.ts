@@ -68,6 +68,8 @@ export interface AppendQueueParts {
   readonly streams: Pick<LogStreams, 'followed' | 'whole' | 'mayLackMarkers'>;
   readonly clock: Clock;
   readonly timers: Timers;
+  /** See PartitionDependencies.nextTick(). */
+  nextTick(): Promise<void>;
   /** Returns undefined if the topic has no streams, and 'unknown' if this node's catalog does not show them yet. */
   streamPlacement(layout: QueuedBatch['layout']): StreamPlacement | 'unknown' | undefined;
   /** False while the disk is full. Entries that free space are accepted longer than others. */
@@ -83,6 +85,8 @@ const BUSY_ENTRIES = 16;
 const ROUND_MS = 4;
 /** This many queued bytes start a round without waiting. */
 const ROUND_BYTES = 64 * 1024;
+/** A round that adds this many records to the stream index gets an event-loop tick of its own. */
+const INDEXED_RECORDS = 1_000;
 
 export class AppendQueue {
   readonly #parts: AppendQueueParts;
@@ -135,7 +139,18 @@ export class AppendQueue {
       return;
     }
     this.#isRoundScheduled = true;
-    timers.soon(() => this.#runRound());
+    timers.soon(() => {
+      if (this.#indexesMuch()) void this.#parts.nextTick().then(() => this.#runRound());
+      else this.#runRound();
+    });
+  }
+
+  /** Other rounds never read their records, so the rounds of many partitions can share a tick. */
+  #indexesMuch(): boolean {
+    if (this.#parts.streams.followed === undefined) return false;
+    let records = 0;
+    for (const append of this.#queued) if (append.kind === 'batch') records += append.header.recordCount;
+    return records >= INDEXED_RECORDS;
   }
 
   /** Refuses everything that waits, and all later appends. */

@@ -255,7 +255,9 @@ function grow(part: Part): void {
 function rebuilt(rows: Int32Array, used: readonly number[]): Part {
   const made = new Int32Array(Math.max(ROWS_MIN, Math.ceil((used.length / LOAD_MAX) * GROWTH)) * WORDS);
   for (const at of used) {
-    made.set(rows.subarray(at, at + WORDS), find(made, rows[at]!, rows[at + 1]!));
+    // Copying a subarray is many times slower.
+    const to = find(made, rows[at]!, rows[at + 1]!);
+    for (let word = 0; word < WORDS; word += 1) made[to + word] = rows[at + word]!;
   }
   return { rows: made, size: used.length };
 }

@@ -3,6 +3,7 @@
  * of its peers.
  */
 
+import { onePerTick } from '../../../src/base/chunks.ts';
 import type { StateMachine } from '../../../src/machines/machine.ts';
 import {
   CacheBudget,
@@ -42,6 +43,7 @@ export interface ReplicaOptions {
   readonly streamSpan?: number;
   readonly streamsFrom?: number;
   streamPlacement?(isSoon: boolean): StreamPlacement | undefined;
+  nextTick?(): Promise<void>;
   onLogEvent?(event: LogEvent): void;
   fetchEntry?(index: number): Promise<Supply | undefined>;
 }
@@ -122,6 +124,7 @@ export class Replica {
       {
         env,
         metrics: { add: () => undefined, set: () => undefined, observe: () => undefined },
+        nextTick: options.nextTick ?? onePerTick(env.timers),
         featureLevelOf: () => 11,
         transport: {
           send: (to, _lane, _groupId, chunks) => {
