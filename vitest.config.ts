@@ -34,6 +34,8 @@ const ALONE = [
   'test/server/durable-streams-suite.long.test.ts',
   // On a busy machine, it skips its check of failed calls.
   'test/processes/rolling-upgrade.long.test.ts',
+  // Beside other tests, the same work takes up to twice the processor time.
+  'test/processes/turns.long.test.ts',
 ];
 const runsAlone = (path: string): boolean => ALONE.includes(path);
 const runsSeeds = (path: string): boolean => /^test\/sim\/(first-)?seeds\.test\.ts$/.test(path);

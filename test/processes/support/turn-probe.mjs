@@ -1,7 +1,7 @@
 /**
  * Loaded into a node with `--import`. It writes a line to the folder TURNS_DIR for each turn of the event loop that took
- * more than TURN_MS of processor time, without garbage collection. The kernel counts what the main thread used, so a
- * busy machine changes nothing. With TURNS_PROFILE=1 the line says which functions took the time.
+ * more than TURN_MS of processor time, without garbage collection. The kernel counts what the main thread used, so
+ * waiting for a processor does not count. With TURNS_PROFILE=1 the line says which functions took the time.
  */
 import { appendFileSync, openSync, readSync } from 'node:fs';
 import { Session } from 'node:inspector';
