@@ -27,6 +27,7 @@ import { CircuitBreaker } from './producer/circuit-breaker.ts';
 import { LeaderlessPartitions } from './producer/leaderless.ts';
 import { OneShotAppends } from './producer/one-shot.ts';
 import type { OpenProducer } from './producer/topic-producer.ts';
+import { AwaitedResults } from './queue/awaited-results.ts';
 import type { Job } from './queue/job.ts';
 import { ClientQueue, type PriorityOptions, type WorkQueue } from './queue/work-queue.ts';
 import type { Worker } from './queue/worker.ts';
@@ -162,6 +163,7 @@ class PooledClient implements Client {
   readonly #stop = new AbortController();
   readonly #over = new AbortController();
   readonly #limits: TimerHandle[] = [];
+  #resultsWatch: TimerHandle | undefined;
   /** Set when drain() has exceeded its time limit. */
   #late: LogError | undefined;
 
@@ -193,6 +195,7 @@ class PooledClient implements Client {
       slicer: new TimeSlicer(platform),
       oneShots,
       laterAppends: new OneShotAppends(sending),
+      results: new AwaitedResults(platform.timers, requests),
       checkOpen: () => this.#checkOpen(),
       buffers: new BatchBuffers(),
       locks: new Set(),
@@ -311,6 +314,7 @@ class PooledClient implements Client {
     const release = (some: readonly OpenLock[]) => Promise.allSettled(some.map((lock) => lock.drain()));
     // Consumers drain first: their handlers may still append, and need the locks that they hold or wait for.
     const consumers = [...this.#subscriptions].flatMap((subscription) => subscription.drain?.(ending) ?? []);
+    this.#resultsWatch = this.#core.results.watch(ending);
     const schedules = [...this.#schedules];
     const schedulesEnded = Promise.all(schedules.map((schedule) => schedule.stop()));
     const isOver = new Promise<void>((resolve) => onAbort(this.#over.signal, resolve));
@@ -349,6 +353,7 @@ class PooledClient implements Client {
     this.#cause = cause;
     this.#offSignal?.();
     for (const timer of this.#limits) timer.cancel();
+    this.#resultsWatch?.cancel();
     // Producers close before connections, so that each record fails with its outcome, and nothing is sent again.
     for (const schedule of [...this.#schedules]) schedule.abort();
     for (const outbox of [...this.#outboxes]) outbox.abort();

@@ -38,6 +38,7 @@ import type { OneShotAppends } from './producer/one-shot.ts';
 import type { AppendOptions, Producer } from './producer/producer.ts';
 import { type ProducerOptions, producerIdOf, producerSettings } from './producer/producer-options.ts';
 import { type ProducerHost, TopicProducer } from './producer/topic-producer.ts';
+import type { AwaitedResults } from './queue/awaited-results.ts';
 import { ClientQueue, type WorkQueue } from './queue/work-queue.ts';
 import type { Codec, Encoder } from './records/codec.ts';
 import { decodeNew, decodeRecord, inOrder } from './records/decode.ts';
@@ -205,6 +206,7 @@ export interface TopicHost extends ProducerHost, SubscriptionHost {
    * Appends of delayed records. They have their own producers, because they go to another log with its own sequences.
    */
   readonly laterAppends: OneShotAppends;
+  readonly results: AwaitedResults;
   checkOpen(): void;
 }
 

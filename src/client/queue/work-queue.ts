@@ -145,7 +145,7 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
     if (typeof job === 'object') checkOptions('result()', job, { name: true });
     const { topic, queue } = this.#ref;
     const fields = checkedFields('jobResult', { topic, queue, ...(typeof job === 'object' ? job : { job }) });
-    return (await awaitResult(this.#host, fields, options)) as Result;
+    return (await this.#host.results.track(fields, options.signal, awaitResult(this.#host, fields, options))) as Result;
   }
 
   async *jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {

@@ -82,6 +82,7 @@ export class JobLoop<V, K> implements OpenSubscription {
       ahead: () => Math.min(this.#pace.ahead(1, inHand), inHand - this.#countInFlight() - freeSlots()),
       onLate: () => this.#pace.pause(),
     });
+    host.results.addWorker(ref);
     host.onSubscriptionOpened(this);
     if (signal?.aborted === true) this.#jobs.end();
     else if (signal) this.#offSignal = onAbort(signal, () => this.#jobs.end());
@@ -190,6 +191,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     };
     this.#jobs =
       refs.length === 1 ? new TakenJobs(host, refs[0]!, taker) : new PrioritizedJobs(host, refs, taker, strict);
+    for (const ref of refs) host.results.addWorker(ref);
     host.onSubscriptionOpened(this);
     this.closed = this.#run();
     // The application may await this promise later, or never.
@@ -291,7 +293,9 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   /** The one place where the attempt of a handler ends. */
   #endAttempt(job: ClientJob<V, K>, begunMs: number, outcome: Outcome): void {
     // A job that was interrupted, or is another worker's by now, has not failed.
-    const isInterrupted = outcome.kind === 'failed' && (this.#jobs.isStopped || job.isLost);
+    const isInterrupted =
+      (outcome.kind === 'failed' && (this.#jobs.isStopped || job.isLost)) ||
+      this.#host.results.hasInterrupted(job, outcome);
     if (outcome.kind === 'failed' && !isInterrupted) {
       void continueTrace(job, () => this.#report(job, asError(outcome.error)), this.#host.settings);
     }

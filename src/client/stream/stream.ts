@@ -33,6 +33,7 @@ import type { PartitionRef } from '../connection/topic-directory.ts';
 import { type SubscriptionHost, TopicSubscription } from '../consumer/topic-subscription.ts';
 import { type Later, type LaterOptions, laterOf, whenOf } from '../later.ts';
 import type { OneShotAppends } from '../producer/one-shot.ts';
+import type { AwaitedResults } from '../queue/awaited-results.ts';
 import { bytes, type Codec, type Decoder, type Encoder } from '../records/codec.ts';
 import { decodeNew, decodeRecord } from '../records/decode.ts';
 import {
@@ -126,6 +127,7 @@ export interface Stream<V, In = V> {
 export interface StreamHost extends SubscriptionHost {
   readonly oneShots: OneShotAppends;
   readonly laterAppends: OneShotAppends;
+  readonly results: AwaitedResults;
   checkOpen(): void;
 }
 

@@ -1,0 +1,103 @@
+/**
+ * The result() calls of a client. They matter when it drains: drain() stops all workers and waits for the running
+ * handlers, so a parent that awaits a child of the same process would wait for a worker that no longer exists.
+ *
+ * Other processes may still run the child, so such a call ends only after its queue has made no progress for a while.
+ * The parent then goes back to its queue, as if the time limit of drain() had interrupted it.
+ */
+import type { TimerHandle, Timers } from '../../base/env.ts';
+import { type FieldsOf, LogError } from '../../protocol/index.ts';
+import type { Requests } from '../connection/requests.ts';
+import type { Ending } from '../ending.ts';
+import type { Outcome } from './attempt.ts';
+
+interface QueueName {
+  readonly topic: string;
+  readonly queue: string;
+}
+
+interface Call {
+  readonly job: FieldsOf<'jobResult'>;
+  readonly signal: AbortSignal | undefined;
+  readonly reject: (error: LogError) => void;
+}
+
+/** A call ends after one or two of these periods without progress. Docker allows 10 s for a stop. */
+const STALLED_MS = 4_000;
+/** How many errors of a chain of causes are examined. A chain may be circular. */
+const CAUSES_MAX = 16;
+
+export class AwaitedResults {
+  readonly #timers: Timers;
+  readonly #requests: Requests;
+  readonly #calls = new Set<Call>();
+  /** The queues for which this client has started a worker. */
+  readonly #worked = new Set<string>();
+  /** While the client drains, the queues that have delivered a result in the current period. */
+  #progressed: Set<string> | undefined;
+  /** The errors and signals of the calls that drain() has ended. */
+  readonly #givenUp = new Set<unknown>();
+
+  constructor(timers: Timers, requests: Requests) {
+    this.#timers = timers;
+    this.#requests = requests;
+  }
+
+  addWorker(queue: QueueName): void {
+    this.#worked.add(keyOf(queue));
+  }
+
+  /** Settles like `result`, unless drain() ends the call first. */
+  track<T>(job: Call['job'], signal: AbortSignal | undefined, result: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const call = { job, signal, reject };
+      this.#calls.add(call);
+      void result.then(resolve, reject).then(() => {
+        if (this.#calls.delete(call)) this.#progressed?.add(keyOf(job));
+      });
+    });
+  }
+
+  /** Ends stalled calls until the timer is canceled. A drain() with a time limit waits for that limit instead. */
+  watch(ending: Ending): TimerHandle {
+    const progressed = new Set<string>();
+    this.#progressed = progressed;
+    let earlier = [...this.#calls];
+    return this.#timers.every(STALLED_MS, () => {
+      const isStalled = (key: string): boolean => this.#worked.has(key) && !progressed.has(key);
+      for (const call of ending.hasLimit() ? [] : earlier) {
+        if (this.#calls.has(call) && isStalled(keyOf(call.job))) void this.#endUnlessStarted(call);
+      }
+      earlier = [...this.#calls];
+      progressed.clear();
+    });
+  }
+
+  /**
+   * Whether drain() has ended a call of this handler. The job's signal tells that even if the handler has caught the
+   * error, and would complete its job without the child.
+   */
+  hasInterrupted(job: { readonly signal: AbortSignal }, outcome: Outcome): boolean {
+    if (this.#givenUp.size === 0) return false;
+    let error = outcome.kind === 'failed' ? outcome.error : undefined;
+    for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth++, error = error.cause) {
+      if (this.#givenUp.has(error)) return true;
+    }
+    return this.#givenUp.has(job.signal);
+  }
+
+  async #endUnlessStarted(call: Call): Promise<void> {
+    // The call's own long poll reports a lasting failure. After a temporary one, the next period looks again.
+    const status = await this.#requests.run('jobResult', call.job).catch(() => undefined);
+    if ((status?.state !== 'waiting' && status?.state !== 'postponed') || !this.#calls.delete(call)) return;
+    const what = `The client is draining, and no other process has taken job ${status.job} of "${call.job.queue}".`;
+    const error = new LogError('CLOSED', what, { details: { topic: call.job.topic } });
+    this.#givenUp.add(error);
+    if (call.signal !== undefined) this.#givenUp.add(call.signal);
+    call.reject(error);
+  }
+}
+
+function keyOf({ topic, queue }: QueueName): string {
+  return `${topic}/${queue}`;
+}

@@ -1,0 +1,83 @@
+/** A client that drains while its handlers await the results of jobs that its own workers would have run. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { type Job, nodePlatform, utf8 } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
+
+const STALLED_MS = 4_000;
+
+type Child = (signal?: AbortSignal) => Promise<unknown>;
+
+/** Starts a parent that calls `child()` only after the drain has stopped the worker of the children. */
+async function draining(parent: (child: Child, job: Job<string, string>) => Promise<unknown>) {
+  const { every } = nodePlatform.timers;
+  let endPeriod = (): void => {};
+  const spy = vi.spyOn(nodePlatform.timers, 'every').mockImplementation((periodMs, fn) => {
+    if (periodMs !== STALLED_MS) return every(periodMs, fn);
+    endPeriod = fn;
+    return { cancel: () => {} };
+  });
+  const broker = await testBroker();
+  onTestFinished(async () => {
+    spy.mockRestore();
+    await broker.stop();
+  });
+  const [client, other] = [broker.client(), broker.client()];
+  for (const topic of ['albums', 'photos']) {
+    await other.admin.ensureTopic({ name: topic });
+    await other.admin.ensureQueue({ topic, name: 'run', history: true, backoffMs: [3_600_000] });
+  }
+  const [albums, photos] = [client.topic('albums', utf8), client.topic('photos', utf8)];
+  const children = photos.queue('run').work(() => 'own');
+  const seen: string[] = [];
+  const child: Child = async (signal) => {
+    await children.closed;
+    const { id } = await photos.enqueue({ value: 'a' });
+    seen.push('awaiting');
+    return await photos.queue('run').result(id, { signal });
+  };
+  const handler = (job: Job<string, string>): Promise<unknown> => {
+    seen.push('started');
+    return parent(child, job);
+  };
+  albums.queue('run').work(handler, { onFailed: () => seen.push('failed') });
+  const { id } = await albums.enqueue({ value: 'May' });
+  await eventually(() => seen.includes('started'), { what: 'the parent' });
+  const drained = client.drain();
+  await eventually(() => seen.includes('awaiting'), { what: 'the child' });
+  const stall = async (): Promise<void> => {
+    endPeriod();
+    endPeriod();
+    // The answer to this request follows those to the requests of the periods.
+    await client.admin.getJob('albums', 'run', id);
+  };
+  return { other, drained, stall, seen, parent: () => other.admin.getJob('albums', 'run', id) };
+}
+
+const wrapped = (cause: unknown): never => {
+  throw new Error('no photo', { cause });
+};
+
+test.each<[string, Parameters<typeof draining>[0]]>([
+  ['lets the error pass', (child) => child()],
+  ['wraps the error', (child) => child().catch(wrapped)],
+  ['catches the error, but has passed its signal', (child, { signal }) => Promise.allSettled([child(signal)])],
+])('a parent that %s goes back to its queue, and has not failed', async (_what, handler) => {
+  const { drained, stall, seen, parent } = await draining(handler);
+  await Promise.allSettled([stall(), drained]);
+  await drained;
+  expect(await parent()).toMatchObject({ state: 'waiting' });
+  expect(seen).not.toContain('failed');
+});
+
+test('a parent waits for a child that another process runs', async () => {
+  const { other, drained, stall, parent } = await draining((child, { signal }) => child(signal));
+  let finish: ((result: string) => void) | undefined;
+  const slowly = (): Promise<string> => new Promise((resolve) => (finish = resolve));
+  other.topic('photos').queue('run').work(slowly);
+  await eventually(() => finish !== undefined, { what: 'the other worker' });
+  await stall();
+  finish!('other');
+  await drained;
+  expect(await parent()).toMatchObject({ state: 'completed', result: 'other' });
+});
