@@ -22,6 +22,7 @@ export type * from './log/log-reader.ts';
 export type * from './log/options.ts';
 export type { Packed } from './log/pack.ts';
 export type * from './log/rewrite.ts';
+export { keptOf } from './log/rewrite.ts';
 export type * from './log/standing.ts';
 export type * from './log/stored-segment.ts';
 export * from './tools/accept-end.ts';

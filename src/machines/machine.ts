@@ -38,6 +38,8 @@ export interface StateMachine {
   trimmed?(logStart: number): void;
   /** The first record that the machine still needs, if any. */
   readonly keepFrom?: number | undefined;
+  /** The first entry that must stay stored wherever the log starts, because the machine needs its copies of records. */
+  readonly keepIndex?: number | undefined;
   /** Captures the current state. Empty bytes stand for the state before the first command. */
   freeze(): FrozenState;
   /** Decodes a state in chunks. The returned function replaces the machine's state with it in one step. */

@@ -485,6 +485,11 @@ export class Partition implements Replica {
     return new Promise((settle) => this.#queue.push({ kind: 'command', command, isFreeing, settle }));
   }
 
+  /** Like proposeCommand(), and stores copies of records in the same entry. See Reads.parcelAt(). */
+  proposeParcel(command: Uint8Array, batches: readonly Uint8Array[]): Promise<AppendOutcome> {
+    return this.#proposeControl(encodeControl({ kind: 'parcel', command, records: Buffer.concat(batches) }), false);
+  }
+
   /**
    * Proposes an entry that frees space. If the disk is full, the reserve is released for it and for the entries before
    * it.

@@ -21,11 +21,13 @@ import {
   type KeyedRecord,
   LogError,
   readBatchHeader,
+  splitBatches,
   statedBy,
   thinBatch,
 } from '../protocol/index.ts';
 import { IndexedBatch } from './indexed-batch.ts';
 import { CommitFeed, type FeedWaiter, type WakeReason } from './state/commit-feed.ts';
+import { parcelIn } from './state/control.ts';
 import type { PartitionState } from './state/partition-state.ts';
 import type { TailCache } from './state/tail-cache.ts';
 import { DiskBatches } from './streams/disk-batches.ts';
@@ -608,6 +610,30 @@ export class Reads {
         throw error;
       }
     });
+  }
+
+  /** The batches in the parcel at an applied index, as far as they are not erased. They must not be changed. */
+  parcelAt(index: LogIndex): Promise<readonly Uint8Array[] | { readonly kind: 'trimmed' } | Failure> {
+    return this.#fromDisk(async () => {
+      try {
+        const [entry] = await this.#parts.log.read(index, 1);
+        return splitBatches(parcelIn(entry!.payload)!.records);
+      } catch (error) {
+        if (error instanceof StorageError && error.code === 'TRIMMED') return { kind: 'trimmed' } as const;
+        throw error;
+      }
+    });
+  }
+
+  /**
+   * Whether a marker below `end` has deleted or trimmed the record at an offset, which may be below the log start.
+   * @throws LogError NOT_YET if the log cannot be read.
+   */
+  async isRemoved(name: Uint8Array, offset: Offset, end: Offset): Promise<boolean> {
+    const { streams } = this.#parts;
+    if (streams === undefined) return false;
+    if (streams.firstOf(name) > offset) return true;
+    return (await this.#lookUp(() => streams.deletionAfter(name, offset, end))) !== undefined;
   }
 
   /** The term of the entry that holds the record at `offset`, which must be below the high watermark. */

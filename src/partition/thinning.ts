@@ -2,7 +2,7 @@
  * Rewrites the sealed segments of a log without some of their records, oldest first. Which ones go is decided by key
  * compaction (compactor.ts) and by erasing (streams/eraser.ts).
  */
-import type { Log, LogEntry, LogIndex } from '../../storage/index.ts';
+import { keptOf, type Log, type LogEntry, type LogIndex } from '../../storage/index.ts';
 import type { KeyMap } from './state/key-map.ts';
 
 export interface PassRun {
@@ -43,6 +43,8 @@ export interface Thinning extends Pick<PassRun, 'mergedSpanMs'> {
   readonly segmentBytes: number;
   /** Returns the bytes to keep of a batch: the same array when nothing is removed. */
   keep(entry: LogEntry): Uint8Array;
+  /** Like keep(), for a control entry. */
+  readonly keepOfControl?: ((entry: LogEntry) => Uint8Array) | undefined;
   pace(bytes: number): Promise<void>;
 }
 
@@ -52,13 +54,14 @@ const READ_BYTES = 256 * 1024;
 export async function thinSegments(
   thinning: Thinning,
 ): Promise<{ readonly reclaimedBytes: number; readonly segmentsRewritten: number } | undefined> {
-  const { log, keep, pace } = thinning;
+  const { log, keep, keepOfControl, pace } = thinning;
   let [reclaimedBytes, segmentsRewritten] = [0, 0];
   for (const group of groupsOf(thinning)) {
     // Merges small segments even if nothing is removed: otherwise a slow topic would keep several segments for every
     // day of its life.
     if (group.length === 1 && !(await hasLess(group[0]!, thinning))) continue;
-    const rewritten = await log.rewrite(group[0]!.firstIndex, group.at(-1)!.lastIndex, { keep, throttle: pace });
+    const plan = { keep, keepOfControl, throttle: pace };
+    const rewritten = await log.rewrite(group[0]!.firstIndex, group.at(-1)!.lastIndex, plan);
     // Later segments may depend on what this group no longer holds.
     if (rewritten === undefined) return undefined;
     reclaimedBytes += rewritten.bytesBefore - rewritten.bytesAfter;
@@ -68,14 +71,15 @@ export async function thinSegments(
 }
 
 /** Whether any record of a segment would be removed: one without such a record is not rewritten. */
-async function hasLess({ firstIndex, lastIndex }: SealedSegment, { log, keep, pace }: Thinning): Promise<boolean> {
+async function hasLess({ firstIndex, lastIndex }: SealedSegment, thinning: Thinning): Promise<boolean> {
+  const { log, pace } = thinning;
   for (let next = firstIndex; next <= lastIndex; ) {
     const entries = await log.read(next, READ_BYTES);
     let bytes = 0;
     for (const entry of entries) {
       if (entry.header.index > lastIndex) break;
       bytes += entry.payload.length;
-      if (entry.header.kind === 'batch' && keep(entry) !== entry.payload) return true;
+      if (keptOf(entry, thinning) !== entry.payload) return true;
     }
     next = entries.at(-1)!.header.index + 1;
     await pace(bytes);

@@ -13,18 +13,23 @@
  *        17  7B   reserved, 0
  *        24  96B  the header as it was appended
  *       120       the remaining payload: a batch with the same base offset and last offset delta, fewer records, and
- *                 a CRC of its own
+ *                 a CRC of its own. Of a control entry, the command and the rest of the copies that it holds
  *
  * Followers receive such an entry as it is on disk.
  */
 import assert from 'node:assert/strict';
 import { crc32c } from '../disk/checksum.ts';
-import type { CompactedPayload, LogEntry } from '../types.ts';
+import type { CompactedPayload, EntryHeader, LogEntry } from '../types.ts';
 
 export const COMPACTED_PREFIX_BYTES = 24;
 /** 'LDC' and 0xf2 in the top byte: larger than 2^31. */
 const COMPACTED_MAGIC = 0xf243_444c;
 const VERSION = 1;
+
+/** A control entry can hold copies of earlier records. */
+export function mayHaveRecords({ kind }: Pick<EntryHeader, 'kind'>): boolean {
+  return kind === 'batch' || kind === 'control';
+}
 
 export function isCompactedAt(view: DataView, at: number): boolean {
   return view.getUint32(at + 4, true) === COMPACTED_MAGIC;
@@ -50,7 +55,7 @@ export function parseCompactedPrefix(
  */
 export function compactEntry(entry: LogEntry, payload: Uint8Array): LogEntry {
   const { kind, payloadBytes } = entry.header;
-  assert(kind === 'batch' && payload.length < payloadBytes, `${payload.length} bytes left of a ${kind}`);
+  assert(mayHaveRecords(entry.header) && payload.length < payloadBytes, `${payload.length} bytes left of a ${kind}`);
   const prefixed = entry.header.compacted === undefined ? 0 : COMPACTED_PREFIX_BYTES;
   const appended = entry.headerBytes.subarray(prefixed);
   const headerBytes = new Uint8Array(COMPACTED_PREFIX_BYTES + appended.length);

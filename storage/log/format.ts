@@ -44,7 +44,7 @@ import type {
   Term,
 } from '../types.ts';
 import { chainAfter, sameChain } from './chain.ts';
-import { COMPACTED_PREFIX_BYTES, isCompactedAt, parseCompactedPrefix } from './compacted-entry.ts';
+import { COMPACTED_PREFIX_BYTES, isCompactedAt, mayHaveRecords, parseCompactedPrefix } from './compacted-entry.ts';
 
 export const ENTRY_HEADER_BYTES = 96;
 /** Bytes of a batch that its own CRC leaves out and the header CRC covers. */
@@ -190,8 +190,8 @@ function parseCompactedHeader(bytes: Uint8Array, view: DataView, at: number, end
   if (typeof compacted === 'string') return compacted;
   const header = headerFields(bytes, view, at + COMPACTED_PREFIX_BYTES);
   if (typeof header === 'string') return header;
-  // Only batches are compacted, and the rest is smaller than the original.
-  if (header.kind !== 'batch' || compacted.payloadBytes >= header.payloadBytes) return 'corrupt';
+  // Only entries with records are compacted, and the rest is smaller than the original.
+  if (!mayHaveRecords(header) || compacted.payloadBytes >= header.payloadBytes) return 'corrupt';
   return { ...header, compacted };
 }
 

@@ -34,6 +34,8 @@ const CHUNK_BYTES: ByteCount = 256 * 1024;
 export interface RewritePlan {
   /** The rest of a batch's payload: the same array when nothing is removed, an empty one when nothing is left. */
   keep(entry: LogEntry): Uint8Array;
+  /** Like keep(), for a control entry. What is left must have the same effect when it is applied. */
+  readonly keepOfControl?: ((entry: LogEntry) => Uint8Array) | undefined;
   /** Called between chunks with the bytes read and written since. The rewrite continues when it resolves. */
   throttle(bytes: ByteCount): Promise<void>;
   /** Returns an entry that is damaged here, from a peer; undefined ends the rewrite. A plan with this function repairs
@@ -272,9 +274,14 @@ function assertFollows({ header, headerBytes }: LogEntry, last: LogPoint): void 
   throw new StorageError('OUT_OF_RANGE', what, { index: header.index });
 }
 
+/** What a plan keeps of an entry's payload. */
+export function keptOf(entry: LogEntry, plan: Pick<RewritePlan, 'keep' | 'keepOfControl'>): Uint8Array {
+  if (entry.header.kind === 'batch') return plan.keep(entry);
+  return (entry.header.kind === 'control' ? plan.keepOfControl?.(entry) : undefined) ?? entry.payload;
+}
+
 function compacted(entry: LogEntry, plan: RewritePlan): LogEntry {
-  if (entry.header.kind !== 'batch') return entry;
-  const payload = plan.keep(entry);
+  const payload = keptOf(entry, plan);
   return payload === entry.payload ? entry : compactEntry(entry, payload);
 }
 

@@ -65,8 +65,9 @@ export class Snapshots {
   #due: Due[] = [];
   /** The latest task. Tasks run one at a time. */
   #work: Promise<void> = Promise.resolve();
-  /** The log start at the last trim. */
+  /** The log start and the first entry that the machine needed at the last trim. */
   #seenLogStart: Offset | undefined;
+  #seenKeepIndex: LogIndex | undefined;
   /** The entries up to this index are known to be outside the active segment. */
   #sealedIndex: LogIndex = 0;
   #isTrimQueued = false;
@@ -91,8 +92,9 @@ export class Snapshots {
     if (state.growthIndex > this.#sealedIndex) this.#sealGrowth();
     const hasDue = this.#due[0] !== undefined && this.#due[0].last.index <= state.appliedIndex;
     if (hasDue) this.#takeDue();
-    if (!hasDue && this.#seenLogStart === state.logStart) return;
+    if (!hasDue && this.#seenLogStart === state.logStart && this.#seenKeepIndex === state.keepIndex) return;
     this.#seenLogStart = state.logStart;
+    this.#seenKeepIndex = state.keepIndex;
     if (this.#trimTarget() > this.#parts.log.firstIndex) this.#queueTrim();
   }
 
@@ -245,12 +247,13 @@ export class Snapshots {
     return state;
   }
 
-  /** First index to keep: that of the segment with the log start, or the first one there is. */
+  /** First index to keep: that of the segment with the log start or with a needed parcel, or the first one there is. */
   #trimTarget(): LogIndex {
     const { log, state } = this.#parts;
     let keep = log.firstIndex;
     for (const segment of log.segments()) {
       if (!segment.isSealed || segment.nextOffset > state.logStart || segment.lastIndex > state.appliedIndex) break;
+      if (segment.lastIndex >= state.keepIndex) break;
       keep = segment.lastIndex + 1;
     }
     return keep;

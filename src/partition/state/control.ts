@@ -18,6 +18,11 @@
  *
  * The first release takes such an entry for JSON of a newer version, and stops the partition with that reason.
  *
+ * A *parcel* is one such command with copies of earlier records, which have their original offsets. Applying it reads
+ * only the command, because each replica erases the copies at its own pace. It needs feature level 12:
+ *
+ *   u8 3, u32 length, the command, then record batches
+ *
  * A membership entry holds the three lists of the membership. The first entry of a cluster also holds the bootstrap
  * command, which is the first one of the catalog:
  *
@@ -42,13 +47,22 @@ export type Control =
   /** Starts the producer epoch in the header of the entry, without a record. Needs feature level 10. */
   | { readonly kind: 'fence' }
   | { readonly kind: 'machine'; readonly command: unknown }
-  | { readonly kind: 'commands'; readonly commands: readonly Uint8Array[] };
+  | { readonly kind: 'commands'; readonly commands: readonly Uint8Array[] }
+  | ({ readonly kind: 'parcel' } & Parcel);
+
+export interface Parcel {
+  readonly command: Uint8Array;
+  /** Record batches, back to back. */
+  readonly records: Uint8Array;
+}
 
 const VERSION = 1;
 const COMMANDS = 2;
+const PARCEL = 3;
 
 export function encodeControl(control: Control): Uint8Array {
   if (control.kind === 'commands') return encodeCommands(control.commands);
+  if (control.kind === 'parcel') return encodeParcel(control);
   // A committed entry is read by every replica forever, and one that cannot be read would stop them all.
   if (control.kind === 'trim' || control.kind === 'compacted')
     assert.ok(isOffset(control.before), `${control.kind} before ${control.before}`);
@@ -74,6 +88,8 @@ export function beginsStreams({ header, payload }: Pick<LogEntry, 'header' | 'pa
  */
 export function decodeControl(payload: Uint8Array): Control {
   if (payload[0] === COMMANDS) return { kind: 'commands', commands: decodeCommands(payload) };
+  const parcel = parcelIn(payload);
+  if (parcel !== undefined) return { kind: 'parcel', ...parcel };
   const { kind, before, node, marker, command } = fieldsOf(payload, 'a control entry');
   if ((kind === 'trim' || kind === 'compacted') && isOffset(before)) return { kind, before };
   if (kind === 'rejoin' && typeof node === 'string' && typeof marker === 'string') return { kind, node, marker };
@@ -100,6 +116,28 @@ function decodeCommands(payload: Uint8Array): Uint8Array[] {
     throw error;
   }
   return commands;
+}
+
+function encodeParcel({ command, records }: Parcel): Uint8Array {
+  const writer = new ByteWriter(1 + 4 + command.length + records.length);
+  writer.u8(PARCEL);
+  writer.blob(command);
+  writer.raw(records);
+  return writer.finish();
+}
+
+/** @returns undefined for any other control entry. */
+export function parcelIn(payload: Uint8Array): Parcel | undefined {
+  if (payload[0] !== PARCEL) return undefined;
+  const reader = new ByteReader(payload);
+  reader.u8();
+  try {
+    const command = reader.blob();
+    return { command, records: payload.subarray(payload.length - reader.left) };
+  } catch (error) {
+    if (error instanceof MalformedBytes) throw new UnsupportedEntry('a parcel in an unknown format');
+    throw error;
+  }
 }
 
 function isOffset(value: unknown): value is number {

@@ -118,6 +118,11 @@ export class PartitionState {
     return this.#machine?.keepFrom;
   }
 
+  /** See StateMachine.keepIndex. */
+  get keepIndex(): LogIndex {
+    return this.#machine?.keepIndex ?? Number.POSITIVE_INFINITY;
+  }
+
   /** The last marker with which `node` rejoined. */
   rejoinOf(node: string): string | undefined {
     return this.#rejoins.get(node);
@@ -177,6 +182,7 @@ export class PartitionState {
     if (control.kind === 'machine') return this.#machine?.apply(control.command, header);
     const machine = this.#machine;
     if (machine === undefined) throw new UnsupportedEntry('commands for a state machine');
+    if (control.kind === 'parcel') return machine.apply(control.command, header);
     return control.commands.map((command) => machine.apply(command, header));
   }
 

@@ -18,12 +18,21 @@
  *     supplied may hold one: reset() makes the next pass begin there.
  *   - A pass also purges the node's journal. Retention and installed snapshots remove deletions without a pass, so
  *     `cleanOffset` waits until the journal has none of the entries that they removed.
+ *   - A parcel with copies of records is thinned like a batch. Its writer leaves out what is deleted by then.
  *   - Snapshots hold no records, and a backup reads what readers see.
  */
 import { crc32c, type Log, type LogEntry, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
-import { hasPlainRecords, type KeyedRecord, LogError, thinBatch, visitKeys } from '../../protocol/index.ts';
+import {
+  hasPlainRecords,
+  type KeyedRecord,
+  LogError,
+  splitBatches,
+  thinBatch,
+  visitKeys,
+} from '../../protocol/index.ts';
 import type { Reads } from '../reads.ts';
 import type { SnapshotOutcome } from '../snapshots/snapshots.ts';
+import { encodeControl, parcelIn } from '../state/control.ts';
 import type { KeyMap } from '../state/key-map.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { TailCache } from '../state/tail-cache.ts';
@@ -182,10 +191,11 @@ export class Eraser {
       opaqueIndex = Math.max(opaqueIndex, entry.header.index);
       return entry.payload;
     };
+    const keepOfControl = ({ payload }: LogEntry): Uint8Array => parcelWithoutDeleted(payload, map);
     const thinned = { reclaimedBytes: 0, segmentsRewritten: 0 };
     // The oldest segment is not merged with newer ones, because it would never become old enough for retention.
     for (const part of [segments.slice(0, 1), segments.slice(1)]) {
-      const done = await thinSegments({ log, segments: part, segmentBytes, mergedSpanMs, keep, pace });
+      const done = await thinSegments({ log, segments: part, segmentBytes, mergedSpanMs, keep, keepOfControl, pace });
       if (done === undefined) return { kind: 'given-up', why: 'the log changed meanwhile' };
       thinned.reclaimedBytes += done.reclaimedBytes;
       thinned.segmentsRewritten += done.segmentsRewritten;
@@ -246,6 +256,15 @@ function whenReadable(error: unknown): undefined {
 /** The first offset that a deletion or trim keeps. */
 function endOf(deletion: KeyedRecord): Offset {
   return markOf(deletion) === MARKS.delete ? deletion.offset : trimmedBefore(deletion);
+}
+
+/** Returns the payload of a control entry without the copies of deleted records: the same array if it has none. */
+function parcelWithoutDeleted(payload: Uint8Array, deleted: KeyMap): Uint8Array {
+  const parcel = parcelIn(payload);
+  if (parcel === undefined) return payload;
+  const kept = splitBatches(parcel.records).map((batch) => withoutDeleted(batch, deleted, () => false) ?? batch);
+  const records = Buffer.concat(kept);
+  return records.length === parcel.records.length ? payload : encodeControl({ kind: 'parcel', ...parcel, records });
 }
 
 /**
