@@ -369,6 +369,11 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     return host.catalog.level >= level;
   }
 
+  /** Whether the cluster is at this feature level, or nothing keeps it from being raised. */
+  mayUseLevel(level: number): boolean {
+    return this.#parts.host.catalog.level >= level || canRaise(this.#parts, level);
+  }
+
   /** Creates an internal topic unless it exists. */
   async ensureInternal(topic: Pick<InternalTopic, 'name' | 'partitions' | 'level' | 'streams'>): Promise<CatalogTopic> {
     const { name, partitions, level, streams } = topic;

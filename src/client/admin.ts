@@ -84,7 +84,7 @@ const LISTED_STATES = ['running', 'postponed', 'dead', 'waiting'] as const satis
 /** The steps of a job are deleted after this long without a write, as when the job was dropped or is dead. */
 const STEPS_IDLE_MS = 90 * 24 * 3_600_000;
 
-/** The queue settings that nodes before 0.5.0 refuse. */
+/** The queue settings that some earlier releases refuse. */
 const NEW_QUEUE_FIELDS = queueSettingNames(11);
 
 const CALL_OPTIONS: OptionNames<AdminCallOptions> = { signal: true };
@@ -155,8 +155,13 @@ export interface FinishedJobsOptions extends AdminCallOptions {
 
 /** The queue settings to change. Omitted settings keep their current values, and `null` removes a limit. */
 export type QueueChanges = Partial<
-  Pick<QueueSettings, 'holdMs' | 'maxDeliveries' | 'backoffMs' | 'jitterPercent' | 'deadLetters' | 'history'> & {
-    readonly [Limit in 'ratePerSecond' | 'ratePerKey' | 'perKey' | 'concurrency' | 'expiresAfterMs']: number | null;
+  Pick<
+    QueueSettings,
+    'holdMs' | 'maxDeliveries' | 'backoffMs' | 'jitterPercent' | 'retries' | 'deadLetters' | 'history'
+  > & {
+    readonly [Limit in 'ratePerSecond' | 'ratePerKey' | 'perKey' | 'concurrency' | 'maxCrashes' | 'expiresAfterMs']:
+      | number
+      | null;
   } & { readonly [Rule in 'order' | 'share']: 'key' | 'none' } & { readonly paused: boolean }
 >;
 

@@ -209,6 +209,8 @@ function settingRows(queue: QueueSettings): Record<ListedSetting, readonly [stri
   return {
     from: ['Started from', queue.from],
     maxDeliveries: ['Max. attempts', count(queue.maxDeliveries)],
+    retries: ['Attempts count per', queue.retries ?? 'job'],
+    maxCrashes: ['Max. crashes', queue.maxCrashes == null ? 'count as attempts' : count(queue.maxCrashes)],
     backoffMs: ['Backoff', backoff(queue)],
     holdMs: ['Lease', duration(queue.holdMs)],
     order: ['Order', order == null ? 'none' : 'by key'],

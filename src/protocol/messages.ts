@@ -342,6 +342,9 @@ export const PARTS = {
     errorTail: [9, 'u32?'],
     // marks a return of jobs that the application has not seen, which then do not count toward a rate
     isSurplus: [10, 'flag?', 'surplus'],
+    // 1 plus the new priority of a retried or postponed job; allowed only if the job came with may_prioritize
+    priority: [11, 'priority?'],
+    hasNewStep: [12, 'flag?', 'new_step'], // the attempt that ends with this retry or return has stored a new step
   },
   // The output of one delivery. A node before 0.5.0 ignores it.
   JobReport: {
@@ -390,6 +393,7 @@ export const PARTS = {
     timelines: [5, 'PartitionTimeline[]?'], // oldest first; if empty, job ids use the cluster id and topic id
     nowMs: [6, 'u64?'], // cluster time, sent with jobs for the deadlines of their steps
     hasHistory: [7, 'flag?', 'history'], // the queue stores results, and workers must not delete steps
+    mayPrioritize: [8, 'flag?'], // sent with jobs if the cluster is at feature level 12, or can be raised to it
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {

@@ -20,6 +20,10 @@ export interface QueueSettings {
   readonly backoffMs: readonly number[];
   /** Shortens each delay of `backoffMs` by a random part of up to this percentage, from 0 to 100. Default: 0. */
   readonly jitterPercent?: number | undefined;
+  /** With `'step'`, an attempt that stores a new step starts `maxDeliveries` and `backoffMs` again. Default: `'job'`. */
+  readonly retries?: 'job' | 'step' | undefined;
+  /** How many expired leases a job survives. They then do not count toward `maxDeliveries`. Default: they count. */
+  readonly maxCrashes?: number | undefined;
   /** The topic for rejected and exhausted jobs, or `false` to drop them. Default: `TOPIC.dead`. */
   readonly deadLetters: string | false;
   /** The maximum number of deliveries per second, across all partitions. Default: no limit. */
@@ -50,7 +54,7 @@ interface QueueSettingRow {
   /** The feature level that a queue with this setting needs. An older node would drop it from its catalog. */
   readonly level: number;
   /** The value that turns the setting off. The catalog stores it as undefined. */
-  readonly off?: 0 | 'none' | false;
+  readonly off?: 0 | 'none' | 'job' | false;
 }
 
 /** Every list of settings is derived from this table, or typed by its keys. */
@@ -60,6 +64,8 @@ export const QUEUE_SETTINGS: Readonly<Record<QueueSettingName, QueueSettingRow>>
   maxDeliveries: { level: 3 },
   backoffMs: { level: 3 },
   jitterPercent: { level: 11, off: 0 },
+  retries: { level: 12, off: 'job' },
+  maxCrashes: { level: 12 },
   deadLetters: { level: 3 },
   ratePerSecond: { level: 3 },
   ratePerKey: { level: 7 },

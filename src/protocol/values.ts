@@ -60,6 +60,8 @@ export interface ValueTypes {
   readonly offset: number | undefined;
   readonly partly: PartlyKnown;
   readonly delay: number | undefined;
+  /** The priority of a job, where 0 differs from an absent one. */
+  readonly priority: number;
 }
 
 export type Scalar = 'uint32' | 'uint64' | 'string' | 'bool' | 'bytes';
@@ -121,6 +123,7 @@ export const VALUES: { readonly [Name in keyof ValueTypes]: Value<ValueTypes[Nam
     encode: (version) => (version === 'new' ? 1 : version + VERSION_SHIFT),
     decode: (value) => (value === 1 ? 'new' : (value as number) - VERSION_SHIFT),
   },
+  priority: { as: 'uint32', encode: (priority) => priority + 1, decode: (value) => (value as number) - 1 },
   // The differences take a byte or two each.
   times: {
     as: 'uint64[]',

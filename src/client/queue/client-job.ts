@@ -1,5 +1,6 @@
 /** A job as the application sees it. Thousands are created per second, so rarely needed parts are created lazily. */
 import {
+  checkedPriority,
   type DecodedRecord,
   encodeOutput,
   encodeProgress,
@@ -8,6 +9,7 @@ import {
   jobIdOf,
   LogError,
   NUMBER_MAX,
+  OPTIONS_LEVEL,
   producerHeaders,
   REASON_CHARS_MAX,
   RESULT_BYTES_MAX,
@@ -51,6 +53,8 @@ export class HeldJob {
   isBegun = false;
   /** Whether the worker has acknowledged the job for its handler, so that the application does not await that. */
   isAutoAcked = false;
+  /** Whether this attempt has stored a step that no earlier one had. */
+  hasNewStep = false;
   /** The latest progress and the result, as they are sent. */
   progress: string | undefined;
   result: string | undefined;
@@ -87,6 +91,8 @@ export class HeldJob {
 export interface JobHolder {
   /** Whether the queue had `history` at the last response. */
   readonly hasHistory: boolean;
+  /** Whether a settlement could set a priority at the last response with jobs. */
+  readonly mayPrioritize: boolean;
   /** Sends the progress of the jobs soon. */
   reportProgress(): void;
   settle(job: HeldJob, how: HowSettled): Promise<void>;
@@ -242,7 +248,9 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   #unlessForbidden(settlement: HowSettled): HowSettled {
-    return settlement.how === 'retry' ? (this.#postponement ?? settlement) : settlement;
+    const { how, priority } = settlement;
+    if (how !== 'retry' || this.#postponement === undefined) return settlement;
+    return priority === undefined ? this.#postponement : { ...this.#postponement, priority };
   }
 
   #postponeFor({ reason, dueMs }: Waiting): Promise<void> {
@@ -284,13 +292,24 @@ export class ClientJob<V, K> implements Job<V, K> {
     return settled;
   }
 
-  retry({ afterMs, reason }: RetryOptions = {}): Promise<void> {
-    if (afterMs === undefined) return this.#release({ how: 'retry', reason });
-    return this.#settleFor(afterMs, { how: 'retry', reason });
+  retry({ afterMs, reason, priority }: RetryOptions = {}): Promise<void> {
+    return this.#releaseAs(() => {
+      const delay = afterMs === undefined ? undefined : { delayMs: delayOf(afterMs) };
+      return { how: 'retry', reason, ...delay, ...this.#prioritized(priority) };
+    });
   }
 
-  postpone({ afterMs }: PostponeOptions): Promise<void> {
-    return this.#settleFor(afterMs, { how: 'return' });
+  postpone({ afterMs, priority }: PostponeOptions): Promise<void> {
+    return this.#releaseAs(() => ({ how: 'return', delayMs: delayOf(afterMs), ...this.#prioritized(priority) }));
+  }
+
+  /** @throws LogError INVALID, or UNSUPPORTED if a node would ignore the priority. */
+  #prioritized(given: number | undefined): Pick<HowSettled, 'priority'> | undefined {
+    if (given === undefined) return undefined;
+    const priority = checkedPriority(given);
+    if (this.#holder.mayPrioritize) return { priority };
+    const what = `A priority needs feature level ${OPTIONS_LEVEL}: upgrade all nodes, and start those that are down.`;
+    throw new LogError('UNSUPPORTED', what);
   }
 
   reject(reason: string): Promise<void> {
@@ -378,6 +397,10 @@ export class ClientJob<V, K> implements Job<V, K> {
     if (!this.isSettled) this.#holder.giveUp(this.#held);
   }
 
+  noteNewStep(): void {
+    this.#held.hasNewStep = true;
+  }
+
   begin(): void {
     this.#held.isBegun = true;
   }
@@ -393,9 +416,9 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   /** Settles the job. It is not async, so the application gets the settlement's own promise and need not await it. */
-  #settleFor(afterMs: number, how: HowSettled): Promise<void> {
+  #releaseAs(checked: () => HowSettled): Promise<void> {
     try {
-      return this.#release({ ...how, delayMs: delayOf(afterMs) });
+      return this.#release(checked());
     } catch (error) {
       return Promise.reject(error);
     }

@@ -2,15 +2,19 @@
 import type { LogRecord } from '../records/record.ts';
 
 export interface RetryOptions {
-  /** The delay before the retry. Default: the next delay of the queue's `backoffMs`. */
+  /** The delay before the retry. Default: the next delay of the job's or the queue's `backoffMs`. */
   readonly afterMs?: number;
   /** The reason, which is stored with the dead letter if this was the last delivery. */
   readonly reason?: string;
+  /** The job's priority in this queue from now on, from 0 to 31. Default: it keeps its priority. */
+  readonly priority?: number | undefined;
 }
 
 export interface PostponeOptions {
   /** The delay before the next delivery. */
   readonly afterMs: number;
+  /** The job's priority in this queue from now on, from 0 to 31. Default: it keeps its priority. */
+  readonly priority?: number | undefined;
 }
 
 export interface WaitOptions {

@@ -82,6 +82,7 @@ const GIVEN_UP = { how: 'retry', delayMs: 0, reason: LEASE_EXPIRED_REASON } as c
 export class PartitionJobs implements JobHolder {
   readonly ref: PartitionRef;
   hasHistory = false;
+  mayPrioritize = false;
   readonly #host: SubscriptionHost;
   readonly #queue: string;
   readonly #worker: string;
@@ -193,7 +194,7 @@ export class PartitionJobs implements JobHolder {
 
   /** Settles a job. Resolves when the cluster has acknowledged that. @throws LogError NOT_HELD */
   settle(job: HeldJob, how: HowSettled): Promise<void> {
-    const settlement = Object.assign(rangeOf(job), sendable(how, this.#host.platform));
+    const settlement = settlementOf(job, sendable(how, this.#host.platform));
     // The application's late result replaces the report that the job was given up.
     if (job.isLost) this.#pending = this.#pending.filter((pending) => pending.job !== job);
     job.settled = new Promise((resolve, reject) => {
@@ -227,7 +228,7 @@ export class PartitionJobs implements JobHolder {
     while (this.#awaited.length > 0) await Promise.allSettled(this.#awaited);
     if (this.#end !== undefined) return;
     const jobs = [...this.#held.values()];
-    const settle = jobs.filter(({ isBegun }) => isBegun).map((job) => ({ ...rangeOf(job), ...INTERRUPTED }));
+    const settle = jobs.filter(({ isBegun }) => isBegun).map((job) => settlementOf(job, INTERRUPTED));
     const held = rangesOf(jobs.filter(({ isBegun }) => !isBegun));
     const hasLeases = jobs.some(({ isLost }) => !isLost);
     this.stop(new LogError('NOT_HELD'));
@@ -399,6 +400,7 @@ export class PartitionJobs implements JobHolder {
     // A node of 0.3.0 does not send its time.
     const { taken, notHeld, holdMs, timelines, nowMs = platform.clock.nowMs() } = body;
     this.hasHistory = body.hasHistory === true;
+    if (taken.length > 0) this.mayPrioritize = body.mayPrioritize === true;
     const source = { topicId, partition, timelines };
     const receivedMs = platform.clock.monotonicMs();
     const clockOffsetMs = nowMs - receivedMs;
@@ -463,7 +465,7 @@ export class PartitionJobs implements JobHolder {
 
   giveUp(job: HeldJob): void {
     if (job.isLost) return;
-    if (job.isBegun) this.#pending.push({ job, settlement: { ...rangeOf(job), ...GIVEN_UP } });
+    if (job.isBegun) this.#pending.push({ job, settlement: settlementOf(job, GIVEN_UP) });
     else this.#held.delete(job.record.offset);
     this.#lose(job);
   }
@@ -514,6 +516,11 @@ function reportsOf(held: readonly HeldJob[], settling: readonly Pending[]): read
   for (const job of held) add(job);
   for (const { job } of settling) add(job, job.result);
   return reports.length === 0 ? undefined : reports;
+}
+
+function settlementOf(job: HeldJob, how: Omit<JobSettlement, keyof JobRange>): JobSettlement {
+  const settlement = Object.assign(rangeOf(job), how);
+  return job.hasNewStep && how.how !== 'ack' ? { ...settlement, hasNewStep: true } : settlement;
 }
 
 function rangeOf({ record, grant }: HeldJob): JobRange {

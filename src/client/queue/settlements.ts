@@ -107,6 +107,8 @@ function continues(before: JobSettlement | undefined, next: JobSettlement): bool
     before.reason === next.reason &&
     before.error === next.error &&
     before.timeoutMs === next.timeoutMs &&
+    before.priority === next.priority &&
+    before.hasNewStep === next.hasNewStep &&
     before.isSurplus === next.isSurplus &&
     before.isUntilAnswered === next.isUntilAnswered
   );

@@ -46,6 +46,8 @@ export interface SteppedJob {
   expectHeld(): void;
   /** Marks the job as lost to another worker. */
   lose(): void;
+  /** Reports that this attempt has stored a step that no earlier one had. */
+  noteNewStep(): void;
 }
 
 /** A record of the stream. */
@@ -124,6 +126,7 @@ export class JobSteps {
         this.#job.expectHeld();
         const { eventId, queue } = this.#job;
         await this.#keep(name, await step(`${eventId}/${queue}/${encodeURIComponent(name)}`));
+        this.#job.noteNewStep();
       }
     } catch (error) {
       this.#begun.delete(name);

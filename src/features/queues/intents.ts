@@ -3,9 +3,12 @@
  * absent fields and by the text of the reason. Only this file tells them apart. A new meaning gets a field of its own.
  */
 import {
+  checkedPriority,
   firstChars,
   type JobRange,
   type JobSettlement,
+  LEASE_EXPIRED_REASON,
+  LogError,
   REASON_CHARS_MAX,
   REFUSED_STEP_PREFIX,
   waitingReasonOf,
@@ -35,6 +38,8 @@ export interface RetryIntent {
   readonly reason: string | undefined;
   /** Replaces the backoff of the queue. */
   readonly delayMs: number | undefined;
+  /** The worker has given the job up, because its lease may have expired. */
+  readonly isGivenUp: boolean;
 }
 
 export type Intent =
@@ -49,6 +54,10 @@ export type Intent =
 
 export interface DecodedSettlement extends JobRange {
   readonly intent: Intent;
+  /** The job's priority from now on. */
+  readonly priority: number | undefined;
+  /** Whether the attempt has stored a step that no earlier one had. */
+  readonly hasNewStep: boolean;
 }
 
 const WAITS_FOR: string = waitingReasonOf([]);
@@ -56,8 +65,27 @@ const WAITS_FOR: string = waitingReasonOf([]);
 const QUOTED = /"(?:[^"\\\p{Cc}]|[\u007f-\u009f]|\\["\\bfnrt]|\\u00[01][\da-f])+"/gu;
 
 export function decodeSettlement(settlement: JobSettlement): DecodedSettlement {
-  const { first, last, grant } = settlement;
-  return { first, last, grant, intent: intentOf(settlement) };
+  const { first, last, grant, priority, hasNewStep = false } = settlement;
+  return { first, last, grant, intent: intentOf(settlement), priority, hasNewStep };
+}
+
+/** @returns whether any of the settlements sets a priority. @throws LogError INVALID */
+export function checkPriorities(settlements: readonly JobSettlement[]): boolean {
+  let hasAny = false;
+  for (const settlement of settlements) {
+    if (settlement.priority === undefined) continue;
+    checkedPriority(settlement.priority);
+    if (settlement.how !== 'retry' && !isDelay(settlement)) {
+      throw new LogError('INVALID', 'A priority needs a retry, or a return with a delay.');
+    }
+    hasAny = true;
+  }
+  return hasAny;
+}
+
+/** See RetryIntent. */
+export function isGivenUp({ how, reason, error }: JobSettlement): boolean {
+  return how === 'retry' && reason === LEASE_EXPIRED_REASON && error === undefined;
 }
 
 /** Whether a settlement has a DelayIntent. */
@@ -69,7 +97,7 @@ function intentOf(settlement: JobSettlement): Intent {
   const { how, delayMs, isSurplus, isUntilAnswered = false, timeoutMs } = settlement;
   if (how === 'ack') return { kind: 'ack' };
   const reason = settlement.reason && firstChars(settlement.reason, REASON_CHARS_MAX);
-  if (how === 'retry') return { kind: 'retry', reason, delayMs };
+  if (how === 'retry') return { kind: 'retry', reason, delayMs, isGivenUp: isGivenUp(settlement) };
   if (how === 'reject') return { kind: 'reject', reason: reason ?? 'rejected' };
   if (isDelay(settlement))
     return delayIntentOf({ delayMs: settlement.delayMs, reason, isUntilAnswered, timeoutMs }, settlement.reason);

@@ -20,6 +20,7 @@ import {
   type JobSource,
   jobCountsOf,
   LogError,
+  OPTIONS_LEVEL,
   ORIGIN_HEADER,
   QUEUE_HEADER,
   QUEUE_OPERATIONS,
@@ -39,7 +40,7 @@ import { DeadJobPruner } from './dead-job-pruner.ts';
 import { DeadLetters } from './dead-letters/index.ts';
 import { type Append, type EnqueueRequest, enqueue } from './enqueue.ts';
 import { HistoryEviction } from './history/eviction.ts';
-import { isDelay } from './intents.ts';
+import { checkPriorities, isDelay } from './intents.ts';
 import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
@@ -66,6 +67,8 @@ export interface TakeResult extends TakeAnswer {
   readonly timelines?: JobSource['timelines'];
   /** The cluster's time, in ms since the epoch. Absent without jobs. */
   readonly nowMs?: number;
+  /** Whether a settlement may set a priority. Absent without jobs. */
+  readonly mayPrioritize?: true;
 }
 
 const NO_JOBS = { waiting: 0, running: 0, postponed: 0, dead: 0, oldestSeconds: 0, donePerSecond: 0 };
@@ -175,7 +178,7 @@ export class Queues implements Feature {
 
   async take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult> {
     const { topic: ref, partition, queue, ...asked } = request;
-    const { routes, env, lag, jobsLevel } = this.#context;
+    const { routes, env, host, topics, lag, jobsLevel } = this.#context;
     const route = routes.partition(ref, partition);
     expectQueue(route.topic, queue);
     expectWriter(route.topic);
@@ -184,6 +187,8 @@ export class Queues implements Feature {
     checkJobCount('held', asked.held);
     checkJobCount('settled', asked.settle);
     if (asked.reports !== undefined) checkReports(asked.reports);
+    if (checkPriorities(asked.settle) && host.catalog.level < OPTIONS_LEVEL)
+      await topics.change({ kind: 'raise-level', level: OPTIONS_LEVEL });
     const waitMs = Math.min(asked.waitMs, WAIT_MS_MAX);
     const take = { ...asked, waitMs, bytesMax: Math.min(asked.bytesMax, READ_BYTES_MAX) };
     const { groupId } = route.partition;
@@ -193,7 +198,11 @@ export class Queues implements Feature {
       const topic = this.#context.host.catalog.topicById(route.topic.id) ?? route.topic;
       if (answer.taken.length === 0) return { topicId: topic.id, ...answer };
       const { timelines } = jobSourceOf(topic, partition);
-      return { topicId: topic.id, ...answer, ...(timelines && { timelines }), nowMs: env.clock.nowMs() };
+      const optional = {
+        ...(timelines && { timelines }),
+        ...(topics.mayUseLevel(OPTIONS_LEVEL) && { mayPrioritize: true as const }),
+      };
+      return { topicId: topic.id, ...answer, ...optional, nowMs: env.clock.nowMs() };
     };
     // A local leader is called directly, which saves encoding the request and its answer.
     if (local !== undefined) return withSource(await local.take(take, signal));

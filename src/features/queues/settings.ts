@@ -16,6 +16,9 @@ import {
   SESSION_MS_MIN,
 } from '../../protocol/index.ts';
 
+/** It must stay below CRASHES_MAX, at which a job's count stops. */
+const MAX_CRASHES_MAX = 10_000;
+
 /**
  * The settings in a request. An absent one is unchanged. An undefined one (null over HTTP) removes a limit. This type
  * compiles only if both operations have a field for each setting.
@@ -35,9 +38,13 @@ export function newSettings(fields: FieldsOf<'createQueue'>): QueueSettings {
 /** @throws LogError INVALID */
 export function changedSettings<Settings extends QueueSettings>(before: Settings, fields: GivenSettings): Settings {
   const settings = { ...before, ...givenIn(fields) };
-  const { from, holdMs, order, share, jitterPercent = 0 } = settings;
+  const { from, holdMs, order, share, jitterPercent = 0, retries = 'step', maxCrashes = 1 } = settings;
   if (jitterPercent > 100) throw new LogError('INVALID', `jitterPercent is from 0 to 100, not ${jitterPercent}.`);
   if (!isByKey(order) || !isByKey(share)) throw new LogError('INVALID', "order and share are 'key' or 'none'.");
+  if (retries !== 'step') throw new LogError('INVALID', "retries is 'job' or 'step'.");
+  if (maxCrashes > MAX_CRASHES_MAX) {
+    throw new LogError('INVALID', `maxCrashes is from 1 to ${MAX_CRASHES_MAX}, not ${maxCrashes}.`);
+  }
   if (from !== 'earliest' && from !== 'latest') throw new LogError('INVALID', "from is 'earliest' or 'latest'.");
   if (holdMs < SESSION_MS_MIN || holdMs > SESSION_MS_MAX) {
     throw new LogError('INVALID', `holdMs is from ${SESSION_MS_MIN} to ${SESSION_MS_MAX}, not ${holdMs}.`);

@@ -185,7 +185,10 @@ export function queueInOrder(queue: CatalogQueue): InOrder<CatalogQueue> & Catal
   const latest = { expirySetAtMs, originalPartitions: queue.originalPartitions };
   // These need feature level 11.
   const newest = { concurrency: queue.concurrency, history: queue.history, jitterPercent: queue.jitterPercent };
-  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...later, ...latest, ...newest };
+  // These need feature level 12.
+  const budgets = { retries: queue.retries, maxCrashes: queue.maxCrashes };
+  const added = { ...later, ...latest, ...newest, ...budgets };
+  return { name, from, ...delivery, order, share, perKey, partitions, firstOffsets, ...added };
 }
 
 function partitionInOrder(placed: CatalogPartition): InOrder<CatalogPartition> {

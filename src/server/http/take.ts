@@ -11,6 +11,7 @@ import { captureError, ERROR_BYTES_MAX, shortReason, summarizeError } from '../.
 import { parseJson } from '../../base/json.ts';
 import { quoteInexactNumbers } from '../../base/json-text.ts';
 import {
+  checkedPriority,
   encodeOutput,
   encodeProgress,
   eventIdOf,
@@ -76,6 +77,7 @@ interface Settlement extends ReportedJob {
   readonly reason?: string | undefined;
   readonly error?: string | undefined;
   readonly isSurplus?: boolean | undefined;
+  readonly priority?: number | undefined;
 }
 
 interface TakeFields {
@@ -359,9 +361,11 @@ class Taking {
 
   async #ask(partition: number, max: number, waitMs = 0): Promise<void> {
     const isHere = (job: JobRef): boolean => job.partition === partition;
-    const settle = this.#unsettled.filter(isHere).map(({ how, delayMs, reason, error, isSurplus, ...job }) => {
-      return { ...rangeOf(job), how, delayMs, reason, error, isSurplus };
-    });
+    const settle = this.#unsettled
+      .filter(isHere)
+      .map(({ how, delayMs, reason, error, isSurplus, priority, ...job }) => {
+        return { ...rangeOf(job), how, delayMs, reason, error, isSurplus, priority };
+      });
     const reports = [...this.#held.values(), ...this.#unsettled]
       .filter((job) => isHere(job) && (job.progress ?? job.result) !== undefined)
       .map(({ offset, grant, progress, result }) => ({ offset, grant, progress, result }));
@@ -414,7 +418,7 @@ function jobsIn(partition: number, ranges: readonly JobRange[]): JobRef[] {
 
 const JOB_FIELDS = ['partition', 'offset', 'grant'] as const;
 const HELD = [...JOB_FIELDS, 'progress'] as const;
-const SETTLEMENT = [...HELD, 'how', 'afterMs', 'reason', 'error', 'result', 'resultOmitted'] as const;
+const SETTLEMENT = [...HELD, 'how', 'afterMs', 'priority', 'reason', 'error', 'result', 'resultOmitted'] as const;
 const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return'];
 
 /** @throws LogError INVALID */
@@ -490,7 +494,7 @@ async function settlementsOf(settled: readonly Fields[], timers: Timers): Promis
 }
 
 function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
-  const { how = 'ack', afterMs } = fields;
+  const { how = 'ack', afterMs, priority } = fields;
   const result = resultIn(fields);
   const known = HOWS.find((name) => name === how);
   if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
@@ -500,6 +504,7 @@ function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
     result,
     how: known,
     delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
+    priority: priority === undefined || priority === null ? undefined : checkedPriority(priority),
     ...failureIn(fields, known, errorBytesMax),
   };
 }

@@ -73,6 +73,7 @@ class Scene {
       expectHeld: () => {
         if (this.holder !== attempt) throw new LogError('NOT_HELD');
       },
+      noteNewStep: () => undefined,
       lose: () => expect(this.holder, 'only a former worker meets a conflict').not.toBe(attempt),
     };
     const stream = {
@@ -175,10 +176,11 @@ test.each([
     },
   };
   const open = (): never => stream as never;
-  new JobSteps(host, { ...job, expectHeld: () => undefined, lose: () => undefined }, open).forgetAfter(
-    delayed,
-    () => false,
-  );
+  new JobSteps(
+    host,
+    { ...job, expectHeld: () => undefined, lose: () => undefined, noteNewStep: () => undefined },
+    open,
+  ).forgetAfter(delayed, () => false);
   await running;
   expect(deleted).toBe(deletions);
 });

@@ -1,6 +1,7 @@
 /** Turns what a queue's leader learns into failed attempts: the settlements of workers, and expired leases. */
 import { captureError } from '../../../base/error-info.ts';
-import { type JobSettlement, LEASE_EXPIRED_REASON } from '../../../protocol/index.ts';
+import type { JobSettlement } from '../../../protocol/index.ts';
+import { isGivenUp } from '../intents.ts';
 import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
 import { bounded, type PackedError, pack } from './packed-error.ts';
 import type { JobAttempt } from './records.ts';
@@ -26,9 +27,9 @@ export function reportedAttempts(
   return settlements.flatMap((settlement) => {
     const { how, grant } = settlement;
     if (how !== 'retry' && how !== 'reject') return [];
-    const isGivenUp = how === 'retry' && settlement.reason === LEASE_EXPIRED_REASON && settlement.error === undefined;
-    const report = isGivenUp ? `${grant} expired` : `${grant}`;
-    let error = isGivenUp ? LEASE_EXPIRED : undefined;
+    const isExpired = isGivenUp(settlement);
+    const report = isExpired ? `${grant} expired` : `${grant}`;
+    let error = isExpired ? LEASE_EXPIRED : undefined;
     return offsetsOf([settlement]).flatMap((offset) => {
       const job = state?.find(offset);
       if (job?.grant !== grant || job.reason !== undefined) return [];

@@ -36,6 +36,7 @@ export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
   complete: 'ack',
   retry: 'retry',
   fail: 'retry',
+  crash: 'retry',
   reject: 'reject',
   refuse: 'reject',
   return: 'return',

@@ -3,6 +3,7 @@ import { MalformedBytes } from '../../../base/byte-fields.ts';
 import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
 import { EXPORTED_STATES, type FinishedJobs, JOB_OUTCOMES } from '../../../protocol/index.ts';
 import type { OffsetRange } from './offset-set.ts';
+import { STANDING } from './standing.ts';
 import type {
   Adopted,
   Barrier,
@@ -11,6 +12,7 @@ import type {
   DeferredJob,
   GrantedJob,
   ImportedJob,
+  ImportedStanding,
   QueueCommand,
   Settlement,
   WantedRange,
@@ -103,6 +105,16 @@ const imported = struct<ImportedJob>({
   awaits: NAMES,
 });
 
+const standings = list(varint, struct<ImportedStanding>({ offset: varint, standing: STANDING, isDeferred: flag }));
+
+const optionalPriority: Layout<number | undefined> = {
+  write: (writer, priority = -1) => writer.u8(priority + 1),
+  read(reader) {
+    const stored = reader.u8();
+    return stored === 0 ? undefined : stored - 1;
+  },
+};
+
 const settlement = union<Settlement>((tag) => `settlement ${tag} of a work queue`, {
   ack: [0, {}],
   retry: [1, { dueMs: varint }],
@@ -114,6 +126,7 @@ const settlement = union<Settlement>((tag) => `settlement ${tag} of a work queue
   wait: [7, { dueMs: varint, error: text, worker: text }],
   await: [8, { dueMs: varint, error: text, worker: text, names: NAMES }],
   complete: [9, { jobs: list(varint, struct<CompletedJob>({ offset: varint, result: text, progress: text })) }],
+  crash: [10, {}],
 });
 
 const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
@@ -139,6 +152,8 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   expire: [21, { queue: text, worker: WORKER_ID, ranges: RANGES }],
   stopped: [22, { queue: text, jobs: granted }],
   listed: [23, { queue: text, sequence: varint, jobs: granted }],
+  adjust: [70, { queue: text, grant: varint, priority: optionalPriority, isRestart: flag, ranges: RANGES }],
+  'import-standings': [71, { queue: text, jobs: standings }],
   'letter-topic': [24, { queue: text, topic: LETTER_TOPIC }],
   narrow: [40, { queue: text, before: varint }],
   level: [41, { queue: text, level: varint }],

@@ -5,4 +5,5 @@ export * from './outcomes.ts';
 export * from './queue.ts';
 export * from './queues.ts';
 export { deliveryKey } from './removed-jobs.ts';
+export { CRASHES_MAX, FORGIVEN_MAX, type Standing } from './standing.ts';
 export type * from './types.ts';

@@ -6,6 +6,7 @@
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import type { OffsetRange } from './offset-set.ts';
+import { packStanding, type Standing, unpackStanding } from './standing.ts';
 import type { DeadLetterRef } from './types.ts';
 
 export interface JobRow {
@@ -21,6 +22,8 @@ export interface JobRow {
   readonly keyHash: number;
   /** The job's dead letter. Undefined if it has none, or if its position is unknown. */
   readonly copy: DeadLetterRef | undefined;
+  /** It is not part of encode(). See standings(). */
+  readonly standing?: Standing | undefined;
 }
 
 /** A summary of the table at a given time. */
@@ -52,12 +55,14 @@ interface Chunk {
   summary: Summary | undefined;
 }
 
-const COLUMNS = 9;
+const COLUMNS = 10;
 const [TIME, DELIVERIES] = [2, 3];
 /** The column with the Raft group of the dead letter, or 0 if there is none. */
 const GROUP = 6;
 /** The column with `readyMs`, or -1 if there is none. */
 const READY = 8;
+/** The column with the packed standing. */
+const STANDING = 9;
 const ROWS_MAX = 512;
 /** How many rows are encoded or decoded between two yields. */
 const ROWS_PER_YIELD = 5_000;
@@ -113,9 +118,10 @@ export class JobTable {
       chunk.rows += 1;
       this.#size += 1;
     }
-    const { grant, readyMs = -1, deliveries, losses, keyHash, copy } = row;
+    const { grant, readyMs = -1, deliveries, losses, keyHash, copy, standing } = row;
     const [group, letter] = [copy?.group ?? 0, copy?.offset ?? 0];
     values.set([offset, grant, timeMs, deliveries, losses, keyHash, group, letter, readyMs], start);
+    values[start + STANDING] = packStanding(standing);
     chunk.earliestMs = Math.min(chunk.earliestMs, timeMs);
   }
 
@@ -215,6 +221,15 @@ export class JobTable {
       }
     }
     return first;
+  }
+
+  /** The rows that have a standing. The table must not change during the iteration. */
+  *standings(): Generator<JobRow> {
+    for (const chunk of this.#chunks) {
+      for (let position = 0; position < chunk.rows; position += 1) {
+        if (chunk.values[position * COLUMNS + STANDING] !== 0) yield rowAt(chunk, position);
+      }
+    }
   }
 
   /** A copy-on-write clone. */
@@ -336,5 +351,6 @@ function rowAt({ values }: Chunk, position: number): JobRow {
     losses: values[start + 4]!,
     keyHash: values[start + 5]!,
     copy: group === 0 ? undefined : { group, offset: values[start + GROUP + 1]! },
+    standing: unpackStanding(values[start + STANDING]!),
   };
 }

@@ -10,6 +10,7 @@ import { type Note, Notes } from './notes.ts';
 import { type OffsetRange, OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import { DROPPED_RANGES_MAX, Outcomes } from './outcomes.ts';
 import { RemovedJobs } from './removed-jobs.ts';
+import { type Adjustment, adjusted, afterCrash, afterRedrive, STANDING, type Standing } from './standing.ts';
 import type {
   Adopted,
   Barrier,
@@ -18,6 +19,7 @@ import type {
   DeferredJob,
   DeliveryState,
   DispatchedRange,
+  ImportedStanding,
   OpenRecord,
   QueueCommand,
   RemovedJob,
@@ -40,6 +42,11 @@ export const READY_TIMES_LEVEL = 12;
 
 /** Beyond this number of cuts, the oldest one is forgotten. */
 const CUTS_MAX = 64;
+
+/** The flags with which the jobs of a queue begin in a snapshot. */
+const JOBS_FLAGS = { hasAdopted: 1, hasStandings: 2 } as const;
+/** How many standings are encoded or decoded between two yields. */
+const STANDINGS_PER_YIELD = 2_000;
 
 const NO_RECORDS: ReadonlyMap<number, OpenRecord> = new Map();
 /** The state of a record that is sent to another partition without ever having had a worker. */
@@ -166,6 +173,28 @@ export class Queue {
     return row && recordOf(row);
   }
 
+  /** The standing of an unsettled or dead job. */
+  standingOf(offset: number): Standing | undefined {
+    return (this.#open.get(offset) ?? this.#postponed.get(offset) ?? this.#dead.get(offset))?.standing;
+  }
+
+  /** Whether any job has a standing. It visits the rows until it finds one. */
+  get hasStandings(): boolean {
+    return this.#hasReadyTimes && this.#standings().next().done !== true;
+  }
+
+  *#standings(): Generator<{ readonly offset: number; readonly standing?: Standing | undefined }> {
+    const open = [...this.#open].filter(([, { standing }]) => standing !== undefined).sort(([a], [b]) => a - b);
+    for (const [offset, { standing }] of open) yield { offset, standing };
+    yield* this.#postponed.standings();
+    yield* this.#dead.standings();
+  }
+
+  /** Whether the job was enqueued with a delay or a priority, and has never been leased. */
+  isDeferred(offset: number): boolean {
+    return this.#postponed.get(offset)?.grant === this.id;
+  }
+
   get counts(): { readonly leased: number; readonly rejected: number } {
     return this.#counts;
   }
@@ -219,10 +248,7 @@ export class Queue {
         const deliveries = (before?.deliveries ?? 0) + 1;
         const losses = before?.losses ?? 0;
         const record = { keyHash, deliveries, losses, grant, worker, dueMs: 0, reason: undefined };
-        this.set(
-          offset,
-          before ? withOptional(record, before.copy, this.#readyAt(before.readyMs ?? before.dueMs)) : record,
-        );
+        this.set(offset, before ? withOptional(record, before, this.#readyAt(before.readyMs ?? before.dueMs)) : record);
         const run = dispatched.at(-1);
         if (run?.last === offset - 1 && run.deliveries === deliveries) run.last = offset;
         else dispatched.push({ first: offset, last: offset, deliveries });
@@ -247,8 +273,36 @@ export class Queue {
     this.replaced = new Set(unsettled.sort((a, b) => a - b));
   }
 
+  adjust(ranges: readonly OffsetRange[], grant: number, adjustment: Adjustment): void {
+    this.raiseLevel(READY_TIMES_LEVEL);
+    for (const offset of offsetsOf(ranges)) {
+      const record = this.#open.get(offset);
+      if (record?.grant !== grant || record.worker === undefined) continue;
+      this.#setStanding(offset, adjusted(adjustment, record.deliveries, record.standing));
+    }
+  }
+
+  importStandings(jobs: readonly ImportedStanding[]): void {
+    this.raiseLevel(READY_TIMES_LEVEL);
+    for (const { offset, standing, isDeferred } of jobs) {
+      this.#setStanding(offset, standing);
+      const row = isDeferred ? this.#postponed.get(offset) : undefined;
+      if (row !== undefined) this.#postponed.set({ ...row, grant: this.id });
+    }
+  }
+
+  #setStanding(offset: number, standing: Standing | undefined): void {
+    const record = this.#open.get(offset);
+    if (record !== undefined) this.set(offset, { ...record, standing });
+    for (const table of record === undefined ? [this.#postponed, this.#dead] : []) {
+      const row = table.get(offset);
+      if (row !== undefined) table.set({ ...row, standing });
+    }
+  }
+
   /** @returns the records that are open under another grant. */
   settle(ranges: readonly OffsetRange[], grant: number, settlement: Settlement, nowMs = 0): readonly OffsetRange[] {
+    if (settlement.kind === 'crash') this.raiseLevel(READY_TIMES_LEVEL);
     const outputs =
       settlement.kind === 'complete' ? new Map(settlement.jobs.map((job) => [job.offset, job])) : undefined;
     const notHeld: { first: number; last: number }[] = [];
@@ -355,12 +409,12 @@ export class Queue {
 
   /** @param hasFailed The job keeps its age, so that it is noticed if it fails for hours. */
   #postpone(offset: number, record: OpenRecord, hasFailed: boolean): void {
-    const { grant, dueMs, deliveries, losses, keyHash, copy } = record;
+    const { grant, dueMs, deliveries, losses, keyHash, copy, standing } = record;
     const readyMs = hasFailed && this.#hasReadyTimes ? (record.readyMs ?? 0) : undefined;
     const note = this.#notes.get(offset);
     this.set(offset, undefined);
     if (note !== undefined) this.#notes.set(offset, note);
-    this.#postponed.set({ offset, grant, timeMs: dueMs, readyMs, deliveries, losses, keyHash, copy });
+    this.#postponed.set({ offset, grant, timeMs: dueMs, readyMs, deliveries, losses, keyHash, copy, standing });
   }
 
   /**
@@ -422,7 +476,10 @@ export class Queue {
       // If the target queue has not settled the record, it will dispatch it anyway.
       if (!to.isSettled(row.offset)) continue;
       to.#dead.delete(row.offset);
-      to.#postponed.set({ ...row, grant: index, timeMs: 0, readyMs: to.#readyAt(nowMs), deliveries: 0, losses: 0 });
+      const standing = afterRedrive(row.standing);
+      if (standing !== undefined) to.raiseLevel(READY_TIMES_LEVEL);
+      const fresh = { deliveries: 0, losses: 0, standing };
+      to.#postponed.set({ ...row, ...fresh, grant: index, timeMs: 0, readyMs: to.#readyAt(nowMs) });
     }
     return jobs;
   }
@@ -550,8 +607,8 @@ export class Queue {
       this.set(offset, undefined);
       if (copies === undefined || record?.reason === undefined) continue;
       const copy = letterOffsets[at] === undefined ? record.copy : { group: target, offset: letterOffsets[at] };
-      const { grant, deliveries, losses, keyHash } = record;
-      this.#dead.set({ offset, grant, timeMs: nowMs, deliveries, losses, keyHash, copy });
+      const { grant, deliveries, losses, keyHash, standing } = record;
+      this.#dead.set({ offset, grant, timeMs: nowMs, deliveries, losses, keyHash, copy, standing });
       this.#notes.set(offset, noteOf(record.reason, note?.worker ?? ''));
     }
     this.#targets.set(target, { epoch, sequence: sequence + offsets.length, inFlight: undefined, sinceMs: nowMs });
@@ -713,7 +770,8 @@ export class Queue {
 
   /** Encodes the state that needs feature level 7. */
   *encodeJobs(writer: ByteWriter): Chunked<void> {
-    writer.u8(this.#hasAdopted ? 1 : 0);
+    const { hasStandings } = this;
+    writer.u8((this.#hasAdopted ? JOBS_FLAGS.hasAdopted : 0) | (hasStandings ? JOBS_FLAGS.hasStandings : 0));
     writer.varint(this.usedAtMs);
     const copies = [...this.#open].filter(([, { copy }]) => copy !== undefined).sort(([a], [b]) => a - b);
     writer.varint(copies.length);
@@ -727,10 +785,32 @@ export class Queue {
     writer.varint(ready.length);
     for (const [offset, { readyMs }] of ready) for (const number of [offset, readyMs!]) writer.varint(number);
     yield;
+    if (hasStandings) yield* this.#encodeStandings(writer);
+  }
+
+  /** Each standing precedes its offset, and an absent one ends the list. */
+  *#encodeStandings(writer: ByteWriter): Chunked<void> {
+    let count = 0;
+    for (const { offset, standing } of this.#standings()) {
+      STANDING.write(writer, standing);
+      writer.varint(offset);
+      count += 1;
+      if (count % STANDINGS_PER_YIELD === 0) yield;
+    }
+    STANDING.write(writer, undefined);
+  }
+
+  *#decodeStandings(reader: ByteReader): Chunked<void> {
+    for (let count = 1, standing = STANDING.read(reader); standing !== undefined; standing = STANDING.read(reader)) {
+      this.#setStanding(reader.varint(), standing);
+      if (count % STANDINGS_PER_YIELD === 0) yield;
+      count += 1;
+    }
   }
 
   *decodeJobs(reader: ByteReader): Chunked<void> {
-    this.#hasAdopted = reader.u8() === 1;
+    const flags = reader.u8();
+    this.#hasAdopted = (flags & JOBS_FLAGS.hasAdopted) !== 0;
     this.usedAtMs = reader.varint();
     for (let left = reader.varint(); left > 0; left -= 1) {
       const [offset, copy] = [reader.varint(), { group: reader.varint(), offset: reader.varint() }];
@@ -749,6 +829,7 @@ export class Queue {
       this.set(offset, { ...record, readyMs });
     }
     yield;
+    if ((flags & JOBS_FLAGS.hasStandings) !== 0) yield* this.#decodeStandings(reader);
   }
 
   *decodeWaits(reader: ByteReader): Chunked<void> {
@@ -803,6 +884,9 @@ function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undef
       return { ...record, worker: undefined, deliveries: record.deliveries - 1, dueMs: settlement.dueMs };
     case 'fail':
       return record.worker === undefined ? record : { ...record, worker: undefined, dueMs: settlement.dueMs };
+    case 'crash':
+      if (record.worker === undefined) return record;
+      return { ...record, worker: undefined, losses: record.losses + 1, standing: afterCrash(record.standing) };
     case 'refuse':
       return { ...record, worker: undefined, reason: settlement.reason };
     default:
@@ -810,15 +894,21 @@ function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undef
   }
 }
 
-function recordOf({ timeMs: dueMs, readyMs, deliveries, losses, grant, keyHash, copy }: JobRow): OpenRecord {
+function recordOf(row: JobRow): OpenRecord {
+  const { timeMs: dueMs, readyMs, deliveries, losses, grant, keyHash } = row;
   const record = { keyHash, deliveries, losses, grant, worker: undefined, dueMs, reason: undefined };
-  return withOptional(record, copy, readyMs);
+  return withOptional(record, row, readyMs);
 }
 
 /** Adds only the fields that are defined, so that most records have one shape. */
-function withOptional(record: OpenRecord, copy: OpenRecord['copy'], readyMs: number | undefined): OpenRecord {
+function withOptional(
+  record: OpenRecord,
+  { copy, standing }: Pick<OpenRecord, 'copy' | 'standing'>,
+  readyMs: number | undefined,
+): OpenRecord {
   const withCopy = copy === undefined ? record : { ...record, copy };
-  return readyMs === undefined ? withCopy : { ...withCopy, readyMs };
+  const withStanding = standing === undefined ? withCopy : { ...withCopy, standing };
+  return readyMs === undefined ? withStanding : { ...withStanding, readyMs };
 }
 
 function noteOf(reason: string, worker: string): Note {

@@ -118,6 +118,12 @@ export class Queues implements StateMachine {
       case 'replace':
         queue.replace(command.ranges);
         return DONE;
+      case 'adjust':
+        queue.adjust(command.ranges, command.grant, command);
+        return DONE;
+      case 'import-standings':
+        queue.importStandings(command.jobs);
+        return DONE;
       case 'lease':
         queue.leaseMs = command.leaseMs;
         return DONE;

@@ -1,6 +1,7 @@
 /** State and commands of the work queues of a partition. Records in the state are replaced, never mutated. */
 import type { ExportedState, FinishedJobs } from '../../../protocol/index.ts';
 import type { OffsetRange } from './offset-set.ts';
+import type { Adjustment, Standing } from './standing.ts';
 
 /** A record that was dispatched to a worker and is not settled. */
 export interface OpenRecord {
@@ -25,6 +26,7 @@ export interface OpenRecord {
   readonly reason: string | undefined;
   /** The dead letter of a redriven job, which still has the record after retention has removed the original. */
   readonly copy?: DeadLetterRef | undefined;
+  readonly standing?: Standing | undefined;
 }
 
 /** One delivery of a job. */
@@ -72,6 +74,14 @@ export interface ImportedJob {
   readonly error: string;
   readonly worker: string;
   readonly awaits: readonly string[];
+}
+
+/** What the command `import` cannot say about a job. */
+export interface ImportedStanding {
+  readonly offset: number;
+  readonly standing: Standing | undefined;
+  /** See Queue.isDeferred(). */
+  readonly isDeferred: boolean;
 }
 
 /** A job that was enqueued with a delay. */
@@ -141,6 +151,8 @@ export type Settlement =
     }
   /** Like `retry`, with the error and the worker's name for operators. */
   | { readonly kind: 'fail'; readonly dueMs: number; readonly error: string; readonly worker: string }
+  /** The lease has expired, which counts toward `maxCrashes` instead of `maxDeliveries`. Needs feature level 12. */
+  | { readonly kind: 'crash' }
   /** Like `reject`, with the worker's name. */
   | { readonly kind: 'refuse'; readonly reason: string; readonly worker: string };
 
@@ -245,6 +257,15 @@ export type QueueCommand =
   | ({ readonly kind: 'cut'; readonly queue: string } & Barrier)
   /** Lets the queue store the state that needs this feature level. Needs feature level 12. */
   | { readonly kind: 'level'; readonly queue: string; readonly level: number }
+  /** Changes the standing of the jobs that are leased under this grant. Needs feature level 12. */
+  | ({
+      readonly kind: 'adjust';
+      readonly queue: string;
+      readonly grant: number;
+      readonly ranges: readonly OffsetRange[];
+    } & Adjustment)
+  /** Completes the jobs of an `import` command. Needs feature level 12. */
+  | { readonly kind: 'import-standings'; readonly queue: string; readonly jobs: readonly ImportedStanding[] }
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */
   | {
       readonly kind: 'import';
