@@ -53,7 +53,7 @@ import { withOutcome } from './connection/operation.ts';
 import { checkOptions, type OptionNames } from './connection/options.ts';
 import type { RequestOptions, Requests } from './connection/requests.ts';
 import type { TopicDirectory } from './connection/topic-directory.ts';
-import { jobFieldsOf } from './enqueue.ts';
+import { type JobName, KEY_FIELDS, keyFieldsOf, nameFieldsOf } from './enqueue.ts';
 import { checkSpec } from './spec-options.ts';
 import {
   differencesOf,
@@ -139,6 +139,8 @@ export interface JobFilter {
 export interface DropOptions extends JobFilter, AdminCallOptions {
   /** Selects the job that was enqueued with this name. */
   readonly name?: string;
+  /** The key that the job with `name` was enqueued with. */
+  readonly key?: string | Uint8Array | undefined;
   /** Selects all jobs in this state. */
   readonly state?: JobState;
 }
@@ -393,7 +395,7 @@ export interface Admin {
   getJob(
     topic: string,
     queue: string,
-    job: string | { readonly name: string } | { readonly key: string },
+    job: string | JobName | { readonly key: string },
     options?: AdminCallOptions,
   ): Promise<JobDetails>;
   /** Finds the jobs of a key in any state, newest first in each partition. It scans the topic as far as you iterate. */
@@ -850,12 +852,14 @@ export class ClientAdmin implements Admin {
   async getJob(
     topic: string,
     queue: string,
-    job: string | { readonly name: string } | { readonly key: string },
+    job: string | JobName | { readonly key: string },
     options?: AdminCallOptions,
   ): Promise<JobDetails> {
-    if (typeof job !== 'object' || job === null || 'name' in job) {
-      const fields = { topic, queue, ...jobFieldsOf('getJob()', job) };
-      return await requiringNewFields(['byName'], this.#run('getJob', fields, options));
+    if (typeof job !== 'object') return await this.#run('getJob', { topic, queue, job }, options);
+    if (job === null || 'name' in job) {
+      const { name, ...key } = nameFieldsOf('getJob()', job);
+      const fields = { topic, queue, job: name, byName: true, ...key };
+      return await requiringNewFields(['byName', ...KEY_FIELDS], this.#run('getJob', fields, options));
     }
     checkOptions('getJob()', job, { key: true });
     for await (const found of this.#findJobs({ topic, queue, key: job.key, max: 1 }, options)) {
@@ -883,8 +887,11 @@ export class ClientAdmin implements Admin {
   }
 
   async dropJobs(topic: string, queue: string, options: DropOptions): Promise<number> {
-    checkOptions('dropJobs()', options, { ...JOB_FILTER, name: true, state: true, signal: true });
-    return await requiringNewFields(['name'], this.#changeJobs('dropJobs', { topic, queue }, options));
+    checkOptions('dropJobs()', options, { ...JOB_FILTER, name: true, key: true, state: true, signal: true });
+    const { key, ...which } = options;
+    if (key !== undefined && which.name === undefined) throw new LogError('INVALID', 'key needs the name of a job.');
+    const dropped = this.#changeJobs('dropJobs', { topic, queue, ...keyFieldsOf(key) }, which);
+    return await requiringNewFields(['name', ...KEY_FIELDS], dropped);
   }
 
   async redriveQueue(topic: string, queue: string, options: RedriveOptions = {}): Promise<number> {
@@ -897,7 +904,7 @@ export class ClientAdmin implements Admin {
   async #changeJobs(
     name: 'dropJobs' | 'redriveQueue',
     queue: { readonly topic: string; readonly queue: string },
-    { signal, count, ...which }: DropOptions | RedriveOptions,
+    { signal, count, ...which }: Omit<DropOptions, 'key'> | RedriveOptions,
   ): Promise<number> {
     const missing: MissingPartition[] = [];
     let changed = 0;

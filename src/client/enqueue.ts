@@ -1,17 +1,42 @@
-/** Jobs that are enqueued with a name or a delay, and calls that refer to a job by its name. */
-import { type JobOptions, LATER_MS_MAX, LogError, shown, textProblem } from '../protocol/index.ts';
-import { checkOptions, integer } from './connection/options.ts';
-import type { NewRecord } from './records/record.ts';
+/** The options of a job as callers give them, and the requests that refer to a job by its name. */
+import {
+  checkedJobName,
+  checkedJobOptions,
+  isBytes,
+  type JobOptions,
+  LogError,
+  textProblem,
+} from '../protocol/index.ts';
+import { checkOptions } from './connection/options.ts';
+import type { Encoder } from './records/codec.ts';
+import { base64Of, type NewRecord, typeNameOf } from './records/record.ts';
 
-export interface NewJob<V, K = Uint8Array> extends NewRecord<V, K> {
-  /** Makes the job unique in its topic while its record is retained. It becomes the key, and has up to 512 bytes. */
+/** The options of a job. They are the same in enqueue(), outboxes and schedules, and each works with every other. */
+export interface NewJobOptions {
+  /** Makes the job unique among those with its key, or among those without one, until it ends. Up to 512 bytes. */
   readonly name?: string | undefined;
+  /** How long the name stays taken after the job has ended, at most ten years. Default: 0. */
+  readonly keepNameMs?: number | undefined;
+  /** Replaces the job that has this name. If that job is running, it continues, but is not delivered again. */
+  readonly replace?: boolean | undefined;
+  /** Delays the job, by at most ten years. A negative delay means now. */
+  readonly afterMs?: number | undefined;
+  /** The earliest start, as a Date or in ms since the epoch, instead of `afterMs`. A past time means now. */
+  readonly at?: Date | number | undefined;
+  /** From 0 to 31. Within a partition, higher priorities start first. Default: 0. */
+  readonly priority?: number | undefined;
+  /** Overrides the queue's `maxDeliveries` for this job. */
+  readonly maxDeliveries?: number | undefined;
+  /** Overrides the queue's `backoffMs` for this job. */
+  readonly backoffMs?: readonly number[] | undefined;
 }
 
+export interface NewJob<V, K = Uint8Array> extends NewRecord<V, K>, NewJobOptions {}
+
 export interface EnqueueOptions {
-  /** Delays the job, by at most 90 days. It cannot have a `key`. Default: 0. */
+  /** The `afterMs` of every job of the call. A job with another value is refused. */
   readonly afterMs?: number | undefined;
-  /** Replaces the job that has this name. If that job is running, it continues, but is not delivered again. */
+  /** The `replace` of every job of the call. A job with another value is refused. */
   readonly replace?: boolean | undefined;
   /** Aborting it stops waiting for the response; a job that was sent may still be enqueued. */
   readonly signal?: AbortSignal | undefined;
@@ -24,30 +49,65 @@ export interface Enqueued {
   readonly isNew: boolean;
 }
 
-/** @throws LogError INVALID */
-export function jobOptionsOf(name: string | undefined, options: EnqueueOptions): JobOptions {
-  checkOptions('enqueue()', options, { afterMs: true, replace: true, signal: true });
-  const { afterMs = 0, replace = false } = options;
-  if (typeof replace !== 'boolean') throw new LogError('INVALID', `replace is true or false, not ${shown(replace)}.`);
-  return {
-    ...(name !== undefined && { name: checkedName(name) }),
-    ...(integer('afterMs', afterMs, 0, LATER_MS_MAX) > 0 && { afterMs }),
-    ...(replace && { replace }),
+/** Refers to a job by the name and the key that it was enqueued with. */
+export interface JobName<K = string | Uint8Array> {
+  readonly name: string;
+  readonly key?: K | undefined;
+}
+
+interface KeyFields {
+  readonly key?: string;
+  readonly keyBase64?: string;
+}
+
+/** The fields of a lookup that nodes before 0.6.0 refuse. */
+export const KEY_FIELDS: readonly (keyof KeyFields)[] = ['key', 'keyBase64'];
+
+/**
+ * The checked options of a job, with those that its call gives to all jobs.
+ * @param key The encoded key of the job.
+ * @throws LogError INVALID
+ */
+export function jobOptionsOf(
+  job: NewJobOptions,
+  key: Uint8Array | undefined,
+  nowMs: number,
+  common: EnqueueOptions = {},
+): JobOptions {
+  const merged = (name: 'afterMs' | 'replace'): unknown => {
+    const [own, shared] = [job[name], common[name]];
+    if (own === undefined) return shared;
+    if (shared === undefined || shared === own) return own;
+    throw new LogError('INVALID', `${name} has one value in the job, and another in the options of enqueue().`);
   };
+  return checkedJobOptions({ ...job, key, afterMs: merged('afterMs'), replace: merged('replace') }, nowMs);
 }
 
-/** The fields of a request for the job with this id or name. @throws LogError INVALID */
-export function jobFieldsOf(
+/**
+ * The fields of a request for the job with this name.
+ * @param codec Encodes the key. Without one, the key is text or bytes.
+ * @throws LogError INVALID
+ */
+export function nameFieldsOf<K>(
   method: string,
-  job: string | { readonly name: string },
-): { readonly job: string; readonly byName?: true } {
-  if (typeof job !== 'object') return { job };
-  checkOptions(method, job, { name: true });
-  return { job: checkedName(job.name), byName: true };
+  job: JobName<K>,
+  codec?: Pick<Encoder<never, K>, 'encodeKey'>,
+): KeyFields & { readonly name: string } {
+  checkOptions(method, job, { name: true, key: true });
+  return { name: checkedJobName(job.name), ...keyFieldsOf(job.key, codec) };
 }
 
-function checkedName(name: string): string {
-  const problem = typeof name === 'string' && name !== '' ? textProblem(name) : `is ${shown(name)}`;
-  if (problem === undefined) return name;
-  throw new LogError('INVALID', `The name of a job is non-empty text; this one ${problem}.`);
+/** @throws LogError INVALID */
+export function keyFieldsOf<K>(given: K | undefined, codec?: Pick<Encoder<never, K>, 'encodeKey'>): KeyFields {
+  if (given === undefined || given === null) return {};
+  let key: unknown;
+  try {
+    key = codec?.encodeKey?.(given) ?? given;
+  } catch (cause) {
+    throw new LogError('INVALID', 'The codec could not encode the key of a job.', { cause });
+  }
+  if (isBytes(key)) return { keyBase64: base64Of(key) };
+  const problem = typeof key === 'string' ? textProblem(key) : `is ${typeNameOf(key)}`;
+  if (problem === undefined) return { key: key as string };
+  throw new LogError('INVALID', `The key of a job is text or bytes; this one ${problem}.`);
 }

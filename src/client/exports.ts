@@ -89,7 +89,8 @@ export type {
   SubscribeOptions,
   Subscription,
 } from './consumer/subscription.ts';
-export type { Enqueued, EnqueueOptions, NewJob } from './enqueue.ts';
+export type { Enqueued, EnqueueOptions, JobName, NewJob, NewJobOptions } from './enqueue.ts';
+export { PartlyEnqueued } from './job-list.ts';
 export type { Later, LaterOptions } from './later.ts';
 export type { Lock, LockOptions } from './lock.ts';
 export type { Outbox, OutboxOptions, Prepared, PreparedRecord, PrepareOptions } from './outbox.ts';

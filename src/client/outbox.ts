@@ -10,6 +10,7 @@ import {
   DELIVERY_WAIT_MS_MAX,
   type Delivery,
   isBytes,
+  JOB_OPTION_NAMES,
   LogError,
   nameProblem,
   PREPARED_BYTES_MAX,
@@ -24,10 +25,10 @@ import { resentAfter } from './connection/operation.ts';
 import { checkOptions, integer, type Settings } from './connection/options.ts';
 import type { Platform, WallTimers } from './connection/platform.ts';
 import type { Requests } from './connection/requests.ts';
-import { jobOptionsOf } from './enqueue.ts';
+import { jobOptionsOf, type NewJobOptions } from './enqueue.ts';
 import type { Failures } from './failures.ts';
 import { randomProducerId } from './producer/producer-options.ts';
-import { type CheckedRecord, encodeContent, newScratch, whenChecked } from './records/record.ts';
+import { base64Of, type CheckedRecord, encodeContent, newScratch, whenChecked } from './records/record.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from './topic-record.ts';
 import { activeTrace, withoutTrace } from './trace.ts';
 
@@ -41,19 +42,18 @@ export interface OutboxOptions {
   readonly checkAfterMs?: number;
 }
 
-/** The codec of a topic handle encodes and checks the key and the value, as for append(). */
-export interface PreparedRecord<T extends TopicOrName = string> {
+/**
+ * The codec of a topic handle encodes and checks the key and the value, as for append(). With the options of a job,
+ * `afterMs` counts from prepare().
+ */
+export interface PreparedRecord<T extends TopicOrName = string> extends NewJobOptions {
   readonly topic: T;
   readonly key?: KeyOf<T, string | Uint8Array> | undefined;
   readonly value: ValueOf<T, string | Uint8Array>;
   readonly headers?: Readonly<Record<string, string>> | undefined;
-  /** Makes the record a named job, which replaces an earlier job of this name. See `topic.enqueue()`. */
-  readonly name?: string | undefined;
-  /** Delays the job, counting from prepare(). Subscriptions get its record without the delay. */
-  readonly afterMs?: number | undefined;
 }
 
-interface AnyRecord extends Pick<PreparedRecord, 'headers' | 'name' | 'afterMs'> {
+interface AnyRecord extends NewJobOptions, Pick<PreparedRecord, 'headers'> {
   readonly topic: TopicOrName;
   readonly key?: unknown;
   readonly value: unknown;
@@ -163,10 +163,10 @@ export class ClientOutbox implements Outbox {
         { outbox: this.name, id, ref, records: json, checkAfterMs: this.#checkAfterMs },
         { signal },
       );
-    const { plain, encoded } = jsonOf(list);
+    const { plain, encoded } = jsonOf(list, platform.clock.nowMs());
     const traced = plain.map((record) => tracedJson(record, this.#host.settings.baggage));
     await whenChecked(encoded);
-    await requiringNewFields(['name', 'afterMs'], send(traced)).catch((error: LogError) => {
+    await requiringNewFields(JOB_OPTION_NAMES, send(traced)).catch((error: LogError) => {
       // The trace may be what exceeds a limit.
       const isRefused = error.code === 'TOO_LARGE' || error.code === 'INVALID';
       if (!isRefused || traced.every((record, at) => record === plain[at])) throw error;
@@ -285,7 +285,10 @@ export class ClientOutbox implements Outbox {
  * Returns the records as JSON, and those among them whose codecs may still be checking their values.
  * @throws LogError INVALID, TOO_LARGE
  */
-function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; encoded: readonly CheckedRecord[] } {
+function jsonOf(
+  records: readonly AnyRecord[],
+  nowMs: number,
+): { plain: readonly object[]; encoded: readonly CheckedRecord[] } {
   const encoded: CheckedRecord[] = [];
   const withCodec = (record: AnyRecord): AnyRecord => {
     const typed = typedTopicOf(record.topic);
@@ -296,14 +299,14 @@ function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; enco
     return { ...record, topic: typed.name, key: scratch.key, value: scratch.value };
   };
   let actualBytes = 0;
-  const bytesOf = (name: string, given: unknown): string => {
+  const bytesOf = (name: string, given: unknown): Uint8Array => {
     const problem = typeof given === 'string' ? textProblem(given) : undefined;
     if (problem !== undefined) throw new LogError('INVALID', `The ${name} of a prepared record ${problem}.`);
     const bytes = typeof given === 'string' ? TEXT.encode(given) : given;
     if (!isBytes(bytes))
       throw new LogError('INVALID', `The ${name} of a prepared record is text or bytes, not ${shown(given)}.`);
     actualBytes += bytes.length;
-    return base64Of(bytes);
+    return bytes;
   };
   const plain = records.map((record): object => {
     checkOptions('a prepared record', record, {
@@ -312,19 +315,27 @@ function jsonOf(records: readonly AnyRecord[]): { plain: readonly object[]; enco
       value: true,
       headers: true,
       name: true,
+      keepNameMs: true,
+      replace: true,
       afterMs: true,
+      at: true,
+      priority: true,
+      maxDeliveries: true,
+      backoffMs: true,
     });
     const { topic, key, value, headers } = withCodec(record);
     // JSON would turn a Map or a Headers object into an empty object.
     if (typeof headers === 'object' && headers !== null && !Array.isArray(headers) && Symbol.iterator in headers) {
       throw new LogError('INVALID', 'The headers of a prepared record must be a plain object.');
     }
+    const valueBase64 = base64Of(bytesOf('value', value));
+    const keyBytes = key === undefined ? undefined : bytesOf('key', key);
     return {
       topic,
-      valueBase64: bytesOf('value', value),
-      ...(key !== undefined && { keyBase64: bytesOf('key', key) }),
+      valueBase64,
+      ...(keyBytes !== undefined && { keyBase64: base64Of(keyBytes) }),
       ...(headers !== undefined && { headers }),
-      ...jobOptionsOf(record.name, { afterMs: record.afterMs }),
+      ...jobOptionsOf(record, keyBytes, nowMs),
     };
   });
   if (actualBytes <= PREPARED_BYTES_MAX) return { plain, encoded };
@@ -338,11 +349,4 @@ function tracedJson(record: Pick<PreparedRecord, 'headers'>, baggage: boolean): 
   const isPlain = typeof headers === 'object' && !Array.isArray(headers);
   const trace = isPlain ? activeTrace(baggage, (key) => key in headers) : undefined;
   return trace === undefined ? record : { ...record, headers: { ...trace, ...headers } };
-}
-
-/** Encodes without Buffer, which browsers lack. */
-function base64Of(bytes: Uint8Array): string {
-  let text = '';
-  for (const byte of bytes) text += String.fromCharCode(byte);
-  return btoa(text);
 }

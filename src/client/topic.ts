@@ -31,7 +31,8 @@ import type {
   Subscription,
 } from './consumer/subscription.ts';
 import { type SubscriptionHost, TopicSubscription } from './consumer/topic-subscription.ts';
-import { type Enqueued, type EnqueueOptions, jobOptionsOf, type NewJob } from './enqueue.ts';
+import type { Enqueued, EnqueueOptions, NewJob } from './enqueue.ts';
+import { JobList, type Router } from './job-list.ts';
 import { type Later, type LaterOptions, laterOf, whenOf } from './later.ts';
 import { BatchAppender, type BatchAppenderOptions } from './producer/batch-appender.ts';
 import type { OneShotAppends } from './producer/one-shot.ts';
@@ -170,9 +171,12 @@ export interface Topic<V, K = Uint8Array, In = V> {
    */
   appendLater(records: NewRecord<In, K> | readonly NewRecord<In, K>[], options: LaterOptions): Promise<Later>;
   /**
-   * Appends one job for the topic's queues, and returns its id. With a `name`, repeated calls enqueue one job. Names
-   * and delays need a topic with `streams`.
+   * Enqueues up to 1,000 jobs, and returns one result for each. An invalid job refuses the whole list. Each partition
+   * takes all of its jobs or none.
+   * @throws PartlyEnqueued if only some partitions have taken their jobs.
    */
+  enqueue(jobs: readonly NewJob<In, K>[], options?: EnqueueOptions): Promise<Enqueued[]>;
+  /** Appends a job for the topic's queues, and returns its id. While its `name` is taken, no other job is added. */
   enqueue(job: NewJob<In, K>, options?: EnqueueOptions): Promise<Enqueued>;
   /** Creates a producer, which batches records for high throughput and keeps their order. */
   producer(options?: ProducerOptions): Producer<In, K>;
@@ -275,29 +279,23 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     });
   }
 
-  async enqueue(given: NewJob<In, K>, options: EnqueueOptions = {}): Promise<Enqueued> {
-    if (typeof given !== 'object' || given === null || isList(given)) {
-      throw new LogError('INVALID', 'enqueue() takes one job, which is an object such as { name, value }.');
-    }
-    const { name, ...record } = given;
-    const job = jobOptionsOf(name, options);
-    const { signal } = options;
-    const { oneShots } = this.#host;
-    const { batch, targets, encoded } = this.#sealed([record]);
-    const target = name === undefined ? targets[0] : (record.partition ?? new TextEncoder().encode(name));
-    return await oneShots.run(this.name, async () => {
-      await whenChecked(encoded);
-      try {
-        const { jobId } = await this.#withTopic(signal, (topic) =>
-          oneShots.append(this.#refsOf(topic, [target]), batch, 1, { signal, job }),
-        );
-        if (jobId !== undefined) return { id: jobId, isNew: true };
-      } catch (error) {
-        if (!LogError.is(error) || error.details.job === undefined) throw error;
-        return { id: error.details.job, isNew: false };
-      }
-      throw new LogError('INTERNAL', 'The job was enqueued, but its id is no longer known.', { outcome: 'unknown' });
-    });
+  enqueue(jobs: readonly NewJob<In, K>[], options?: EnqueueOptions): Promise<Enqueued[]>;
+  enqueue(job: NewJob<In, K>, options?: EnqueueOptions): Promise<Enqueued>;
+  async enqueue(
+    given: NewJob<In, K> | readonly NewJob<In, K>[],
+    options: EnqueueOptions = {},
+  ): Promise<Enqueued | Enqueued[]> {
+    checkOptions('enqueue()', options, { afterMs: true, replace: true, signal: true });
+    this.#host.checkOpen();
+    const { oneShots, directory } = this.#host;
+    const list = new JobList(this.#host, given, this.#codec, options);
+    const router: Router = {
+      lookup: () => this.#race(options.signal, directory.lookup(this.name)),
+      refresh: () => this.#race(options.signal, directory.refresh(this.name)),
+      refsOf: (topic, target) => this.#refsOf(topic, [target]),
+    };
+    const results = await oneShots.run(this.name, () => list.send(router));
+    return isList(given) ? results : results[0]!;
   }
 
   /** The records as one batch, and the explicit partition of each, or its key. */

@@ -27,6 +27,7 @@ import {
   LogError,
   type Message,
   NAMES_LEVEL,
+  OPTIONS_LEVEL,
   type PositionMessage,
   PROTOCOL_VERSION,
   type RequestBody,
@@ -38,6 +39,7 @@ import {
 import type { When } from '../producer/send-queue.ts';
 import type { Credentials } from './credentials.ts';
 import { Heartbeat } from './heartbeat.ts';
+import { JOB_OPTIONS_FEATURE, tooOldError } from './new-fields.ts';
 import type { Platform, Trust } from './platform.ts';
 import type { SocketLike } from './socket.ts';
 import { startTimeLimit } from './time-limit.ts';
@@ -245,11 +247,15 @@ export class Connection {
   ): void {
     assert(this.#isUsable(), 'appends need a usable connection');
     const { topic, partition, producer, timeoutMs, redirect, ifVersion, isAnywhere, mirrorEpoch, job, later } = message;
-    const { nodeId, serverVersion, featureLevel } = this.welcome;
-    if ((later !== undefined && featureLevel < LATER_LEVEL) || (job !== undefined && featureLevel < NAMES_LEVEL)) {
-      const feature = later === undefined ? 'enqueue()' : 'delayed records';
-      const what = `Node ${nodeId} (version ${serverVersion}) is too old for ${feature}: upgrade it.`;
-      this.#platform.timers.after(0, () => handler.onNack(new LogError('UNSUPPORTED', what)));
+    const { isJobList } = message;
+    const { featureLevel } = this.welcome;
+    let missing: string | undefined;
+    if (later !== undefined && featureLevel < LATER_LEVEL) missing = 'delayed records';
+    else if (job !== undefined && featureLevel < NAMES_LEVEL) missing = 'enqueue()';
+    else if (isJobList === true && featureLevel < OPTIONS_LEVEL) missing = JOB_OPTIONS_FEATURE;
+    if (missing !== undefined) {
+      const error = tooOldError(this.welcome, missing);
+      this.#platform.timers.after(0, () => handler.onNack(error));
       return;
     }
     const requestId = this.#nextRequestId++;
@@ -275,6 +281,7 @@ export class Connection {
             isAnywhere,
             mirrorEpoch,
             job,
+            isJobList,
           }
         : { kind: 'appendLater', requestId, topic, partition, producer, timeoutMs, ...later },
       [batch],

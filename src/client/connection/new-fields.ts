@@ -1,5 +1,5 @@
 /** Requests with fields that older nodes do not know. */
-import { LogError } from '../../protocol/index.ts';
+import { LogError, type WelcomeMessage } from '../../protocol/index.ts';
 import { resentAfter } from './operation.ts';
 
 /**
@@ -28,6 +28,16 @@ export async function requiringNewFields<Result>(names: readonly string[], reque
     const what = `The node is too old for "${unknown}": upgrade it first.`;
     throw new LogError('UNSUPPORTED', what, { outcome: (error as LogError).outcome, cause: error });
   }
+}
+
+export const JOB_OPTIONS_FEATURE = 'these job options, or a list of jobs';
+
+/** The error for a request that the node must not get, because it would ignore a part of it. */
+export function tooOldError({ nodeId, serverVersion }: WelcomeMessage, feature: string): LogError {
+  return new LogError(
+    'UNSUPPORTED',
+    `Node ${nodeId} (version ${serverVersion}) is too old for ${feature}: upgrade it.`,
+  );
 }
 
 function isUnknownField(error: unknown, name: string): boolean {

@@ -30,6 +30,7 @@ export interface OneShotOptions {
   readonly ifVersion?: number | 'new' | undefined;
   readonly later?: When | undefined;
   readonly job?: JobOptions | undefined;
+  readonly isJobList?: boolean | undefined;
 }
 
 interface Wanted {
@@ -39,6 +40,7 @@ interface Wanted {
   readonly ifVersion: number | 'new' | undefined;
   readonly later: When | undefined;
   readonly job: JobOptions | undefined;
+  readonly isJobList: boolean | undefined;
 }
 
 interface Call {
@@ -103,7 +105,7 @@ export class OneShotAppends {
     candidates: readonly PartitionRef[],
     bytes: Uint8Array,
     recordCount: number,
-    { signal, ifVersion, later, job }: OneShotOptions,
+    { signal, ifVersion, later, job, isJobList }: OneShotOptions,
   ): Promise<AckMessage> {
     const limitBytes = this.#host.pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
     if (bytes.length > limitBytes) {
@@ -111,7 +113,7 @@ export class OneShotAppends {
         details: { limitBytes, actualBytes: bytes.length },
       });
     }
-    return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later, job });
+    return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later, job, isJobList });
   }
 
   #append([ref, ...others]: readonly PartitionRef[], wanted: Wanted, deadlineMs?: number): Promise<AckMessage> {
@@ -219,7 +221,7 @@ class SlotPool {
 
   /** @returns false if the call was aborted before. */
   #start(sender: PartitionSender, call: Call): boolean {
-    const { bytes, recordCount, signal, ifVersion, later, job } = call.wanted;
+    const { bytes, recordCount, signal, ifVersion, later, job, isJobList } = call.wanted;
     if (signal?.aborted === true) {
       call.reject(abortedError(signal, 'none'));
       return false;
@@ -238,6 +240,7 @@ class SlotPool {
       ifVersion,
       later,
       job,
+      isJobList,
       onAck: (ack) => {
         call.resolve(ack);
         end();

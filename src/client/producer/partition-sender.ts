@@ -290,6 +290,7 @@ export class PartitionSender {
         mirrorEpoch: batch.mirrorEpoch,
         later: batch.later,
         job: batch.job,
+        isJobList: batch.isJobList,
         redirect: false,
         timeoutMs: Math.max(1, Math.round((this.#dueMs(pending) - this.#nowMs()) * ATTEMPT_SHARE)),
       },

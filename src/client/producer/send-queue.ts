@@ -29,6 +29,8 @@ export interface SealedBatch {
   readonly later?: When | undefined;
   /** The only record is enqueued as a job. */
   readonly job?: JobOptions | undefined;
+  /** Each record is enqueued as a job, with the options in its last header. */
+  readonly isJobList?: boolean | undefined;
   onAck(ack: AckMessage): void;
   onFailure(error: LogError): void;
   /** Sends it to another partition, within the same time limit. Absent: it belongs to this one. */

@@ -10,9 +10,11 @@ import {
   LogError,
   NUMBER_MAX,
   OPTIONS_LEVEL,
+  optionsIn,
   producerHeaders,
   REASON_CHARS_MAX,
   RESULT_BYTES_MAX,
+  releasedOptionsIn,
 } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { checkOptions, number } from '../connection/options.ts';
@@ -159,6 +161,11 @@ export class ClientJob<V, K> implements Job<V, K> {
 
   get eventId(): string {
     return eventIdOf(this.#held.record, this.#held.source, this.#origin.host.pool.clusterId);
+  }
+
+  get name(): string | undefined {
+    const { record } = this.#held;
+    return (optionsIn(record, this.topic, this.#origin.host.platform.crc32c) ?? releasedOptionsIn(record))?.name;
   }
 
   /** The value as it is stored, before the codec decoded it. Webhooks send it. */

@@ -31,6 +31,8 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   readonly id: string;
   /** Like `id`, but unique across clusters, for systems that receive jobs from several of them. */
   readonly eventId: string;
+  /** The name that the job was enqueued with, if any. */
+  readonly name?: string | undefined;
   /** The name of the job's queue. */
   readonly queue: string;
   /** A fencing token that increases with each delivery. A store can use it to refuse workers that have lost the job. */

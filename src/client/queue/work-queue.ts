@@ -1,8 +1,9 @@
 /** A work queue of a topic, for workers. */
 import { type Answered, checkedFields, LogError, nameProblem, shown } from '../../protocol/index.ts';
+import { requiringNewFields } from '../connection/new-fields.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
-import { jobFieldsOf } from '../enqueue.ts';
-import type { Decoder } from '../records/codec.ts';
+import { type JobName, KEY_FIELDS, nameFieldsOf } from '../enqueue.ts';
+import type { Decoder, Encoder } from '../records/codec.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
 import type { Job } from './job.ts';
@@ -50,7 +51,7 @@ export interface WorkQueue<V, K = Uint8Array> {
    * @throws LogError VERSION_CONFLICT for a second answer or after a timeout, NOT_FOUND if the job is done.
    */
   answer(
-    job: string | { readonly name: string },
+    job: string | JobName<K>,
     name: string,
     value: unknown,
     options?: Pick<JobsOptions, 'signal'>,
@@ -61,7 +62,7 @@ export interface WorkQueue<V, K = Uint8Array> {
    * @throws LogError JOB_FAILED if the job dies or is dropped, RESULT_UNAVAILABLE, NOT_FOUND
    */
   result<Result = unknown, Progress = unknown>(
-    job: string | { readonly name: string },
+    job: string | JobName<K>,
     options?: ResultOptions<Progress>,
   ): Promise<Result>;
   /** Iterates over jobs that the application settles itself. */
@@ -78,13 +79,20 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
   readonly name: string;
   readonly #host: StreamHost;
   readonly #ref: QueueRef<V, K>;
+  readonly #keys: Pick<Encoder<never, K>, 'encodeKey'>;
 
-  constructor(host: StreamHost, topic: string, codec: Decoder<V, K>, name: string) {
+  constructor(
+    host: StreamHost,
+    topic: string,
+    codec: Decoder<V, K> & Pick<Encoder<never, K>, 'encodeKey'>,
+    name: string,
+  ) {
     const problem = nameProblem('queue', name);
     if (problem !== undefined) throw new LogError('INVALID', problem);
     this.name = name;
     this.#host = host;
     this.#ref = { topic, queue: name, codec };
+    this.#keys = codec;
   }
 
   work(handler: (job: Job<V, K>) => unknown, options: WorkOptions<V, K> = {}): Worker {
@@ -121,7 +129,7 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
   }
 
   async answer(
-    job: string | { readonly name: string },
+    job: string | JobName<K>,
     name: string,
     value: unknown,
     options: Pick<JobsOptions, 'signal'> = {},
@@ -129,23 +137,22 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
     checkOptions('answer()', options, { signal: true });
     const { topic, queue } = this.#ref;
     const { requests } = this.#host;
-    const { job: given, byName } = jobFieldsOf('answer()', job);
-    const fields = checkedFields('answerJob', { topic, queue, job: given, name, value });
+    const named = typeof job === 'object' ? nameFieldsOf('answer()', job, this.#keys) : undefined;
+    const fields = checkedFields('answerJob', { topic, queue, job: named?.name ?? job, name, value });
     // A name is resolved only once, or a retry could also answer the job that has taken it over.
-    const id = byName ? (await requests.run('jobResult', { topic, queue, name: given }, options)).job : given;
+    const found = named && requests.run('jobResult', { topic, queue, ...named }, options);
+    const id = found === undefined ? fields.job : (await requiringNewFields(KEY_FIELDS, found)).job;
     const { wasWaiting } = await requests.run('answerJob', { ...fields, job: id }, options);
     return { wasWaiting } as AnswerResult;
   }
 
-  async result<Result, Progress>(
-    job: string | { readonly name: string },
-    options: ResultOptions<Progress> = {},
-  ): Promise<Result> {
+  async result<Result, Progress>(job: string | JobName<K>, options: ResultOptions<Progress> = {}): Promise<Result> {
     checkOptions('result()', options, { onProgress: true, signal: true });
-    if (typeof job === 'object') checkOptions('result()', job, { name: true });
     const { topic, queue } = this.#ref;
-    const fields = checkedFields('jobResult', { topic, queue, ...(typeof job === 'object' ? job : { job }) });
-    return (await this.#host.results.track(fields, options.signal, awaitResult(this.#host, fields, options))) as Result;
+    const which = typeof job === 'object' ? nameFieldsOf('result()', job, this.#keys) : { job };
+    const fields = checkedFields('jobResult', { topic, queue, ...which });
+    const result = requiringNewFields(KEY_FIELDS, awaitResult(this.#host, fields, options));
+    return (await this.#host.results.track(fields, options.signal, result)) as Result;
   }
 
   async *jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {

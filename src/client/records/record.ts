@@ -271,3 +271,10 @@ function encodeHeader(key: string, value: string | Uint8Array): RecordHeader {
   }
   throw new LogError('INVALID', `The value of header "${key}" is text or a Uint8Array, not ${typeNameOf(value)}.`);
 }
+
+/** Encodes without Buffer, which browsers lack. */
+export function base64Of(bytes: Uint8Array): string {
+  let text = '';
+  for (const byte of bytes) text += String.fromCharCode(byte);
+  return btoa(text);
+}

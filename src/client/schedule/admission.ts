@@ -2,24 +2,27 @@
 import {
   isCovered,
   isStreamCovered,
+  JOB_OPTION_NAMES,
   LogError,
+  OPTIONS_LEVEL,
   type Rights,
   readTopicNameProblem,
   shown,
   TOPIC_NAME_BYTES_MAX,
 } from '../../protocol/index.ts';
+import { JOB_OPTIONS_FEATURE, tooOldError } from '../connection/new-fields.ts';
 import { lockNameOf, type RunnerHost, type ScheduleHandler } from './runner.ts';
 import { type AnyScheduledRecord, type EncodedRecord, encodeScheduled } from './scheduled-record.ts';
 
 /** Users cannot create a topic whose name begins with a dot. */
 const NO_TOPIC = '.none';
 const HANDLER_NAME_CHARS_MAX = TOPIC_NAME_BYTES_MAX - lockNameOf('').length;
-const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers'];
+const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers', ...JOB_OPTION_NAMES];
 
 /**
  * A topic that does not exist yet, or has no leader, is accepted.
  * @returns undefined for a schedule with a handler.
- * @throws LogError INVALID, TOO_LARGE, FORBIDDEN
+ * @throws LogError INVALID, TOO_LARGE, FORBIDDEN, UNSUPPORTED
  */
 export async function admit(
   host: RunnerHost,
@@ -55,6 +58,10 @@ async function checkRecord(host: RunnerHost, name: string, record: AnyScheduledR
   const encoded = await encodeScheduled(host, record);
   const problem = readTopicNameProblem(encoded.topic);
   if (problem !== undefined) throw new LogError('INVALID', problem);
+  const welcome = host.pool.limits;
+  if (encoded.isJobList && welcome !== undefined && welcome.featureLevel < OPTIONS_LEVEL) {
+    throw tooOldError(welcome, JOB_OPTIONS_FEATURE);
+  }
   for (const field of Object.keys(record).filter((key) => !RECORD_FIELDS.includes(key))) {
     host.platform.warn(`logdrive: Schedule "${name}" ignores the field ${shown(field)} of its record.`);
   }

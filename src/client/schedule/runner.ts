@@ -206,11 +206,11 @@ export class Runner {
       const record = await encodeScheduled(this.#host, given);
       const topic = await this.#host.directory.refresh(record.topic);
       const { clusterId } = this.#host.pool;
-      const target = targetOf(known.state.target, { dueMs, clusterId }, topic, record.key ?? this.#task.name);
+      const target = targetOf(known.state.target, { dueMs, clusterId }, topic, record.routingKey ?? this.#task.name);
       const stored = await this.#store.write(known, { ...active(begun(known.state, dueMs), this.#nowMs), target });
       if (stored === undefined) return 'continue';
       current = stored;
-      await appendOnce(this.#host, record.batch, stored.state.id, target);
+      await appendOnce(this.#host, record, stored.state.id, target);
     } catch (caught) {
       const error = asLogError(caught);
       // Only the version whose target was refused may be replaced.

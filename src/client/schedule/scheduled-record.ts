@@ -2,28 +2,45 @@
  * Appends the record of a run. Every process sends it to the stored partition, as the same producer and with the due
  * time as its epoch. The partition appends the first copy and acknowledges the others.
  */
-import { encodeRecordBatch, isBytes, LogError, partitionOfKey, type TopicInfo } from '../../protocol/index.ts';
+import {
+  encodeRecordBatch,
+  isBytes,
+  type JobOptions,
+  LogError,
+  partitionOfKey,
+  routingKeyOf,
+  type TopicInfo,
+} from '../../protocol/index.ts';
 import type { Target } from '../../protocol/schedule/index.ts';
+import { jobOptionsOf, type NewJobOptions } from '../enqueue.ts';
+import { encodeJobList } from '../job-list.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
 import { encodeContent, encodeHeaders, type NewRecord, newScratch, typeNameOf } from '../records/record.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic-record.ts';
 
-/** What is appended to a topic at each run. The codec of a topic handle encodes and checks the key and the value. */
-export interface ScheduledRecord<T extends TopicOrName = string> {
+/**
+ * What is appended to a topic at each run. The codec of a topic handle encodes and checks the key and the value. With
+ * the options of a job, a run adds no job while its `name` is taken.
+ */
+export interface ScheduledRecord<T extends TopicOrName = string> extends NewJobOptions {
   readonly topic: T;
   readonly key?: KeyOf<T, string> | undefined;
   readonly value: ValueOf<T, string | Uint8Array>;
   readonly headers?: NewRecord<unknown>['headers'];
 }
 
-export interface AnyScheduledRecord extends NewRecord<unknown, unknown> {
+export interface AnyScheduledRecord extends NewRecord<unknown, unknown>, NewJobOptions {
   readonly topic: TopicOrName;
 }
 
 export interface EncodedRecord {
   readonly topic: string;
   readonly key: Uint8Array | undefined;
+  /** The bytes that select the partition. */
+  readonly routingKey: Uint8Array | undefined;
   readonly batch: Uint8Array;
+  /** Whether the record has job options, which the batch then carries as a list of one job. */
+  readonly isJobList: boolean;
 }
 
 const TEXT = new TextEncoder();
@@ -32,10 +49,8 @@ const TEXT = new TextEncoder();
  * Returns the batch of a run. Only the limit of a batch applies, because version 0.3.0 appended all that fits one.
  * @throws LogError INVALID, TOO_LARGE
  */
-export async function encodeScheduled(
-  { platform, pool }: SenderHost,
-  given: AnyScheduledRecord,
-): Promise<EncodedRecord> {
+export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecord): Promise<EncodedRecord> {
+  const { platform, pool } = host;
   const { key, value, headers } = given;
   const typed = typedTopicOf(given.topic);
   const record = newScratch();
@@ -48,14 +63,26 @@ export async function encodeScheduled(
     throw new LogError('INVALID', `${what} For JSON, pass client.topic(name, json()) as the topic.`);
   }
   record.headers = encodeHeaders(headers ?? []);
+  record.ownHeaders = record.headers.length;
   record.timestampMs = platform.clock.nowMs();
-  const batch = encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c: platform.crc32c });
+  const options = optionsOfRun(jobOptionsOf(given, record.key, record.timestampMs));
+  const isJobList = Object.keys(options).length > 0;
+  const batch = isJobList
+    ? encodeJobList(host, [{ record, options }])
+    : encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c: platform.crc32c });
   await record.checked;
   const limitBytes = pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
-  if (batch.length <= limitBytes) return { topic: typed?.name ?? (given.topic as string), key: record.key, batch };
+  const topic = typed?.name ?? (given.topic as string);
+  const routingKey = routingKeyOf({ ...options, key: record.key });
+  if (batch.length <= limitBytes) return { topic, key: record.key, routingKey, batch, isJobList };
   throw new LogError('TOO_LARGE', `A scheduled record takes ${batch.length} bytes; the limit is ${limitBytes}.`, {
     details: { limitBytes, actualBytes: batch.length },
   });
+}
+
+/** On a topic with streams, a name without `keepNameMs` would stay taken, and only the first run would add a job. */
+function optionsOfRun(options: JobOptions): JobOptions {
+  return options.name === undefined ? options : { keepNameMs: 0, ...options };
 }
 
 /** The partition for a run: the stored one, unless that is of another run, another topic or a deleted topic. */
@@ -73,8 +100,8 @@ export function targetOf(
 }
 
 /**
- * Whether the partition refused the record because its stream is in another one. Duplicates are recognized before that
- * check, so the record is not in this partition and never will be: another one may be chosen.
+ * Whether the partition refused the record because its stream or name is in another one. Duplicates are recognized
+ * before that check, so the record is not in this partition and never will be: another one may be chosen.
  */
 export function isMisplaced(error: LogError): boolean {
   return error.code === 'INVALID' && error.outcome === 'none' && error.details.records !== undefined;
@@ -83,7 +110,7 @@ export function isMisplaced(error: LogError): boolean {
 /** Two runs are never due in the same second, so each has an epoch of its own. */
 export async function appendOnce(
   host: SenderHost,
-  bytes: Uint8Array,
+  { batch: bytes, isJobList }: EncodedRecord,
   producerId: string,
   { dueMs, topic, topicId, partition }: Target,
 ): Promise<void> {
@@ -91,7 +118,13 @@ export async function appendOnce(
   const sender = new PartitionSender(host, { topic, topicId, partition }, producer, 1, () => undefined);
   try {
     await new Promise<void>((resolve, reject) => {
-      sender.submit({ bytes, recordCount: 1, onAck: () => resolve(), onFailure: reject });
+      sender.submit({
+        bytes,
+        recordCount: 1,
+        isJobList: isJobList || undefined,
+        onAck: () => resolve(),
+        onFailure: reject,
+      });
     });
   } catch (error) {
     // Another process has gone on to a later run.

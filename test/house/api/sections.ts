@@ -61,7 +61,8 @@ export const SECTIONS: readonly Section[] = [
     introduction:
       'A [work queue](work-queues.md) delivers each record of a topic to one worker. Jobs can have [steps](steps.md).',
     example: 'working',
-    items: 'Topic.queue WorkQueue WorkQueue.work WorkQueue.jobs WorkQueue.answer Job Reject webhook continueTrace',
+    items:
+      'Topic.enqueue NewJobOptions PartlyEnqueued Topic.queue WorkQueue WorkQueue.work WorkQueue.jobs WorkQueue.answer Job Reject webhook continueTrace',
   },
   {
     title: 'Using streams',
