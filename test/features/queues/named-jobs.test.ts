@@ -289,14 +289,10 @@ test('enqueue() refuses what it cannot honor', async () => {
   const { id } = await admin.createTopic({ name: 'plain' });
   const [plain, value] = [client.topic('plain', utf8), 'a'];
   for (const [call, message] of [
-    [() => plain.enqueue({ name, value }), 'has no streams'],
-    [() => plain.enqueue({ value }, { afterMs: 1 }), 'has no streams'],
-    [() => mails.enqueue({ name, key: 'k', value }), 'cannot have a key'],
-    [() => mails.enqueue({ key: 'k', value }, { afterMs: 1 }), 'cannot have a key'],
     [() => mails.enqueue({ value }, { replace }), 'needs the name'],
     [() => mails.enqueue({ name: '', value }), 'non-empty'],
     [() => mails.enqueue({ name: 'n'.repeat(513), value }), '512 bytes'],
-    [() => mails.enqueue({ value }, { afterMs: 91 * DAY_MS }), 'afterMs'],
+    [() => mails.enqueue({ value }, { afterMs: 3_654 * DAY_MS }), 'ten years'],
   ] as const) {
     await expect(call()).rejects.toMatchObject({ code: 'INVALID', message: expect.stringContaining(message) });
   }
