@@ -286,6 +286,7 @@ export class Broker {
       levels,
       mayLead,
       scrubber,
+      beforeSizeTrim: (groupId, before) => this.features.queues.beforeSizeTrim(groupId, before),
       release: async (partition, before) => {
         const { streams, queues } = this.features;
         const needed = await streams.reclaimer.firstNeeded(partition, before);

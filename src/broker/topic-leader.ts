@@ -82,6 +82,7 @@ export class TopicLeader {
     }
     // A trim at or below the earliest offset has nothing to do, and a repeated one must not fail.
     if (before > earliest) expectAppended(await partition.proposeTrim(before));
+    for (const feature of this.#parts.features()) await feature.afterTrim?.(partition.groupId, before);
     return {};
   }
 

@@ -21,6 +21,11 @@ export interface MaintenanceParts extends Pick<NodeContext, 'nodeId' | 'env' | '
    * @returns the first offset that they need. If it is below `before`, they have given up nothing.
    */
   release(partition: Partition, before: number): Promise<number>;
+  /**
+   * Lets the features copy the records that a size limit is about to remove. They limit how long that takes.
+   * @returns undefined if there is nothing to copy. If the promise rejects, the next round asks again.
+   */
+  beforeSizeTrim?(groupId: number, before: number): Promise<void> | undefined;
 }
 
 const RETENTION_PERIOD_MS = 1_000;
@@ -57,6 +62,8 @@ export class Maintenance {
   readonly #trims: Background;
   /** The groups whose trim waits for release(). */
   readonly #releasing = new Set<number>();
+  /** The groups whose trim waits for beforeSizeTrim(). */
+  readonly #saving = new Set<number>();
   #balanceDueMs = 0;
   #repairDueMs = 0;
   #isRepairing = false;
@@ -156,15 +163,32 @@ export class Maintenance {
       const partition = host.get(groupId);
       if (partition?.isReadyLeader !== true) continue;
       const before = this.#trimPoint(partition, this.#segmentsOf(partition));
-      // A size limit protects the disk, so it waits for nobody.
+      // A size limit protects the disk, so it waits for no other partition.
       const bySize = this.#trimPoint(partition, this.#segmentsOf(partition), () => 0);
-      if (bySize !== undefined) void partition.proposeTrim(bySize);
+      if (bySize !== undefined) this.#trimBySize(partition, bySize);
       if (before === bySize || this.#releasing.has(groupId)) continue;
       this.#releasing.add(groupId);
       void this.#trimReleased(partition)
         .catch(onLogError((err) => env.logger.debug({ err, group: groupId }, 'retention waits for other partitions')))
         .finally(() => this.#releasing.delete(groupId));
     }
+  }
+
+  #trimBySize(partition: Partition, before: number): void {
+    const { env, beforeSizeTrim } = this.#parts;
+    const { groupId, term } = partition;
+    if (this.#saving.has(groupId)) return;
+    const saving = beforeSizeTrim?.(groupId, before);
+    if (saving === undefined) return void partition.proposeTrim(before);
+    this.#saving.add(groupId);
+    void saving
+      .then(async () => {
+        // The limit may have been raised meanwhile.
+        const now = this.#trimPoint(partition, this.#segmentsOf(partition), () => 0);
+        if (now !== undefined && partition.term === term) await partition.proposeTrim(Math.min(before, now));
+      })
+      .catch(onLogError((err) => env.logger.debug({ err, group: groupId }, 'a size limit waits for copies of jobs')))
+      .finally(() => this.#saving.delete(groupId));
   }
 
   /** Trims as far as the features allow. The retention and the queues may change while they are asked. */

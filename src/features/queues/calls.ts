@@ -58,7 +58,13 @@ export interface JobChange {
   readonly max: number;
 }
 
+/** Selects carried jobs: those at these offsets, or those with a key hash below an offset, newest first. */
+export type CarriedQuery =
+  | { readonly offsets: readonly number[] }
+  | { readonly keyHash: number; readonly before: number };
+
 interface Types {
+  readonly carriedQuery: CarriedQuery;
   readonly take: TakeRequest;
   readonly takenRange: TakenRange;
   readonly jobRange: JobRange;
@@ -170,6 +176,14 @@ const ROWS = {
     answer: { firstNeeded: 'count?' }, // the first letter from `from` on whose job was redriven and is unsettled
     isRepeatable: true,
   },
+  // The head of the answer is followed by the records of carried jobs. Needs feature level 12.
+  'read-carried': {
+    method: 'take',
+    form: 'carried',
+    fields: { groupId: 'count', carried: 'carriedQuery' },
+    answer: { next: 'count?' }, // the first offset that did not fit
+    isRepeatable: true,
+  },
   // The head of the answer is followed by record batches.
   take: {
     form: 'take',
@@ -207,6 +221,7 @@ const isObject: FieldCheck = (value) => typeof value === 'object' && value !== n
 
 export type QueueCalls = CallTable<typeof ROWS, Types>;
 export const QUEUE_CALLS: QueueCalls = defineCalls<typeof ROWS, Types>(ROWS, {
+  carriedQuery: isObject,
   take: isObject,
   takenRange: isObject,
   jobRange: isObject,

@@ -13,6 +13,7 @@ import {
   markerOf,
 } from '../../protocol/index.ts';
 import type { InspectedJob } from './calls.ts';
+import { readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
 import { findEarlierJob, withHistory } from './history/read.ts';
 import { expectJob, jobSourceOf } from './job-ids.ts';
@@ -47,7 +48,11 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   };
   const { waitsFor, ...job } = (await readPart('history', withHistory(context, place, inspected))) ?? inspected;
   const reading = context.deadLetters.readRecord({ group: topic.partitions[partition]!.groupId, offset });
-  const readingAny = reading.then((found) => found ?? recordInLetter(context, job));
+  const inParcel = async (): Promise<DecodedRecord | undefined> =>
+    isFinishedState(job.state)
+      ? undefined
+      : (await readCarried(context, topic, partition, { offsets: [offset] })).records[0];
+  const readingAny = reading.then(async (found) => found ?? (await inParcel()) ?? recordInLetter(context, job));
   // Only its record or its history tells a finished job from an offset that never held one.
   const needsRecord = isFinishedState(job.state) && job.outcome === undefined && missing.length === 0;
   const record = needsRecord ? await readingAny : await readPart('record', readingAny);

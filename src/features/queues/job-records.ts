@@ -12,6 +12,7 @@ import {
   visitKeys,
 } from '../../protocol/index.ts';
 import type { InspectedJob, PartitionJob } from './calls.ts';
+import { readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
 import { recordIn } from './dead-letters/index.ts';
 import { jobIdAt } from './job-ids.ts';
@@ -100,6 +101,16 @@ export async function withKeys<Job extends InspectedJob>(
   const { env, time } = context;
   const untilMs = time.nowMs + KEYS_MS;
   const wanted = new Set(jobs.map(({ partition, job }) => `${partition}-${job.offset}`));
+  /** The offset in each partition below which the leader was asked for carried jobs. */
+  const askedBelow = new Map<number, number>();
+  const readCarriedKeys = async (partition: number, from: number): Promise<void> => {
+    const offsets = jobs
+      .filter((row) => row.partition === partition && row.job.offset >= from)
+      .map(({ job }) => job.offset);
+    const { records, next } = await readCarried(context, topic, partition, { offsets });
+    for (const record of records) keys.set(`${partition}-${record.offset}`, recordFields(record));
+    askedBelow.set(partition, next ?? Number.POSITIVE_INFINITY);
+  };
   const readKey = async ({ partition, job }: JobOfPartition<Job>): Promise<void> => {
     const start = { kind: 'offset', offset: job.offset } as const;
     // Records never change, so any replica will do. One that lags waits for the record.
@@ -117,6 +128,8 @@ export async function withKeys<Job extends InspectedJob>(
     }
     if (keys.has(`${partition}-${job.offset}`)) return;
     // The record is trimmed or erased.
+    if (job.offset >= (askedBelow.get(partition) ?? 0)) await readCarriedKeys(partition, job.offset);
+    if (keys.has(`${partition}-${job.offset}`)) return;
     const record = await recordInLetter(context, job);
     if (record !== undefined) keys.set(`${partition}-${job.offset}`, recordFields(record));
   };

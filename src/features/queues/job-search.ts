@@ -1,6 +1,7 @@
 /**
  * Finds the jobs of a key, on any node. There is no index, so it reads the partitions backward, beginning with the one
- * that the key hashes to. The dead-letter topic comes last, for jobs whose records are trimmed or erased.
+ * that the key hashes to. Its carried jobs follow each partition. The dead-letter topic comes last, for other jobs
+ * whose records are trimmed or erased.
  */
 import type { ReadResult } from '../../broker/api.ts';
 import { recordsOf } from '../../broker/stored-records.ts';
@@ -16,6 +17,7 @@ import {
   readBatchHeader,
 } from '../../protocol/index.ts';
 import type { InspectedJob } from './calls.ts';
+import { carriedOfKey, readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
 import { inspectJobs, isJobOf } from './job-details.ts';
@@ -59,7 +61,7 @@ export async function findJobs(context: QueueContext, fields: FieldsOf<'findJobs
     for (; at < sources.length; at += 1, before = NUMBER_MAX) {
       const source = sources[at]!;
       const jobsOf = source.topic === topic ? jobsOfRecords : jobsOfLetters;
-      for await (const { from, records } of chunksOf(context, source, key, before)) {
+      for await (const { from, records } of chunksOf(context, source, key, before, source.topic === topic)) {
         const chosen = records.slice(0, max - jobs.length);
         const found = await jobsOf(context, topic, queue, source, chosen);
         jobs.push(...found.map((job) => ({ ...job, ...keyField(key) })));
@@ -95,7 +97,13 @@ function parseCursor(after: string | undefined, sources: number): { readonly at:
 }
 
 /** Reads a partition backward from an offset. A log is read forward, so each read must span up to the previous one. */
-async function* chunksOf(context: QueueContext, source: Source, key: Buffer, end: number): AsyncGenerator<Chunk> {
+async function* chunksOf(
+  context: QueueContext,
+  source: Source,
+  key: Buffer,
+  end: number,
+  hasJobs: boolean,
+): AsyncGenerator<Chunk> {
   let { earliest, tail } = await boundsOf(context, source);
   let span = FIRST_SPAN;
   for (let before = Math.min(end, tail); before > earliest; ) {
@@ -125,6 +133,16 @@ async function* chunksOf(context: QueueContext, source: Source, key: Buffer, end
     if (below.reduce((sum, { length }) => sum + length, 0) < READ_BYTES / 2) span *= 2;
     before = from;
     await context.nextTick();
+  }
+  for (let before = Math.min(end, earliest); before > 0 && hasJobs; ) {
+    const { records, next = -1 } = await readCarried(
+      context,
+      source.topic,
+      source.partition,
+      carriedOfKey(key, before),
+    );
+    before = next + 1;
+    yield { from: before, records: records.filter((record) => record.key !== undefined && key.equals(record.key)) };
   }
 }
 
@@ -188,7 +206,7 @@ async function hasRecord(context: QueueContext, { topic, partition }: Source, of
     return batches.some((batch) => recordsOf(batch)?.has(offset));
   } catch (error) {
     if (!LogError.is(error) || error.code !== 'TRIMMED') throw error;
-    return false;
+    return (await readCarried(context, topic, partition, { offsets: [offset] })).records.length > 0;
   }
 }
 

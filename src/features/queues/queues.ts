@@ -112,6 +112,10 @@ export class Queues implements Feature {
       'unfinished-keys': (leader, request) => leader.unfinishedKeys(request),
       'store-cut': (leader, { queue, cut }) => leader.storeCut(queue, cut),
       'find-name': async (leader, { jobName }) => ({ offset: await findName(this.#context, leader, jobName) }),
+      'read-carried': async (leader, { carried }) => {
+        const { batches, next } = await leader.carrier.read(carried);
+        return new WithBytes({ next }, batches);
+      },
       'release-letters': (leader, request) => this.#pruner.release(leader, request),
       'describe-queue': (leader, request) => leader.describe(request),
       take: async (leader, { queue, take, catalogIndex }) => {
@@ -152,7 +156,7 @@ export class Queues implements Feature {
     const jobStreams = new JobStreams(this.#context);
     streams.addHolder(jobStreams);
     streams.reclaimer.addOwner(jobStreams);
-    streams.addHolder(new UnfinishedStreams(context.host, (groupId) => this.#leaders.get(groupId)?.machine));
+    streams.addHolder(new UnfinishedStreams(this.#context, (groupId) => this.#leaders.get(groupId)?.machine));
   }
 
   tick(): void {
@@ -174,6 +178,17 @@ export class Queues implements Feature {
 
   beforeGrowth(topic: CatalogTopic, partitions: number): Promise<void> {
     return withoutEffect(storeCuts(this.#context, topic, partitions));
+  }
+
+  /** See MaintenanceParts.beforeSizeTrim(). */
+  beforeSizeTrim(groupId: number, before: number): Promise<void> | undefined {
+    return this.#leaders.get(groupId)?.carrier.beforeSizeTrim(before);
+  }
+
+  async afterTrim(groupId: number, before: number): Promise<void> {
+    const leader = this.#leaders.get(groupId);
+    if (leader !== undefined) await leader.carrier.afterTrim(before);
+    else if (this.#context.host.get(groupId)?.isReadyLeader !== true) throw new LogError('NOT_LEADER');
   }
 
   async take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult> {

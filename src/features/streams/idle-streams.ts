@@ -30,6 +30,8 @@ export interface StreamHolder {
   isNeeded(stream: IdleStream): Promise<boolean>;
   /** Called before the log of deleted streams is trimmed. See MaintenanceParts.release(). */
   release?(partition: Partition, before: number): Promise<number>;
+  /** Whether it has copies of records that retention has removed from a stream. Deleting the stream erases them. */
+  hasCopies?(topic: string, partition: number, stream: string): Promise<boolean>;
 }
 
 interface Deletions {

@@ -53,6 +53,7 @@ export class Streams implements Feature {
   readonly #requests: LeaderRequests<StreamCalls>;
   readonly #switching: Switching;
   readonly #idle: IdleStreams;
+  readonly #holders: StreamHolder[] = [];
   readonly #caller: Caller = { name: 'streams', address: '', protocol: 'in-process', inflightBytes: 0 };
 
   constructor(context: Context) {
@@ -82,6 +83,7 @@ export class Streams implements Feature {
 
   /** The streams that `holder` needs are not deleted when they are idle. */
   addHolder(holder: StreamHolder): void {
+    this.#holders.push(holder);
     this.#idle.addHolder(holder);
     this.reclaimer.addHolder(holder);
   }
@@ -187,9 +189,20 @@ export class Streams implements Feature {
 
   async deleteStream({ topic, stream, ifVersion }: FieldsOf<'deleteStream'>): Promise<object> {
     for (;;) {
-      expectVersion(stream, await this.#existing({ topic, stream }), ifVersion);
+      try {
+        expectVersion(stream, await this.#existing({ topic, stream }), ifVersion);
+      } catch (error) {
+        const isMissing = LogError.is(error) && error.code === 'NOT_FOUND' && ifVersion === undefined;
+        if (!isMissing || !(await this.#hasCopies(topic, stream))) throw error;
+      }
       if (await this.mark(topic, stream, { [MARKER_HEADER]: 'delete' }, ifVersion)) return { topic, stream };
     }
+  }
+
+  async #hasCopies(topic: string, stream: string): Promise<boolean> {
+    const { partition } = this.#partitionOf(topic, stream);
+    for (const holder of this.#holders) if (await holder.hasCopies?.(topic, partition, stream)) return true;
+    return false;
   }
 
   /** See BrokerApi. The marker repeats the headers of the record before it. */

@@ -8,6 +8,7 @@ import type { AnswerOf, CallServer } from '../../../cluster/index.ts';
 import type { CatalogQueue, CatalogTopic } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { type DecodedRecord, type FieldsOf, LogError } from '../../../protocol/index.ts';
+import { CarriedRecords } from '../carried-records.ts';
 import type { DeadLetterRef, Queues as QueueMachine } from '../machine/index.ts';
 import { DEAD_LETTER_CALLS, type DeadLetterCalls, type LetterScan } from './calls.ts';
 import { DeadLetterLeader } from './leader.ts';
@@ -44,6 +45,7 @@ export class DeadLetters {
   /** See TopicMachine.lead. */
   lead(groupId: number, machine: QueueMachine, log: TopicLog, isCatalogCurrent: () => boolean): () => void {
     const { env, host, levels, topics, produce, options } = this.#context;
+    const parcels = new CarriedRecords(machine, () => host.get(groupId)?.reads);
     const leader = new DeadLetterLeader({
       env,
       groupId,
@@ -55,6 +57,7 @@ export class DeadLetters {
       catchUpWithCatalog: () => levels.catchUpWithCatalog(),
       tryRaiseLevel: (level) => topics.tryRaiseLevel(level),
       append: (request) => produce.append(request, this.#caller),
+      readCarried: (offset) => parcels.recordAt(offset),
       readOriginal: async (ref) => {
         const letter = await this.readRecord(ref);
         return letter && recordIn(letter);

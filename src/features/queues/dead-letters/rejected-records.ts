@@ -46,6 +46,8 @@ export interface QueuePartition extends SenderContext {
   readonly machine: Queues;
   readonly log: TopicLog;
   readonly batchBytesMax: number;
+  /** Reads the record of a carried job. Undefined for any other. */
+  readCarried(offset: number): Promise<DecodedRecord | undefined>;
   /** Reads a record that the partition has trimmed from its earlier dead letter. */
   readOriginal(letter: DeadLetterRef): Promise<DecodedRecord | undefined>;
 }
@@ -160,8 +162,15 @@ export class RejectedRecords implements Source<LetterBatch> {
 
   /** @param bytesMax The size limit of the batch. Records beyond it are left out, except the first one. */
   async #read(queue: Queue, offsets: readonly number[], bytesMax: number): Promise<LetterBatch> {
-    const { log, batchBytesMax, readOriginal } = this.#partition;
-    const stored = await readRecords(log.reads, offsets, bytesMax);
+    const { log, batchBytesMax, readCarried, readOriginal } = this.#partition;
+    const stored: Found[] = [];
+    let carriedBytes = 0;
+    for (const record of await readRecords(log.reads, offsets, bytesMax)) {
+      if (carriedBytes >= bytesMax) break;
+      const carried = record === 'trimmed' ? await readCarried(offsets[stored.length]!) : undefined;
+      stored.push(carried ?? record);
+      carriedBytes += carried?.value.length ?? 0;
+    }
     const found = await Promise.all(
       stored.map(async (record, at): Promise<Found> => {
         const earlier = record === 'trimmed' ? queue.open.get(offsets[at]!)?.copy : undefined;

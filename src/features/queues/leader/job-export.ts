@@ -105,9 +105,12 @@ export function importCommand(
   queue: string,
   { dispatched, jobs }: Pick<JobExportPage, 'dispatched' | 'jobs'>,
   { earliest, tail }: { readonly earliest: number; readonly tail: number },
+  carried?: Pick<ReadonlySet<number>, 'has'>,
 ): QueueCommand {
-  // A job whose record was trimmed lives on in its dead letter.
-  const kept = jobs.filter(({ offset, copy }) => offset < tail && (offset >= earliest || copy !== undefined));
+  // A job whose record was trimmed lives on in its dead letter or in a parcel.
+  const kept = jobs.filter(
+    ({ offset, copy }) => offset < tail && (offset >= earliest || copy !== undefined || carried?.has(offset) === true),
+  );
   return { kind: 'import', queue, ranges: within(dispatched, 0, tail), jobs: kept.map(importedJob) };
 }
 

@@ -1,6 +1,8 @@
-/** Rebuilds the records of redriven jobs from their dead letters, once the originals are trimmed or erased. */
+/** Gets the records of carried and redriven jobs from their parcels or dead letters, once the originals are gone. */
+import { onLogError } from '../../../base/background.ts';
 import { crc32c } from '../../../partition/index.ts';
 import { encodeRecordBatch, jobIdOf, patchBatch, producerHeaders } from '../../../protocol/index.ts';
+import { CarriedRecords } from '../carried-records.ts';
 import type { QueueContext } from '../context.ts';
 import { jobIdAt, jobSourceOf } from '../job-ids.ts';
 import { LetterReader } from './letter-reader.ts';
@@ -9,9 +11,21 @@ import type { Copies } from './range-reader.ts';
 
 export function letterCopies(context: QueueContext, { machine, name, topicId, partition }: QueuePartition): Copies {
   const letters = new LetterReader(context);
+  const { host, env } = context;
+  const parcels = new CarriedRecords(machine, () => {
+    const groupId = host.catalog.topicById(topicId)?.partitions[partition]?.groupId;
+    return groupId === undefined ? undefined : host.get(groupId)?.reads;
+  });
+  const unavailable = onLogError((error) => {
+    env.logger.debug({ err: error, queue: name }, 'the record of a carried job cannot be read; retrying');
+    return 'unavailable' as const;
+  });
   return {
+    isLocal: (offset) => machine.carried.has(offset) && machine.get(name)?.find(offset)?.copy === undefined,
     isOpen: (offset) => machine.get(name)?.find(offset) !== undefined,
     async read(offset) {
+      const carried = await parcels.batchAt(offset).catch(unavailable);
+      if (carried !== undefined) return carried;
       const copy = machine.get(name)?.find(offset)?.copy;
       const record = copy && (await letters.read(copy));
       if (record === undefined || record === 'unavailable') return record;

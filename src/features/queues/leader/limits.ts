@@ -9,6 +9,10 @@ export interface QueueLimits {
   readonly workerJobs: number;
   /** Beyond this number of workers, those without a job or a request are forgotten before their leases end. */
   readonly workers: number;
+  /** The age of a segment from which its postponed jobs are carried. */
+  readonly carryAfterMs: number;
+  /** The age from which a parcel is repacked for retention, however little that frees. */
+  readonly repackAfterMs: number;
 }
 
 const QUEUE_INDEXED_MAX = 4_000_000;
@@ -22,6 +26,8 @@ export const QUEUE_LIMITS: QueueLimits = {
   indexed: QUEUE_INDEXED_MAX,
   workerJobs: WORKER_JOBS_MAX,
   workers: 10_000,
+  carryAfterMs: 3_600_000,
+  repackAfterMs: 86_400_000,
 };
 
 export function limitsOf({ options }: QueueContext, topic: string): QueueLimits {

@@ -28,6 +28,7 @@ import {
 import { queueIn } from '../settings.ts';
 import { adoptLetters } from './adoption.ts';
 import { batchingLog } from './batching-log.ts';
+import { Carrier } from './carrier.ts';
 import { CatalogCheck } from './catalog-check.ts';
 import { applyMarks, changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand, importOutcomes } from './job-export.ts';
@@ -45,6 +46,7 @@ export class PartitionLeader implements Leader {
   readonly groupId: number;
   readonly machine: QueueMachine;
   readonly log: TopicLog;
+  readonly carrier: Carrier;
   readonly #context: QueueContext;
   readonly #queues = new Map<string, QueueLeader>();
   /** Queues whose dead-letter topic is being scanned. */
@@ -69,6 +71,13 @@ export class PartitionLeader implements Leader {
     this.groupId = groupId;
     this.machine = machine;
     this.log = batchingLog(log, env.timers);
+    this.carrier = new Carrier(context, {
+      groupId,
+      machine,
+      log: this.log,
+      applyDelays: () => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.marked.catchUp())),
+      admit: () => Promise.resolve(),
+    });
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
     this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan, level: () => context.host.catalog.level });
     this.#catalogCheck = new CatalogCheck(context, () => {
@@ -86,12 +95,14 @@ export class PartitionLeader implements Leader {
   end(): void {
     this.#isEnded = true;
     this.#endDeadLetters();
+    this.carrier.end();
     for (const queue of this.#queues.values()) void queue.end();
   }
 
   tick(): void {
     const { jobsLevel } = this.#context;
     this.#followCatalog();
+    this.carrier.tick();
     for (const [name, queue] of this.#queues) {
       queue.tick();
       if (jobsLevel.isReached && this.machine.get(name)?.hasAdopted === false) this.#adoptInBackground(name);
@@ -292,7 +303,7 @@ export class PartitionLeader implements Leader {
     }
     const { unscannedBelow, orderBarrier: tails } = imported;
     const commands = [
-      importCommand(name, imported, this.log.reads),
+      importCommand(name, imported, this.log.reads, this.machine.carried),
       ...importOutcomes(name, imported, this.log.reads.tail),
     ];
     if (tails !== undefined) commands.push({ kind: 'barrier', queue: name, tails, isPassed: false });

@@ -21,7 +21,7 @@ export interface RangeRead {
 
 /** The jobs of a batch are dispatched one after the other, so recent batches are cached. */
 const BATCHES_CACHED = 8;
-/** Each copy takes a round trip, and the response must reach the worker well within its lease. */
+/** Each copy that is not local takes a round trip, and the response must reach the worker well within its lease. */
 const COPIES_MAX = 20;
 /** The size of a read after a jump. Reminders and retries are scattered over the log, and need one batch each. */
 const READ_BYTES_MIN = 4_096;
@@ -30,6 +30,8 @@ const READ_BYTES_MIN = 4_096;
 export interface Copies {
   /** Whether the record was dispatched and is unsettled. Only such a record can have a copy. */
   isOpen(offset: number): boolean;
+  /** Whether the copy is in this partition, where many are read at once. */
+  isLocal?(offset: number): boolean;
   /** Reads the copy as a batch. Undefined if there is none. */
   read(offset: number): Promise<Uint8Array | 'unavailable' | undefined>;
 }
@@ -75,9 +77,10 @@ export class RangeReader {
       if (batch === undefined) break;
       const missing = this.#firstOpenMissingIn(batch, left);
       if (missing === head) {
-        if (copies - unavailable.length === COPIES_MAX) break;
-        copies += 1;
+        const isLocal = this.#copies.isLocal?.(head) === true;
+        if (!isLocal && copies === COPIES_MAX) break;
         const copy = await this.#copies.read(head);
+        if (!isLocal && copy !== 'unavailable') copies += 1;
         if (copy === undefined) erased.push({ first: head, last: head });
         else if (copy === 'unavailable') unavailable.push(head);
         else {

@@ -7,6 +7,7 @@ import { STANDING } from './standing.ts';
 import type {
   Adopted,
   Barrier,
+  CarriedJob,
   CompletedJob,
   DeadLetterRef,
   DeferredJob,
@@ -60,6 +61,7 @@ const copy = struct<DeadLetterRef>({ group: varint, offset: varint });
 const dead = struct<Adopted>({ offset: varint, timeMs: varint, deliveries: varint, share: varint, copy, reason: text });
 const granted = list(varint, struct<GrantedJob>({ offset: varint, grant: varint }));
 const deferred = struct<DeferredJob>({ offset: varint, dueMs: varint, keyHash: varint });
+const carried = list(varint, struct<CarriedJob>({ offset: varint, keyHash: varint, appendTimeMs: varint }));
 const batch = { queue: text, target: varint, epoch: varint, sequence: varint };
 
 const optionalCopy: Layout<DeadLetterRef | undefined> = {
@@ -157,6 +159,8 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   'letter-topic': [24, { queue: text, topic: LETTER_TOPIC }],
   narrow: [40, { queue: text, before: varint }],
   level: [41, { queue: text, level: varint }],
+  carry: [80, { position: varint, logStart: varint, bytes: varint, replaces: list(varint, varint), jobs: carried }],
+  uncarry: [81, { parcel: varint, before: varint }],
   defer: [30, { queue: text, jobs: list(varint, deferred) }],
   replace: [31, { queue: text, ranges: RANGES }],
   configure: [25, { queue: text, hasHistory: flag, catalogIndex: varint }],

@@ -1,4 +1,5 @@
 /** What the rest of the feature uses of its state machine. */
+export type { Parcel } from './carried.ts';
 export * from './commands.ts';
 export * from './offset-set.ts';
 export * from './outcomes.ts';

@@ -44,6 +44,8 @@ interface Summary extends DueRows {
   readonly untilMs: number;
 }
 
+type Offsets = Pick<ReadonlySet<number>, 'has'>;
+
 interface Chunk {
   /** Token of the table that may change the chunk in place. */
   readonly owner: object;
@@ -138,26 +140,31 @@ export class JobTable {
     if (chunk.rows === 0) this.#chunks.splice(at, 1);
   }
 
-  /** Removes the rows below an offset that have no dead letter, a chunk at a time. @returns how many were removed. */
-  trim(before: number): number {
+  /**
+   * Removes the rows below an offset that have no dead letter and are not carried, a chunk at a time.
+   * @returns how many were removed.
+   */
+  trim(before: number, carried?: Offsets): number {
     const size = this.#size;
     const end = this.#chunkOf(before);
     const below = this.#chunks.slice(0, end);
-    const kept = below.map((chunk) => this.#withLetters(chunk));
+    const kept = below.map((chunk) => this.#withCopies(chunk, carried));
     for (const [at, { rows }] of below.entries()) this.#size -= rows - kept[at]!.rows;
     this.#chunks = [...kept.filter(({ rows }) => rows > 0), ...this.#chunks.slice(end)];
     // The remaining rows below the offset are all in one chunk.
     const first = this.#chunks[this.#chunkOf(before)]?.values[0] ?? before;
     for (const offset of this.offsetsIn({ first, last: before - 1 })) {
-      if (this.get(offset)!.copy === undefined) this.delete(offset);
+      if (this.get(offset)!.copy === undefined && carried?.has(offset) !== true) this.delete(offset);
     }
     return size - this.#size;
   }
 
-  #withLetters(chunk: Chunk): Chunk {
+  #withCopies(chunk: Chunk, carried: Offsets | undefined): Chunk {
     const { values, rows, earliestMs } = chunk;
     const starts: number[] = [];
-    for (let start = 0; start < rows * COLUMNS; start += COLUMNS) if (values[start + GROUP] !== 0) starts.push(start);
+    for (let start = 0; start < rows * COLUMNS; start += COLUMNS) {
+      if (values[start + GROUP] !== 0 || carried?.has(values[start]!) === true) starts.push(start);
+    }
     if (starts.length === rows) return chunk;
     if (starts.length === 0) return { ...chunk, rows: 0 };
     const kept = emptyChunk(this.#owner);
@@ -178,6 +185,19 @@ export class JobTable {
     for (const { offset } of this.from(first)) {
       if (offset > last) break;
       offsets.push(offset);
+    }
+    return offsets;
+  }
+
+  /** The first `max` offsets in a range that are not among `others`. It passes a million rows in milliseconds. */
+  offsetsOutside(others: Offsets, { first, last }: OffsetRange, max: number): readonly number[] {
+    const offsets: number[] = [];
+    for (let at = this.#chunkOf(first); at < this.#chunks.length; at += 1) {
+      const chunk = this.#chunks[at]!;
+      for (let position = positionIn(chunk, first); position < chunk.rows; position += 1) {
+        const offset = chunk.values[position * COLUMNS]!;
+        if (offset > last || (!others.has(offset) && offsets.push(offset) === max)) return offsets;
+      }
     }
     return offsets;
   }

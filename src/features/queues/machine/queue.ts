@@ -5,6 +5,7 @@
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { type FinishedJobs, firstChars } from '../../../protocol/index.ts';
+import type { CarriedJobs } from './carried.ts';
 import { type JobRow, JobTable } from './job-table.ts';
 import { type Note, Notes } from './notes.ts';
 import { type OffsetRange, OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
@@ -15,6 +16,7 @@ import type {
   Adopted,
   Barrier,
   BatchId,
+  CarriedJob,
   CompletedJob,
   DeferredJob,
   DeliveryState,
@@ -125,7 +127,7 @@ export class Queue {
     return this.#open;
   }
 
-  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'dueBefore'> {
+  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'dueBefore' | 'offsetsOutside'> {
     return this.#postponed;
   }
 
@@ -381,19 +383,21 @@ export class Queue {
   }
 
   /** Trimmed jobs get no history, because a trim can remove billions of them. */
-  #noteTrimmed(logStart: number): void {
+  #noteTrimmed(logStart: number, carried: CarriedJobs | undefined): void {
     this.#markDropped(this.#undispatchedIn({ first: 0, last: logStart - 1 }));
-    if (this.#first >= logStart) return;
+    const first = this.#firstUncarried(carried);
+    if (first >= logStart) return;
     const offsets: number[] = [];
-    for (const { offset, copy } of this.#postponed.from(0)) {
+    for (const { offset, copy } of this.#postponed.from(first)) {
       if (offset >= logStart) break;
-      if (copy !== undefined || offsets.push(offset) < DROPPED_RANGES_MAX) continue;
+      if (copy !== undefined || carried?.has(offset) || offsets.push(offset) < DROPPED_RANGES_MAX) continue;
       // Listing them all would block the event loop.
       this.outcomes.markUnknown(logStart);
       break;
     }
     for (const [offset, { reason, copy }] of this.#open) {
-      if (offset < logStart && reason === undefined && copy === undefined) offsets.push(offset);
+      if (offset < logStart && reason === undefined && copy === undefined && !carried?.has(offset))
+        offsets.push(offset);
     }
     this.#markDropped(rangesOf(offsets.sort((a, b) => a - b)));
   }
@@ -622,28 +626,50 @@ export class Queue {
     else this.#targets.set(target, { epoch, sequence: 0, inFlight: undefined, sinceMs: nowMs });
   }
 
-  /** Forgets the records that retention has removed. Rejected ones stay, and get a dead letter without their value. */
-  trimmed(logStart: number): void {
-    if (this.outcomes.isTracked) this.#noteTrimmed(logStart);
+  /**
+   * Forgets the records that retention has removed. Rejected ones stay, and get a dead letter without their value.
+   * @param carried Undefined if the partition has no parcels.
+   */
+  trimmed(logStart: number, carried?: CarriedJobs): void {
+    if (this.outcomes.isTracked) this.#noteTrimmed(logStart, carried);
     if (logStart > this.#next) {
       if (this.name !== REDRIVE) this.#trimmed += logStart - this.#next - this.#ahead.sizeBelow(logStart);
       this.#next = this.#ahead.passFrom(logStart);
     }
-    if (this.#first >= logStart) return;
+    if (this.#firstUncarried(carried) >= logStart) return;
     for (const [offset, { reason, copy }] of [...this.#open]) {
-      if (offset >= logStart || reason !== undefined || copy !== undefined) continue;
+      if (offset >= logStart || reason !== undefined || copy !== undefined || carried?.has(offset)) continue;
       this.#remove(offset);
       this.#trimmed += 1;
     }
     for (const offset of this.#notes.offsets()) {
       const row = offset < logStart ? this.#postponed.get(offset) : undefined;
-      if (row !== undefined && row.copy === undefined) this.#notes.delete(offset);
+      if (row !== undefined && row.copy === undefined && !carried?.has(offset)) this.#notes.delete(offset);
     }
-    const removed = this.#postponed.trim(logStart);
+    const removed = this.#postponed.trim(logStart, carried);
     this.#trimmed += removed;
     for (const offset of removed > 0 ? this.#waits.offsets() : []) {
       if (offset < logStart && !this.#postponed.has(offset)) this.#waits.delete(offset);
     }
+  }
+
+  /** Stores what only the record says about a postponed job, before retention removes it. */
+  noteRecord({ offset, keyHash, appendTimeMs }: CarriedJob): void {
+    const row = this.#postponed.get(offset);
+    if (row === undefined) return;
+    const readyMs = row.readyMs === 0 ? appendTimeMs : row.readyMs;
+    this.#postponed.set({ ...row, keyHash: row.keyHash || keyHash, readyMs });
+  }
+
+  /** Like trimmed(), for ascending offsets below the log start whose copies were freed. */
+  loseRecords(offsets: readonly number[]): void {
+    const lost = offsets.filter((offset) => {
+      const record = this.find(offset);
+      return record !== undefined && record.reason === undefined && record.copy === undefined;
+    });
+    if (this.outcomes.isTracked) this.#markDropped(rangesOf(lost));
+    for (const offset of lost) this.#remove(offset);
+    this.#trimmed += lost.length;
   }
 
   /** How many records were trimmed before they were settled, since the last call. Not part of the state. */
@@ -653,9 +679,28 @@ export class Queue {
     return trimmed;
   }
 
-  /** The first unsettled offset, from which retention must keep the log. Infinity if there is none. */
+  /** The first unsettled offset, which may be below the log start. Infinity if there is none. */
   get firstUnsettled(): number {
-    return this.name === REDRIVE ? this.#first : Math.min(this.#next, this.#first);
+    return Math.min(this.firstUndispatched, this.#first);
+  }
+
+  get firstUndispatched(): number {
+    return this.name === REDRIVE ? Number.POSITIVE_INFINITY : this.#next;
+  }
+
+  /** The offset from which retention must keep the log, or Infinity. @param carried See trimmed(). */
+  keepFrom(carried?: CarriedJobs): number {
+    return Math.min(this.firstUndispatched, this.#firstUncarried(carried));
+  }
+
+  /** The first open or postponed offset that no parcel covers, or Infinity. */
+  #firstUncarried(carried: CarriedJobs | undefined): number {
+    if (carried === undefined) return this.#first;
+    let [first = Infinity] = this.#postponed.offsetsOutside(carried, { first: carried.below, last: Infinity }, 1);
+    for (const offset of this.#open.keys()) {
+      if (offset < first && offset >= carried.below && !carried.has(offset)) first = offset;
+    }
+    return first;
   }
 
   /** The first dead letter in a Raft group, from an offset on, whose job was redriven and is unsettled, or Infinity. */

@@ -4,10 +4,12 @@
  */
 import type { Chunked } from '../../../base/chunks.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
+import { Carried } from './carried.ts';
+import { applyCarry, firstActiveOf, uncarriedOf } from './carrying.ts';
 import { decodeQueueCommand } from './commands.ts';
 import { Queue } from './queue.ts';
 import { decodeState, encodeState } from './state.ts';
-import type { QueueCommand, QueueOutcome } from './types.ts';
+import type { CarryCommand, QueueCommand, QueueOutcome } from './types.ts';
 
 /** The feature level of postponed and dead jobs, and of their commands. */
 export const JOBS_LEVEL = 7;
@@ -31,6 +33,7 @@ const DONE: QueueOutcome = { kind: 'done' };
 
 export class Queues implements StateMachine {
   #queues = new Map<string, Queue>();
+  #carried = new Carried();
 
   get(name: string): Queue | undefined {
     return this.#queues.get(name);
@@ -40,11 +43,52 @@ export class Queues implements StateMachine {
     return this.#queues.values();
   }
 
-  /** The first offset that any queue still needs, or undefined. */
+  get carried(): Pick<Carried, 'parcels' | 'has' | 'parcelOf' | 'offsetsOfKey'> {
+    return this.#carried;
+  }
+
+  /** The first offset that any queue still needs, or undefined. The log start passes no parcel. */
   get keepFrom(): number | undefined {
-    const working = [...this.#queues.values()].filter(({ name }) => !name.startsWith(ARCHIVE_PREFIX));
-    const first = Math.min(...working.map((queue) => queue.firstUnsettled));
-    return Number.isFinite(first) ? first : undefined;
+    const first = this.firstUncarried;
+    return Number.isFinite(first) ? Math.min(first, this.#carried.parcels[0]?.position ?? first) : undefined;
+  }
+
+  get keepIndex(): number | undefined {
+    return this.#carried.parcels[0]?.id;
+  }
+
+  /** The first unsettled job of any queue that needs its record in the log, or Infinity. */
+  get firstUncarried(): number {
+    return Math.min(...this.#working.map((queue) => queue.keepFrom(this.#carriedIfAny)));
+  }
+
+  /** Like `firstUncarried`, but without the postponed jobs. */
+  get firstActive(): number {
+    return Math.min(...this.#working.map((queue) => firstActiveOf(queue, this.#carried)));
+  }
+
+  /** The first `max` postponed jobs in [from, before) that need their records in the log. */
+  uncarried(from: number, before: number, max: number): readonly number[] {
+    return uncarriedOf(this.#working, this.#carried, { from, before, max });
+  }
+
+  /** Whether the job is open or postponed in any queue. */
+  isUnsettled(offset: number): boolean {
+    for (const { open, postponed } of this.#queues.values()) if (open.has(offset) || postponed.has(offset)) return true;
+    return false;
+  }
+
+  /** Whether the delay of the job has ended in any queue. */
+  isDue(offset: number, nowMs: number): boolean {
+    return this.#working.some(({ postponed }) => (postponed.get(offset)?.timeMs ?? Infinity) <= nowMs);
+  }
+
+  get #working(): readonly Queue[] {
+    return [...this.#queues.values()].filter(({ name }) => !name.startsWith(ARCHIVE_PREFIX));
+  }
+
+  get #carriedIfAny(): Carried | undefined {
+    return this.#carried.parcels.length === 0 ? undefined : this.#carried;
   }
 
   apply(command: unknown, at: AppliedAt): QueueOutcome {
@@ -55,13 +99,17 @@ export class Queues implements StateMachine {
       if (!this.#queues.has(name)) this.#queues.set(name, new Queue(name, at.index, next));
       return DONE;
     }
+    if (decoded.kind === 'carry' || decoded.kind === 'uncarry') {
+      applyCarry(this.#carried, this.#working, decoded, at);
+      return DONE;
+    }
     const queue = this.#queues.get(decoded.queue);
     return queue === undefined ? { kind: 'not-found' } : this.#perform(queue, decoded, at);
   }
 
   #perform(
     queue: Queue,
-    command: Exclude<QueueCommand, { kind: 'open' }>,
+    command: Exclude<QueueCommand, { kind: 'open' } | CarryCommand>,
     { index, appendTimeMs }: AppliedAt,
   ): QueueOutcome {
     switch (command.kind) {
@@ -175,17 +223,20 @@ export class Queues implements StateMachine {
   }
 
   trimmed(logStart: number): void {
-    for (const queue of this.#queues.values()) queue.trimmed(logStart);
+    for (const queue of this.#queues.values()) queue.trimmed(logStart, this.#carriedIfAny);
+    this.#carried.trimmed(logStart);
   }
 
   freeze(): FrozenState {
     const queues = [...this.#queues.values()].map((queue) => queue.copy());
-    return { encode: () => encodeState(queues) };
+    const carried = this.#carriedIfAny?.freeze();
+    return { encode: () => encodeState(queues, carried) };
   }
 
   *decode(bytes: Uint8Array): Chunked<() => void> {
-    const queues = yield* decodeState(bytes);
+    const { queues, carried = new Carried() } = yield* decodeState(bytes);
     return () => {
+      this.#carried = carried;
       this.#queues = new Map(queues.map((queue) => [queue.name, queue]));
     };
   }

@@ -7,13 +7,14 @@
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
  * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier, the dead-letter topic
  * and the outcomes. The cuts follow the barrier. Version 5 adds the queue's feature level, and with it the times at
- * which jobs became due and the late outcomes.
+ * which jobs became due and the late outcomes. It may end with the carried jobs, under a name that no queue has.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
+import { Carried } from './carried.ts';
 import { BARRIER, CUTS, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import { Outcomes } from './outcomes.ts';
@@ -26,6 +27,7 @@ const VERSION_WITH_JOBS = 2;
 const VERSION_WITH_WAITS = 3;
 const VERSION_WITH_LEASES = 4;
 const VERSION_WITH_LEVEL = 5;
+const CARRIED = '.carried';
 /** How many open records are encoded or decoded between two yields. */
 const RECORDS_PER_YIELD = 2_000;
 
@@ -40,11 +42,11 @@ interface Run {
   readonly record: OpenRecord;
 }
 
-export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
+export function* encodeState(queues: readonly Queue[], carried?: ReturnType<Carried['freeze']>): Chunked<Uint8Array> {
   // The state before the first command.
-  if (queues.length === 0) return new Uint8Array(0);
+  if (queues.length === 0 && carried === undefined) return new Uint8Array(0);
   const writer = new ByteWriter();
-  const version = Math.max(...queues.map(versionOf));
+  const version = carried === undefined ? Math.max(...queues.map(versionOf)) : VERSION_WITH_LEVEL;
   writer.u8(version);
   for (const queue of queues) {
     writer.text(queue.name);
@@ -68,6 +70,10 @@ export function* encodeState(queues: readonly Queue[]): Chunked<Uint8Array> {
     yield* queue.outcomes.encode(writer);
     if (queue.level >= READY_TIMES_LEVEL) yield* queue.outcomes.late.encode(writer);
   }
+  if (carried !== undefined) {
+    writer.text(CARRIED);
+    yield* carried(writer);
+  }
   return writer.finish();
 }
 
@@ -81,8 +87,8 @@ function versionOf(queue: Queue): number {
 }
 
 /** @throws UnsupportedEntry for a state of a newer version. */
-export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
-  if (bytes.length === 0) return [];
+export function* decodeState(bytes: Uint8Array): Chunked<{ readonly queues: Queue[]; readonly carried?: Carried }> {
+  if (bytes.length === 0) return { queues: [] };
   const reader = new ByteReader(bytes);
   const version = reader.u8();
   if (version < FIRST_VERSION || version > VERSION_WITH_LEVEL)
@@ -90,6 +96,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
   const queues: Queue[] = [];
   while (!reader.isAtEnd) {
     const name = reader.text();
+    if (name === CARRIED) return { queues, carried: yield* Carried.decode(reader) };
     const id = reader.varint();
     const next = reader.varint();
     const queue = Queue.of(name, id, next, yield* OffsetSet.decode(reader, next));
@@ -111,7 +118,7 @@ export function* decodeState(bytes: Uint8Array): Chunked<Queue[]> {
     }
     queues.push(queue);
   }
-  return queues;
+  return { queues };
 }
 
 /** What the records that one entry leased to one worker have in common. `worker` is undefined once the lease ends. */

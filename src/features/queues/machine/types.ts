@@ -156,7 +156,31 @@ export type Settlement =
   /** Like `reject`, with the worker's name. */
   | { readonly kind: 'refuse'; readonly reason: string; readonly worker: string };
 
+/** A job whose record is copied into a parcel. */
+export interface CarriedJob {
+  readonly offset: number;
+  readonly keyHash: number;
+  /** When its record was appended, or 0 if the copy comes from another parcel. */
+  readonly appendTimeMs: number;
+}
+
+/** The commands for all queues of a partition that change its parcels. They need feature level 12. */
+export type CarryCommand =
+  /** Its entry is a parcel with the records of `jobs`, which ascend. See Parcel. */
+  | {
+      readonly kind: 'carry';
+      readonly position: number;
+      readonly logStart: number;
+      readonly bytes: number;
+      /** The parcels that are freed. */
+      readonly replaces: readonly number[];
+      readonly jobs: readonly CarriedJob[];
+    }
+  /** Frees the copies below an offset in one parcel. A job that has no other record is removed, as by a trim. */
+  | { readonly kind: 'uncarry'; readonly parcel: number; readonly before: number };
+
 export type QueueCommand =
+  | CarryCommand
   /** Creates a queue that starts at offset `next`. */
   | { readonly kind: 'open'; readonly queue: string; readonly next: number }
   | { readonly kind: 'close'; readonly queue: string }

@@ -15,7 +15,7 @@ test('a snapshot keeps the cuts, and a repeated cut stays passed', () => {
   const queue = new Queue('ship', 1, 0);
   for (const isPassed of [false, true, false]) queue.setCut({ tails: [1, 2], isPassed });
   queue.setCut({ tails: [3, 2 ** 40, 0], isPassed: false });
-  const [restored] = finish(decodeState(finish(encodeState([queue.copy()]))));
+  const [restored] = finish(decodeState(finish(encodeState([queue.copy()])))).queues;
   expect(restored!.cuts).toEqual([
     { tails: [1, 2], isPassed: true },
     { tails: [3, 2 ** 40, 0], isPassed: false },

@@ -156,6 +156,7 @@ export class TwoLogs {
         return { baseOffset, isDuplicate: baseOffset === undefined };
       },
       tryRaiseLevel: async () => true,
+      readCarried: async () => undefined,
       readOriginal: async () => undefined,
       log: {
         reads: this.#reads(),

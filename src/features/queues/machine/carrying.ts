@@ -1,0 +1,47 @@
+/** How carrying changes the queues of a partition, and which of their jobs still keep the log. */
+import type { Carried } from './carried.ts';
+import type { Queue } from './queue.ts';
+import type { CarryCommand } from './types.ts';
+
+/** @param id The log index of the entry. */
+export function applyCarry(
+  carried: Carried,
+  queues: readonly Queue[],
+  command: CarryCommand,
+  { index: id, appendTimeMs: timeMs }: { readonly index: number; readonly appendTimeMs: number },
+): void {
+  const freed: number[] = [];
+  if (command.kind === 'uncarry') freed.push(...carried.remove(command.parcel, command.before));
+  else {
+    const { position, bytes, jobs } = command;
+    const offsets = Float64Array.from(jobs, ({ offset }) => offset);
+    const keyHashes = Float64Array.from(jobs, ({ keyHash }) => keyHash);
+    if (jobs.length > 0) carried.add({ id, position, timeMs: Math.floor(timeMs), bytes, offsets, keyHashes });
+    for (const queue of queues) for (const job of jobs) queue.noteRecord(job);
+    for (const parcel of command.replaces) freed.push(...carried.remove(parcel, Number.POSITIVE_INFINITY));
+  }
+  const logStart = Math.max(carried.below, command.kind === 'carry' ? command.logStart : 0);
+  const lost = freed.filter((offset) => offset < logStart && !carried.has(offset)).sort((a, b) => a - b);
+  for (const queue of queues) queue.loseRecords(lost);
+  carried.trimmed(logStart);
+}
+
+/** The first offset that keeps the log although its job is not postponed, or Infinity. */
+export function firstActiveOf(queue: Queue, carried: Carried): number {
+  let first = queue.firstUndispatched;
+  for (const offset of queue.open.keys()) {
+    if (offset < first && offset >= carried.below && !carried.has(offset)) first = offset;
+  }
+  return first;
+}
+
+/** The first postponed jobs in [from, before) that keep the log for any queue, ascending. */
+export function uncarriedOf(
+  queues: readonly Queue[],
+  carried: Carried,
+  { from, before, max }: { readonly from: number; readonly before: number; readonly max: number },
+): readonly number[] {
+  const range = { first: Math.max(from, carried.below), last: before - 1 };
+  const offsets = new Set(queues.flatMap(({ postponed }) => postponed.offsetsOutside(carried, range, max)));
+  return [...offsets].sort((a, b) => a - b).slice(0, max);
+}

@@ -1,0 +1,195 @@
+/** A waiting job pins nothing: retention passes it, and it stays the same job. */
+// @module-tag slow
+import { expect, onTestFinished, test } from 'vitest';
+import { type Job, type RetentionSpec, utf8 } from '../../../src/client/index.ts';
+import type { QueueSettings } from '../../../src/protocol/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { listOf } from '../../support/copies.ts';
+import { eventually } from '../../support/eventually.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
+
+const DAY = 86_400_000;
+const WEEK: RetentionSpec = { maxAgeMs: 7 * DAY };
+
+interface Setup {
+  readonly retention?: RetentionSpec;
+  readonly queue?: Partial<QueueSettings>;
+  readonly nodes?: 3;
+  readonly streams?: true;
+}
+
+/** Jobs whose values begin with `sleep` do so for 200 days, `ask` waits for an answer, and `fail` dies once awake. */
+async function mailer({ retention = WEEK, queue: settings, nodes, streams }: Setup = {}) {
+  const broker = await testBroker({ nodes: nodes ?? 1 });
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const { admin } = client;
+  await admin.ensureTopic({ name: 'mails', retention, ...(streams && { streams }) });
+  await admin.ensureQueue({ topic: 'mails', name: 'send', steps: true, maxDeliveries: 1, ...settings });
+  const mails = client.topic('mails', utf8);
+  const done: Job<string, string>[] = [];
+  const state = { steps: 0, isFixed: false };
+  const handler = async (job: Job<string, string>): Promise<void> => {
+    if (job.value === 'plain') return;
+    await job.step('render', () => (state.steps += 1));
+    if (job.value.startsWith('sleep')) await job.sleep('grace', 200 * DAY);
+    if (job.value === 'ask') await job.waitFor('approval');
+    if (job.value.endsWith('fail') && !state.isFixed) throw new Error('no such mailbox');
+    done.push(job);
+  };
+  const work = (name: string) => mails.queue(name).work(handler, { concurrency: 50, onFailed: () => undefined });
+  work('send');
+  const add = async (value: string, key?: string): Promise<string> => {
+    const { id } = await mails.enqueue({ value, headers: { lang: 'de' }, ...(key && { key }) });
+    await broker.idle();
+    return id;
+  };
+  const pass = async (days: number): Promise<void> => {
+    await mails.append({ value: 'plain' });
+    await broker.idle();
+    for (let left = 2; left > 0; left -= 1) await broker.advance((days * DAY) / 2);
+  };
+  /** Lets retention remove all records that exist now. */
+  const expire = async (): Promise<void> => {
+    const { offset } = await mails.tail(0);
+    await pass(16);
+    await eventually(async () => (await mails.tail(0)).earliest > offset, { what: 'the trim' });
+  };
+  const wake = async (): Promise<string[]> => {
+    await broker.advance(200 * DAY);
+    await broker.idle();
+    return done.map(({ value }) => value);
+  };
+  return { broker, client, admin, mails, done, state, work, add, pass, expire, wake };
+}
+
+test.each([
+  ['age', WEEK],
+  ['`settled`', { settled: true }],
+])('retention by %s passes sleeping jobs again and again, and they keep all that they had', async (_, retention) => {
+  const it = await mailer({ retention, nodes: 3 });
+  const [sleeper, asker] = [await it.add('sleep', 'ada'), await it.add('ask', 'bob')];
+  const before = await it.admin.getJob('mails', 'send', sleeper);
+  const listed = await listOf(it.admin.listJobs('mails', 'send'));
+  await it.expire();
+  await it.broker.kill('leader', 'mails');
+  await it.expire();
+  await it.broker.restart();
+  await it.expire();
+
+  expect((await it.mails.read({ from: 'earliest' })).records).toEqual([]);
+  expect(await it.admin.getJob('mails', 'send', sleeper)).toEqual(before);
+  expect(await listOf(it.admin.listJobs('mails', 'send'))).toEqual(listed);
+  expect(await listOf(it.admin.findJobs('mails', 'send', 'bob'))).toMatchObject([{ job: asker, key: 'bob' }]);
+  await it.mails.queue('send').answer(asker, 'approval', true);
+  await it.broker.idle();
+  expect(await it.wake()).toEqual(['ask', 'sleep']);
+  expect(it.done[1]).toMatchObject({ id: sleeper, key: 'ada', headers: [{ key: 'lang' }] });
+  expect(it.state.steps).toBe(2);
+});
+
+test('a carried job dies with its value, is redriven, or is canceled', async () => {
+  const it = await mailer();
+  const [dying, canceled] = [await it.add('sleep and fail'), await it.add('sleep')];
+  await it.expire();
+  expect(await it.admin.dropJobs('mails', 'send', { job: canceled })).toBe(1);
+  await it.admin.setRetention('mails.dead', {});
+  expect(await it.wake()).toEqual([]);
+  await it.expire();
+  expect(await it.admin.getJob('mails', 'send', dying)).toMatchObject({
+    state: 'dead',
+    record: { value: 'sleep and fail' },
+  });
+  it.state.isFixed = true;
+  await it.admin.redriveQueue('mails', 'send');
+  await it.broker.idle();
+  expect(it.done).toMatchObject([{ id: dying, value: 'sleep and fail' }]);
+});
+
+test('a job stays while any queue has it', async () => {
+  const it = await mailer();
+  await it.admin.ensureQueue({ topic: 'mails', name: 'audit', steps: true });
+  it.work('audit');
+  const job = await it.add('sleep');
+  await it.expire();
+  await it.admin.dropJobs('mails', 'send', { job });
+  await it.expire();
+  expect(await it.wake()).toEqual(['sleep']);
+});
+
+test('a carried job holds back its key, even if the queue becomes ordered only later', async () => {
+  const it = await mailer();
+  await it.add('sleep', 'ada');
+  await it.expire();
+  await it.admin.setQueue('mails', 'send', { order: 'key' });
+  await it.mails.appendBatch([
+    { value: 'behind', key: 'ada' },
+    { value: 'beside', key: 'bob' },
+  ]);
+  await eventually(() => it.done.length > 0, { what: 'the job of the other key' });
+  await it.broker.advance(200 * DAY);
+  await eventually(() => it.done.length === 3, { what: 'all jobs' });
+  expect(it.done.map(({ value }) => value)).toEqual(['beside', 'sleep', 'behind']);
+});
+
+test('an explicit trim removes the carried jobs below its offset, and no others', async () => {
+  const it = await mailer();
+  await it.add('sleep 0');
+  await it.add('sleep 1');
+  await it.expire();
+  await it.admin.trim('mails', 1);
+  await it.expire();
+  expect(await it.wake()).toEqual(['sleep 1']);
+});
+
+test('deleting a stream that retention has emptied ends its carried job', async () => {
+  const it = await mailer({ streams: true });
+  await it.add('sleep ada', 'ada');
+  await it.add('sleep bob', 'bob');
+  await it.expire();
+  await it.mails.stream('ada').delete();
+  for (const name of ['ada', 'eve']) {
+    await expect(it.mails.stream(name).delete()).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  }
+  await it.expire();
+  expect(await it.wake()).toEqual(['sleep bob']);
+});
+
+test('a stream does not expire while it has a carried job', async () => {
+  const it = await mailer({ streams: true, retention: { maxAgeMs: 7 * DAY, streamIdleMs: DAY } });
+  await it.add('sleep', 'ada');
+  await it.expire();
+  await it.add('plain', 'ada');
+  await it.pass(4);
+  await it.broker.advance(DAY);
+  await it.expire();
+  expect(await it.wake()).toEqual(['sleep']);
+});
+
+test('thousands of carried jobs come due at once, and each runs once', async () => {
+  const it = await mailer();
+  await it.admin.ensureTopic({ name: 'bulk', retention: WEEK });
+  await it.admin.ensureQueue({ topic: 'bulk', name: 'send' });
+  const bulk = it.client.topic('bulk', utf8);
+  const values = Array.from({ length: 3_000 }, (_, at) => `${at}`.padEnd(100));
+  const ran: string[] = [];
+  let isDue = false;
+  bulk.queue('send').work((job) => (isDue ? void ran.push(job.value) : job.postpone(100 * DAY)), { concurrency: 500 });
+  await bulk.appendBatch(values.map((value) => ({ value })));
+  await it.broker.idle();
+  await it.pass(16);
+  await eventually(async () => (await bulk.tail(0)).earliest === values.length, { what: 'the trim' });
+  isDue = true;
+  await it.wake();
+  expect(ran.toSorted()).toEqual(values.toSorted());
+});
+
+test('below feature level 12, a sleeping job keeps its segment', async () => {
+  foundClustersAt(11);
+  const it = await mailer();
+  await it.add('sleep');
+  await it.pass(16);
+  await it.pass(16);
+  expect((await it.mails.tail(0)).earliest).toBe(0);
+  expect(await it.wake()).toEqual(['sleep']);
+});

@@ -1,0 +1,117 @@
+/** Where the records of carried jobs are stored: on every replica, as long as they are needed, and no longer. */
+// @module-tag slow
+import { expect, test } from 'vitest';
+import { crc32c } from '../../../src/partition/index.ts';
+import { encodeRecordBatch, type RetentionSpec } from '../../../src/protocol/index.ts';
+import { readWhole } from '../../../storage/disk/small-file.ts';
+import { started, THREE } from '../../broker/support/clients.ts';
+import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { A, acked, leaderOf, take } from './workers.ts';
+
+const KIB = 1024;
+const OPTIONS = {
+  segmentBytes: 64 * KIB,
+  batchBytesMax: 32 * KIB,
+  eraseMs: 2_000,
+  compactionPeriods: { lookMs: 200, retryMs: 1_000, reportMs: 200 },
+  queueLimits: new Map([['mails', { carryAfterMs: 500, repackAfterMs: 2_000 }]]),
+};
+
+async function mailer(retention: RetentionSpec, streams = false) {
+  const cluster = await started(THREE, OPTIONS);
+  const run: ReturnType<SimCluster['broker']>['run'] = (name, fields) =>
+    cluster.wait(cluster.broker('n1').run(name, fields));
+  await run('createTopic', { name: 'mails', retention, streams });
+  await run('createQueue', { topic: 'mails', queue: 'send' });
+  /** Appends a job, and postpones it for a day if it has a key. @returns its offset. */
+  const add = async (value: string, key?: string): Promise<number> => {
+    const record = { value: Buffer.from(value), ...(key && { key: Buffer.from(key) }) };
+    const batch = encodeRecordBatch([record], { nowMs: 0, crc32c });
+    const request = { topic: { name: 'mails' }, partition: 0, batch, producer: undefined, redirect: false };
+    await cluster.wait(cluster.broker('n1').append(request));
+    const { taken } = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
+    const later = taken.map((range) => ({ ...range, how: 'return', delayMs: 86_400_000 }) as const);
+    await cluster.wait(take(cluster, A, { settle: key === undefined ? acked(taken) : later, max: 0 }));
+    return taken[0]!.first;
+  };
+  /** Completes jobs until retention has removed all records that exist now. */
+  const expire = async (): Promise<void> => {
+    const bounds = () => cluster.wait(cluster.broker('n1').tail({ name: 'mails' }, 0));
+    const { tail } = await bounds();
+    for (let left = 100; left > 0 && (await bounds()).earliest < tail; left -= 1) {
+      await add('x'.repeat(20 * KIB));
+      await cluster.time.advance(500);
+    }
+    expect((await bounds()).earliest).toBeGreaterThanOrEqual(tail);
+  };
+  const wake = async (): Promise<readonly string[]> => {
+    const { jobs } = await run('listJobs', { topic: 'mails', queue: 'send', state: 'postponed' });
+    for (const { job } of jobs) await run('runJob', { topic: 'mails', queue: 'send', job });
+    const { taken, values } = await cluster.wait(take(cluster, A, { max: 100, waitMs: 1_000 }));
+    await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
+    return values.map((value) => value.trim());
+  };
+  return { cluster, run, add, expire, wake };
+}
+
+/** The nodes that have a text in any file. */
+async function holdersOf(cluster: SimCluster, text: string): Promise<string[]> {
+  const holders: string[] = [];
+  for (const id of THREE) {
+    const { disk } = cluster.node(id);
+    const has = async (directory: string): Promise<boolean> => {
+      for (const { name, kind } of await disk.list(directory)) {
+        const path = `${directory}/${name}`;
+        if (kind === 'directory' ? await has(path) : Buffer.from(await readWhole(disk, path)).includes(text))
+          return true;
+      }
+      return false;
+    };
+    if (await cluster.wait(has('/data/logs'))) holders.push(id);
+  }
+  return holders;
+}
+
+test('a replica that was down while a job was carried gets its record, also after a crash of all nodes', async () => {
+  const it = await mailer({ maxAgeMs: 2_000 });
+  const { cluster } = it;
+  if ((await leaderOf(cluster)) !== 'n1') await it.run('transferLeader', { topic: 'mails', partition: 0, to: 'n1' });
+  await cluster.stop('n3');
+  await it.add('reminder', 'ada');
+  await it.expire();
+  await it.expire();
+  await cluster.start('n3');
+  await cluster.time.advance(10_000);
+  for (const id of THREE) await cluster.crash(id);
+  await cluster.startAll();
+  await cluster.ready();
+  if ((await leaderOf(cluster)) !== 'n3') await it.run('transferLeader', { topic: 'mails', partition: 0, to: 'n3' });
+  expect(await it.wake()).toEqual(['reminder']);
+  await it.expire();
+  await it.expire();
+  await cluster.time.advance(2_000);
+  expect(await holdersOf(cluster, 'reminder')).toEqual([]);
+});
+
+test('deleting a stream erases the copies of its jobs on every node, and no others', async () => {
+  const it = await mailer({ maxAgeMs: 2_000 }, true);
+  await it.add('secret of ada', 'ada');
+  await it.add('secret of bob', 'bob');
+  await it.expire();
+  await it.run('setRetention', { topic: 'mails' });
+  expect(await holdersOf(it.cluster, 'secret of ada')).toEqual(THREE);
+  await it.run('deleteStream', { topic: 'mails', stream: 'ada' });
+  await it.cluster.time.advance(10_000);
+  expect(await holdersOf(it.cluster, 'secret of ada')).toEqual([]);
+  for (const id of THREE) await it.cluster.crash(id);
+  await it.cluster.startAll();
+  await it.cluster.ready();
+  expect(await it.wake()).toEqual(['secret of bob']);
+});
+
+test('a size limit carries the oldest jobs as far as they fit into half of it, and removes the others', async () => {
+  const it = await mailer({ maxBytes: 100 * KIB });
+  for (const key of ['a', 'b', 'c', 'd']) await it.add(key.padEnd(20 * KIB), key);
+  for (let round = 0; round < 3; round += 1) await it.expire();
+  expect(await it.wake()).toEqual(['a', 'b']);
+});
