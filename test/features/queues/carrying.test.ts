@@ -174,7 +174,9 @@ test('thousands of carried jobs come due at once, and each runs once', async () 
   const values = Array.from({ length: 3_000 }, (_, at) => `${at}`.padEnd(100));
   const ran: string[] = [];
   let isDue = false;
-  bulk.queue('send').work((job) => (isDue ? void ran.push(job.value) : job.postpone(100 * DAY)), { concurrency: 500 });
+  bulk
+    .queue('send')
+    .work((job) => (isDue ? void ran.push(job.value) : job.postpone({ afterMs: 100 * DAY })), { concurrency: 500 });
   await bulk.appendBatch(values.map((value) => ({ value })));
   await it.broker.idle();
   await it.pass(16);
