@@ -168,6 +168,10 @@ export class ClientJob<V, K> implements Job<V, K> {
     return (optionsIn(record, this.topic, this.#origin.host.platform.crc32c) ?? releasedOptionsIn(record))?.name;
   }
 
+  get maxDeliveries(): number | undefined {
+    return optionsIn(this.#held.record, this.topic, this.#origin.host.platform.crc32c)?.maxDeliveries;
+  }
+
   /** The value as it is stored, before the codec decoded it. Webhooks send it. */
   get storedValue(): Uint8Array {
     return this.#held.record.value;

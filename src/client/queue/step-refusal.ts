@@ -17,9 +17,10 @@ export function postponementAfter(error: unknown): HowSettled | undefined {
 /** Turns a FORBIDDEN or TOPIC_NOT_FOUND from the steps topic into the error for the handler. */
 export async function explainRefusal(
   requests: Pick<Requests, 'run'>,
-  { topic, queue }: { readonly topic: string; readonly queue: string },
+  job: { readonly topic: string; readonly queue: string; readonly maxDeliveries?: number | undefined },
   cause: LogError,
 ): Promise<LogError> {
+  const { topic, queue } = job;
   const steps = stepsTopicOf(topic);
   const missing = cause.code === 'FORBIDDEN' ? cause.message : await whyHidden(requests, steps);
   if (missing === undefined) {
@@ -30,7 +31,8 @@ export async function explainRefusal(
   const error = new LogError('FORBIDDEN', what, { details: cause.details });
   const { queues } = await requests.run('listQueues', { topic });
   // The handler has started, and an at-most-once job must not start again.
-  if (queues.some(({ name, maxDeliveries }) => name === queue && maxDeliveries > 1)) POSTPONING.add(error);
+  if (queues.some(({ name, maxDeliveries }) => name === queue && (job.maxDeliveries ?? maxDeliveries) > 1))
+    POSTPONING.add(error);
   return error;
 }
 

@@ -40,6 +40,8 @@ export interface SteppedJob {
   readonly id: string;
   readonly eventId: string;
   readonly deliveries: number;
+  /** The job's own limit, if it was enqueued with one. */
+  readonly maxDeliveries?: number | undefined;
   /** The monotonic time until which the lease is known to be valid. */
   readonly heldUntilMs: number;
   /** Checks the lease. @throws LogError NOT_HELD unless it is certainly valid. */

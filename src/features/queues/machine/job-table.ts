@@ -138,6 +138,23 @@ export class JobTable {
     chunk.values[chunk.rows * COLUMNS] = -1;
     this.#size -= 1;
     if (chunk.rows === 0) this.#chunks.splice(at, 1);
+    else if (!this.#merge(at)) this.#merge(at - 1);
+  }
+
+  /**
+   * Joins a chunk with the next one if the result is at most half full. Otherwise each job that stays behind, such as a
+   * reminder among urgent jobs, would keep a chunk of its own. @returns whether it did.
+   */
+  #merge(at: number): boolean {
+    const [low, high] = [this.#chunks[at], this.#chunks[at + 1]];
+    if (low === undefined || high === undefined || low.rows + high.rows > ROWS_MAX / 2) return false;
+    const chunk = this.#own(at);
+    // The sentinel is copied too.
+    chunk.values.set(high.values.subarray(0, high.rows * COLUMNS + 1), chunk.rows * COLUMNS);
+    chunk.rows += high.rows;
+    chunk.earliestMs = Math.min(chunk.earliestMs, high.earliestMs);
+    this.#chunks.splice(at + 1, 1);
+    return true;
   }
 
   /**
