@@ -146,7 +146,8 @@ export class Maintenance {
     const segments = this.#segmentsOf(partition);
     const sealAfterMs = host.internalTopicOf(partition.groupId)?.sealAfterMs;
     // A failed seal or trim needs no handling, since the next round checks again.
-    const rules = { logStart: partition.reads.earliest, retention, compaction, sealAfterMs, nowMs };
+    const { reads, hasSpentParcels } = partition;
+    const rules = { logStart: reads.earliest, retention, compaction, sealAfterMs, hasSpentParcels, nowMs };
     if (isSealDue(segments.at(-1)!, rules)) void partition.snapshots.seal();
     if (!partition.isReadyLeader) return;
     if (wasSwitched === true) partition.beginStreams();

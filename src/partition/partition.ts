@@ -461,6 +461,12 @@ export class Partition implements Replica {
     return this.#state.keepFrom;
   }
 
+  /** Whether the active segment has copies of records, and the state machine needs none of them. */
+  get hasSpentParcels(): boolean {
+    const { parcelIndex, keepIndex } = this.#state;
+    return parcelIndex > 0 && parcelIndex < keepIndex && parcelIndex >= this.#log.segments().at(-1)!.firstIndex;
+  }
+
   /** Moves the log start offset, by an entry of the log. Resolves when that is applied here. */
   proposeTrim(before: Offset): Promise<AppendOutcome> {
     return this.#withReserve(() => this.#proposeControl(encodeControl({ kind: 'trim', before }), true));

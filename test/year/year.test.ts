@@ -12,8 +12,6 @@ const MIDDLE_WEEK = 35;
 /** Counting rows takes seconds. */
 const COUNTED_WEEKS = [MIDDLE_WEEK - 5, MIDDLE_WEEK, WEEKS - 5, WEEKS];
 
-/** The segments of `orders`, which its sleeping jobs pin. The tables list the segments of all topics. */
-const PINNED = /^(orders: (segment|manifest) |Segments\.#(sealed|manifest):)/;
 /** Tables with a fixed capacity that this year does not reach. */
 const CAPPED = [
   // 128 open files.
@@ -40,7 +38,7 @@ const CAPPED = [
  */
 function growthOf(first: Usage, second: Usage): string[] {
   return [...second].flatMap(([what, peak]) => {
-    if (PINNED.test(what) || CAPPED.includes(what)) return [];
+    if (CAPPED.includes(what)) return [];
     const earlier = first.get(what) ?? 0;
     const margin = what.endsWith('bytes') ? 512 : what.endsWith('rows') ? 8 : 1;
     return peak > earlier * 1.1 + margin ? `${what} grew from ${earlier} to ${peak}` : [];

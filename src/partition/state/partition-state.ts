@@ -59,6 +59,7 @@ export class PartitionState {
   #appliedIndex: LogIndex = 0;
   #membership: Membership | undefined;
   #growthIndex: LogIndex = 0;
+  #parcelIndex: LogIndex = 0;
   /**
    * Markers of rejoining replicas, by node, at most one for each member, as applied since this replica was opened. They
    * are not replicated state: a replica sends another request when its own is missing.
@@ -111,6 +112,11 @@ export class PartitionState {
   /** The last entry that increased the number of voters, among those applied since the log was opened, or 0. */
   get growthIndex(): LogIndex {
     return this.#growthIndex;
+  }
+
+  /** The last parcel among the entries applied since the log was opened, or 0. */
+  get parcelIndex(): LogIndex {
+    return this.#parcelIndex;
   }
 
   /** See StateMachine.keepFrom. */
@@ -182,8 +188,9 @@ export class PartitionState {
     if (control.kind === 'machine') return this.#machine?.apply(control.command, header);
     const machine = this.#machine;
     if (machine === undefined) throw new UnsupportedEntry('commands for a state machine');
-    if (control.kind === 'parcel') return machine.apply(control.command, header);
-    return control.commands.map((command) => machine.apply(command, header));
+    if (control.kind === 'commands') return control.commands.map((command) => machine.apply(command, header));
+    this.#parcelIndex = header.index;
+    return machine.apply(control.command, header);
   }
 
   #applyMembership(header: EntryHeader, payload: Uint8Array): unknown {

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { crc32c } from '../../../src/partition/index.ts';
-import { encodeRecordBatch, type RetentionSpec } from '../../../src/protocol/index.ts';
+import { encodeRecordBatch, type FieldsOf, type OperationName } from '../../../src/protocol/index.ts';
 import { readWhole } from '../../../storage/disk/small-file.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
@@ -17,9 +17,9 @@ const OPTIONS = {
   queueLimits: new Map([['mails', { carryAfterMs: 500, repackAfterMs: 2_000 }]]),
 };
 
-async function mailer(retention: RetentionSpec, streams = false) {
+async function mailer(retention: FieldsOf<'createTopic'>['retention'], streams = false) {
   const cluster = await started(THREE, OPTIONS);
-  const run: ReturnType<SimCluster['broker']>['run'] = (name, fields) =>
+  const run = <Name extends OperationName>(name: Name, fields: FieldsOf<Name>) =>
     cluster.wait(cluster.broker('n1').run(name, fields));
   await run('createTopic', { name: 'mails', retention, streams });
   await run('createQueue', { topic: 'mails', queue: 'send' });
