@@ -94,7 +94,11 @@ export interface BrokerOptions extends ClientUrls {
   /** Lets tests lower the limits of the queues of some topics, by topic name. */
   readonly queueLimits?: ReadonlyMap<
     string,
-    Readonly<Partial<Record<'open' | 'indexed' | 'workerJobs' | 'workers' | 'carryAfterMs' | 'repackAfterMs', number>>>
+    Readonly<
+      Partial<
+        Record<'open' | 'indexed' | 'workerJobs' | 'workers' | 'names' | 'carryAfterMs' | 'repackAfterMs', number>
+      >
+    >
   >;
   /** Overrides the default periods in compaction.ts. */
   readonly compactionPeriods?: CompactionPeriods;

@@ -267,7 +267,7 @@ export class Queues implements Feature {
   async uses(): Promise<readonly QueueUse[]> {
     const { host, nextTick } = this.#context;
     const leaders = [...this.#leaders.values()].flatMap(({ queues }) => [...queues.values()]);
-    await Promise.all(leaders.flatMap((leader) => leader.dispatcher.marked.catchUp() ?? []));
+    await Promise.all(leaders.flatMap((leader) => leader.dispatcher.gate.catchUp() ?? []));
     let visits = 0;
     const totals = new Map<string, { -readonly [Name in keyof QueueUse]: QueueUse[Name] }>();
     for (const { groupId, queues } of [...this.#leaders.values()]) {

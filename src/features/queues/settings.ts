@@ -1,5 +1,5 @@
 /** Reads the settings of a work queue from a request, validates them, and compares them with the current ones. */
-import type { CatalogQueue, CatalogTopic } from '../../machines/index.ts';
+import { type CatalogQueue, type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import {
   BACKOFF_MS_DEFAULT,
   type ChangeableQueueSetting,
@@ -93,4 +93,9 @@ function givenIn(fields: GivenSettings): Partial<QueueSettings> {
 
 function isByKey(value: string | undefined): value is 'key' | undefined {
   return value === undefined || value === 'key';
+}
+
+/** Whether the queue may get its state from a source. An import would keep a deferred job that the source dropped. */
+export function mayImport(topic: CatalogTopic | undefined, queue: CatalogQueue | undefined): boolean {
+  return (queue?.paused === true && queue.originalPartitions !== undefined) || (topic && mirrorOf(topic)) !== undefined;
 }

@@ -196,12 +196,14 @@ export class AppendQueue {
   #announce(queued: readonly QueuedAppend[], first: number, tail: number): void {
     if (this.#parts.streams.followed !== undefined) return;
     let bytes = 0;
+    const batches: Uint8Array[] = [];
     for (const append of queued) {
       if (append.kind !== 'batch') continue;
       if (append.isCopy === true || append.layout?.hasStreams === true) return;
       bytes += append.batch.length;
+      batches.push(append.batch);
     }
-    for (const watcher of this.#watchers) watcher({ first, tail, bytes });
+    for (const watcher of this.#watchers) watcher({ first, tail, bytes, batches });
   }
 
   #propose(queued: readonly QueuedAppend[], from: RoundEnd): RoundEnd {

@@ -11,6 +11,8 @@ export interface ProposedRecords {
   readonly tail: number;
   /** An upper bound for the size of their batches. */
   readonly bytes: number;
+  /** The batches as they have arrived, which may include records that the log has already. */
+  readonly batches: readonly Uint8Array[];
 }
 
 export type AppendRefusal =

@@ -27,6 +27,7 @@ import {
   type WantedRange,
 } from '../machine/index.ts';
 import { RateLimit } from '../rate.ts';
+import { AdmissionGate } from './admission-gate.ts';
 import { type Block, blockBy, reasonOf } from './blockers.ts';
 import { Candidates } from './candidates.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
@@ -76,6 +77,7 @@ const UNAVAILABLE_MS = 2_000;
 export class Dispatcher {
   readonly candidates: Candidates;
   readonly marked: MarkedJobs;
+  readonly gate: AdmissionGate;
   readonly cuts: OrderCuts | undefined;
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
@@ -88,6 +90,7 @@ export class Dispatcher {
   #favorsNew = false;
   /** The long polls, oldest first. */
   readonly #polls = new Map<Wake, Poll>();
+  readonly #unlisten: () => void;
   readonly #unwatchRounds: (() => void) | undefined;
   /** Redriven jobs whose dead letters could not be read. They become candidates again at the next tick. */
   readonly #unavailable: number[] = [];
@@ -122,7 +125,8 @@ export class Dispatcher {
       onDeferred: (offset, dueMs) => this.candidates.add(offset, dueMs),
     });
     this.marked = marked;
-    const keyed = { ...parts, reads, barrier, cuts, marked, limits: this.#limits };
+    this.gate = new AdmissionGate(queue, log, marked);
+    const keyed = { ...parts, reads, barrier, cuts, marked: this.gate, limits: this.#limits };
     this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...keyed, rules });
     const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
     this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });
@@ -135,6 +139,14 @@ export class Dispatcher {
       onSlots: () => this.wake(),
     });
     this.candidates.tick(false, env.clock.nowMs());
+    this.#unlisten = queue.admission.listen(name, {
+      dropping: (ranges) => {
+        context.metrics.add('logdrive_queue_settled_total', countOf(ranges), { how: 'cancel' });
+        return this.candidates.settling(ranges);
+      },
+      deferred: (offset, dueMs) => this.candidates.add(offset, dueMs),
+      advanced: () => this.wake(),
+    });
     if (rules === undefined) this.#unwatchRounds = queue.log.watchRounds((records) => this.#joinRound(records));
   }
 
@@ -159,7 +171,7 @@ export class Dispatcher {
     if (blocker === 'unknown-key') return reasonOf(blocker, this.#limits);
     if (this.#lacksDeadLetters) return reasonOf('dead-letter', this.#limits);
     if ((this.#log.state?.open.size ?? 0) >= this.#limits.open) return reasonOf('open-limit', this.#limits);
-    return this.candidates.blockedReason;
+    return this.#queue.admission.blockedReason ?? this.candidates.blockedReason;
   }
 
   /** The used fraction of a limit, which exceeds 1 while its reserve is in use. */
@@ -198,6 +210,7 @@ export class Dispatcher {
   /** Ends the long polls. The log must have been ended first. */
   end(): void {
     this.candidates.end();
+    this.#unlisten();
     this.#unwatchRounds?.();
     this.#watch?.cancel();
     this.#dueTimer?.cancel();
@@ -210,10 +223,10 @@ export class Dispatcher {
     this.candidates.tick(isTrimmed, this.#context.env.clock.nowMs());
     this.#barrier?.tick();
     this.cuts?.tick();
-    if (!this.marked.isEager || this.#context.host.catalog.level < NAMES_LEVEL) return;
+    const hasMarks = this.marked.isEager && this.#context.host.catalog.level >= NAMES_LEVEL;
     // Delays and replacements also take effect while the queue has no worker.
-    this.candidates.readAhead();
-    this.#log.inBackground(this.marked.dropReplaced());
+    if (hasMarks) this.candidates.readAhead();
+    if (hasMarks || this.#queue.machine.admitted.isOn) this.#log.inBackground(this.marked.dropReplaced());
   }
 
   /**
@@ -356,8 +369,12 @@ export class Dispatcher {
   }
 
   /** Leases the records of a round to the long polls, unless other jobs come first. */
-  #joinRound({ first, tail, bytes }: ProposedRecords): void {
+  #joinRound(records: ProposedRecords): void {
+    const { first, tail, bytes } = records;
+    const { admission, name } = this.#queue;
     if (this.#polls.size === 0 || !this.#isPlainAndEmpty(first)) return;
+    admission.passRound(records);
+    if (admission.belowFor(name) < tail) return;
     for (const [wake, { worker, capacity }] of this.#polls) {
       if (this.candidates.countNew(tail) === 0) break;
       // The read after the lease may fail, and an at-most-once job is never resent to such a worker.
@@ -375,7 +392,7 @@ export class Dispatcher {
   }
 
   #nextToWake(nowMs: number): Wake | undefined {
-    if (this.candidates.has(this.#queue.log.reads.tail, nowMs, this.#isFull())) return this.#polls.keys().next().value;
+    if (this.candidates.has(this.gate.tail, nowMs, this.#isFull())) return this.#polls.keys().next().value;
     const { holdMs } = this.#log.settings ?? {};
     if (this.#poisonJobs.isEmpty || holdMs === undefined) return undefined;
     for (const [wake, { worker }] of this.#polls) if (this.#poisonJobs.mayGoTo(worker.id, holdMs)) return wake;
@@ -389,7 +406,7 @@ export class Dispatcher {
     settings: CatalogQueue,
     proposedTail?: number,
   ): Promise<Dispatched> {
-    const { name, rules, log } = this.#queue;
+    const { name, rules } = this.#queue;
     const isEarly = proposedTail !== undefined;
     const reading = this.candidates.readAhead();
     if (reading !== undefined) await reading;
@@ -398,7 +415,7 @@ export class Dispatcher {
     const asking = lacksSlots ? this.#rate.asking : undefined;
     if (asking !== undefined) await asking;
     const { recordsMax, ahead } = withinBudget(capacity, capacity.budget());
-    const tail = proposedTail ?? log.reads.tail;
+    const tail = proposedTail ?? this.gate.tail;
     // The available jobs are spread over the polling workers, so that a few jobs run on as many workers.
     const count = isEarly
       ? this.candidates.countNew(tail)
@@ -429,6 +446,8 @@ export class Dispatcher {
       const { outcome, index: grant } = await this.#log.propose(command);
       if (outcome.kind !== 'dispatched') return NOTHING;
       taken = outcome.ranges.map((range) => ({ ...range, grant }));
+      // A job that was replaced while it ran is refused, and would be chosen again until the next tick.
+      if (countOf(taken) < countOf(ranges)) this.#log.inBackground(this.marked.dropReplaced());
       worker.addPrefetched(offsetsOf(taken).slice(freeHandlers), grant, this.#context.time.nowMs);
       const isAll = !isEarly && countOf(taken) === countOf(found.ranges);
       const { batches } = isAll ? found : await this.#reader.read(taken, Number.POSITIVE_INFINITY);
@@ -604,7 +623,7 @@ export class Dispatcher {
 
   /** Whether there are jobs for the worker, but none may be dispatched. If so, time slots are being requested. */
   #lacksSlots({ recordsMax }: Capacity): boolean {
-    const count = this.candidates.count(this.#queue.log.reads.tail, this.#context.env.clock.nowMs());
+    const count = this.candidates.count(this.gate.tail, this.#context.env.clock.nowMs());
     return recordsMax > 0 && count > 0 && this.#allowed() === 0;
   }
 

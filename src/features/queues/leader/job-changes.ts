@@ -3,9 +3,9 @@
 import { type JobState, LogError } from '../../../protocol/index.ts';
 import type { JobChange, PartitionJob } from '../calls.ts';
 import { type DeadLetterRef, ERROR_CHARS_MAX } from '../machine/index.ts';
+import type { AdmissionGate } from './admission-gate.ts';
 import { stateOf } from './job-state.ts';
 import { describe, type JobsView, jobsOf } from './jobs.ts';
-import type { MarkedJobs } from './marked-jobs.ts';
 
 export interface JobChangeParts {
   view(): JobsView;
@@ -44,18 +44,18 @@ const JOBS_AT_ONCE = 2_000;
  * @throws LogError NOT_YET if that is unknown for the first of them.
  */
 export async function applyMarks(
-  marked: MarkedJobs,
+  gate: AdmissionGate,
   { offset, state, from, to, isForced }: JobChange,
   { tail }: { readonly tail: number },
 ): Promise<CertainJobs | undefined> {
   const isAnswer = to !== undefined && isForced !== true;
-  const needsMarks = marked.isActive && !isAnswer && (state === 'waiting' || state === 'postponed');
+  const needsMarks = gate.isActive && !isAnswer && (state === 'waiting' || state === 'postponed');
   if (offset !== undefined) {
-    if ((await marked.examine(offset, needsMarks)) || !needsMarks) return undefined;
+    if ((await gate.examine(offset, needsMarks)) || !needsMarks) return undefined;
   } else {
     if (!needsMarks) return undefined;
-    await marked.catchUp(true);
-    const before = marked.appliedBelow;
+    await gate.catchUp(true);
+    const before = gate.appliedBelow;
     if (before >= tail || before > from) return { before, isAll: before >= tail };
   }
   const what = `The delays of the jobs from offset ${offset ?? from} on have not been read yet.`;

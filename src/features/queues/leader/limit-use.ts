@@ -1,5 +1,5 @@
 /** Reports how close the queues that this node leads are to the limits that their keys share. */
-import { reportLimit } from '../../../base/shares.ts';
+import { largestOf, reportLimit } from '../../../base/shares.ts';
 import { QUEUES_PER_TOPIC_MAX } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import type { Dispatcher } from './dispatcher.ts';
@@ -24,6 +24,9 @@ export class LimitUse {
     const { env, host, metrics } = this.#context;
     const queuesMax = leaders.reduce((max, { queues }) => Math.max(max, queues.size), 0);
     reportLimit(metrics, 'QUEUES_PER_TOPIC_MAX', queuesMax / QUEUES_PER_TOPIC_MAX);
+    const named = leaders.filter(({ machine }) => machine.admitted.taken > 0);
+    const namesUsed = named.map(({ machine, admission }) => machine.admitted.taken / admission.namesMax);
+    reportLimit(metrics, 'JOB_NAMES_MAX', largestOf(namesUsed));
     for (const [limit, logged] of this.#logged) {
       let largest = 0;
       for (const { groupId, queues } of leaders) {

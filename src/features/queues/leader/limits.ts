@@ -13,9 +13,12 @@ export interface QueueLimits {
   readonly carryAfterMs: number;
   /** The age from which a parcel is repacked for retention, however little that frees. */
   readonly repackAfterMs: number;
+  /** The taken names of the partition, which all its queues share. */
+  readonly names: number;
 }
 
 const QUEUE_INDEXED_MAX = 4_000_000;
+const JOB_NAMES_MAX = 2_000_000;
 
 /** The names under which the use of a limit is reported. */
 export const SHARED_LIMITS = ['QUEUE_OPEN_MAX', 'QUEUE_INDEXED_MAX'] as const;
@@ -28,6 +31,7 @@ export const QUEUE_LIMITS: QueueLimits = {
   workers: 10_000,
   carryAfterMs: 3_600_000,
   repackAfterMs: 86_400_000,
+  names: JOB_NAMES_MAX,
 };
 
 export function limitsOf({ options }: QueueContext, topic: string): QueueLimits {

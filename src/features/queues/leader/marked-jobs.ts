@@ -6,7 +6,7 @@
  * replaced job does not hold back its successor or retention. A `replace` command follows the successor in the log, and
  * cannot commit without it.
  */
-import { type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
+import type { CatalogTopic } from '../../../machines/index.ts';
 import {
   JOB_HEADER,
   type JobMark,
@@ -21,6 +21,7 @@ import type { QueueContext } from '../context.ts';
 import { hasNamesLevel } from '../job-names.ts';
 import { keyHashOf } from '../key-hash.ts';
 import { isFree, type OffsetRange, rangesOf } from '../machine/index.ts';
+import { mayImport } from '../settings.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { KEY_READ_BYTES } from './record-keys.ts';
@@ -75,11 +76,8 @@ export class MarkedJobs {
     return this.isActive && !this.mayImport;
   }
 
-  /** Whether the queue may get its state from a source. An import would keep a deferred job that the source dropped. */
   get mayImport(): boolean {
-    const { paused, originalPartitions } = this.#log.settings ?? {};
-    const topic = this.#topic;
-    return (paused === true && originalPartitions !== undefined) || (topic && mirrorOf(topic)) !== undefined;
+    return mayImport(this.#topic, this.#log.settings);
   }
 
   get #topic(): CatalogTopic | undefined {
@@ -212,6 +210,7 @@ export class MarkedJobs {
   async #findReplaced(jobs: readonly MarkedJob[], withPredecessors: boolean): Promise<ReadonlySet<number>> {
     const groupId = this.#topic?.partitions[this.#queue.partition]?.groupId;
     if (groupId === undefined) throw new LogError('NOT_LEADER');
+    const { admission, machine } = this.#queue;
     const replaced = new Set<number>();
     for (const { offset, key, isNamed } of jobs) {
       if (!isNamed || key === undefined || replaced.has(offset)) continue;
@@ -228,6 +227,8 @@ export class MarkedJobs {
       if (from >= row.last) continue;
       let isNewest = true;
       for await (const other of jobsNamed(this.#context, reads, key, { from })) {
+        // The scanner decides on later records, and a duplicate replaces no job.
+        if (other > offset && (other >= admission.below || machine.admitted.skipped.has(other))) continue;
         if (!isNewest) replaced.add(other);
         isNewest = false;
         // That job has replaced the earlier ones when it was read.

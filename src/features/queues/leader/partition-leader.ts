@@ -26,6 +26,7 @@ import {
   rangesOf,
 } from '../machine/index.ts';
 import { queueIn } from '../settings.ts';
+import { Admission } from './admission.ts';
 import { adoptLetters } from './adoption.ts';
 import { batchingLog } from './batching-log.ts';
 import { Carrier } from './carrier.ts';
@@ -47,6 +48,7 @@ export class PartitionLeader implements Leader {
   readonly machine: QueueMachine;
   readonly log: TopicLog;
   readonly carrier: Carrier;
+  readonly admission: Admission;
   readonly #context: QueueContext;
   readonly #queues = new Map<string, QueueLeader>();
   /** Queues whose dead-letter topic is being scanned. */
@@ -71,12 +73,13 @@ export class PartitionLeader implements Leader {
     this.groupId = groupId;
     this.machine = machine;
     this.log = batchingLog(log, env.timers);
+    this.admission = new Admission(context, { groupId, machine, log: this.log });
     this.carrier = new Carrier(context, {
       groupId,
       machine,
       log: this.log,
-      applyDelays: () => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.marked.catchUp())),
-      admit: () => Promise.resolve(),
+      applyDelays: () => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.gate.catchUp())),
+      admit: (batches, end) => this.admission.keepNames(batches, end),
     });
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
     this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan, level: () => context.host.catalog.level });
@@ -96,6 +99,7 @@ export class PartitionLeader implements Leader {
     this.#isEnded = true;
     this.#endDeadLetters();
     this.carrier.end();
+    this.admission.end();
     for (const queue of this.#queues.values()) void queue.end();
   }
 
@@ -103,6 +107,7 @@ export class PartitionLeader implements Leader {
     const { jobsLevel } = this.#context;
     this.#followCatalog();
     this.carrier.tick();
+    this.admission.tick();
     for (const [name, queue] of this.#queues) {
       queue.tick();
       if (jobsLevel.isReached && this.machine.get(name)?.hasAdopted === false) this.#adoptInBackground(name);
@@ -140,7 +145,7 @@ export class PartitionLeader implements Leader {
     // A deposed leader would report the queue as drained, or a tail that lets an added partition overtake its jobs.
     if (mayBeStale !== true) await expectLeading(this.log);
     else if (!this.#queues.has(name)) await this.#startNow(name);
-    if (mayBeStale !== true) await this.expectQueue(name).dispatcher.marked.catchUp();
+    if (mayBeStale !== true) await this.expectQueue(name).dispatcher.gate.catchUp();
     const queue = this.expectQueue(name);
     const stopped = this.#context.deadLetters.stallReason(this.groupId, name);
     const { usedAtMs = 0 } = this.machine.get(name) ?? {};
@@ -173,7 +178,7 @@ export class PartitionLeader implements Leader {
     const leader = this.expectQueue(name);
     if (state === 'dead') await this.#adopt(name);
     await expectLeading(this.log);
-    if (state === 'waiting' || state === 'postponed') await leader.dispatcher.marked.catchUp();
+    if (state === 'waiting' || state === 'postponed') await leader.dispatcher.gate.catchUp();
     const jobs = jobsOf(this.#viewOf(leader, name), state, from, max);
     if (state !== 'waiting' || withBlockers !== true) return { jobs };
     return { jobs: jobs.map((job) => ({ ...job, blockedBy: leader.dispatcher.blockOf(job.offset)?.blockedBy })) };
@@ -183,8 +188,8 @@ export class PartitionLeader implements Leader {
     const { queue: name, inspect: offsets, withBlockers } = request;
     const leader = this.expectQueue(name);
     await this.#adopt(name);
-    const { marked } = leader.dispatcher;
-    await (offsets.length === 1 ? marked.examine(offsets[0]!) : marked.catchUp());
+    const { gate } = leader.dispatcher;
+    await (offsets.length === 1 ? gate.examine(offsets[0]!) : gate.catchUp());
     // A deposed leader would show a job in a state that it has left, or not at all.
     await expectLeading(this.log);
     const view = this.#viewOf(leader, name);
@@ -207,7 +212,7 @@ export class PartitionLeader implements Leader {
     const leader = this.expectQueue(name);
     await Promise.all([this.#adopt(name), leader.configure()]);
     // A caller that only waits for the end of the job sees no other state.
-    if (waitMs === 0 || after !== undefined) await leader.dispatcher.marked.examine(offset);
+    if (waitMs === 0 || after !== undefined) await leader.dispatcher.gate.examine(offset);
     for (let [isConfirmed, hasWaited] = [false, false]; !leader.isEnded || !hasWaited; ) {
       if (leader.isEnded) throw new LogError('NOT_LEADER');
       const view = this.#viewOf(leader, name);
@@ -238,7 +243,7 @@ export class PartitionLeader implements Leader {
     const view = (): JobsView => this.#viewOf(leader, name);
     // The dead letters of earlier releases count as dead jobs too.
     if (state === 'dead' || offset !== undefined) await this.#adopt(name);
-    const certain = await applyMarks(leader.dispatcher.marked, change, this.log.reads);
+    const certain = await applyMarks(leader.dispatcher.gate, change, this.log.reads);
     const isDead = offset !== undefined && stateOf(view(), offset) === 'dead';
     if (state === 'dead' || (state === undefined && isDead)) await this.#archive.restore(name);
     // The requested dead letter may belong to the in-flight batch.
@@ -453,9 +458,10 @@ export class PartitionLeader implements Leader {
 
   #start({ id: topicId, name: topic }: CatalogTopic, partition: number, name: string): void {
     if (this.#isEnded || this.#queues.has(name)) return;
-    const { machine, log } = this;
+    const { machine, log, admission } = this;
     const rules = rulesOf(this.#context.host.catalog.topicById(topicId), name);
-    this.#queues.set(name, new QueueLeader(this.#context, { topicId, topic, partition, name, rules, machine, log }));
+    const queue = { topicId, topic, partition, name, rules, machine, admission, log };
+    this.#queues.set(name, new QueueLeader(this.#context, queue));
     for (const [wake, awaited] of this.#startWaiters) if (awaited === name) wake();
   }
 

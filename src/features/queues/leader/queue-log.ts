@@ -15,6 +15,7 @@ import {
   READY_TIMES_LEVEL,
 } from '../machine/index.ts';
 import { queueIn } from '../settings.ts';
+import type { Admission } from './admission.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 
 export interface QueuePartition {
@@ -25,6 +26,7 @@ export interface QueuePartition {
   /** Undefined if records are dispatched in log order, whatever their keys. */
   readonly rules: KeyRules | undefined;
   readonly machine: Queues;
+  readonly admission: Admission;
   readonly log: TopicLog;
 }
 

@@ -3,13 +3,13 @@ import type { Carried } from './carried.ts';
 import type { Queue } from './queue.ts';
 import type { CarryCommand } from './types.ts';
 
-/** @param id The log index of the entry. */
+/** @param id The log index of the entry. @returns the offsets that have lost their last record, ascending. */
 export function applyCarry(
   carried: Carried,
   queues: readonly Queue[],
   command: CarryCommand,
   { index: id, appendTimeMs: timeMs }: { readonly index: number; readonly appendTimeMs: number },
-): void {
+): readonly number[] {
   const freed: number[] = [];
   if (command.kind === 'uncarry') freed.push(...carried.remove(command.parcel, command.before));
   else {
@@ -24,6 +24,7 @@ export function applyCarry(
   const lost = freed.filter((offset) => offset < logStart && !carried.has(offset)).sort((a, b) => a - b);
   for (const queue of queues) queue.loseRecords(lost);
   carried.trimmed(logStart);
+  return lost;
 }
 
 /** The first offset that keeps the log although its job is not postponed, or Infinity. */

@@ -2,7 +2,9 @@
 import { MalformedBytes } from '../../../base/byte-fields.ts';
 import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
 import { EXPORTED_STATES, type FinishedJobs, JOB_OUTCOMES } from '../../../protocol/index.ts';
+import { ADMITTED_JOB } from './admission-commands.ts';
 import type { OffsetRange } from './offset-set.ts';
+import { NAME_HASH, OPTION_ROWS } from './option-rows.ts';
 import { STANDING } from './standing.ts';
 import type {
   Adopted,
@@ -62,6 +64,7 @@ const dead = struct<Adopted>({ offset: varint, timeMs: varint, deliveries: varin
 const granted = list(varint, struct<GrantedJob>({ offset: varint, grant: varint }));
 const deferred = struct<DeferredJob>({ offset: varint, dueMs: varint, keyHash: varint });
 const carried = list(varint, struct<CarriedJob>({ offset: varint, keyHash: varint, appendTimeMs: varint }));
+const scanned = { secret: NAME_HASH, before: varint, namesMax: varint, jobs: list(varint, ADMITTED_JOB) };
 const batch = { queue: text, target: varint, epoch: varint, sequence: varint };
 
 const optionalCopy: Layout<DeadLetterRef | undefined> = {
@@ -163,6 +166,11 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   uncarry: [81, { parcel: varint, before: varint }],
   defer: [30, { queue: text, jobs: list(varint, deferred) }],
   replace: [31, { queue: text, ranges: RANGES }],
+  admit: [90, scanned],
+  readmit: [91, { queueId: varint, ...scanned }],
+  review: [92, { offsets: list(varint, varint), evicted: list(varint, varint) }],
+  'reset-admitted': [93, { secret: NAME_HASH, before: varint, logStart: varint }],
+  'import-admitted': [94, { rows: OPTION_ROWS, skipped: RANGES }],
   configure: [25, { queue: text, hasHistory: flag, catalogIndex: varint }],
   drop: [26, { queue: text, ranges: RANGES }],
   recorded: [27, { queue: text, before: varint }],

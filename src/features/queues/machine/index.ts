@@ -1,7 +1,12 @@
 /** What the rest of the feature uses of its state machine. */
+
+export type { AdmissionCommand, AdmittedJob, AdmittedPage, NameClaim, ScannedJobs } from './admission-commands.ts';
+export * from './admitted.ts';
 export type { Parcel } from './carried.ts';
 export * from './commands.ts';
 export * from './offset-set.ts';
+export { NAME_HASH, type NameHash, OPTION_ROWS } from './option-rows.ts';
+export type { DispatchOptions } from './option-table.ts';
 export * from './outcomes.ts';
 export * from './queue.ts';
 export * from './queues.ts';

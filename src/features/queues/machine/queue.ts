@@ -9,6 +9,7 @@ import type { CarriedJobs } from './carried.ts';
 import { type JobRow, JobTable } from './job-table.ts';
 import { type Note, Notes } from './notes.ts';
 import { type OffsetRange, OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
+import type { DispatchOptions } from './option-table.ts';
 import { DROPPED_RANGES_MAX, Outcomes } from './outcomes.ts';
 import { RemovedJobs } from './removed-jobs.ts';
 import { type Adjustment, adjusted, afterCrash, afterRedrive, STANDING, type Standing } from './standing.ts';
@@ -50,6 +51,7 @@ const JOBS_FLAGS = { hasAdopted: 1, hasStandings: 2 } as const;
 /** How many standings are encoded or decoded between two yields. */
 const STANDINGS_PER_YIELD = 2_000;
 
+const NO_OPTIONS: ReadonlyMap<number, DispatchOptions> = new Map();
 const NO_RECORDS: ReadonlyMap<number, OpenRecord> = new Map();
 /** The state of a record that is sent to another partition without ever having had a worker. */
 const NEVER_LEASED = { keyHash: 0, deliveries: 0, losses: 0, worker: undefined, dueMs: 0, reason: '' } as const;
@@ -91,6 +93,8 @@ export class Queue {
   /** The replaced jobs, in order. The leader drops each one when it is not running. */
   replaced: ReadonlySet<number> = new Set();
   outcomes: Outcomes = new Outcomes();
+  /** The options of the partition's jobs, which all its queues share. */
+  options: { get(offset: number): DispatchOptions | undefined } = NO_OPTIONS;
   /** Tells the leader of jobs whose state is changing, in the middle of a command. Not part of the state. */
   onChange: ((first: number, last: number) => void) | undefined;
   /** The records leased to each worker. */
@@ -131,7 +135,7 @@ export class Queue {
     return this.#postponed;
   }
 
-  get dead(): Pick<JobTable, 'size' | 'get' | 'has' | 'from'> {
+  get dead(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'offsetsIn'> {
     return this.#dead;
   }
 

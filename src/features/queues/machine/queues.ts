@@ -4,10 +4,13 @@
  */
 import type { Chunked } from '../../../base/chunks.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
+import type { AdmissionCommand } from './admission-commands.ts';
+import { Admitted } from './admitted.ts';
 import { Carried } from './carried.ts';
 import { applyCarry, firstActiveOf, uncarriedOf } from './carrying.ts';
 import { decodeQueueCommand } from './commands.ts';
-import { Queue } from './queue.ts';
+import { type OffsetRange, rangesOf } from './offset-set.ts';
+import { Queue, REDRIVE } from './queue.ts';
 import { decodeState, encodeState } from './state.ts';
 import type { CarryCommand, QueueCommand, QueueOutcome } from './types.ts';
 
@@ -29,11 +32,28 @@ export const LETTER_TOPIC_LEVEL = 11;
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';
 
+type CommandOfQueue = Exclude<QueueCommand, { kind: 'open' } | AdmissionCommand | CarryCommand>;
+
 const DONE: QueueOutcome = { kind: 'done' };
 
 export class Queues implements StateMachine {
   #queues = new Map<string, Queue>();
   #carried = new Carried();
+  #working: readonly Queue[] = [];
+  #admitted = new Admitted(this);
+
+  get admitted(): Admitted {
+    return this.#admitted;
+  }
+
+  get options(): Pick<Admitted, 'get'> {
+    return this.#admitted;
+  }
+
+  /** The queues that run jobs. */
+  get working(): readonly Queue[] {
+    return this.#working;
+  }
 
   get(name: string): Queue | undefined {
     return this.#queues.get(name);
@@ -59,17 +79,17 @@ export class Queues implements StateMachine {
 
   /** The first unsettled job of any queue that needs its record in the log, or Infinity. */
   get firstUncarried(): number {
-    return Math.min(...this.#working.map((queue) => queue.keepFrom(this.#carriedIfAny)));
+    return Math.min(...this.#retaining.map((queue) => queue.keepFrom(this.#carriedIfAny)));
   }
 
   /** Like `firstUncarried`, but without the postponed jobs. */
   get firstActive(): number {
-    return Math.min(...this.#working.map((queue) => firstActiveOf(queue, this.#carried)));
+    return Math.min(...this.#retaining.map((queue) => firstActiveOf(queue, this.#carried)));
   }
 
   /** The first `max` postponed jobs in [from, before) that need their records in the log. */
   uncarried(from: number, before: number, max: number): readonly number[] {
-    return uncarriedOf(this.#working, this.#carried, { from, before, max });
+    return uncarriedOf(this.#retaining, this.#carried, { from, before, max });
   }
 
   /** Whether the job is open or postponed in any queue. */
@@ -83,7 +103,8 @@ export class Queues implements StateMachine {
     return this.#working.some(({ postponed }) => (postponed.get(offset)?.timeMs ?? Infinity) <= nowMs);
   }
 
-  get #working(): readonly Queue[] {
+  /** The queues that hold back retention. */
+  get #retaining(): readonly Queue[] {
     return [...this.#queues.values()].filter(({ name }) => !name.startsWith(ARCHIVE_PREFIX));
   }
 
@@ -96,25 +117,46 @@ export class Queues implements StateMachine {
     if (decoded.kind === 'open') {
       // A new leader may open the queue again. It keeps its position.
       const { queue: name, next } = decoded;
-      if (!this.#queues.has(name)) this.#queues.set(name, new Queue(name, at.index, next));
+      if (!this.#queues.has(name)) this.#open(new Queue(name, at.index, next));
       return DONE;
     }
     if (decoded.kind === 'carry' || decoded.kind === 'uncarry') {
-      applyCarry(this.#carried, this.#working, decoded, at);
+      const lost = applyCarry(this.#carried, this.#retaining, decoded, at);
+      this.#admitted.changed(rangesOf(lost), at.appendTimeMs);
+      return DONE;
+    }
+    if (!('queue' in decoded)) {
+      this.#admitted.apply(decoded, at.appendTimeMs);
       return DONE;
     }
     const queue = this.#queues.get(decoded.queue);
-    return queue === undefined ? { kind: 'not-found' } : this.#perform(queue, decoded, at);
+    if (queue === undefined) return { kind: 'not-found' };
+    const changed = this.#admitted.isOn ? changedBy(decoded, queue) : undefined;
+    const outcome = this.#perform(queue, decoded, at);
+    if (changed !== undefined) this.#admitted.changed(changed, at.appendTimeMs);
+    return outcome;
   }
 
-  #perform(
-    queue: Queue,
-    command: Exclude<QueueCommand, { kind: 'open' } | CarryCommand>,
-    { index, appendTimeMs }: AppliedAt,
-  ): QueueOutcome {
+  #open(queue: Queue): void {
+    this.#queues.set(queue.name, queue);
+    this.#link();
+    if (this.#working.includes(queue)) this.#admitted.opened(queue);
+  }
+
+  /** To be called when the set of queues has changed. */
+  #link(): void {
+    this.#working = [...this.#queues.values()].filter(
+      ({ name }) => name !== REDRIVE && !name.startsWith(ARCHIVE_PREFIX),
+    );
+    for (const queue of this.#working) queue.options = this.#admitted;
+  }
+
+  #perform(queue: Queue, command: CommandOfQueue, { index, appendTimeMs }: AppliedAt): QueueOutcome {
     switch (command.kind) {
       case 'close':
         this.#queues.delete(queue.name);
+        this.#link();
+        this.#admitted.closed(queue.name);
         return DONE;
       case 'take': {
         const { worker, ranges, perKey } = command;
@@ -147,9 +189,9 @@ export class Queues implements StateMachine {
         return DONE;
       case 'reopen': {
         const to = command.to === '' ? queue : this.#queues.get(command.to);
-        return to === undefined
-          ? { kind: 'not-found' }
-          : { kind: 'changed', jobs: queue.reopen(command.ranges, to, index, appendTimeMs) };
+        if (to === undefined) return { kind: 'not-found' };
+        if (this.#admitted.isOn) this.#admitted.redriving(queue, to, command.ranges);
+        return { kind: 'changed', jobs: queue.reopen(command.ranges, to, index, appendTimeMs) };
       }
       case 'adopt':
         queue.adopt(command.dead, command.isLast);
@@ -225,19 +267,31 @@ export class Queues implements StateMachine {
   trimmed(logStart: number): void {
     for (const queue of this.#queues.values()) queue.trimmed(logStart, this.#carriedIfAny);
     this.#carried.trimmed(logStart);
+    this.#admitted.trimmed(logStart);
   }
 
   freeze(): FrozenState {
     const queues = [...this.#queues.values()].map((queue) => queue.copy());
-    const carried = this.#carriedIfAny?.freeze();
-    return { encode: () => encodeState(queues, carried) };
+    const [carried, admitted] = [this.#carriedIfAny?.freeze(), this.#admitted.freeze()];
+    return { encode: () => encodeState(queues, carried, admitted) };
   }
 
   *decode(bytes: Uint8Array): Chunked<() => void> {
-    const { queues, carried = new Carried() } = yield* decodeState(bytes);
+    const admitted = new Admitted(this);
+    const { queues, carried = new Carried() } = yield* decodeState(bytes, admitted);
     return () => {
       this.#carried = carried;
       this.#queues = new Map(queues.map((queue) => [queue.name, queue]));
+      this.#admitted = admitted;
+      this.#link();
     };
   }
+}
+
+/** The jobs that a command may finish, revive or forget. To be called before it is applied. */
+function changedBy(command: CommandOfQueue, queue: Queue): readonly OffsetRange[] | undefined {
+  if (command.kind === 'take') return undefined;
+  if (command.kind === 'delivered' || command.kind === 'dead-lettered')
+    return queue.targets.get(command.target)?.inFlight;
+  return 'ranges' in command ? command.ranges : undefined;
 }

@@ -7,13 +7,15 @@
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
  * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier, the dead-letter topic
  * and the outcomes. The cuts follow the barrier. Version 5 adds the queue's feature level, and with it the times at
- * which jobs became due and the late outcomes. It may end with the carried jobs, under a name that no queue has.
+ * which jobs became due and the late outcomes. The admitted jobs may precede the queues, and the carried jobs may
+ * follow them, each under a name that no queue has.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
+import type { Admitted } from './admitted.ts';
 import { Carried } from './carried.ts';
 import { BARRIER, CUTS, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
 import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
@@ -27,6 +29,7 @@ const VERSION_WITH_JOBS = 2;
 const VERSION_WITH_WAITS = 3;
 const VERSION_WITH_LEASES = 4;
 const VERSION_WITH_LEVEL = 5;
+const ADMITTED = '.admitted';
 const CARRIED = '.carried';
 /** How many open records are encoded or decoded between two yields. */
 const RECORDS_PER_YIELD = 2_000;
@@ -42,12 +45,21 @@ interface Run {
   readonly record: OpenRecord;
 }
 
-export function* encodeState(queues: readonly Queue[], carried?: ReturnType<Carried['freeze']>): Chunked<Uint8Array> {
+export function* encodeState(
+  queues: readonly Queue[],
+  carried?: ReturnType<Carried['freeze']>,
+  admitted?: ReturnType<Admitted['freeze']>,
+): Chunked<Uint8Array> {
+  const hasSharedState = carried !== undefined || admitted !== undefined;
   // The state before the first command.
-  if (queues.length === 0 && carried === undefined) return new Uint8Array(0);
+  if (queues.length === 0 && !hasSharedState) return new Uint8Array(0);
   const writer = new ByteWriter();
-  const version = carried === undefined ? Math.max(...queues.map(versionOf)) : VERSION_WITH_LEVEL;
+  const version = hasSharedState ? VERSION_WITH_LEVEL : Math.max(...queues.map(versionOf));
   writer.u8(version);
+  if (admitted !== undefined) {
+    writer.text(ADMITTED);
+    yield* admitted(writer);
+  }
   for (const queue of queues) {
     writer.text(queue.name);
     writer.varint(queue.id);
@@ -86,8 +98,14 @@ function versionOf(queue: Queue): number {
   return queue.needsJobsLevel ? VERSION_WITH_JOBS : FIRST_VERSION;
 }
 
-/** @throws UnsupportedEntry for a state of a newer version. */
-export function* decodeState(bytes: Uint8Array): Chunked<{ readonly queues: Queue[]; readonly carried?: Carried }> {
+/**
+ * @param admitted An empty instance, which gets the admitted jobs.
+ * @throws UnsupportedEntry for a state of a newer version.
+ */
+export function* decodeState(
+  bytes: Uint8Array,
+  admitted: Admitted,
+): Chunked<{ readonly queues: Queue[]; readonly carried?: Carried }> {
   if (bytes.length === 0) return { queues: [] };
   const reader = new ByteReader(bytes);
   const version = reader.u8();
@@ -96,6 +114,10 @@ export function* decodeState(bytes: Uint8Array): Chunked<{ readonly queues: Queu
   const queues: Queue[] = [];
   while (!reader.isAtEnd) {
     const name = reader.text();
+    if (name === ADMITTED) {
+      yield* admitted.decode(reader);
+      continue;
+    }
     if (name === CARRIED) return { queues, carried: yield* Carried.decode(reader) };
     const id = reader.varint();
     const next = reader.varint();

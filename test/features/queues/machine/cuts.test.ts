@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Chunked } from '../../../../src/base/chunks.ts';
 import { Queue } from '../../../../src/features/queues/machine/index.ts';
+import { Queues } from '../../../../src/features/queues/machine/queues.ts';
 import { decodeState, encodeState } from '../../../../src/features/queues/machine/state.ts';
 
 function finish<T>(work: Chunked<T>): T {
@@ -15,7 +16,7 @@ test('a snapshot keeps the cuts, and a repeated cut stays passed', () => {
   const queue = new Queue('ship', 1, 0);
   for (const isPassed of [false, true, false]) queue.setCut({ tails: [1, 2], isPassed });
   queue.setCut({ tails: [3, 2 ** 40, 0], isPassed: false });
-  const [restored] = finish(decodeState(finish(encodeState([queue.copy()])))).queues;
+  const [restored] = finish(decodeState(finish(encodeState([queue.copy()])), new Queues().admitted)).queues;
   expect(restored!.cuts).toEqual([
     { tails: [1, 2], isPassed: true },
     { tails: [3, 2 ** 40, 0], isPassed: false },

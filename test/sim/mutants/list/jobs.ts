@@ -26,7 +26,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/queues/leader/partition-leader.ts',
-        from: 'if (mayBeStale !== true) await this.expectQueue(name).dispatcher.marked.catchUp();',
+        from: 'if (mayBeStale !== true) await this.expectQueue(name).dispatcher.gate.catchUp();',
         to: '',
       },
     ],

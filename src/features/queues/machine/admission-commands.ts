@@ -1,0 +1,70 @@
+/** The commands that admit jobs with options. They belong to the partition, and need feature level 12. */
+import { MalformedBytes } from '../../../base/byte-fields.ts';
+import { flag, type Layout, struct, varint } from '../../../machines/index.ts';
+import type { OffsetRange } from './offset-set.ts';
+import { NAME_HASH, type NameHash, type OptionRow, optional, RETRY_POLICY } from './option-rows.ts';
+
+/**
+ * What a job does to the holder of its name. It yields to it (`unique`), replaces it (`replace`), or takes the name and
+ * lets the holder run too (`succeed`). A job that the leader knows to be a `duplicate` yields even if the name is free.
+ */
+const CLAIMS = ['unique', 'replace', 'succeed', 'duplicate'] as const;
+export type NameClaim = (typeof CLAIMS)[number];
+
+export interface AdmittedJob extends Omit<OptionRow, 'stage' | 'untilMs'> {
+  /** The end of its delay in ms since the epoch, or 0 if it was due when it was appended. */
+  readonly dueMs: number;
+  readonly keyHash: number;
+  readonly claim: NameClaim;
+  /** Whether it gets its name even if the table is full. */
+  readonly isExempt: boolean;
+}
+
+/** What the scanner has found in the records below `before`. */
+export interface ScannedJobs {
+  /** The key of the name hashes. A command with another key than the state's is ignored. */
+  readonly secret: NameHash;
+  readonly before: number;
+  /** With this many names taken, a job that is not exempt runs without its name. */
+  readonly namesMax: number;
+  readonly jobs: readonly AdmittedJob[];
+}
+
+/** The state of a span of offsets, as a backup or a mirror carries it. */
+export interface AdmittedPage {
+  readonly rows: readonly OptionRow[];
+  /** The duplicates and replaced jobs. */
+  readonly skipped: readonly OffsetRange[];
+}
+
+export type AdmissionCommand =
+  /** Admits jobs to all queues. The first one switches admission on at the offset `before`, and has no jobs. */
+  | ({ readonly kind: 'admit' } & ScannedJobs)
+  /** Admits jobs to the queue with this id, which was opened after their first admission. */
+  | ({ readonly kind: 'readmit'; readonly queueId: number } & ScannedJobs)
+  /** Brings the stages of rows up to date, and ends free names early to make room. */
+  | { readonly kind: 'review'; readonly offsets: readonly number[]; readonly evicted: readonly number[] }
+  /** Empties the tables for an import. Their rows stay as they are imported until the next `admit`. */
+  | { readonly kind: 'reset-admitted'; readonly secret: NameHash; readonly before: number; readonly logStart: number }
+  | ({ readonly kind: 'import-admitted' } & AdmittedPage);
+
+const claim: Layout<NameClaim> = {
+  write: (writer, value) => writer.u8(CLAIMS.indexOf(value)),
+  read(reader) {
+    const value = CLAIMS[reader.u8()];
+    if (value === undefined) throw new MalformedBytes('an unknown claim to the name of a job');
+    return value;
+  },
+};
+
+export const ADMITTED_JOB: Layout<AdmittedJob> = struct<AdmittedJob>({
+  offset: varint,
+  dueMs: varint,
+  keyHash: varint,
+  priority: varint,
+  policy: optional(RETRY_POLICY),
+  name: optional(NAME_HASH),
+  keepNameMs: varint,
+  claim,
+  isExempt: flag,
+});
