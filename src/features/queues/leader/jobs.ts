@@ -60,7 +60,14 @@ export function inspect(view: JobsView, offset: number, waitOf: (offset: number)
   const { queue } = view;
   const job = describe(view, offset, state);
   if (state === 'waiting')
-    return { ...job, waitsFor: { kind: 'worker', ...waitOf(offset), ahead: newBelow(queue, offset) } };
+    return {
+      ...job,
+      waitsFor: {
+        kind: 'worker',
+        ...waitOf(offset),
+        ahead: queue.priorityOf(offset) > 0 ? 0 : newBelow(queue, offset),
+      },
+    };
   if (state !== 'postponed') return job;
   const names = awaitedNames(queue, offset);
   const { dueMs: untilMs } = job;

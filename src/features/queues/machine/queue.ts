@@ -184,6 +184,11 @@ export class Queue {
     return (this.#open.get(offset) ?? this.#postponed.get(offset) ?? this.#dead.get(offset))?.standing;
   }
 
+  /** The priority of an unsettled or dead job in this queue. */
+  priorityOf(offset: number): number {
+    return this.standingOf(offset)?.priority ?? this.options.get(offset)?.priority ?? 0;
+  }
+
   /** Whether any job has a standing. It visits the rows until it finds one. */
   get hasStandings(): boolean {
     return this.#hasReadyTimes && this.#standings().next().done !== true;
