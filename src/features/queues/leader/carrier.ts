@@ -44,8 +44,10 @@ const ROW_BYTES = 24;
 const RECONSIDER_MS = 60_000;
 /** The fraction of `maxBytes` that parcels may take. With more, they would push each other out of the log forever. */
 const SIZE_SHARE = 1 / 2;
-/** How long a size limit waits for jobs to be carried. */
-const SIZE_WAIT_MS = 30_000;
+/** A size limit asks once a second. After this many failures in a row, it removes the jobs that it cannot carry. */
+const SIZE_FAILURES_MAX = 30;
+/** Bounds the index of an imported batch. No real batch spans as many offsets. */
+const BATCH_OFFSETS_MAX = 2 ** 22;
 /** The limits of one answer of read(). It has at least one record. */
 const READ_RECORDS_MAX = 1_000;
 const READ_BYTES_MAX = 256 * 1024;
@@ -61,8 +63,7 @@ export class Carrier {
   readonly #rounds: Background;
   #dueMs = 0;
   #declined: { readonly gain: number; readonly untilMs: number } | undefined;
-  /** The monotonic time until which the trim for a size limit waits, while one does. */
-  #sizeDeadlineMs: number | undefined;
+  #sizeFailures = 0;
   #isEnded = false;
 
   constructor(context: QueueContext, parts: CarrierParts) {
@@ -97,18 +98,18 @@ export class Carrier {
     const topic = this.#topic;
     if (topic === undefined) return undefined;
     if (this.#parcelsBelow(before).length === 0 && machine.firstUncarried >= before) return undefined;
-    const { clock, logger } = this.#context.env;
-    this.#sizeDeadlineMs ??= clock.monotonicMs() + SIZE_WAIT_MS;
-    const deadlineMs = this.#sizeDeadlineMs;
+    const { logger } = this.#context.env;
     return this.#changes.run(async () => {
       try {
-        await this.#writer.write(this.#within(topic, before, deadlineMs));
+        await this.#writer.write(this.#within(topic, before));
       } catch (error) {
-        if (!LogError.is(error) || (error.code !== 'STORAGE_FULL' && clock.monotonicMs() < deadlineMs)) throw error;
+        this.#sizeFailures += 1;
+        if (!LogError.is(error) || (error.code !== 'STORAGE_FULL' && this.#sizeFailures < SIZE_FAILURES_MAX))
+          throw error;
         logger.warn({ err: error, topic: topic.name }, 'a size limit removes waiting jobs that cannot be carried');
       }
       for (const parcel of this.#parcelsBelow(before)) await this.#uncarry(parcel);
-      this.#sizeDeadlineMs = undefined;
+      this.#sizeFailures = 0;
     });
   }
 
@@ -160,7 +161,11 @@ export class Carrier {
 
   /** Stores exported records. The topic must be read-only until their jobs are imported, or they count as finished. */
   async importParcel(batches: readonly Uint8Array[]): Promise<void> {
-    for (const batch of batches) verifyBatch(batch, crc32c);
+    for (const batch of batches) {
+      const { lastOffsetDelta } = verifyBatch(batch, crc32c);
+      if (lastOffsetDelta < BATCH_OFFSETS_MAX) continue;
+      throw new LogError('INVALID', `A batch of carried jobs spans at most ${BATCH_OFFSETS_MAX} offsets.`);
+    }
     const offsets = [...new Set(batches.flatMap(keyedRecordsOf).map(({ offset }) => offset))].sort((a, b) => a - b);
     await this.#changes.run(() => this.#writer.write([{ offsets, batches }]));
   }
@@ -284,7 +289,7 @@ export class Carrier {
   }
 
   /** The carried and postponed jobs below an offset, oldest first, until they exceed their share of `maxBytes`. */
-  async *#within(topic: CatalogTopic, before: number, deadlineMs: number): AsyncGenerator<Piece> {
+  async *#within(topic: CatalogTopic, before: number): AsyncGenerator<Piece> {
     const { machine } = this.#parts;
     const old = this.#parcelsBelow(before);
     let room = (topic.retention.maxBytes ?? 0) * SIZE_SHARE;
@@ -292,7 +297,7 @@ export class Carrier {
       room -= bytes + ROW_BYTES * offsets.length;
     const fits = ({ batches, offsets }: Piece): boolean => {
       room -= bytesOf(batches) + ROW_BYTES * offsets.length;
-      return room >= 0 && this.#context.env.clock.monotonicMs() < deadlineMs;
+      return room >= 0;
     };
     for await (const piece of this.#writer.fromParcels(old, (parcel) => this.#neededIn(parcel))) {
       if (!fits(piece)) return;

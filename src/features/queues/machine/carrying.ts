@@ -3,22 +3,22 @@ import type { Carried } from './carried.ts';
 import type { Queue } from './queue.ts';
 import type { CarryCommand } from './types.ts';
 
-/** @param id The log index of the entry. @returns the offsets that have lost their last record, ascending. */
+/** @returns the offsets that have lost their last record, ascending. Their jobs are removed, as by a trim. */
 export function applyCarry(
   carried: Carried,
   queues: readonly Queue[],
   command: CarryCommand,
   { index: id, appendTimeMs: timeMs }: { readonly index: number; readonly appendTimeMs: number },
 ): readonly number[] {
-  const freed: number[] = [];
-  if (command.kind === 'uncarry') freed.push(...carried.remove(command.parcel, command.before));
+  let freed: readonly number[];
+  if (command.kind === 'uncarry') freed = [...carried.remove(command.parcel, command.before)];
   else {
     const { position, bytes, jobs } = command;
     const offsets = Float64Array.from(jobs, ({ offset }) => offset);
     const keyHashes = Float64Array.from(jobs, ({ keyHash }) => keyHash);
     if (jobs.length > 0) carried.add({ id, position, timeMs: Math.floor(timeMs), bytes, offsets, keyHashes });
     for (const queue of queues) for (const job of jobs) queue.noteRecord(job);
-    for (const parcel of command.replaces) freed.push(...carried.remove(parcel, Number.POSITIVE_INFINITY));
+    freed = command.replaces.flatMap((parcel) => [...carried.remove(parcel, Number.POSITIVE_INFINITY)]);
   }
   const logStart = Math.max(carried.below, command.kind === 'carry' ? command.logStart : 0);
   const lost = freed.filter((offset) => offset < logStart && !carried.has(offset)).sort((a, b) => a - b);
