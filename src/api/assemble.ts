@@ -224,7 +224,8 @@ export class Broker {
     const { memoryShare = () => 0 } = options;
     const shedding = new Shedding({ env, metrics, inflightUse: () => admission.use(), memoryShare });
     this.#shedding = shedding;
-    const produce = new Produce({ ...node, batchBytesMax, admission, shedding, scheduler });
+    const jobGate = (): Queues => this.features.queues;
+    const produce = new Produce({ ...node, batchBytesMax, admission, shedding, scheduler, jobGate });
     const levels = new ReadLevels({ ...node, catalogPeers, hasLeases: options.lease !== undefined });
     const isFull = (): boolean => this.#diskHealth.isFull;
     const fetch = new Fetch({ ...node, levels, isFull, usages, shedding, scheduler });

@@ -22,7 +22,7 @@ import { readFew } from '../broker/few-records.ts';
 import { expectCopy, parseCopyCondition } from '../broker/mirrored-topic.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
 import { expectTopicId } from '../broker/topics.ts';
-import type { TakeResult } from '../features/queues/index.ts';
+import { keysOfJobs, type TakeResult } from '../features/queues/index.ts';
 import type { HealthCheck } from '../node/index.ts';
 import {
   type ClusterInfo,
@@ -44,7 +44,7 @@ import {
   type TopicRef,
   type WantedLevel,
 } from '../protocol/index.ts';
-import { Permissions, type Resources, refusalOf, streamsIn } from './access/permissions.ts';
+import { Permissions, type Resources, refusalOf, streamsIn, streamsOf } from './access/permissions.ts';
 import type { Credential, Principal } from './access/principal.ts';
 import { type QuotaRate, requestRateOf } from './access/quotas.ts';
 import { visibleStates } from './access/schedule-secrets.ts';
@@ -183,10 +183,11 @@ export class Guard implements BrokerApi {
   async #append(request: AppendRequest): Promise<AppendResult> {
     const permissions = this.#permissions;
     const { admission, features, lag, usages, isStopping } = this.#context;
-    const { topic, job } = request;
+    const { topic } = request;
     const resources = {
       topics: [topic],
-      streams: () => (job?.name === undefined ? streamsIn(request.batch) : [job.name]),
+      streams: () =>
+        hasJobs(request) ? streamsOf(keysOfJobs(request, this.#context.env.clock.nowMs())) : streamsIn(request.batch),
     };
     permissions.expect(NEEDED.append, resources);
     const isTrusted = request.isOwn === true || permissions.principal.rights.admin === true;
@@ -214,7 +215,7 @@ export class Guard implements BrokerApi {
     permissions.quota?.use('appendBytesPerSecond', request.batch.byteLength);
     if (request.mirrorEpoch !== undefined) permissions.expect('manage', { topics: [topic] });
     if (permissions.isLimitedToSchedules(topic)) {
-      if (job !== undefined) throw new LogError('INVALID', 'The state of a schedule cannot be a job.');
+      if (hasJobs(request)) throw new LogError('INVALID', 'The state of a schedule cannot be a job.');
       await admitScheduleState(features.streams, request, streamsIn(request.batch));
     }
     // Only a restore needs to put records outside the partition of their stream.
@@ -234,9 +235,8 @@ export class Guard implements BrokerApi {
 
   #produce(request: AppendRequest): Promise<AppendResult> {
     const { produce, routes, features } = this.#context;
-    const { producer, job, sequencedStream: stream } = request;
-    if (job !== undefined)
-      return features.queues.enqueue({ ...request, job }, (each) => produce.append(each, this.caller));
+    const { producer, sequencedStream: stream } = request;
+    if (hasJobs(request)) return features.queues.enqueue(request, (each) => produce.append(each, this.caller));
     if (producer === undefined || stream === undefined) return produce.append(request, this.caller);
     const log = {
       append: (each: AppendRequest) => produce.append(each, this.caller),
@@ -461,4 +461,8 @@ function isUnknownCaller(error: unknown): boolean {
 
 function resourcesOf({ topic, stream }: Pick<ReadRequest, 'topic' | 'stream'>): Resources {
   return { topics: [topic], ...(stream !== undefined && { streams: () => [stream] }) };
+}
+
+function hasJobs({ job, isJobList }: AppendRequest): boolean {
+  return job !== undefined || isJobList === true;
 }

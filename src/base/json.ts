@@ -91,7 +91,8 @@ function fromText(text: unknown, name: string): Uint8Array {
   return Buffer.from(text, 'utf8');
 }
 
-function fromBase64(text: unknown, name: string): Uint8Array {
+/** @throws LogError INVALID */
+export function fromBase64(text: unknown, name: string): Uint8Array {
   if (typeof text !== 'string') throw new LogError('INVALID', `${name} must be a string, not ${jsonTypeOf(text)}`);
   if (text.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(text)) {
     throw new LogError('INVALID', `${name} must be base64 with its padding`);

@@ -2,6 +2,7 @@
 
 import type { StreamView, WantedVersion } from '../partition/index.ts';
 import type {
+  EnqueuedJob,
   JobOptions,
   PartlyKnown,
   ProducerTuple,
@@ -11,6 +12,7 @@ import type {
   TopicRef,
   WantedLevel,
 } from '../protocol/index.ts';
+import type { PlacedJobs } from './job-appends.ts';
 
 /** Says when delayed records are due. */
 export interface Delay {
@@ -67,13 +69,17 @@ export interface AppendRequest {
   readonly later?: Delay | undefined;
   /** Enqueues the only record of the batch as a job. */
   readonly job?: JobOptions | undefined;
+  /** Enqueues each record as a job, with the options in its ENQUEUE_HEADER. */
+  readonly isJobList?: boolean | undefined;
+  /** Set by the node for jobs that the leader has to check before it appends them. */
+  readonly jobOrigin?: 'job' | 'list' | undefined;
   /** Fails with NOT_LEADER instead of forwarding if this node is not the leader. */
   readonly redirect: boolean;
   /** The time after which the append fails with TIMEOUT ('unknown'). Clamped to APPEND_TIMEOUT_MS. */
   readonly timeoutMs?: number | undefined;
 }
 
-export interface AppendResult {
+export interface AppendResult extends PlacedJobs {
   readonly topicId: number;
   readonly topic: string;
   readonly partition: number;
@@ -92,6 +98,8 @@ export interface AppendResult {
   readonly dueMs?: number | undefined;
   /** The id of an enqueued job, if its offset is known. */
   readonly jobId?: string | undefined;
+  /** One element for each job of a list. */
+  readonly jobs?: readonly EnqueuedJob[] | undefined;
   /** The sequence number that the producer uses next, if the batch was a duplicate. */
   readonly nextSequence?: number | undefined;
 }

@@ -1,47 +1,98 @@
-/** Turns a record into a named or delayed job, for enqueue() and for outboxes. */
+/** Turns a record and its options into the record of a job, for enqueue() and for outboxes. */
 import type { CatalogTopic } from '../machines/index.ts';
+import { crc32c } from '../partition/index.ts';
 import {
+  expectNoMarker,
+  isNameKey,
+  isReleasedForm,
   type JobOptions,
   jobHeaderOf,
-  LATER_MS_MAX,
   LogError,
-  MARKER_HEADER,
+  NAMES_LEVEL,
   type NewRecord,
+  optionsHeaderOf,
   producerHeaders,
-  STREAM_NAME_BYTES_MAX,
-  textProblem,
 } from '../protocol/index.ts';
-import { withoutStreams } from './produce.ts';
+import { expectCurrentCatalog } from './catalog-sync.ts';
+import type { Context } from './feature.ts';
+import { withoutEffect } from './fetch.ts';
+import { expectWriter } from './mirrored-topic.ts';
 
-/** Whether the job needs a topic with streams, and NAMES_LEVEL. */
-export function isMarked({ name, afterMs = 0 }: JobOptions): boolean {
-  return name !== undefined || afterMs > 0;
+export interface NewJob {
+  readonly record: NewRecord;
+  readonly options: JobOptions;
 }
 
-/** Returns the key of a named job. @throws LogError INVALID */
-export function keyOfName(name: string): Uint8Array {
-  const problem = textProblem(name);
-  if (problem !== undefined) throw new LogError('INVALID', `The name of a job ${problem}.`);
-  const key = Buffer.from(name);
-  if (key.length >= 1 && key.length <= STREAM_NAME_BYTES_MAX) return key;
-  throw new LogError('INVALID', `The name of a job has 1 to ${STREAM_NAME_BYTES_MAX} bytes, not ${key.length}.`);
+/** Who asks for a job: enqueue() of one job or of a list, or an outbox. */
+export type JobOrigin = 'job' | 'list' | 'outbox';
+
+/** The header that a job needs: none, JOB_HEADER alone, or OPTIONS_HEADER. */
+export type JobForm = 'plain' | 'released' | 'options';
+
+export function formOf(topic: Pick<CatalogTopic, 'streams'>, { record, options }: NewJob, origin: JobOrigin): JobForm {
+  if (!isReleasedForm(topic, { ...options, key: record.key })) return 'options';
+  if (options.name === undefined) return options.afterMs === undefined ? 'plain' : 'released';
+  // JOB_HEADER always replaces, unless the append of that one record is conditional.
+  return origin === 'list' || (origin === 'outbox' && options.replace === false) ? 'options' : 'released';
+}
+
+/**
+ * Brings the catalog up to date if a job would otherwise switch its topic to options, which cannot be undone: the topic
+ * may have got streams meanwhile.
+ */
+export async function confirmForms(
+  context: Context,
+  topic: CatalogTopic,
+  jobs: readonly NewJob[],
+  origin: JobOrigin,
+): Promise<void> {
+  if (topic.hasJobOptions === true || topic.streams === true) return;
+  const isInDoubt = (job: NewJob): boolean => formOf({ streams: true }, job, origin) === 'released';
+  if (jobs.some(isInDoubt)) await expectCurrentCatalog(context);
+}
+
+/** Raises the feature level and flags the topic, as far as jobs of these forms need it. */
+export async function allowForms(
+  { host, topics, routes }: Context,
+  topic: CatalogTopic,
+  forms: readonly JobForm[],
+): Promise<void> {
+  if (forms.includes('options') && topic.hasJobOptions !== true) {
+    expectWriter(topic);
+    await withoutEffect(topics.change({ kind: 'use-job-options', name: topic.name }));
+    // The topic may have been deleted.
+    routes.topic({ id: topic.id });
+  } else if (forms.includes('released') && host.catalog.level < NAMES_LEVEL) {
+    await topics.change({ kind: 'raise-level', level: NAMES_LEVEL });
+  }
 }
 
 /** @throws LogError INVALID */
-export function jobRecord(topic: CatalogTopic, record: NewRecord, options: JobOptions, nowMs: number): NewRecord {
-  const { name, afterMs = 0, replace = false } = options;
+export function jobRecord(topic: CatalogTopic, job: NewJob, origin: JobOrigin, nowMs: number): NewRecord {
+  const { record, options } = job;
   const headers = producerHeaders(record.headers ?? []);
-  if (replace && name === undefined) throw new LogError('INVALID', 'replace needs the name of a job.');
-  if (record.value.length === 0 && headers.some(({ key }) => key === MARKER_HEADER)) {
-    throw new LogError('INVALID', 'The marker of a stream cannot be a job.');
+  expectNoMarker(record);
+  const form = formOf(topic, job, origin);
+  if (form === 'plain') return { ...record, headers };
+  if (topic.compaction !== undefined) {
+    const what = `Topic "${topic.name}" is compacted, so it has no queues, and its records take no job options.`;
+    throw new LogError('INVALID', what, { details: { topic: topic.name } });
   }
-  if (!isMarked(options)) return { ...record, headers };
-  if (topic.streams !== true) throw withoutStreams(topic.name);
-  if (afterMs > LATER_MS_MAX) throw new LogError('INVALID', `afterMs is at most ${LATER_MS_MAX}: 90 days.`);
-  // A delayed job would either block the later jobs of its key, or break their order.
-  if (record.key !== undefined) {
-    throw new LogError('INVALID', 'A named or delayed job cannot have a key. To delay a key, use appendLater().');
-  }
-  const mark = jobHeaderOf({ isNamed: name !== undefined, dueMs: afterMs === 0 ? 0 : Math.ceil(nowMs) + afterMs });
-  return { ...record, key: name === undefined ? undefined : keyOfName(name), headers: [...headers, mark] };
+  const { name, keepNameMs = 0, afterMs, at = 0, priority = 0, maxDeliveries, backoffMs } = options;
+  const askedMs = Math.ceil(nowMs);
+  const dueMs = afterMs === undefined ? at : askedMs + afterMs;
+  const isKey = isNameKey(topic, { ...options, key: record.key });
+  const key = isKey ? Buffer.from(name!) : record.key;
+  if (form === 'released') return { ...record, key, headers: [...headers, jobHeaderOf({ isNamed: isKey, dueMs })] };
+  const named = name !== undefined && {
+    name,
+    isNameKey: isKey || undefined,
+    isChecked: origin !== 'outbox' || undefined,
+    askedMs,
+  };
+  const replace = options.replace ?? (isKey && origin === 'outbox');
+  const stored = { ...named, keepNameMs, replace, dueMs, priority, maxDeliveries, backoffMs };
+  // The stream index finds the jobs of a name by this mark.
+  const marks = isKey ? [jobHeaderOf({ isNamed: true, dueMs: 0 })] : [];
+  return { ...record, key, headers: [...headers, ...marks, optionsHeaderOf(stored, topic.name, record.value, crc32c)] };
 }

@@ -25,6 +25,7 @@ import {
 import type { Admission } from './admission.ts';
 import type { AppendRequest, AppendResult, Caller } from './api.ts';
 import { isClusterProducer } from './cluster-producers.ts';
+import { type JobAppend, type JobGate, mayHaveOptions } from './job-appends.ts';
 import { asUnknown, failAsUnknown } from './leader-requests.ts';
 import { expectAppender } from './mirrored-topic.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
@@ -36,6 +37,7 @@ export interface ProduceParts extends NodeContext {
   readonly admission: Admission;
   readonly shedding: Shedding;
   readonly scheduler: ReadScheduler;
+  jobGate(): JobGate;
 }
 
 /** The state of one append across its retries. */
@@ -48,6 +50,7 @@ interface Attempt {
   readonly isAnywhere: boolean | undefined;
   readonly isFence: boolean | undefined;
   readonly mirrorEpoch: number | undefined;
+  readonly jobOrigin: string | undefined;
   readonly redirect: boolean;
   readonly caller: Caller;
   /** The deadline of the append, in monotonic time. */
@@ -107,6 +110,7 @@ export class Produce {
       isAnywhere,
       isFence,
       mirrorEpoch,
+      jobOrigin: request.jobOrigin,
       redirect,
       caller,
       deadlineMs: nowMs + timeoutMs,
@@ -153,8 +157,17 @@ export class Produce {
     const layout = catalogIndex > lag.appliedIndex ? { partitions, hasStreams } : undefined;
     const topic = host.catalog.topicOfGroup(head.groupId);
     if (topic !== undefined && layout === undefined) expectAppender(topic, head);
-    const outcome = await partition.append(bytes, header, head.producer, { ...conditionsOf(head), layout });
-    return answerOf(outcome, head.producer, bytes);
+    const { producer } = head;
+    const demands = { ...conditionsOf(head), layout };
+    const origin = jobOriginOf(head, bytes);
+    if (origin !== undefined)
+      return await this.#appendJobs(partition, { origin, batch: bytes, header, producer, demands });
+    return answerOf(await partition.append(bytes, header, producer, demands), producer, bytes);
+  }
+
+  async #appendJobs(partition: Partition, append: JobAppend): Promise<AnswerOf<'append'>> {
+    const { outcome, ...placed } = await this.#parts.jobGate().appendJobs(partition, append);
+    return { ...answerOf(outcome, append.producer, append.batch), ...placed };
   }
 
   /**
@@ -252,8 +265,10 @@ export class Produce {
     attempt.isSent = true;
     attempt.isFrozen = true;
     const demands = conditionsOf(attempt);
-    const outcome = await partition.append(batch, attempt.header, attempt.producer, demands);
-    return answerOf(outcome, attempt.producer, batch);
+    const { header, producer } = attempt;
+    const origin = jobOriginOf(attempt, batch);
+    if (origin !== undefined) return await this.#appendJobs(partition, { origin, batch, header, producer, demands });
+    return answerOf(await partition.append(batch, header, producer, demands), producer, batch);
   }
 
   async #appendThere(attempt: Attempt, leader: string, topic: CatalogTopic): Promise<AnswerOf<'append'>> {
@@ -277,6 +292,7 @@ export class Produce {
       catalogIndex,
       partitions,
       hasStreams,
+      jobOrigin: attempt.jobOrigin,
     };
     const timeoutMs = Math.max(1, attempt.deadlineMs - env.clock.monotonicMs());
     attempt.isSent = true;
@@ -303,8 +319,17 @@ function conditionsOf({
   isAnywhere,
   isFence,
   mirrorEpoch,
-}: Attempt | CallOf<'append'>): Parameters<Partition['append']>[3] {
+}: Attempt | CallOf<'append'>): JobAppend['demands'] {
   return { ifVersion, isAnywhere, isCopy: mirrorEpoch !== undefined, isFence };
+}
+
+/** The leader recognizes the records of an outbox by itself, because their sender may have an outdated catalog. */
+function jobOriginOf(
+  { jobOrigin, producer, isFence }: Attempt | CallOf<'append'>,
+  batch: Uint8Array,
+): JobAppend['origin'] | undefined {
+  if (jobOrigin !== undefined) return jobOrigin === 'list' ? 'list' : 'job';
+  return isFence !== true && isClusterProducer(producer) && mayHaveOptions(batch) ? 'delivery' : undefined;
 }
 
 export function withoutStreams(name: string): LogError {

@@ -40,6 +40,7 @@ export function topicNamedBy(command: CatalogCommand): string | undefined {
     case 'begin-streams':
     case 'streams-begun':
     case 'use-job-options':
+    case 'cancel-growth':
       return command.name;
     default:
       return undefined;

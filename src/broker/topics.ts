@@ -564,7 +564,8 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const { name, id, retention, compaction, streams, mirror, timelines, isPromoting, demotion, demotionEpoch } = topic;
     const copy = { ...(mirror && { mirror }), ...(timelines && { timelines }), ...(isPromoting && { isPromoting }) };
     const demoted = { ...(demotion && { demotion }), ...(demotionEpoch !== undefined && { demotionEpoch }) };
-    return { name, id, partitions, retention, compaction, ...(streams && { streams }), ...copy, ...demoted };
+    const flags = { ...(streams && { streams }), ...(topic.hasJobOptions && { hasJobOptions: topic.hasJobOptions }) };
+    return { name, id, partitions, retention, compaction, ...flags, ...copy, ...demoted };
   }
 
   /** Returns the offsets of a group that this node hosts. */

@@ -25,6 +25,7 @@ const ROWS = {
       catalogIndex: 'count?',
       partitions: 'count?',
       hasStreams: 'flag?',
+      jobOrigin: 'text?', // see JobAppend; below feature level 12 only with ifVersion, which an older leader applies
     },
     answer: {
       baseOffset: 'baseOffset',
@@ -33,6 +34,8 @@ const ROWS = {
       isDuplicate: 'flag',
       partly: 'partly?', // a leader of 0.1.0 appends a whole batch or nothing
       nextSequence: 'count?', // set for a duplicate: see Appended
+      offsets: 'count[]?', // see PlacedJobs
+      duplicates: 'count[]?',
     },
     isRepeatable: false,
   },

@@ -497,6 +497,20 @@ export class Partition implements Replica {
   }
 
   /**
+   * Appends commands as an entry that keeps its place among the batches of its round. Needs feature level 12.
+   * @param skipped Sequence numbers that the entry takes without records. It is refused unless they are the next ones.
+   */
+  proposeInOrder(
+    commands: readonly Uint8Array[],
+    skipped?: { readonly producer: ProducerTuple; readonly count: number },
+  ): Promise<AppendOutcome> {
+    const payload = encodeControl({ kind: 'commands', commands });
+    const producer = skipped && { ...skipped.producer, sequence: skipped.producer.sequence + skipped.count };
+    const entry = { kind: 'control', payload, producer, skipsFrom: skipped?.producer, isFreeing: false } as const;
+    return new Promise((settle) => this.#queue.push({ ...entry, settle }));
+  }
+
+  /**
    * Proposes an entry that frees space. If the disk is full, the reserve is released for it and for the entries before
    * it.
    */

@@ -19,6 +19,11 @@ export interface FoundJobs {
 }
 
 export interface JobDetails extends ListedJob, JobOutput {
+  /** The options that the job was enqueued with. Each is absent if it was not given, or if the record is gone. */
+  readonly name?: string | undefined;
+  readonly priority?: number | undefined;
+  readonly maxDeliveries?: number | undefined;
+  readonly backoffMs?: readonly number[] | undefined;
   /** Absent if retention has removed both the record and its dead letter. */
   readonly record?: JobRecord | undefined;
   /** Present for waiting and postponed jobs. */

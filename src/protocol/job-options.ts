@@ -8,6 +8,7 @@ import { LogError, shown } from './errors.ts';
 import { jobMarkIn } from './job-marks.ts';
 import { LATER_MS_MAX, STREAM_NAME_BYTES_MAX, TIME_MS_MAX } from './limits.ts';
 import type { RecordHeader } from './records.ts';
+import { MARKER_HEADER } from './streams.ts';
 
 /** The feature level of job options. An older leader would run such jobs at once, and ignore their names. */
 export const OPTIONS_LEVEL = 12;
@@ -63,6 +64,8 @@ export interface StoredOptions {
   readonly isNameKey?: true | undefined;
   /** The leader found the name free when it appended the record. */
   readonly isChecked?: true | undefined;
+  /** When a named job was enqueued or prepared, in ms since the epoch. */
+  readonly askedMs?: number | undefined;
   readonly keepNameMs: number;
   readonly replace: boolean;
   /** The earliest start in ms since the epoch, or 0. */
@@ -163,6 +166,31 @@ function invalid(message: string): LogError {
   return new LogError('INVALID', message);
 }
 
+/** Returns the fields of a job in JSON that belong to its record. */
+export function withoutJobOptions(job: unknown): unknown {
+  if (typeof job !== 'object' || job === null || Array.isArray(job)) return job;
+  return Object.fromEntries(Object.entries(job).filter(([name]) => !JOB_OPTION_NAMES.includes(name as 'name')));
+}
+
+/** @throws LogError INVALID */
+export function expectNoMarker({ value, headers = [] }: JobContent): void {
+  if (value.length > 0 || !headers.some(({ key }) => key === MARKER_HEADER)) return;
+  throw invalid('The marker of a stream cannot be a job.');
+}
+
+/** Runs the check of one job of a list, and adds its index to a refusal. */
+export function forJobAt<T>(index: number, check: () => T): T {
+  try {
+    return check();
+  } catch (error) {
+    throw LogError.is(error) ? withJobIndex(error, index) : error;
+  }
+}
+
+export function withJobIndex(error: LogError, index: number): LogError {
+  return new LogError(error.code, error.message, { details: { ...error.details, records: String(index) } });
+}
+
 /** Checked options, with the key of their record. */
 type KeyedOptions = JobOptions & { readonly key?: Uint8Array | undefined };
 type StreamsFlag = { readonly streams?: boolean | undefined };
@@ -203,6 +231,7 @@ export function optionsHeaderOf(
     name: isNameKey === true ? undefined : name,
     isNameKey,
     isChecked: options.isChecked,
+    askedMs: options.askedMs,
     keepNameMs: keepNameMs || undefined,
     replace: replace || undefined,
     at: dueMs || undefined,
@@ -234,7 +263,8 @@ export function optionsIn(
     const { keepNameMs = 0, replace = false, at: dueMs = 0, priority = 0, maxDeliveries, backoffMs } = checked;
     const named = { name: checked.name, isNameKey: isNameKey || undefined, keepNameMs, replace };
     const isChecked = given.isChecked === true || undefined;
-    return { ...named, isChecked, dueMs, priority, maxDeliveries, backoffMs };
+    const askedMs = Number.isSafeInteger(given.askedMs) ? (given.askedMs as number) : undefined;
+    return { ...named, isChecked, askedMs, dueMs, priority, maxDeliveries, backoffMs };
   } catch (error) {
     if (error instanceof SyntaxError || LogError.is(error)) return undefined;
     throw error;

@@ -2,6 +2,7 @@
 import type { FailedAttempt } from './attempts.ts';
 import { LogError } from './errors.ts';
 import { jobMarkOf } from './job-marks.ts';
+import { OPTIONS_HEADER } from './job-options.ts';
 import type { PartitionTimeline } from './messages.ts';
 import { readBatchHeader } from './record-batch.ts';
 import { type DecodedRecord, decodeRecords, type RecordHeader } from './records.ts';
@@ -347,7 +348,13 @@ export function producerHeaders<Header extends RecordHeader>(headers: readonly H
   return headers.every(isOfProducer) ? headers : headers.filter(isOfProducer);
 }
 
+/** Like producerHeaders(), for a copy that stands for the same job, and so keeps its options. */
+export function headersOfCopy<Header extends RecordHeader>(headers: readonly Header[]): readonly Header[] {
+  return headers.filter((header) => header.key === OPTIONS_HEADER || isOfProducer(header));
+}
+
 function isOfProducer(header: RecordHeader): boolean {
+  if (header.key === OPTIONS_HEADER) return false;
   return header.key !== ORIGIN_HEADER && header.key !== QUEUE_HEADER && jobMarkOf(header) === undefined;
 }
 

@@ -111,6 +111,8 @@ export interface TopicInfo {
   readonly compaction?: Compaction | undefined;
   /** Set if each key's records are a stream. */
   readonly streams?: true | undefined;
+  /** Set once a job of the topic has had options that need feature level 12. */
+  readonly hasJobOptions?: true | undefined;
   /** The source of the topic. Absent if it is not a copy. */
   readonly mirror?: MirrorMark | undefined;
   /** Its history, oldest first, if it was copied or restored. Job ids come from it. */

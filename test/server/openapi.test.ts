@@ -221,6 +221,7 @@ async function useStreams(call: Call): Promise<void> {
   await call('listStreams', chats);
   await call('deleteStream', stream);
   await call('enqueueJob', { ...chats, name: 'welcome', afterMs: 1_000, replace: true, records: ONE });
+  await call('enqueueJob', { ...chats, jobs: [{ value: 'a', key: 'ann', name: 'welcome', backoffMs: [1] }] });
 }
 
 async function useDelays(call: Call): Promise<void> {

@@ -319,8 +319,14 @@ function keyOf(ref: TopicRef): string | number {
 /** Returns the streams of all records of a batch, or none if the stream of any record cannot be determined. */
 export function streamsIn(batch: Uint8Array): readonly string[] {
   if (!hasPlainRecords(batch)) return [];
-  const names = new Set<string | undefined>();
-  visitKeys(batch, ({ key }) => void names.add(key && nameOfKey(key)));
+  const keys: (Uint8Array | undefined)[] = [];
+  visitKeys(batch, ({ key }) => void keys.push(key));
+  return streamsOf(keys);
+}
+
+/** Like streamsIn(), for the keys of records. */
+export function streamsOf(keys: readonly (Uint8Array | undefined)[]): readonly string[] {
+  const names = new Set(keys.map((key) => key && nameOfKey(key)));
   return names.has(undefined) ? [] : [...(names as Set<string>)];
 }
 

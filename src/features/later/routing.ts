@@ -1,7 +1,9 @@
 /**
  * Which partition gets a delayed record. A record whose partition came from its key is routed again when it is due,
  * since partitions may have been added. A record without a key stays, and so does a batch with an explicit partition.
+ * The name of a job counts as the key of a record that has none.
  */
+import { mayHaveOptions } from '../../broker/job-appends.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
 import {
@@ -9,7 +11,9 @@ import {
   decodeRecords,
   encodeRecordBatch,
   LogError,
+  optionsIn,
   partitionOfKey,
+  routingKeyOf,
   visitKeys,
 } from '../../protocol/index.ts';
 import type { DelayedBatch, TargetBatch } from './records.ts';
@@ -37,21 +41,34 @@ export function isChosenByKey(
 
 /** Whether a key of the batch hashes to another partition than its target, among `count` partitions. */
 export function hasStrayKeys(
-  { partitions }: CatalogTopic,
+  topic: CatalogTopic,
   { target, batch }: TargetBatch,
-  count: number = partitions.length,
+  count: number = topic.partitions.length,
 ): boolean {
+  const { partitions } = topic;
   if (partitions.length === 1) return false;
   let isStray = false;
-  visitKeys(batch, ({ key }) => {
+  const visit = (key: Uint8Array | undefined): void => {
     isStray ||= key !== undefined && partitions[partitionOfKey(key, count)]!.groupId !== target;
-  });
+  };
+  if (mayHaveOptions(batch)) for (const record of decodeRecords(batch)) visit(keyOrNameOf(topic, record));
+  else visitKeys(batch, ({ key }) => visit(key));
   return isStray;
+}
+
+function keyOrNameOf(topic: CatalogTopic, record: DecodedRecord): Uint8Array | undefined {
+  return record.key ?? routingKeyOf({ name: optionsIn(record, topic.name, crc32c)?.name });
+}
+
+/** Only one partition accepts a named job, even one whose header an application has copied. */
+function hasNames({ name }: CatalogTopic, { batch }: TargetBatch): boolean {
+  if (!mayHaveOptions(batch)) return false;
+  return decodeRecords(batch).some((record) => optionsIn(record, name, crc32c)?.name !== undefined);
 }
 
 /** Whether a batch is routed by its keys, and so follows them when partitions are added. */
 export function followsKeys(topic: CatalogTopic, delayed: DelayedBatch): boolean {
-  if (delayed.isCommitted) return true;
+  if (delayed.isCommitted || hasNames(topic, delayed)) return true;
   return delayed.isByKey ?? earlierCounts(topic).some((count) => !hasStrayKeys(topic, delayed, count));
 }
 
@@ -72,7 +89,7 @@ export function splitByKey(topic: CatalogTopic, part: TargetBatch): readonly Tar
   const { partitions } = topic;
   const groups = new Map<number, DecodedRecord[]>();
   for (const record of decodeRecords(part.batch)) {
-    const { key } = record;
+    const key = keyOrNameOf(topic, record);
     const target = key === undefined ? part.target : partitions[partitionOfKey(key, partitions.length)]!.groupId;
     const group = groups.get(target);
     if (group === undefined) groups.set(target, [record]);

@@ -160,12 +160,20 @@ const ROWS = {
     answer: {},
     isRepeatable: true,
   },
-  // The offset of the last record that was enqueued with a name. Needs feature level 11.
+  // The offset of the latest job with a name. Needs feature level 11, and 12 with `isInTableOnly` or a key in base64.
   'find-name': {
     method: 'take',
     form: 'jobName',
-    fields: { groupId: 'count', jobName: 'text' },
-    answer: { offset: 'count?' },
+    fields: { groupId: 'count', jobName: 'text', jobKey: 'text?', isInTableOnly: 'flag?', runningIn: 'text?' },
+    answer: { offset: 'count?', running: 'count[]?' }, // the replaced jobs of the name in the queue `runningIn`
+    isRepeatable: true,
+  },
+  // See name-fence.ts. Needs feature level 12.
+  'count-names': {
+    method: 'take',
+    form: 'countsNames',
+    fields: { groupId: 'count', countsNames: 'flag', fencedEpoch: 'count?' },
+    answer: { taken: 'count' },
     isRepeatable: true,
   },
   // Forgets the dead jobs whose letters lie below `before` in `letterGroup`. Needs feature level 11.

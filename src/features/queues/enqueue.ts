@@ -1,54 +1,130 @@
 /**
- * Enqueues a job, on any node. That is one append: the record carries the name and the due time, and the condition that
- * its stream is new makes the name unique. So a crash leaves either the whole job or nothing.
+ * Enqueues one job or a list, on any node. That is one append whose records carry their options, so a crash leaves
+ * either all new jobs of the partition or none. The leader leaves out those whose names are taken (leader/enqueuer.ts).
  */
+
+import { parseJson } from '../../base/json.ts';
 import type { AppendRequest, AppendResult } from '../../broker/api.ts';
-import { isMarked, jobRecord } from '../../broker/job-record.ts';
+import { allowForms, confirmForms, formOf, jobRecord, type NewJob } from '../../broker/job-record.ts';
 import { checkBatch } from '../../broker/record-check.ts';
+import type { CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
-import { decodeRecords, encodeRecordBatch, type JobOptions, LogError, NAMES_LEVEL } from '../../protocol/index.ts';
+import {
+  checkedJobOptions,
+  type DecodedRecord,
+  decodeRecords,
+  ENQUEUE_HEADER,
+  encodeRecordBatch,
+  forJobAt,
+  hasPlainRecords,
+  JOB_OPTION_NAMES,
+  JOBS_PER_LIST_MAX,
+  LogError,
+  objectOf,
+  offsetAt,
+} from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 import { jobIdAt } from './job-ids.ts';
-import { findJobNamed } from './job-names.ts';
+import { findJobNamed, withoutNamedJob } from './job-names.ts';
 
-export type EnqueueRequest = AppendRequest & { readonly job: JobOptions };
 export type Append = (request: AppendRequest) => Promise<AppendResult>;
 
 /** Retention can free a name between the refusal of an append and the lookup of the job. */
 const ATTEMPTS_MAX = 3;
 
-/** @throws LogError VERSION_CONFLICT with the detail `job` if the name is taken. */
-export async function enqueue(context: QueueContext, request: EnqueueRequest, append: Append): Promise<AppendResult> {
-  const { env, host, routes, topics, options } = context;
-  const { job, partition } = request;
+/** @throws LogError VERSION_CONFLICT with the detail `job` if the name of a single job is taken. */
+export async function enqueue(context: QueueContext, request: AppendRequest, append: Append): Promise<AppendResult> {
+  const { env, routes, options } = context;
+  const { partition } = request;
   const route = routes.partition(request.topic, partition);
-  const { topic } = route;
-  const isPlain = (request.ifVersion ?? request.mirrorEpoch) === undefined && request.isAnywhere !== true;
-  if (checkBatch(route, request.batch, options).recordCount !== 1 || !isPlain) {
+  const origin = request.isJobList === true ? 'list' : 'job';
+  expectShape(request, checkBatch(route, request.batch, options).recordCount);
+  const jobs = jobsIn(request, env.clock.nowMs());
+  await confirmForms(context, route.topic, jobs, origin);
+  const topic = routes.topic({ id: route.topic.id });
+  const nowMs = env.clock.nowMs();
+  const records = jobs.map((job, at) => forJob(request, at, () => jobRecord(topic, job, origin, nowMs)));
+  const forms = jobs.map((job) => formOf(topic, job, origin));
+  await allowForms(context, topic, forms);
+  const { name, replace } = jobs[0]!.options;
+  const isChecked = forms.includes('options');
+  const ifVersion = isChecked || name === undefined || replace === true ? undefined : 'new';
+  const jobOrigin = isChecked || ifVersion !== undefined ? origin : undefined;
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+    const batch = encodeRecordBatch(records, { nowMs, crc32c, isStored: true });
+    let result: AppendResult;
+    try {
+      result = await append({ ...request, topic: { id: topic.id }, batch, ifVersion, jobOrigin });
+    } catch (error) {
+      if (ifVersion === undefined || !LogError.is(error) || error.code !== 'VERSION_CONFLICT') throw error;
+      const id = await findJobNamed(context, topic, { name: name! });
+      if (id === undefined) continue;
+      throw nameTaken(name!, id);
+    }
+    const enqueued = enqueuedJobs(topic, result);
+    if (origin === 'list') return { ...result, jobs: enqueued };
+    const { id, isNew } = enqueued[0]!;
+    if (!isNew) throw nameTaken(name!, id!);
+    return { ...result, jobId: id };
+  }
+  throw withoutNamedJob(topic, name!);
+}
+
+/** Returns the key that each job of a request has in a topic with streams. */
+export function keysOfJobs(request: AppendRequest, nowMs: number): readonly (Uint8Array | undefined)[] {
+  if (!hasPlainRecords(request.batch)) return [undefined];
+  return jobsIn(request, nowMs).map(({ record, options: { name, keepNameMs } }) => {
+    return record.key ?? (name === undefined || keepNameMs !== undefined ? undefined : Buffer.from(name));
+  });
+}
+
+/** @throws LogError INVALID */
+function expectShape({ job, isJobList, ifVersion, mirrorEpoch, isAnywhere }: AppendRequest, count: number): void {
+  const isPlain = (ifVersion ?? mirrorEpoch) === undefined && isAnywhere !== true;
+  if (isJobList !== true) {
+    if (count === 1 && isPlain) return;
     throw new LogError('INVALID', 'A job is one record, without ifVersion, isAnywhere or mirrorEpoch.');
   }
-  const nowMs = env.clock.nowMs();
-  const record = jobRecord(topic, decodeRecords(request.batch)[0]!, job, nowMs);
-  if (isMarked(job) && host.catalog.level < NAMES_LEVEL)
-    await topics.change({ kind: 'raise-level', level: NAMES_LEVEL });
-  const { name } = job;
-  const ifVersion = name === undefined || job.replace === true ? undefined : 'new';
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
-    try {
-      const batch = encodeRecordBatch([record], { nowMs, crc32c, isStored: true });
-      const result = await append({ ...request, topic: { id: topic.id }, batch, ifVersion });
-      return result.baseOffset === undefined
-        ? result
-        : { ...result, jobId: jobIdAt(topic, partition, result.baseOffset) };
-    } catch (error) {
-      if (name === undefined || !LogError.is(error) || error.code !== 'VERSION_CONFLICT') throw error;
-      const id = await findJobNamed(context, topic, name);
-      if (id === undefined) continue;
-      throw new LogError('VERSION_CONFLICT', `Job ${id} has the name ${JSON.stringify(name)}.`, {
-        details: { job: id },
-      });
-    }
+  if (count <= JOBS_PER_LIST_MAX && isPlain && job === undefined) return;
+  const what = `A list has at most ${JOBS_PER_LIST_MAX} jobs, and takes no job, ifVersion, isAnywhere or mirrorEpoch.`;
+  throw new LogError('INVALID', what);
+}
+
+/** @throws LogError INVALID */
+function jobsIn(request: AppendRequest, nowMs: number): readonly NewJob[] {
+  return decodeRecords(request.batch, 0, JOBS_PER_LIST_MAX).map((record, at) => {
+    if (request.isJobList === true) return forJobAt(at, () => listedJob(record, nowMs));
+    return { record, options: checkedJobOptions({ ...request.job, key: record.key }, nowMs) };
+  });
+}
+
+function listedJob(record: DecodedRecord, nowMs: number): NewJob {
+  const last = record.headers.at(-1);
+  if (last?.key !== ENQUEUE_HEADER) {
+    throw new LogError('INVALID', `The last header of each job in a list is ${ENQUEUE_HEADER}.`);
   }
-  const what = `Stream ${JSON.stringify(name)} exists, but has no named job. Choose another name, or use replace.`;
-  throw new LogError('INVALID', what, { details: { topic: topic.name } });
+  const given = objectOf(
+    parseJson(last.value, `the header ${ENQUEUE_HEADER}`),
+    JOB_OPTION_NAMES,
+    `the header ${ENQUEUE_HEADER}`,
+  );
+  const options = checkedJobOptions({ ...given, key: record.key }, nowMs);
+  return { record: { ...record, headers: record.headers.slice(0, -1) }, options };
+}
+
+function forJob<T>({ isJobList }: AppendRequest, index: number, check: () => T): T {
+  return isJobList === true ? forJobAt(index, check) : check();
+}
+
+function enqueuedJobs(topic: CatalogTopic, result: AppendResult): NonNullable<AppendResult['jobs']> {
+  const duplicates = new Set(result.duplicates);
+  return Array.from({ length: result.recordCount }, (_, at) => {
+    const offset = result.offsets?.[at] ?? offsetAt(result, at);
+    const id = offset === undefined ? undefined : jobIdAt(topic, result.partition, offset);
+    return { id, isNew: !duplicates.has(at) };
+  });
+}
+
+function nameTaken(name: string, id: string): LogError {
+  return new LogError('VERSION_CONFLICT', `Job ${id} has the name ${JSON.stringify(name)}.`, { details: { job: id } });
 }

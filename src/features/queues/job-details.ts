@@ -11,22 +11,24 @@ import {
   LogError,
   type MissingJobPart,
   markerOf,
+  type StoredOptions,
 } from '../../protocol/index.ts';
 import type { InspectedJob } from './calls.ts';
 import { readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
 import { findEarlierJob, withHistory } from './history/read.ts';
 import { expectJob, jobSourceOf } from './job-ids.ts';
-import { jobNamed } from './job-names.ts';
+import { jobIdIn } from './job-names.ts';
 import { inTime, jobRecordOf, keyField, placedJob, recordInLetter } from './job-records.ts';
 import { readTimeline } from './job-timeline.ts';
+import { storedOptionsOf } from './leader/named-records.ts';
 import { expectQueue } from './settings.ts';
 
 export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>): Promise<JobDetails> {
   const { queue } = fields;
   const topic = context.routes.topic({ name: fields.topic });
   expectQueue(topic, queue);
-  const id = fields.byName === true ? await jobNamed(context, topic, fields.job) : fields.job;
+  const id = await jobIdIn(context, topic, fields);
   const { partition, offset } = expectJob(context.host.catalog, topic, id);
   const notFound = (why: string): LogError =>
     new LogError('NOT_FOUND', `Queue "${queue}" has no job ${id}: ${why}.`, { details: { topic: topic.name } });
@@ -72,12 +74,23 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   ]);
   if (timeline?.omission !== undefined) missing.push({ part: 'steps', reason: timeline.omission });
   return {
+    ...(record && shownOptions(storedOptionsOf(topic, record))),
     ...placed,
     ...(record === undefined ? { isKeyUnknown: true } : { ...keyField(record.key), record: jobRecordOf(record) }),
     waitsFor,
     ...attempts,
     steps: timeline?.steps,
     ...(missing.length > 0 && { missing }),
+  };
+}
+
+function shownOptions(options: StoredOptions | undefined): Partial<JobDetails> {
+  const { name, priority = 0, maxDeliveries, backoffMs } = options ?? {};
+  return {
+    ...(name !== undefined && { name }),
+    ...(priority > 0 && { priority }),
+    ...(maxDeliveries !== undefined && { maxDeliveries }),
+    ...(backoffMs !== undefined && { backoffMs }),
   };
 }
 

@@ -1,7 +1,7 @@
 /** Lists, redrives, drops and answers jobs, from any node. The leaders of the partitions do the work. */
 
 import { sleep } from '../../base/sleep.ts';
-import { type Ask, askOne, REQUEST_MS } from '../../broker/leader-requests.ts';
+import { type Ask, askOne, REQUEST_MS, sumOfChanges } from '../../broker/leader-requests.ts';
 import { expectJobsChangeable } from '../../broker/mirrored-topic.ts';
 import type { AnswerOf, CallOf } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
@@ -24,7 +24,7 @@ import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
 import { listFinished } from './history/list.ts';
 import { canonicalJobId, expectJob } from './job-ids.ts';
-import { findJobNamed, jobNamed } from './job-names.ts';
+import { findJobsNamed, jobIdIn, jobNameIn } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
 import { recordsIn } from './job-timeline.ts';
 import { checkAgeFilter, hasAgeFilter } from './leader/job-changes.ts';
@@ -78,16 +78,22 @@ export class JobOperations {
     const topic = this.#context.routes.topic({ name: fields.topic });
     expectQueue(topic, fields.queue);
     const state = fields.state === undefined ? undefined : parseState(fields.state);
-    const { name } = fields;
+    const name = jobNameIn(fields.name, fields);
     if (name !== undefined && fields.job !== undefined) throw new LogError('INVALID', 'Give either job or name.');
     if ((state ?? fields.job ?? name) === undefined) {
       throw new LogError('INVALID', 'Name a job, or the state of the jobs that are to be dropped.');
     }
     checkAgeFilter(fields, state);
-    const job = name === undefined ? fields.job : await findJobNamed(this.#context, topic, name);
-    if (name !== undefined && job === undefined) return { records: 0, more: false };
     // A leader of 0.3.0 would treat a job that is not dead as zero seconds old.
-    return await this.#changeAll(topic, { ...fields, job }, { state: hasAgeFilter(fields) ? 'dead' : state });
+    const wanted = { state: hasAgeFilter(fields) ? 'dead' : state } as const;
+    if (name === undefined) return await this.#changeAll(topic, fields, wanted);
+    const [latest, ...running] = await findJobsNamed(this.#context, topic, name, fields.queue);
+    if (latest === undefined) return { records: 0, more: false };
+    const result = await this.#changeAll(topic, { ...fields, job: latest }, wanted);
+    // A filter by age selects only dead jobs.
+    const others = hasAgeFilter(fields) ? [] : running.slice(0, (fields.count ?? NUMBER_MAX) - result.records);
+    const dropping = others.map(async (job) => (await this.#changeAll(topic, { ...fields, job }, wanted)).records);
+    return { ...result, records: await sumOfChanges([Promise.resolve(result.records), ...dropping]) };
   }
 
   async list(fields: FieldsOf<'listJobs'>): Promise<ResultOf<'listJobs'>> {
@@ -147,7 +153,7 @@ export class JobOperations {
     const { topic: name, queue, name: question, value } = fields;
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
-    const id = fields.byName === true ? await jobNamed(this.#context, topic, fields.job) : fields.job;
+    const id = await jobIdIn(this.#context, topic, fields);
     const { partition, offset } = expectJob(this.#context.host.catalog, topic, id);
     const job = canonicalJobId(id);
     await this.#context.jobsLevel.raise();

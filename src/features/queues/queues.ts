@@ -3,9 +3,10 @@
  * Any node accepts a request, and forwards it to the leader of the partition.
  */
 import { onePerTick } from '../../base/chunks.ts';
-import type { AppendResult } from '../../broker/api.ts';
+import type { AppendRequest, AppendResult } from '../../broker/api.ts';
 import { type Context, type Feature, handlersOf, type OperationHandlers } from '../../broker/feature.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
+import type { JobAppend, JobAppendOutcome } from '../../broker/job-appends.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../broker/leaders.ts';
 import { expectWriter } from '../../broker/mirrored-topic.ts';
@@ -13,6 +14,7 @@ import { RunningTime } from '../../broker/running-time.ts';
 import { type CallServer, WithBytes } from '../../cluster/index.ts';
 import type { CatalogCommand, CatalogQueue, CatalogTopic } from '../../machines/index.ts';
 import type { TopicMachine } from '../../node/index.ts';
+import type { Partition } from '../../partition/index.ts';
 import {
   DEAD_LETTER_HEADER,
   type FieldsOf,
@@ -38,7 +40,7 @@ import { QUEUE_CALLS, type QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { DeadJobPruner } from './dead-job-pruner.ts';
 import { DeadLetters } from './dead-letters/index.ts';
-import { type Append, type EnqueueRequest, enqueue } from './enqueue.ts';
+import { type Append, enqueue } from './enqueue.ts';
 import { HistoryEviction } from './history/eviction.ts';
 import { checkPriorities, isDelay } from './intents.ts';
 import { jobSourceOf } from './job-ids.ts';
@@ -46,12 +48,13 @@ import { JobStreams } from './job-streams.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { checkReports } from './leader/job-reports.ts';
 import { LimitUse } from './leader/limit-use.ts';
-import { findName } from './leader/name-index.ts';
+import { findName } from './leader/name-lookup.ts';
 import { growthVersionOf, storeCuts } from './leader/order-cuts.ts';
 import { PartitionLeader } from './leader/partition-leader.ts';
 import type { TakeAnswer } from './leader/queue-leader.ts';
 import { LetterRetention } from './letter-retention.ts';
 import { Queues as QueueMachine } from './machine/index.ts';
+import { fenceNames } from './name-fence.ts';
 import { type MayCreate, QueueOperations } from './operations.ts';
 import { withoutEarlierRecords } from './queue-start.ts';
 import type { Slots } from './rate.ts';
@@ -111,7 +114,8 @@ export class Queues implements Feature {
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
       'unfinished-keys': (leader, request) => leader.unfinishedKeys(request),
       'store-cut': (leader, { queue, cut }) => leader.storeCut(queue, cut),
-      'find-name': async (leader, { jobName }) => ({ offset: await findName(this.#context, leader, jobName) }),
+      'find-name': (leader, request) => findName(this.#context, leader, request),
+      'count-names': async (leader, { fencedEpoch }) => ({ taken: await leader.enqueuer.countNames(fencedEpoch) }),
       'read-carried': async (leader, { carried }) => {
         const { batches, next } = await leader.carrier.read(carried);
         return new WithBytes({ next }, batches);
@@ -176,8 +180,9 @@ export class Queues implements Feature {
     return command.kind === 'delete-queue' ? queueVersionOf(topic, command.name) : undefined;
   }
 
-  beforeGrowth(topic: CatalogTopic, partitions: number): Promise<void> {
-    return withoutEffect(storeCuts(this.#context, topic, partitions));
+  async beforeGrowth(topic: CatalogTopic, partitions: number): Promise<void> {
+    await withoutEffect(fenceNames(this.#context, topic, partitions));
+    await withoutEffect(storeCuts(this.#context, topic, partitions));
   }
 
   /** See MaintenanceParts.beforeSizeTrim(). */
@@ -227,8 +232,13 @@ export class Queues implements Feature {
     return withSource({ ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) });
   }
 
-  enqueue(request: EnqueueRequest, append: Append): Promise<AppendResult> {
+  enqueue(request: AppendRequest, append: Append): Promise<AppendResult> {
     return enqueue(this.#context, request, append);
+  }
+
+  async appendJobs(partition: Partition, append: JobAppend): Promise<JobAppendOutcome> {
+    const leader = this.#leaders.get(partition.groupId);
+    return leader === undefined ? { outcome: { kind: 'not-leader' } } : await leader.enqueuer.append(partition, append);
   }
 
   find(topic: string, queue: string): CatalogQueue | undefined {

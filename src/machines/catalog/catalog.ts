@@ -108,6 +108,8 @@ export type CatalogCommand =
   | { readonly kind: 'streams-begun'; readonly name: string }
   /** Sets `hasJobOptions`. */
   | { readonly kind: 'use-job-options'; readonly name: string }
+  /** Ends this `growthEpoch`, so that the partitions accept names again. */
+  | { readonly kind: 'cancel-growth'; readonly name: string; readonly epoch: number }
   | { readonly kind: 'delete-topic'; readonly name: string }
   /** Replaces all retention limits, unless it merges. */
   | {
@@ -164,6 +166,7 @@ export const COMMAND_TRAITS: Readonly<Record<CatalogCommand['kind'], CommandTrai
   'begin-streams': { level: 5 },
   'streams-begun': { level: 5 },
   'use-job-options': { level: OPTIONS_LEVEL },
+  'cancel-growth': { level: OPTIONS_LEVEL, makesRoom: true },
   'set-queue': { level: 3 },
   'delete-queue': { level: 3, makesRoom: true },
   'set-mirror': { level: 9 },
@@ -405,6 +408,8 @@ export class Catalog implements StateMachine {
       }
       case 'use-job-options':
         return this.#useJobOptions(command.name);
+      case 'cancel-growth':
+        return this.#cancelGrowth(command.name, command.epoch);
       case 'set-queue':
         return this.#setQueue(command);
       case 'delete-queue':
@@ -555,7 +560,8 @@ export class Catalog implements StateMachine {
     const added = Array.from({ length: partitions - count }, (_, at) =>
       this.#placed(count + at, replicas, nodes, command.nodes?.[at]),
     );
-    this.#replace(topic, { ...topic, partitions: [...topic.partitions, ...added] });
+    const grown = topic.hasJobOptions === true && added.length > 0 && { growthEpoch: (topic.growthEpoch ?? 0) + 1 };
+    this.#replace(topic, { ...topic, partitions: [...topic.partitions, ...added], ...grown });
     return 'done';
   }
 
@@ -572,6 +578,14 @@ export class Catalog implements StateMachine {
     if (topic === undefined) return 'not-found';
     if (topic.compaction !== undefined || isInternalName(name)) return 'invalid';
     this.#replace(topic, { ...topic, hasJobOptions: true });
+    return 'done';
+  }
+
+  #cancelGrowth(name: string, epoch: number): CatalogOutcome {
+    const topic = this.#index.byName.get(name);
+    if (topic === undefined) return 'not-found';
+    if ((topic.growthEpoch ?? 0) !== epoch) return 'changed';
+    this.#replace(topic, { ...topic, growthEpoch: epoch + 1 });
     return 'done';
   }
 
@@ -725,6 +739,8 @@ export function commandProblem(value: unknown): 'unknown' | 'malformed' | undefi
       return typeof name === 'string' && [partitions, replicas].every(Number.isSafeInteger) ? undefined : 'malformed';
     case 'set-queue':
       return typeof topic === 'string' && isObject(queue) ? undefined : 'malformed';
+    case 'cancel-growth':
+      return typeof name === 'string' && Number.isSafeInteger(epoch) ? undefined : 'malformed';
     case 'set-mirror':
       return typeof name === 'string' && isObject(mirror) ? undefined : 'malformed';
     case 'set-demotion':

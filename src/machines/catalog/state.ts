@@ -163,6 +163,7 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     demotionEpoch: topic.demotionEpoch,
     writableAtMs: topic.writableAtMs,
     hasJobOptions: topic.hasJobOptions,
+    growthEpoch: topic.growthEpoch,
   };
 }
 

@@ -244,7 +244,10 @@ export class AppendQueue {
     if (append.kind === 'batch' && this.#parts.isMajorityFull() && !this.#isEnd(append)) {
       return refused({ kind: 'full', isMajority: true });
     }
-    if (append.kind === 'control') return append;
+    if (append.kind === 'control') {
+      const isInTurn = append.skipsFrom === undefined || state.producers.check(append.skipsFrom, 1).kind === 'new';
+      return isInTurn ? append : refused({ kind: 'not-leader' });
+    }
     if (append.producer === undefined) return this.#allowedByStreams(append);
     const { header, producer } = append;
     if (append.isFence === true && state.producers.mayFence(producer)) {

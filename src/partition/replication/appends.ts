@@ -78,8 +78,10 @@ export type QueuedAppend =
   | {
       readonly kind: 'control';
       readonly payload: Uint8Array;
-      /** The epoch that a fence entry starts. */
-      readonly producer?: ProducerTuple;
+      /** The epoch that a fence entry starts, or the next sequence number after skipped ones. */
+      readonly producer?: ProducerTuple | undefined;
+      /** The first skipped sequence number, which must be the next one of the producer. */
+      readonly skipsFrom?: ProducerTuple | undefined;
       /** It frees disk space, so it is accepted even while producers are refused on a full disk. */
       readonly isFreeing: boolean;
       readonly settle: (outcome: AppendOutcome) => void;

@@ -188,6 +188,8 @@ export class PartitionState {
     if (control.kind === 'machine') return this.#machine?.apply(control.command, header);
     const machine = this.#machine;
     if (machine === undefined) throw new UnsupportedEntry('commands for a state machine');
+    // Such an entry skips sequence numbers. See Partition.proposeInOrder().
+    if (header.producer !== undefined) this.producers.applied(header);
     if (control.kind === 'commands') return control.commands.map((command) => machine.apply(command, header));
     this.#parcelIndex = header.index;
     return machine.apply(control.command, header);

@@ -232,6 +232,10 @@ function decodeRow(reader: ByteReader): ProducerRow {
 function rowAfter(before: ProducerRow | undefined, producer: ProducerTuple, header: EntryHeader): ProducerRow {
   const { id, epoch, sequence } = producer;
   const lastAppendTimeMs = header.appendTimeMs;
+  // The entry skips the sequence numbers of jobs whose names were taken.
+  if (header.kind === 'control' && sequence > 0) {
+    return { id, epoch, nextSequence: sequence, lastAppendTimeMs, batches: batchesOf(before, epoch) };
+  }
   if (header.kind === 'control') {
     const batches = before?.epoch === epoch ? before.batches : batchesOf(before, epoch - 1);
     return { id, epoch, nextSequence: 0, lastAppendTimeMs, batches };

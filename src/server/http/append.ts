@@ -89,7 +89,11 @@ export async function appendJson(world: AppendDependencies, target: AppendTarget
 
 /** @throws LogError INVALID */
 export function recordsOfJson(body: Uint8Array): readonly NewRecord[] {
-  const json = parseJson(body);
+  return recordsIn(parseJson(body));
+}
+
+/** @throws LogError INVALID */
+export function recordsIn(json: unknown): readonly NewRecord[] {
   if (typeof json !== 'object' || json === null || !('records' in json)) {
     const remedy = 'to store the body itself as one value, send it with Content-Type: application/octet-stream';
     throw new LogError('INVALID', `the body must be a JSON object such as {"records": [{"value": "text"}]}; ${remedy}`);

@@ -59,10 +59,10 @@ export async function runOperation(
   request: HttpRequest,
   signal: AbortSignal,
 ): Promise<string> {
-  const optIn = OPT_INS[name];
-  const omit = optIn === undefined || isOptedIn(request, optIn.parameter) ? undefined : optIn.omit;
+  const omitted = (OPT_INS[name] ?? []).filter(({ parameter }) => !isOptedIn(request, parameter));
   const result = await runIfConditionsHold(broker, name, request, signal);
-  const answer = name === 'cluster' ? clusterAnswer(result as ClusterInfo) : (omit?.(result) ?? result);
+  const answer =
+    name === 'cluster' ? clusterAnswer(result as ClusterInfo) : omitted.reduce((rest, { omit }) => omit(rest), result);
   return JSON.stringify(answer, (_, value) => (value === undefined ? null : value));
 }
 
@@ -114,8 +114,8 @@ function fieldsOf(name: OperationName, request: HttpRequest): Fields {
   const { fields, http } = OPERATIONS[name];
   const isRead = http.startsWith('GET ');
   const names = namesOutsidePath(name, request);
-  const optIn = OPT_INS[name]?.parameter;
-  checkNames(query, [...(isRead ? names : []), ...(optIn === undefined ? [] : [optIn])], 'parameter');
+  const optIns = (OPT_INS[name] ?? []).map(({ parameter }) => parameter);
+  checkNames(query, [...(isRead ? names : []), ...optIns], 'parameter');
   expectUtf8Names(request);
   const valueInUrl = (field: string, text: unknown): unknown => {
     if (/^(number|count)/.test(fields[field]!)) return numberOf(text, field, 0);
@@ -123,7 +123,7 @@ function fieldsOf(name: OperationName, request: HttpRequest): Fields {
     return isFlag ? text === 'true' : text;
   };
   const inUrl = Object.entries({ ...query, ...path })
-    .filter(([field]) => field !== optIn)
+    .filter(([field]) => !optIns.includes(field))
     .map(([field, text]) => [field, valueInUrl(field, text)]);
   if (isRead) return Object.fromEntries(inUrl);
   const given = readsBody(name, request) ? objectOf(parseJson(bytesOf(request)), names, 'the body') : {};

@@ -20,40 +20,67 @@ export interface OptIn {
   readonly omit: (result: object) => object;
 }
 
-const TRIM_DELETED = { parameter: 'trimDeleted', description: 'Adds `trimDeleted` to `retention`, if it is set.' };
-
-function withoutTrimDeleted(topic: object): object {
-  const { trimDeleted: _, ...retention } = (topic as TopicInfo).retention;
-  return { ...topic, retention };
-}
-
-export const OPT_INS: Readonly<Partial<Record<OperationName, OptIn>>> = {
-  describeTopic: { ...TRIM_DELETED, omit: withoutTrimDeleted },
-  promoteTopic: { ...TRIM_DELETED, omit: withoutTrimDeleted },
-  listTopics: {
-    ...TRIM_DELETED,
-    omit: (result) => ({ ...result, topics: (result as { topics: object[] }).topics.map(withoutTrimDeleted) }),
+const TRIM_DELETED: OptIn = {
+  parameter: 'trimDeleted',
+  description: 'Adds `trimDeleted` to `retention`, if it is set.',
+  omit(topic) {
+    const { trimDeleted: _, ...retention } = (topic as TopicInfo).retention;
+    return { ...topic, retention };
   },
-  listJobs: {
-    parameter: 'blockers',
-    description: 'Adds `blockedBy` to waiting jobs.',
-    omit: (result) => ({ ...result, jobs: (result as JobList).jobs.map(({ blockedBy: _, ...job }) => job) }),
+};
+
+const JOB_OPTIONS: OptIn = {
+  parameter: 'jobOptions',
+  description: 'Adds `hasJobOptions`, if it is set.',
+  omit(topic) {
+    const { hasJobOptions: _, ...rest } = topic as TopicInfo;
+    return rest;
   },
-  getJob: {
-    parameter: 'blockers',
-    description: 'Adds `blockedBy`, `reason` and `behind` to `waitsFor`.',
-    omit(result) {
-      const { waitsFor: wait } = result as JobDetails;
-      if (wait?.kind !== 'worker') return result;
-      const { blockedBy: _blockedBy, reason: _reason, behind: _behind, ...waitsFor } = wait;
-      return { ...result, waitsFor };
+};
+
+const OF_TOPIC = [TRIM_DELETED, JOB_OPTIONS];
+
+export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>> = {
+  describeTopic: OF_TOPIC,
+  promoteTopic: OF_TOPIC,
+  listTopics: OF_TOPIC.map(({ omit, ...optIn }) => ({
+    ...optIn,
+    omit: (result) => ({ ...result, topics: (result as { topics: object[] }).topics.map(omit) }),
+  })),
+  listJobs: [
+    {
+      parameter: 'blockers',
+      description: 'Adds `blockedBy` to waiting jobs.',
+      omit: (result) => ({ ...result, jobs: (result as JobList).jobs.map(({ blockedBy: _, ...job }) => job) }),
     },
-  },
-  overview: {
-    parameter: 'jobs',
-    description: 'Adds `jobs`, the counts by state, to each queue.',
-    omit: (result) => ({ ...result, queues: (result as Overview).queues.map(({ jobs: _, ...queue }) => queue) }),
-  },
+  ],
+  getJob: [
+    {
+      parameter: 'blockers',
+      description: 'Adds `blockedBy`, `reason` and `behind` to `waitsFor`.',
+      omit(result) {
+        const { waitsFor: wait } = result as JobDetails;
+        if (wait?.kind !== 'worker') return result;
+        const { blockedBy: _blockedBy, reason: _reason, behind: _behind, ...waitsFor } = wait;
+        return { ...result, waitsFor };
+      },
+    },
+    {
+      parameter: 'options',
+      description: 'Adds `name`, `priority`, `maxDeliveries` and `backoffMs`, if the job has them.',
+      omit(result) {
+        const { name: _name, priority: _priority, maxDeliveries: _max, backoffMs: _ms, ...job } = result as JobDetails;
+        return job;
+      },
+    },
+  ],
+  overview: [
+    {
+      parameter: 'jobs',
+      description: 'Adds `jobs`, the counts by state, to each queue.',
+      omit: (result) => ({ ...result, queues: (result as Overview).queues.map(({ jobs: _, ...queue }) => queue) }),
+    },
+  ],
 };
 
 /** @throws LogError INVALID */

@@ -14,7 +14,7 @@ import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import { WS_PATH } from '../websocket/listener.ts';
 import { type AppendDependencies, type AppendTarget, appendJson, appendRaw } from './append.ts';
 import type { AtHalfClose } from './connection.ts';
-import { enqueueJob } from './enqueue.ts';
+import { enqueueJobs } from './enqueue.ts';
 import { EVENT_HEADERS } from './events.ts';
 import type { HttpReply, HttpRequest } from './exchange.ts';
 import { sendPage } from './gzip.ts';
@@ -29,6 +29,7 @@ import {
 import { appendLater, whenOf } from './later.ts';
 import { appendNdjson } from './ndjson.ts';
 import { bodyWarning, runOperation } from './operations.ts';
+import { isOptedIn } from './opt-ins.ts';
 import { expectNoVersion, Preconditions } from './preconditions.ts';
 import { problemOf } from './problem.ts';
 import { sendProblem } from './problem-response.ts';
@@ -114,18 +115,22 @@ export class Routes {
         url: '/v1/topics/:topic/jobs',
         query: 'own',
         run: (request, _reply, broker) =>
-          this.#measured(broker, () => enqueueJob(this.#appendDependencies(request, broker), request)),
+          this.#measured(broker, () => enqueueJobs(this.#appendDependencies(request, broker), request)),
       },
       { method: 'POST', url: STREAM_PATH, query: 'own', run: (...all) => this.#appendToStream(...all) },
       { method: 'GET', url: STREAM_PATH, query: 'own', run: (...all) => this.#readStream(...all) },
       {
         method: 'POST',
         url: '/v1/topics/:topic/queues/:queue/take',
-        run: async ({ method, headers, params, body }, reply, broker) => {
+        query: 'own',
+        run: async (request, reply, broker) => {
+          const { method, headers, params, query, body } = request;
+          checkNames(query, ['names'], 'parameter');
           expectNoVersion(method, headers);
           const dependencies = { ...this.#readDependencies(broker), latencies: this.#takeLatencies };
           const names = params as { readonly topic: string; readonly queue: string };
-          const answer = await takeJobs(dependencies, names, body, this.#world.signalOf(reply));
+          const wanted = { ...names, showsNames: isOptedIn(request, 'names') };
+          const answer = await takeJobs(dependencies, wanted, body, this.#world.signalOf(reply));
           this.#warnings.add(reply, this.#world.env.logger, numberWarning(reply.request));
           return reply.type(JSON_TYPE).send(answer);
         },

@@ -27,12 +27,14 @@ import {
   jobIdOf,
   LogError,
   objectOf,
+  optionsIn,
   producerHeaders,
   READ_BYTES_MAX,
   REASON_CHARS_MAX,
   RESULT_BYTES_MAX,
   RESULT_OMISSIONS,
   recordsOfJobs,
+  releasedOptionsIn,
   WAIT_MS_MAX,
   WORKER_JOBS_MAX,
 } from '../../protocol/index.ts';
@@ -102,12 +104,16 @@ interface TakenJob extends JobRef {
   readonly deliveries: number;
 }
 
-type ShownJob = TakenJob & ShownRecord & { readonly id: string; readonly eventId: string };
+type ShownJob = TakenJob & ShownRecord & { readonly id: string; readonly eventId: string; readonly name?: string };
 
 /** @returns JSON. */
 export async function takeJobs(
   dependencies: TakeDependencies,
-  { topic, queue }: { readonly topic: string; readonly queue: string },
+  {
+    topic,
+    queue,
+    showsNames = false,
+  }: { readonly topic: string; readonly queue: string; readonly showsNames?: boolean },
   body: unknown,
   signal: AbortSignal,
 ): Promise<string> {
@@ -124,7 +130,7 @@ export async function takeJobs(
   }
   // Each request starts at a random partition, so that all are served while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
-  const names = { clusterId, topicId, queue };
+  const names = { clusterId, topic, topicId, queue, showsNames };
   const holdMs = queues?.find(({ name }) => name === queue)?.holdMs ?? Number.POSITIVE_INFINITY;
   const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)], holdMs);
   await taking.settle();
@@ -139,6 +145,9 @@ export async function takeJobs(
 }
 
 interface QueueNames {
+  readonly topic: string;
+  /** Whether the answer has the names of the jobs. */
+  readonly showsNames: boolean;
   readonly clusterId: string;
   readonly topicId: number;
   readonly queue: string;
@@ -293,7 +302,7 @@ class Taking {
 
   async answer(): Promise<string> {
     if (this.#holdMs === undefined) throw this.#failure ?? new LogError('NO_LEADER');
-    const { clusterId, topicId } = this.#names;
+    const { clusterId, topic, topicId, showsNames } = this.#names;
     const jobs: ShownJob[] = [];
     for (const { source, batch } of this.#batches) {
       const { partition } = source;
@@ -306,7 +315,8 @@ class Taking {
         if (problem === undefined && isForQueue(record, this.#names.queue)) {
           const ids = { id: jobIdOf(record, source), eventId: eventIdOf(record, source, clusterId) };
           const shown = shownRecord({ ...record, headers: producerHeaders(record.headers) }, undefined);
-          jobs.push({ ...ids, ...job, ...shown });
+          const name = showsNames ? (optionsIn(record, topic) ?? releasedOptionsIn(record))?.name : undefined;
+          jobs.push({ ...ids, ...job, ...shown, ...(name !== undefined && { name }) });
           continue;
         }
         this.#held.delete(key);

@@ -448,6 +448,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
           partly,
           dueMs,
           jobId: result.jobId,
+          jobs: result.jobs,
           throttleMs: this.broker.throttleMs('appendBytesPerSecond') ?? this.broker.throttleMs('requestsPerSecond'),
         });
         this.#metrics.observe('logdrive_append_seconds', (this.#env.clock.monotonicMs() - startedMs) / 1_000, { face });
@@ -592,7 +593,7 @@ function requestOf(
   if (message.kind === 'appendLater') {
     return { topic, partition, batch, producer, isLowPriority, timeoutMs, redirect: false, later: message };
   }
-  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job } = message;
+  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job, isJobList } = message;
   return {
     topic,
     partition,
@@ -605,5 +606,6 @@ function requestOf(
     mirrorEpoch,
     redirect,
     job,
+    isJobList,
   };
 }

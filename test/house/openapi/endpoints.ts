@@ -122,8 +122,7 @@ function operationOf(name: protocol.OperationName, tag: string, { requests, resu
       parameters.push({ name: field, in: 'query', required: !type.endsWith('?'), schema });
     else properties[field] = type.endsWith('?') ? optional(schema) : schema;
   }
-  const optIn = OPT_INS[name];
-  if (optIn !== undefined) parameters.push(query(optIn.parameter, { type: 'boolean' }, optIn.description));
+  for (const optIn of OPT_INS[name] ?? []) parameters.push(query(optIn.parameter, FLAG, optIn.description));
   const required = Object.keys(properties).filter((field) => !fields[field]!.endsWith('?'));
   const body = { type: 'object', ...(required.length > 0 && { required }), properties, additionalProperties: false };
   return {
@@ -191,18 +190,24 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
       name: 'enqueueJob',
       http: 'POST /v1/topics/:topic/jobs',
       tag: 'queues',
-      summary: 'Enqueue one job.',
-      remark: 'It is safe to retry with the producer headers, or with `name` and without `replace`.',
+      summary: 'Enqueue one job, or a list of jobs.',
+      remark:
+        'One job has its options in the query, and the response has `id` and `isNew`. In a list, each job has its own options, and the response has `jobs`. It is safe to retry with the producer headers, or with `name` and without `replace`.',
       permission: 'append',
       parameters: [
         path('topic'),
         query('name', TEXT, 'The name of the job, which prevents duplicates.'),
+        query('keepNameMs', NUMBER, 'How long the name stays taken after the job has ended.'),
         query('afterMs', NUMBER, 'The delay of the job.'),
+        query('at', NUMBER, 'The earliest start in ms since the epoch, instead of `afterMs`.'),
+        query('priority', NUMBER, 'From 0 to 31. Higher priorities start first.'),
+        query('maxDeliveries', NUMBER, 'Overrides the setting of the queue.'),
+        query('backoffMs', TEXT, 'Overrides the setting of the queue: delays with commas between them.'),
         query('replace', FLAG, 'Replaces the job that has this name.'),
-        query('partition', NUMBER, 'Default: the partition of the name or key.'),
+        query('partition', NUMBER, 'Default: the partition of the key, or else of the name.'),
         ...PRODUCER,
       ],
-      body: records,
+      body: { ...json(requests.jobs), ...RAW },
       responses: { 200: json(responses.enqueued) },
     },
     {
@@ -212,7 +217,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
       summary: 'Take jobs, renew their leases, and settle them.',
       remark: EFFECTS.idempotent,
       permission: 'work',
-      parameters: [path('topic'), path('queue')],
+      parameters: [path('topic'), path('queue'), query('names', FLAG, 'Adds `name` to each job that has one.')],
       body: json(requests.take),
       responses: { 200: json(responses.taken) },
     },

@@ -29,7 +29,7 @@ interface HttpResults {
 
 export interface Responses {
   appended: Appended;
-  enqueued: EnqueuedJob;
+  enqueued: Enqueued;
   page: RecordPage;
   streamAppended: Awaited<ReturnType<typeof appendToStream>>;
   streamPage: StreamPage;
@@ -42,6 +42,7 @@ export interface Requests extends Omit<FieldTypes, 'compaction' | 'retention'> {
   compaction: { tombstoneRetentionMs?: number };
   retention: NonNullable<FieldTypes['retention']>;
   records: AppendRequest;
+  jobs: EnqueueRequest;
   preparedRecords: PreparedRecord[];
   take: TakeRequest;
 }
@@ -87,12 +88,40 @@ interface NewRecord extends Content {
   timestamp?: number;
 }
 
-interface PreparedRecord extends NewRecord {
-  topic: string;
-  /** The name of the job. */
+interface NewJob extends NewRecord {
+  /** The name of the job, which prevents duplicates. */
   name?: string;
+  /** How long the name stays taken after the job has ended. */
+  keepNameMs?: number;
+  /** Replaces the job that has this name. */
+  replace?: boolean;
   /** The delay of the job. */
   afterMs?: number;
+  /** The earliest start in ms since the epoch, instead of `afterMs`. */
+  at?: number;
+  /** From 0 to 31. Higher priorities start first. */
+  priority?: number;
+  /** Overrides the setting of the queue. */
+  maxDeliveries?: number;
+  /** Overrides the setting of the queue. */
+  backoffMs?: number[];
+}
+
+interface PreparedRecord extends NewJob {
+  topic: string;
+}
+
+/** Exactly one of the two members is present. */
+interface EnqueueRequest {
+  /** The one record of a job whose options are in the query. */
+  records?: NewRecord[];
+  jobs?: NewJob[];
+}
+
+/** Covers one job and a list, because generated clients decode every success with one schema. */
+interface Enqueued extends Partial<EnqueuedJob> {
+  /** The result of each job of a list. */
+  jobs?: EnqueuedJob[];
 }
 
 interface AppendRequest {
@@ -181,6 +210,8 @@ interface TakenJob extends JobLease, Content {
   id: string;
   /** An id that is also unique across clusters. */
   eventId: string;
+  /** Present with `?names=true`, if the job has a name. */
+  name?: string;
   deliveries: number;
   timestamp: number;
 }

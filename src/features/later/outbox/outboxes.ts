@@ -7,7 +7,7 @@ import { recordOfJson } from '../../../base/json.ts';
 import { reportLimit } from '../../../base/shares.ts';
 import type { Context } from '../../../broker/feature.ts';
 import { findInternalTopic, findListSources } from '../../../broker/find-internal-topic.ts';
-import { isMarked, jobRecord } from '../../../broker/job-record.ts';
+import { allowForms, confirmForms, formOf, type JobForm, jobRecord, type NewJob } from '../../../broker/job-record.ts';
 import { askAll, REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { LocalLeaders } from '../../../broker/leaders.ts';
 import { checkDeferredBatch, checkRecordSize } from '../../../broker/record-check.ts';
@@ -18,6 +18,7 @@ import { crc32c } from '../../../partition/index.ts';
 import {
   CHECK_MS_DEFAULT,
   CHECK_MS_MAX,
+  checkedJobOptions,
   DELIVERIES,
   DELIVERY_WAIT_MS_MAX,
   type Decided,
@@ -26,10 +27,7 @@ import {
   type Fields,
   type FieldsOf,
   type Handlers,
-  integerOf,
-  type JobOptions,
   LogError,
-  NAMES_LEVEL,
   type NewRecord,
   nameProblem,
   type OpenTransactions,
@@ -40,8 +38,10 @@ import {
   type PreparedList,
   partitionOfKey,
   REF_CHARS_MAX,
+  routingKeyOf,
   VERDICTS,
   type Verdict,
+  withoutJobOptions,
 } from '../../../protocol/index.ts';
 import { expectTargetsExist } from '../deleted-targets.ts';
 import { LATER_TOPIC } from '../later-topic.ts';
@@ -129,7 +129,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     _signal?: AbortSignal,
     permissions?: PreparePermissions,
   ): Promise<PreparedInfo> {
-    const { env, topics, shedding } = this.#context;
+    const { env, routes, topics, shedding } = this.#context;
     shedding.expect('appends');
     const { outbox, records, id = Buffer.from(env.random.bytes(16)).toString('hex') } = fields;
     const { ref = id, checkAfterMs = CHECK_MS_DEFAULT } = fields;
@@ -141,16 +141,16 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     if (checkAfterMs < 1 || checkAfterMs > CHECK_MS_MAX) {
       throw new LogError('INVALID', `checkAfterMs is 1 to ${CHECK_MS_MAX}: a day.`);
     }
-    const parts = this.#partsOf(records, id, permissions);
+    const jobs = this.#jobsOf(records, permissions);
+    for (const [name, own] of jobs) await confirmForms(this.#context, routes.topic({ name }), own, 'outbox');
+    const { parts, forms } = this.#partsOf(jobs, id, permissions);
     const bytes = encodeParts(parts);
     if (bytes.length > PREPARED_BYTES_MAX) {
       throw new LogError('TOO_LARGE', `Records of ${bytes.length} bytes are over the limit for one transaction.`, {
         details: { limitBytes: PREPARED_BYTES_MAX, actualBytes: bytes.length },
       });
     }
-    if (this.#context.host.catalog.level < NAMES_LEVEL && records.some((record) => isMarked(jobOptionsOf(record)))) {
-      await topics.change({ kind: 'raise-level', level: NAMES_LEVEL });
-    }
+    for (const [topic, own] of forms) await allowForms(this.#context, topic, own);
     const internal = await topics.ensureInternal(LATER_TOPIC);
     const transaction = { outbox, id, ref, records: records.length, checkAfterMs };
     const call = { groupId: groupOf(internal, outbox), prepare: transaction };
@@ -162,34 +162,53 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     return head.prepared[0]!;
   }
 
-  /** Splits the records into one batch for each partition that gets some. */
-  #partsOf(
-    records: readonly object[],
-    id: string,
-    permissions: PreparePermissions | undefined,
-  ): readonly TargetBatch[] {
+  /** Checks the records and their options. @returns them by the name of their topic. */
+  #jobsOf(records: readonly object[], permissions: PreparePermissions | undefined): ReadonlyMap<string, NewJob[]> {
     if (records.length === 0 || records.length > PREPARED_RECORDS_MAX) {
       throw new LogError('INVALID', `records must be a list of 1 to ${PREPARED_RECORDS_MAX} records`);
     }
-    const { routes, env, options } = this.#context;
+    const { env, options } = this.#context;
     const { batchBytesMax, recordBytesMax = batchBytesMax } = options;
+    const jobs = new Map<string, NewJob[]>();
+    for (const { topic, ...given } of records as readonly Fields[]) {
+      if (typeof topic !== 'string') throw new LogError('INVALID', 'each record must name its topic');
+      const record = recordOfJson(withoutJobOptions(given));
+      const job = { record, options: checkedJobOptions({ ...given, key: record.key }, env.clock.nowMs()) };
+      checkRecordSize(record, recordBytesMax);
+      permissions?.expectVisible(topic);
+      const own = jobs.get(topic);
+      if (own === undefined) jobs.set(topic, [job]);
+      else own.push(job);
+    }
+    return jobs;
+  }
+
+  /** Splits the records into one batch for each partition that gets some. */
+  #partsOf(
+    jobs: ReadonlyMap<string, readonly NewJob[]>,
+    id: string,
+    permissions: PreparePermissions | undefined,
+  ): { readonly parts: readonly TargetBatch[]; readonly forms: ReadonlyMap<CatalogTopic, readonly JobForm[]> } {
+    const { routes, env, options } = this.#context;
+    const { batchBytesMax } = options;
     const groups = new Map<number, NewRecord[]>();
-    for (const given of records) {
-      const { topic: name, name: _job, afterMs: _afterMs, ...content } = given as Fields;
-      if (typeof name !== 'string') throw new LogError('INVALID', 'each record must name its topic');
-      const [plain, job] = [recordOfJson(content), jobOptionsOf(given)];
-      checkRecordSize(plain, recordBytesMax);
-      permissions?.expectVisible(name);
+    const forms = new Map<CatalogTopic, readonly JobForm[]>();
+    for (const [name, own] of jobs) {
       const topic = routes.topic({ name });
       const { partitions } = topic;
-      const record = isMarked(job) ? jobRecord(topic, plain, job, env.clock.nowMs()) : plain;
-      // The records without a key stay together.
-      const { groupId } = partitions[partitionOfKey(record.key ?? Buffer.from(id), partitions.length)]!;
-      const group = groups.get(groupId);
-      if (group === undefined) groups.set(groupId, [record]);
-      else group.push(record);
+      const ownForms = own.map((job) => formOf(topic, job, 'outbox'));
+      forms.set(topic, ownForms);
+      for (const [at, job] of own.entries()) {
+        const record = ownForms[at] === 'plain' ? job.record : jobRecord(topic, job, 'outbox', env.clock.nowMs());
+        // The records without a key or name stay together.
+        const key = routingKeyOf({ ...job.options, key: record.key }) ?? Buffer.from(id);
+        const { groupId } = partitions[partitionOfKey(key, partitions.length)]!;
+        const group = groups.get(groupId);
+        if (group === undefined) groups.set(groupId, [record]);
+        else group.push(record);
+      }
     }
-    return [...groups].map(([target, group]) => {
+    const parts = [...groups].map(([target, group]) => {
       const topic = this.#context.host.catalog.topicOfGroup(target)!;
       const encoded = encodeRecordBatch(group, { nowMs: env.clock.nowMs(), crc32c });
       const batch = permissions?.allowed({ topic: { name: topic.name }, batch: encoded }) ?? encoded;
@@ -197,6 +216,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
       checkDeferredBatch({ topic, partition }, batch, { batchBytesMax });
       return { target, batch };
     });
+    return { parts, forms };
   }
 
   /** @param patterns The caller's `append` permissions. Absent: the caller may do everything. */
@@ -282,13 +302,6 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
   get #deadlineMs(): number {
     return this.#context.env.clock.monotonicMs() + REQUEST_MS;
   }
-}
-
-/** @throws LogError INVALID */
-function jobOptionsOf(record: object): JobOptions {
-  const { name, afterMs = 0 } = record as Fields;
-  if (name !== undefined && typeof name !== 'string') throw new LogError('INVALID', 'the name of a job must be text');
-  return { name, afterMs: integerOf(afterMs, 'afterMs', 0) };
 }
 
 function isVerdict(text: string): text is Verdict {

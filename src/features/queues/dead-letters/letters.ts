@@ -5,6 +5,7 @@ import {
   DEAD_LETTER_HEADER,
   type DeadLetter,
   type DecodedRecord,
+  headersOfCopy,
   MARKER_HEADER,
   type NewRecord,
   ORIGIN_HEADER,
@@ -68,7 +69,7 @@ export function deadLetter(found: Found, about: DeadLetter): NewRecord {
     return { value: NO_BYTES, headers: [headerOf(DEAD_LETTER_HEADER, JSON.stringify({ ...about, missing: found }))] };
   }
   const header = headerOf(DEAD_LETTER_HEADER, JSON.stringify(about));
-  return { ...found, headers: [...producerHeaders(found.headers), header] };
+  return { ...found, headers: [...headersOfCopy(found.headers), header] };
 }
 
 /** Parses the header of a dead letter. Undefined: the record is not a dead letter. */
@@ -93,7 +94,7 @@ export function redriven(found: Found): NewRecord {
   if (typeof found === 'string' || about === undefined)
     return { value: NO_BYTES, headers: [headerOf(QUEUE_HEADER, '')] };
   const own = [headerOf(ORIGIN_HEADER, about.origin), headerOf(QUEUE_HEADER, about.queue)];
-  return { ...found, headers: [...originalHeaders(found), ...own] };
+  return { ...found, headers: [...producerHeaders(originalHeaders(found)), ...own] };
 }
 
 /** The original record in a dead letter, with the id of its job. Undefined: the letter lacks it. */
@@ -109,7 +110,7 @@ export function recordIn(letter: DecodedRecord): DecodedRecord | undefined {
  */
 function originalHeaders({ headers }: DecodedRecord): DecodedRecord['headers'] {
   const last = headers.findLastIndex(({ key }) => key === DEAD_LETTER_HEADER);
-  return producerHeaders(headers.filter(({ key }, at) => at !== last && key !== MARKER_HEADER));
+  return headersOfCopy(headers.filter(({ key }, at) => at !== last && key !== MARKER_HEADER));
 }
 
 function headerOf(key: string, value: string): DecodedRecord['headers'][number] {

@@ -6,7 +6,7 @@ import type { CatalogTopic } from '../../../machines/index.ts';
 import { type FieldsOf, type JobStatus, LogError, WAIT_MS_MAX } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { expectJob } from '../job-ids.ts';
-import { findJobNamed, jobNamed } from '../job-names.ts';
+import { findJobNamed, jobNamed, jobNameIn } from '../job-names.ts';
 import { cursorOf, endsWait } from '../leader/job-waiters.ts';
 import { expectQueue } from '../settings.ts';
 import { outputOf } from './entries.ts';
@@ -22,7 +22,8 @@ export async function jobResult(
   signal?: AbortSignal,
 ): Promise<JobStatus> {
   const { env, host, routes, ask } = context;
-  const { queue, name, after } = fields;
+  const { queue, after } = fields;
+  const name = jobNameIn(fields.name, fields);
   if ((fields.job === undefined) === (name === undefined)) throw new LogError('INVALID', 'Give either job or name.');
   const untilMs = env.clock.monotonicMs() + Math.min(fields.waitMs ?? 0, WAIT_MS_MAX);
   const { id: topicId } = routes.topic({ name: fields.topic });

@@ -1,10 +1,9 @@
 /** Reads the jobs of a name from the stream index of a partition that this node leads. */
-import { expectLeading } from '../../../broker/leader-requests.ts';
 import { notIndexed } from '../../../broker/produce.ts';
-import type { TopicLog } from '../../../node/index.ts';
 import type { Reads } from '../../../partition/index.ts';
 import { jobMarkIn, LogError, markerOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
+import type { Queues } from '../machine/index.ts';
 
 /** How many records of a stream are read between two yields. */
 const RECORDS_AT_ONCE = 200;
@@ -40,15 +39,13 @@ export async function* jobsNamed(
   }
 }
 
-/** Returns the offset of the job that has the name now. */
-export async function findName(
+/** Returns the offset of the last committed job in the stream of a name, except the duplicates of an outbox. */
+export async function findInStream(
   context: QueueContext,
-  { groupId, log }: { readonly groupId: number; readonly log: TopicLog },
+  { groupId, machine }: { readonly groupId: number; readonly machine: Queues },
   name: string,
 ): Promise<number | undefined> {
-  // A deposed leader would name a job that has been replaced.
-  await expectLeading(log);
   const jobs = jobsNamed(context, indexedReads(context, groupId), Buffer.from(name), { recordsMax: SEARCHED_MAX });
-  for await (const offset of jobs) return offset;
+  for await (const offset of jobs) if (!machine.admitted.skipped.has(offset)) return offset;
   return undefined;
 }

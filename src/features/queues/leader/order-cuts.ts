@@ -35,7 +35,9 @@ export async function storeCuts(context: QueueContext, topic: CatalogTopic, coun
  * Without cuts it must equal the layout, which is what a leader of 0.4.0 compares it with.
  */
 export function growthVersionOf(context: QueueContext, topic: CatalogTopic, count: number): string {
-  return [layoutOf(topic), ...queuesToCut(context, topic, count).toSorted()].join(' ');
+  // The fences of name-fence.ts hold for one epoch.
+  const epoch = topic.hasJobOptions === true ? [`#${topic.growthEpoch ?? 0}`] : [];
+  return [layoutOf(topic), ...epoch, ...queuesToCut(context, topic, count).toSorted()].join(' ');
 }
 
 function queuesToCut({ host }: QueueContext, topic: CatalogTopic, count: number): readonly string[] {

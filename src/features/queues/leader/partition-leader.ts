@@ -31,6 +31,7 @@ import { adoptLetters } from './adoption.ts';
 import { batchingLog } from './batching-log.ts';
 import { Carrier } from './carrier.ts';
 import { CatalogCheck } from './catalog-check.ts';
+import { Enqueuer } from './enqueuer.ts';
 import { applyMarks, changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand, importOutcomes } from './job-export.ts';
 import { stateOf } from './job-state.ts';
@@ -49,6 +50,7 @@ export class PartitionLeader implements Leader {
   readonly log: TopicLog;
   readonly carrier: Carrier;
   readonly admission: Admission;
+  readonly enqueuer: Enqueuer;
   readonly #context: QueueContext;
   readonly #queues = new Map<string, QueueLeader>();
   /** Queues whose dead-letter topic is being scanned. */
@@ -81,6 +83,7 @@ export class PartitionLeader implements Leader {
       applyDelays: () => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.gate.catchUp())),
       admit: (batches, end) => this.admission.keepNames(batches, end),
     });
+    this.enqueuer = new Enqueuer(context, this);
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
     this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan, level: () => context.host.catalog.level });
     this.#catalogCheck = new CatalogCheck(context, () => {
@@ -93,6 +96,10 @@ export class PartitionLeader implements Leader {
 
   get queues(): ReadonlyMap<string, QueueLeader> {
     return this.#queues;
+  }
+
+  get isEnded(): boolean {
+    return this.#isEnded;
   }
 
   end(): void {

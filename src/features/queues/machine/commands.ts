@@ -3,6 +3,7 @@ import { MalformedBytes } from '../../../base/byte-fields.ts';
 import { encode, flag, type Layout, list, readWhole, struct, text, union, varint } from '../../../machines/index.ts';
 import { EXPORTED_STATES, type FinishedJobs, JOB_OUTCOMES } from '../../../protocol/index.ts';
 import { ADMITTED_JOB } from './admission-commands.ts';
+import { FILTERED_LIST } from './enqueues.ts';
 import type { OffsetRange } from './offset-set.ts';
 import { NAME_HASH, OPTION_ROWS } from './option-rows.ts';
 import { STANDING } from './standing.ts';
@@ -166,6 +167,8 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   uncarry: [81, { parcel: varint, before: varint }],
   defer: [30, { queue: text, jobs: list(varint, deferred) }],
   replace: [31, { queue: text, ranges: RANGES }],
+  filtered: [60, { list: FILTERED_LIST }],
+  'fence-names': [61, { epoch: varint }],
   admit: [90, scanned],
   readmit: [91, { queueId: varint, ...scanned }],
   review: [92, { offsets: list(varint, varint), evicted: list(varint, varint) }],

@@ -9,6 +9,7 @@ import { Admitted } from './admitted.ts';
 import { Carried } from './carried.ts';
 import { applyCarry, firstActiveOf, uncarriedOf } from './carrying.ts';
 import { decodeQueueCommand } from './commands.ts';
+import { type EnqueueCommand, Enqueues } from './enqueues.ts';
 import { type OffsetRange, rangesOf } from './offset-set.ts';
 import { Queue, REDRIVE } from './queue.ts';
 import { decodeState, encodeState } from './state.ts';
@@ -32,7 +33,7 @@ export const LETTER_TOPIC_LEVEL = 11;
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';
 
-type CommandOfQueue = Exclude<QueueCommand, { kind: 'open' } | AdmissionCommand | CarryCommand>;
+type CommandOfQueue = Exclude<QueueCommand, { kind: 'open' } | AdmissionCommand | CarryCommand | EnqueueCommand>;
 
 const DONE: QueueOutcome = { kind: 'done' };
 
@@ -41,6 +42,11 @@ export class Queues implements StateMachine {
   #carried = new Carried();
   #working: readonly Queue[] = [];
   #admitted = new Admitted(this);
+  #enqueues = new Enqueues();
+
+  get enqueues(): Pick<Enqueues, 'find' | 'openEpoch'> {
+    return this.#enqueues;
+  }
 
   get admitted(): Admitted {
     return this.#admitted;
@@ -123,6 +129,10 @@ export class Queues implements StateMachine {
     if (decoded.kind === 'carry' || decoded.kind === 'uncarry') {
       const lost = applyCarry(this.#carried, this.#retaining, decoded, at);
       this.#admitted.changed(rangesOf(lost), at.appendTimeMs);
+      return DONE;
+    }
+    if (decoded.kind === 'filtered' || decoded.kind === 'fence-names') {
+      this.#enqueues.apply(decoded, at.appendTimeMs);
       return DONE;
     }
     if (!('queue' in decoded)) {
@@ -273,16 +283,18 @@ export class Queues implements StateMachine {
   freeze(): FrozenState {
     const queues = [...this.#queues.values()].map((queue) => queue.copy());
     const [carried, admitted] = [this.#carriedIfAny?.freeze(), this.#admitted.freeze()];
-    return { encode: () => encodeState(queues, carried, admitted) };
+    const enqueues = this.#enqueues.freeze();
+    return { encode: () => encodeState(queues, carried, admitted, enqueues) };
   }
 
   *decode(bytes: Uint8Array): Chunked<() => void> {
-    const admitted = new Admitted(this);
-    const { queues, carried = new Carried() } = yield* decodeState(bytes, admitted);
+    const [admitted, enqueues] = [new Admitted(this), new Enqueues()];
+    const { queues, carried = new Carried() } = yield* decodeState(bytes, admitted, enqueues);
     return () => {
       this.#carried = carried;
       this.#queues = new Map(queues.map((queue) => [queue.name, queue]));
       this.#admitted = admitted;
+      this.#enqueues = enqueues;
       this.#link();
     };
   }

@@ -7,8 +7,8 @@
  * delivery states. Version 2 adds postponed and dead jobs and their errors, and version 3 the names that jobs wait for.
  * Version 4 adds the duration of leases, the removed and replaced jobs, the order barrier, the dead-letter topic
  * and the outcomes. The cuts follow the barrier. Version 5 adds the queue's feature level, and with it the times at
- * which jobs became due and the late outcomes. The admitted jobs may precede the queues, and the carried jobs may
- * follow them, each under a name that no queue has.
+ * which jobs became due and the late outcomes. The admitted jobs and the state of enqueues.ts may precede the queues,
+ * and the carried jobs may follow them, each under a name that no queue has.
  *
  * The lowest version that fits is written, because older nodes cannot read the later ones.
  */
@@ -18,6 +18,7 @@ import { UnsupportedEntry } from '../../../machines/index.ts';
 import type { Admitted } from './admitted.ts';
 import { Carried } from './carried.ts';
 import { BARRIER, CUTS, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
+import type { Enqueues } from './enqueues.ts';
 import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import { Outcomes } from './outcomes.ts';
 import { Queue, READY_TIMES_LEVEL } from './queue.ts';
@@ -30,6 +31,7 @@ const VERSION_WITH_WAITS = 3;
 const VERSION_WITH_LEASES = 4;
 const VERSION_WITH_LEVEL = 5;
 const ADMITTED = '.admitted';
+const ENQUEUES = '.enqueues';
 const CARRIED = '.carried';
 /** How many open records are encoded or decoded between two yields. */
 const RECORDS_PER_YIELD = 2_000;
@@ -49,8 +51,9 @@ export function* encodeState(
   queues: readonly Queue[],
   carried?: ReturnType<Carried['freeze']>,
   admitted?: ReturnType<Admitted['freeze']>,
+  enqueues?: ReturnType<Enqueues['freeze']>,
 ): Chunked<Uint8Array> {
-  const hasSharedState = carried !== undefined || admitted !== undefined;
+  const hasSharedState = (carried ?? admitted ?? enqueues) !== undefined;
   // The state before the first command.
   if (queues.length === 0 && !hasSharedState) return new Uint8Array(0);
   const writer = new ByteWriter();
@@ -59,6 +62,10 @@ export function* encodeState(
   if (admitted !== undefined) {
     writer.text(ADMITTED);
     yield* admitted(writer);
+  }
+  if (enqueues !== undefined) {
+    writer.text(ENQUEUES);
+    yield* enqueues(writer);
   }
   for (const queue of queues) {
     writer.text(queue.name);
@@ -100,11 +107,13 @@ function versionOf(queue: Queue): number {
 
 /**
  * @param admitted An empty instance, which gets the admitted jobs.
+ * @param enqueues An empty instance too.
  * @throws UnsupportedEntry for a state of a newer version.
  */
 export function* decodeState(
   bytes: Uint8Array,
   admitted: Admitted,
+  enqueues: Enqueues,
 ): Chunked<{ readonly queues: Queue[]; readonly carried?: Carried }> {
   if (bytes.length === 0) return { queues: [] };
   const reader = new ByteReader(bytes);
@@ -114,8 +123,8 @@ export function* decodeState(
   const queues: Queue[] = [];
   while (!reader.isAtEnd) {
     const name = reader.text();
-    if (name === ADMITTED) {
-      yield* admitted.decode(reader);
+    if (name === ADMITTED || name === ENQUEUES) {
+      yield* (name === ADMITTED ? admitted : enqueues).decode(reader);
       continue;
     }
     if (name === CARRIED) return { queues, carried: yield* Carried.decode(reader) };

@@ -1,6 +1,7 @@
 /** State and commands of the work queues of a partition. Records in the state are replaced, never mutated. */
 import type { ExportedState, FinishedJobs } from '../../../protocol/index.ts';
 import type { AdmissionCommand } from './admission-commands.ts';
+import type { EnqueueCommand } from './enqueues.ts';
 import type { OffsetRange } from './offset-set.ts';
 import type { Adjustment, Standing } from './standing.ts';
 
@@ -183,6 +184,7 @@ export type CarryCommand =
 export type QueueCommand =
   | CarryCommand
   | AdmissionCommand
+  | EnqueueCommand
   /** Creates a queue that starts at offset `next`. */
   | { readonly kind: 'open'; readonly queue: string; readonly next: number }
   | { readonly kind: 'close'; readonly queue: string }

@@ -1,0 +1,35 @@
+/** The appends that the leader of a partition checks against the names of its jobs. */
+import type { AppendOutcome, Partition } from '../partition/index.ts';
+import { type BatchHeader, OPTIONS_HEADER, type ProducerTuple } from '../protocol/index.ts';
+
+export interface JobAppend {
+  /** One enqueued job, a list of them, or delayed and outbox records that are due. */
+  readonly origin: 'job' | 'list' | 'delivery';
+  readonly batch: Uint8Array;
+  readonly header: BatchHeader;
+  readonly producer: ProducerTuple | undefined;
+  readonly demands: NonNullable<Parameters<Partition['append']>[3]>;
+}
+
+/** What became of the jobs of a batch, if that differs from a plain append. */
+export interface PlacedJobs {
+  /** For each job, the offset of its record or of the job that has its name. */
+  readonly offsets?: readonly number[] | undefined;
+  /** The indexes of the jobs whose names were taken. */
+  readonly duplicates?: readonly number[] | undefined;
+}
+
+export interface JobAppendOutcome extends PlacedJobs {
+  readonly outcome: AppendOutcome;
+}
+
+export interface JobGate {
+  appendJobs(partition: Partition, append: JobAppend): Promise<JobAppendOutcome>;
+}
+
+const HEADER_BYTES = Buffer.from(OPTIONS_HEADER);
+
+/** False if no record of the batch has OPTIONS_HEADER. It decodes nothing. */
+export function mayHaveOptions(batch: Uint8Array): boolean {
+  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(HEADER_BYTES);
+}

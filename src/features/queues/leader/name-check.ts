@@ -1,0 +1,122 @@
+/** Finds the jobs of a request whose names are taken: in the table, in a stream, or earlier in the same list. */
+import type { CatalogTopic } from '../../../machines/index.ts';
+import { overloaded } from '../../../node/index.ts';
+import { withJobIndex } from '../../../protocol/index.ts';
+import type { QueueContext } from '../context.ts';
+import { withoutNamedJob } from '../job-names.ts';
+import type { Duplicate } from '../machine/index.ts';
+import { findInStream, indexedReads } from './name-index.ts';
+import type { NamedRecord, NamesLeader } from './named-records.ts';
+
+type Names = readonly (NamedRecord | undefined)[];
+
+export class NameCheck {
+  readonly #context: QueueContext;
+  readonly #leader: NamesLeader;
+  /** The names that were appended and are not admitted yet, with the end of the last call that has each. */
+  readonly #held = new Map<string, Promise<void>>();
+  /** The records below this offset are admitted, or their names are held. */
+  #knownBelow = 0;
+  /** The last named job in the stream of a requested name, or undefined if the stream has none. */
+  readonly #inStreams = new WeakMap<NamedRecord, number | undefined>();
+
+  constructor(context: QueueContext, leader: NamesLeader) {
+    this.#context = context;
+    this.#leader = leader;
+  }
+
+  /** Waits for the scanner, unless it has only this leader's own calls left, so that those need not take turns. */
+  async catchUp(): Promise<void> {
+    const { admission, log } = this.#leader;
+    const { tail } = log.reads;
+    if (tail > Math.max(this.#knownBelow, admission.below)) await admission.reach(tail);
+  }
+
+  /**
+   * Returns the duplicates, which hold until the next await, or else a promise after which to check again.
+   * @param withStreams Whether a name that is the key of its record is also taken while its stream exists.
+   * @throws LogError INVALID, OVERLOADED
+   */
+  check(topic: CatalogTopic, names: Names, withStreams: boolean): Duplicate[] | Promise<unknown> {
+    const { admission } = this.#leader;
+    const duplicates: Duplicate[] = [];
+    /** The index of the last new job of each name. */
+    const added = new Map<string, number>();
+    const unread: NamedRecord[] = [];
+    for (const [index, job] of names.entries()) {
+      if (job === undefined) continue;
+      const { replace, isNameKey } = job.options;
+      const earlier = added.get(job.id);
+      const latest = admission.findName(job.key, job.name);
+      // The header of a released call always says `replace`, because its append is conditional.
+      if (!replace || !withStreams) {
+        if (earlier !== undefined) {
+          duplicates.push({ index, isInList: true, holder: earlier });
+          continue;
+        }
+        const held = latest?.isTaken === true ? undefined : this.#held.get(job.id);
+        if (held !== undefined) return held;
+        if (latest?.isTaken === true || (withStreams && isNameKey === true && this.#hasStream(job.name))) {
+          const holder = latest?.offset ?? this.#inStreams.get(job);
+          if (holder !== undefined) duplicates.push({ index, isInList: false, holder });
+          else if (!this.#inStreams.has(job)) unread.push(job);
+          else throw withJobIndex(withoutNamedJob(topic, job.name), index);
+          continue;
+        }
+      }
+      if (isNameKey !== true && latest?.isTaken !== true) this.#expectRoom(topic, added.size);
+      added.set(job.id, index);
+    }
+    return unread.length === 0 ? duplicates : this.#readStreams(unread);
+  }
+
+  /** Holds names that are being appended. @returns the function that releases them. */
+  hold(names: Names): (isAdmitted: boolean) => void {
+    let resolve = (): void => undefined;
+    const promise = new Promise<void>((settle) => {
+      resolve = settle;
+    });
+    const holds = [...new Set(names.flatMap((job) => job?.id ?? []))].map((id) => {
+      // An earlier call may succeed although this one fails.
+      const hold = this.#held.get(id)?.then(() => promise) ?? promise;
+      this.#held.set(id, hold);
+      return { id, hold };
+    });
+    return (isAdmitted) => {
+      if (!isAdmitted) this.#knownBelow = 0;
+      for (const { id, hold } of holds) {
+        const remove = (): void => void (this.#held.get(id) === hold && this.#held.delete(id));
+        if (hold === promise) remove();
+        else void hold.then(remove);
+      }
+      resolve();
+    };
+  }
+
+  /** Records were committed whose names are held. */
+  appended(offset: number, count: number): void {
+    if (offset > Math.max(this.#knownBelow, this.#leader.admission.below)) return;
+    this.#knownBelow = Math.max(this.#knownBelow, offset + count);
+  }
+
+  #hasStream(name: string): boolean {
+    return indexedReads(this.#context, this.#leader.groupId).streamRow(Buffer.from(name))?.isDeleted === false;
+  }
+
+  async #readStreams(jobs: readonly NamedRecord[]): Promise<void> {
+    const { admission, groupId } = this.#leader;
+    for (const job of jobs) {
+      // The last record of the stream may not be committed yet.
+      const last = indexedReads(this.#context, groupId).streamRow(Buffer.from(job.name))?.last ?? -1;
+      await admission.reach(last + 1);
+      this.#inStreams.set(job, await findInStream(this.#context, this.#leader, job.name));
+    }
+  }
+
+  #expectRoom({ name }: CatalogTopic, added: number): void {
+    const { admission, machine } = this.#leader;
+    const { namesMax } = admission;
+    if (machine.admitted.taken + this.#held.size + added < namesMax) return;
+    throw overloaded(`a partition of topic "${name}" holds at most ${namesMax} taken job names`);
+  }
+}

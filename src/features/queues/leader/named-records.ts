@@ -1,0 +1,55 @@
+/** Reads the names of jobs from their records, on the leader of their partition. */
+
+import type { CatalogTopic } from '../../../machines/index.ts';
+import type { TopicLog } from '../../../node/index.ts';
+import { crc32c } from '../../../partition/index.ts';
+import {
+  type DecodedRecord,
+  decodeRecords,
+  optionsIn,
+  releasedOptionsIn,
+  type StoredOptions,
+} from '../../../protocol/index.ts';
+import { readRecords } from '../dead-letters/letters.ts';
+import type { JobName } from '../job-names.ts';
+import type { Queues } from '../machine/index.ts';
+import type { Admission } from './admission.ts';
+import type { Carrier } from './carrier.ts';
+
+/** The parts of a partition's leader that know the names of jobs. */
+export interface NamesLeader {
+  readonly groupId: number;
+  readonly machine: Queues;
+  readonly log: TopicLog;
+  readonly admission: Admission;
+  readonly carrier: Pick<Carrier, 'read'>;
+  readonly isEnded: boolean;
+}
+
+export interface NamedRecord extends JobName {
+  /** Equal for the records of one name and key. */
+  readonly id: string;
+  readonly options: StoredOptions;
+}
+
+/** Returns undefined if the record is gone. */
+export async function readJobRecord({ log, carrier }: NamesLeader, offset: number): Promise<DecodedRecord | undefined> {
+  const [found] = await readRecords(log.reads, [offset], 1);
+  if (typeof found === 'object') return found;
+  const [batch] = (await carrier.read({ offsets: [offset] })).batches;
+  return batch && decodeRecords(batch)[0];
+}
+
+export function storedOptionsOf(topic: CatalogTopic, record: DecodedRecord): StoredOptions | undefined {
+  return optionsIn(record, topic.name, crc32c) ?? (topic.streams === true ? releasedOptionsIn(record) : undefined);
+}
+
+export function namedRecordOf(record: DecodedRecord, options: StoredOptions | undefined): NamedRecord | undefined {
+  if (options?.name === undefined) return undefined;
+  const job = { name: options.name, key: options.isNameKey === true ? undefined : record.key };
+  return { ...job, id: nameIdOf(job), options };
+}
+
+export function nameIdOf({ name, key }: JobName): string {
+  return key === undefined ? ` ${name}` : `${Buffer.from(key).toString('base64')} ${name}`;
+}

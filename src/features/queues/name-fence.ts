@@ -1,0 +1,43 @@
+/**
+ * Adds partitions only while no name is taken, because most names then belong to another partition.
+ *
+ * Each partition commits a fence for the topic's `growthEpoch`, and then counts its names. Its leaders accept no name
+ * until their catalog has a higher epoch. The new count raises the epoch, and is refused if that has changed.
+ *
+ * Crash argument: the fence is in the partition's log, so a later leader respects it however old its catalog is. If the
+ * node that adds partitions dies, a leader whose fence has lasted too long raises the epoch itself.
+ */
+import { askAll } from '../../broker/leader-requests.ts';
+import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
+import { LogError } from '../../protocol/index.ts';
+import type { QueueContext } from './context.ts';
+
+/** @throws LogError INVALID while names are taken. */
+export async function fenceNames(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
+  // A copy has the partitions of its source.
+  if (topic.hasJobOptions !== true || count === topic.partitions.length || mirrorOf(topic) !== undefined) return;
+  // The usual refusal holds up no job.
+  await expectNoNames(context, topic, undefined);
+  const epoch = topic.growthEpoch ?? 0;
+  try {
+    await expectNoNames(context, topic, epoch);
+  } catch (error) {
+    await context.topics.change({ kind: 'cancel-growth', name: topic.name, epoch });
+    throw error;
+  }
+}
+
+async function expectNoNames(
+  { env, ask }: QueueContext,
+  { name, partitions }: CatalogTopic,
+  fencedEpoch: number | undefined,
+): Promise<void> {
+  const { answers } = await askAll(partitions, env, false, ({ groupId }, byMs) =>
+    ask(groupId, 'count-names', { groupId, countsNames: true, fencedEpoch }, byMs),
+  );
+  const taken = answers.reduce((sum, { head }) => sum + head.taken, 0);
+  if (taken === 0) return;
+  const what = `Topic "${name}" has taken job names (${taken}): with more partitions a name could be taken twice.`;
+  const advice = 'Wait until those jobs have ended and their keepNameMs has passed, or create another topic.';
+  throw new LogError('INVALID', `${what} ${advice}`, { details: { topic: name } });
+}
