@@ -126,9 +126,6 @@ interface ResultTypes {
   readonly done: object;
 }
 
-/** The key within which the name of a job is unique, as text or as bytes. */
-const KEY_OF_NAME = { key: 'text?', keyBase64: 'text?' } as const;
-
 export const TOPIC_OPERATIONS = {
   createTopic: {
     http: 'POST /v1/topics',
@@ -661,7 +658,7 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'work',
-    fields: { topic: 'text', queue: 'text', job: 'text', byName: 'flag?', ...KEY_OF_NAME },
+    fields: { topic: 'text', queue: 'text', job: 'text', byName: 'flag?', key: 'text?', keyBase64: 'text?' },
     secretFields: ['key', 'keyBase64'],
     result: 'job',
     level: 10,
@@ -676,7 +673,8 @@ export const QUEUE_OPERATIONS = {
       queue: 'text',
       job: 'text?',
       name: 'text?',
-      ...KEY_OF_NAME,
+      key: 'text?',
+      keyBase64: 'text?',
       waitMs: 'number?',
       after: 'text?',
     },
@@ -715,7 +713,8 @@ export const QUEUE_OPERATIONS = {
       count: 'count?',
       job: 'text?',
       name: 'text?',
-      ...KEY_OF_NAME,
+      key: 'text?',
+      keyBase64: 'text?',
       reason: 'text?',
       olderThanMs: 'count?',
       newerThanMs: 'count?',
@@ -731,7 +730,16 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'idempotent',
     permission: 'work',
-    fields: { topic: 'text', queue: 'text', job: 'text', byName: 'flag?', ...KEY_OF_NAME, name: 'text', value: 'json' },
+    fields: {
+      topic: 'text',
+      queue: 'text',
+      job: 'text',
+      byName: 'flag?',
+      key: 'text?',
+      keyBase64: 'text?',
+      name: 'text',
+      value: 'json',
+    },
     secretFields: ['value', 'key', 'keyBase64'],
     result: 'answered',
     level: 7,
