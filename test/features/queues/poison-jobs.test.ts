@@ -20,7 +20,7 @@ function lostTwice(records: number): Queue {
 }
 
 function poisonJobsOf(queue: Queue, clock: { ms: number } = { ms: 0 }): PoisonJobs {
-  const poisonJobs = new PoisonJobs({ deliveriesMax: () => 8, queue: () => queue, nowMs: () => clock.ms });
+  const poisonJobs = new PoisonJobs({ isLastChance: () => false, queue: () => queue, nowMs: () => clock.ms });
   expect(poisonJobs.admit(BUSY, LEASE_MS, 100, lostTwice(1).open.get(0)!)).toBe(true);
   return poisonJobs;
 }

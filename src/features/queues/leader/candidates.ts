@@ -1,6 +1,8 @@
 /**
  * The records that a queue could dispatch next: retries that are due, and new records in log order. This is the
  * leader's memory and only a hint, because applying a `take` command checks what is really free.
+ *
+ * Jobs with a priority above 0 wait in PriorityLanes instead, and precede all others.
  */
 import { type Due, DueQueue } from '../../../base/due-queue.ts';
 import { Fifo } from '../../../base/fifo.ts';
@@ -13,6 +15,7 @@ import {
   type WantedRange,
 } from '../machine/index.ts';
 import type { Block } from './blockers.ts';
+import { type LaneJob, PriorityLanes } from './priority-lanes.ts';
 
 export interface CandidatesParts {
   /** Yields to the event loop, because many queues may read at the same time. See onePerTick(). */
@@ -20,7 +23,12 @@ export interface CandidatesParts {
   queue(): Queue | undefined;
   /** Reports that there may be new candidates. `nonJobs` are markers and deleted records, which must be skipped. */
   found(nonJobs: readonly OffsetRange[]): void;
+  /** Whether the partition admits job options. Without them, a delayed job is like a retry that holds no key. */
+  readonly hasOptions?: () => boolean;
 }
+
+/** Decides whether a worker gets a job. If not, the caller is responsible for the job. */
+export type IsWanted = (offset: number, record: OpenRecord) => boolean;
 
 /** One page of the keys that have unfinished jobs. */
 export interface KeyPage {
@@ -36,6 +44,7 @@ const WINDOW_MS = 10_000;
 const JOBS_AT_ONCE = 2_000;
 
 export class Candidates {
+  protected readonly lanes: PriorityLanes;
   readonly #parts: CandidatesParts;
   /** Retries that were left out of a response. They have not had their turn, so they go first. */
   readonly #leftOut = new Fifo<number>();
@@ -52,26 +61,116 @@ export class Candidates {
   #lookup: { readonly offset: number; readonly untilMs: number } | undefined;
   /** The new records below this offset have been chosen or dispatched. */
   #cursor = 0;
+  /** Whether lane 0 has the next turn among the retries. */
+  #favorsLane = false;
+  /** Whether the first load may still find a job with a priority. */
+  #mayMissUrgent: boolean;
+  #isFiling = false;
+  /** The time at which the lanes were last filed. */
+  #filedMs = 0;
 
   constructor(parts: CandidatesParts) {
     this.#parts = parts;
-    for (const [order, { worker, dueMs }] of parts.queue()?.open ?? []) {
-      if (worker === undefined) this.#delayed.push({ dueMs, order });
+    this.lanes = new PriorityLanes({
+      keyOf: (offset) => this.turnKeyOf(offset),
+      holdsKey: (offset) => this.holdsKey(offset),
+      isCurrent: (offset, priority) => this.isInLane(offset, priority),
+      mayStart: (offset, keyHash) => this.mayStart(offset, keyHash),
+    });
+    const queue = parts.queue();
+    this.#mayMissUrgent = parts.hasOptions?.() === true || queue?.hasStandings === true;
+    for (const [offset, { worker, dueMs }] of queue?.open ?? []) {
+      if (worker === undefined) this.#addDelayed(offset, dueMs, queue?.priorityOf(offset) || undefined);
     }
   }
 
   /** Adds a job that needs another delivery, or that was chosen but not leased. */
   add(offset: number, dueMs = 0): void {
+    this.#place(offset, dueMs);
+  }
+
+  #place(offset: number, dueMs: number): void {
+    const queue = this.#parts.queue();
     const { offset: seen = 0, untilMs = 0 } = this.#lookup ?? {};
     const knownUntilMs = offset < seen ? untilMs : this.#knownUntilMs;
-    if (dueMs >= knownUntilMs && this.#parts.queue()?.postponed.has(offset) === true) return;
-    if (dueMs === 0) this.#returned.push(offset);
-    else this.#delayed.push({ dueMs, order: offset });
+    if (dueMs >= knownUntilMs && queue?.postponed.has(offset) === true) return;
+    const lane = this.laneOf(offset);
+    if (dueMs !== 0) this.#addDelayed(offset, dueMs, lane);
+    else if (lane === undefined) this.#returned.push(offset);
+    // An open job was returned or lost, and keeps its place.
+    else if (queue?.open.has(offset) === true) this.lanes.putBack(offset, lane);
+    else this.lanes.add(offset, lane);
+  }
+
+  #addDelayed(offset: number, dueMs: number, lane: number | undefined): void {
+    if (lane === undefined) this.#delayed.push({ dueMs, order: offset });
+    else this.lanes.addDelayed(offset, lane, dueMs);
+  }
+
+  /** The priority of the lane in which a job waits. Undefined if it waits in the lists of this class. */
+  protected laneOf(offset: number): number | undefined {
+    const queue = this.#parts.queue();
+    return (queue?.isDispatched(offset) === true && queue.priorityOf(offset)) || undefined;
+  }
+
+  /** Puts a chosen job back in front of its lane. @returns false if it has no lane. */
+  protected putBackInLane(offset: number): boolean {
+    const lane = this.laneOf(offset);
+    if (lane !== undefined) this.lanes.putBack(offset, lane);
+    return lane !== undefined;
+  }
+
+  /** See LaneParts.isCurrent(). A job that belongs elsewhere by now is moved there. */
+  protected isInLane(offset: number, priority: number): boolean {
+    const record = this.#parts.queue()?.find(offset);
+    if (record === undefined || !isFree(record)) return false;
+    const isDue = record.dueMs <= this.#filedMs;
+    if (isDue && this.laneOf(offset) === priority) return true;
+    this.#place(offset, isDue ? 0 : record.dueMs);
+    return false;
+  }
+
+  /** See LaneParts.keyOf(). */
+  protected turnKeyOf(_offset: number): number {
+    return 0;
+  }
+
+  protected holdsKey(_offset: number): boolean {
+    return false;
+  }
+
+  protected mayStart(_offset: number, _keyHash: number): boolean {
+    return true;
+  }
+
+  /** How many records of a key may be leased at the same time. */
+  protected get concurrency(): number {
+    return Number.MAX_SAFE_INTEGER;
+  }
+
+  /** Whether the keys of the due jobs are known. */
+  protected get hasKeys(): boolean {
+    return true;
+  }
+
+  /** The job with a priority above 0 that is to start next. While that is unknown, no other job may start. */
+  nextUrgent(): LaneJob | 'unknown' | undefined {
+    return this.#mayMissUrgent ? 'unknown' : this.lanes.next(1);
+  }
+
+  /** Takes the job that nextUrgent() has just found. @returns whether it is chosen. */
+  takeUrgent(job: LaneJob, isWanted: IsWanted): boolean {
+    job.take();
+    return isWanted(job.offset, this.#parts.queue()!.find(job.offset)!);
   }
 
   /** When the next retry is due, in ms since the epoch. */
   get nextDueMs(): number | undefined {
-    return this.freeCount > 0 ? 0 : this.#delayed.first?.dueMs;
+    if (this.freeCount > 0) return 0;
+    const dueMs = this.#delayed.first?.dueMs;
+    if (this.lanes.isUnused) return dueMs;
+    const firstMs = Math.min(dueMs ?? Number.POSITIVE_INFINITY, this.lanes.nextDueMs);
+    return Number.isFinite(firstMs) ? firstMs : undefined;
   }
 
   /** Reads ahead in the log. @returns a promise if the caller should wait for more candidates. */
@@ -102,15 +201,16 @@ export class Candidates {
   /** The number of due retries. It is too low if many have become due at once. */
   protected countDue(nowMs: number): number {
     this.#promoteDue(nowMs);
+    this.#file(nowMs);
     return this.freeCount;
   }
 
   protected get freeCount(): number {
-    return this.#leftOut.length + this.#returned.length + this.dueCount;
+    return this.#leftOut.length + this.#returned.length + this.dueCount + this.lanes.count(this.concurrency);
   }
 
   protected addLeftOut(offset: number): void {
-    this.#leftOut.push(offset);
+    if (!this.putBackInLane(offset)) this.#leftOut.push(offset);
   }
 
   protected get dueCount(): number {
@@ -156,21 +256,31 @@ export class Candidates {
 
   /**
    * Takes the next job that needs another delivery.
-   * @param isWanted If it returns false, the caller is responsible for the job.
    * @returns undefined if none was found within JOBS_AT_ONCE entries.
    */
-  takeRetry(nowMs: number, isWanted: (offset: number, record: OpenRecord) => boolean): number | undefined {
+  takeRetry(nowMs: number, isWanted: IsWanted): number | undefined {
     for (let left = JOBS_AT_ONCE; left > 0; left -= 1) {
-      const offset = this.#takeFree();
+      const laned = this.#favorsLane ? this.#takeFromLanes() : undefined;
+      const free = laned === undefined ? this.#takeFree() : undefined;
+      const offset = laned ?? free ?? this.#takeFromLanes();
       if (offset === undefined) return undefined;
+      this.#favorsLane = free !== undefined;
       const queue = this.#parts.queue();
       const record = queue?.find(offset);
       if (record === undefined ? queue?.isDispatched(offset) !== false : !isFree(record)) continue;
       // It was postponed meanwhile.
       if (record !== undefined && record.dueMs > nowMs) this.add(offset, record.dueMs);
+      else if (free !== undefined && this.laneOf(offset) !== undefined) this.#place(offset, 0);
       else if (record === undefined || isWanted(offset, record)) return offset;
     }
     return undefined;
+  }
+
+  #takeFromLanes(): number | undefined {
+    const job = this.lanes.next(0);
+    if (job === undefined || job === 'unknown') return undefined;
+    job.take();
+    return job.offset;
   }
 
   /**
@@ -184,13 +294,14 @@ export class Candidates {
   /** Refunds the slot of the per-key rate that a leased job has used. */
   refund(_offset: number): void {}
 
-  /** Takes up to `max` new records. */
-  takeNew(max: number, tail: number): readonly WantedRange[] {
+  /** Takes up to `max` new records. @param mayTake It stops at the first record for which this is false. */
+  takeNew(max: number, tail: number, mayTake?: (offset: number) => boolean): readonly WantedRange[] {
     const ranges: { first: number; last: number; keyHash: 0; after: -1 }[] = [];
     const { ahead } = this.#parts.queue() ?? {};
     const next = (offset: number): number => ahead?.nextOutside(offset) ?? offset;
     let offset = next(this.#from());
     for (let left = max; left > 0 && offset < tail; left -= 1, offset = next(offset + 1)) {
+      if (mayTake?.(offset) === false) break;
       const range = ranges.at(-1);
       if (range?.last === offset - 1) range.last = offset;
       else ranges.push({ first: offset, last: offset, keyHash: 0, after: -1 });
@@ -201,7 +312,7 @@ export class Candidates {
 
   /** Reports which of the taken records were leased. The others become candidates again. */
   finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
-    for (const offset of offsetsOf(ranges)) if (!isDispatched(offset)) this.add(offset);
+    for (const offset of offsetsOf(ranges)) if (!isDispatched(offset) && !this.putBackInLane(offset)) this.add(offset);
   }
 
   /** To be called before records are settled. @returns a function to call afterward. */
@@ -259,6 +370,25 @@ export class Candidates {
   /** To be called at the start and every TICK_MS. @param _mayBeUnblocked Any key may have become free. */
   tick(_mayBeUnblocked: boolean, nowMs: number): void {
     if (this.#lookup === undefined && nowMs + WINDOW_MS / 2 >= this.#knownUntilMs) void this.#lookUp(nowMs + WINDOW_MS);
+    this.#file(nowMs);
+  }
+
+  #file(nowMs: number): void {
+    if (this.lanes.isUnused || !this.hasKeys) return;
+    this.#filedMs = nowMs;
+    this.lanes.file(nowMs);
+    if (!this.#isFiling && this.lanes.isFiling) void this.#fileRest();
+  }
+
+  /** Lower priorities wait until the due jobs are filed, so that must not depend on how often workers ask. */
+  async #fileRest(): Promise<void> {
+    this.#isFiling = true;
+    while (this.lanes.isFiling) {
+      await this.#parts.nextTick();
+      this.lanes.file(this.#filedMs);
+      this.#parts.found([]);
+    }
+    this.#isFiling = false;
   }
 
   /** Loads the postponed jobs that are due soon. It yields, because a million may be due at once. */
@@ -272,6 +402,7 @@ export class Candidates {
     }
     this.#lookup = undefined;
     this.#knownUntilMs = untilMs;
+    this.#mayMissUrgent = false;
   }
 
   /** @returns the offset at which to continue, or undefined at the end. */
@@ -280,7 +411,7 @@ export class Candidates {
     for (const { offset, timeMs } of this.#parts.queue()?.postponed.within(this.#knownUntilMs, untilMs, from) ?? []) {
       if (left === 0) return offset;
       left -= 1;
-      this.#delayed.push({ dueMs: timeMs, order: offset });
+      this.#addDelayed(offset, timeMs, this.laneOf(offset));
     }
     return undefined;
   }

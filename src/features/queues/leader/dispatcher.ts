@@ -9,7 +9,6 @@ import type { TimerHandle } from '../../../base/env.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import type { ProposedRecords } from '../../../partition/index.ts';
 import {
-  DELIVERIES_DEFAULT,
   type JobBlocker,
   type JobDemand,
   type JobRange,
@@ -29,7 +28,7 @@ import {
 import { RateLimit } from '../rate.ts';
 import { AdmissionGate } from './admission-gate.ts';
 import { type Block, blockBy, reasonOf } from './blockers.ts';
-import { Candidates } from './candidates.ts';
+import { Candidates, type IsWanted } from './candidates.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import { letterCopies } from './letter-copies.ts';
 import { limitsOf, type QueueLimits, type SharedLimit } from './limits.ts';
@@ -37,9 +36,11 @@ import { MarkedJobs } from './marked-jobs.ts';
 import { OrderBarrier } from './order-barrier.ts';
 import { OrderCuts } from './order-cuts.ts';
 import { PoisonJobs } from './poison-jobs.ts';
+import { byPriority, type PrioritizedRange, readInOrder } from './priority-read.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { type RangeRead, RangeReader } from './range-reader.ts';
 import { keyedRecordsOf } from './record-keys.ts';
+import { exhaustionOf, isAtMostOnce, isLastChance, policyOf } from './retry-policy.ts';
 import type { Worker } from './worker.ts';
 
 /** How much a worker can take. */
@@ -64,6 +65,15 @@ export interface Poll {
   readonly proposeAcks?: () => void;
 }
 
+type Chosen = WantedRange & PrioritizedRange;
+
+/** The jobs with a priority above 0 that a dispatch has chosen. */
+interface Urgent {
+  readonly jobs: readonly Chosen[];
+  /** How many jobs the dispatch may have in all. It is `jobs.length` if other urgent jobs must go first. */
+  readonly max: number;
+}
+
 /** Ends a wait with a dispatch. @param proposedTail The end of the current round's records, to lease those. */
 type Wake = (proposedTail?: number) => void;
 
@@ -73,6 +83,8 @@ const UNREAD: RangeRead = { batches: [], ranges: [], isFull: false, erased: [], 
 
 /** How long an unreadable dead letter is reported as the reason for a blocked queue. */
 const UNAVAILABLE_MS = 2_000;
+/** How many urgent jobs one dispatch may find that it does not get, such as exhausted ones. */
+const UNWANTED_MAX = 2_000;
 
 export class Dispatcher {
   readonly candidates: Candidates;
@@ -92,7 +104,7 @@ export class Dispatcher {
   readonly #polls = new Map<Wake, Poll>();
   readonly #unlisten: () => void;
   readonly #unwatchRounds: (() => void) | undefined;
-  /** Redriven jobs whose dead letters could not be read. They become candidates again at the next tick. */
+  /** Urgent jobs, and the dead letters of redriven jobs, that could not be read. The jobs become candidates again at the next tick. */
   readonly #unavailable: number[] = [];
   #unavailableMs = Number.NEGATIVE_INFINITY;
   /** The jobs that count toward `concurrency` without a lease: chosen ones, and removed ones that may be running. */
@@ -114,7 +126,8 @@ export class Dispatcher {
     const { rules, topicId, name } = queue;
     const { reads } = queue.log;
     const state = (): Queue | undefined => log.state;
-    const parts = { nextTick, queue: state, found: (nonJobs: readonly OffsetRange[]) => this.#found(nonJobs) };
+    const found = (nonJobs: readonly OffsetRange[]): void => this.#found(nonJobs);
+    const parts = { nextTick, queue: state, found, hasOptions: () => queue.machine.admitted.isOn };
     const onLowered = (): void => this.candidates.tick(true, env.clock.nowMs());
     const barrier = OrderBarrier.of(context, queue, log, onLowered);
     const cuts = rules?.isOrdered === true ? new OrderCuts(context, queue, log, onLowered) : undefined;
@@ -128,8 +141,11 @@ export class Dispatcher {
     this.gate = new AdmissionGate(queue, log, marked);
     const keyed = { ...parts, reads, barrier, cuts, marked: this.gate, limits: this.#limits };
     this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...keyed, rules });
-    const deliveriesMax = (): number => log.settings?.maxDeliveries ?? DELIVERIES_DEFAULT;
-    this.#poisonJobs = new PoisonJobs({ deliveriesMax, queue: state, nowMs: () => time.nowMs });
+    this.#poisonJobs = new PoisonJobs({
+      isLastChance: (offset, record) => log.settings !== undefined && this.#isLastChance(offset, log.settings, record),
+      queue: state,
+      nowMs: () => time.nowMs,
+    });
     this.#reader = new RangeReader(reads, letterCopies(context, queue));
     this.#rate = new RateLimit({
       clock: env.clock,
@@ -375,10 +391,11 @@ export class Dispatcher {
     if (this.#polls.size === 0 || !this.#isPlainAndEmpty(first)) return;
     admission.passRound(records);
     if (admission.belowFor(name) < tail) return;
-    for (const [wake, { worker, capacity }] of this.#polls) {
+    for (const [wake, { worker, capacity, settings }] of this.#polls) {
       if (this.candidates.countNew(tail) === 0) break;
       // The read after the lease may fail, and an at-most-once job is never resent to such a worker.
-      if (worker.request?.mayResend !== true && this.#log.settings?.maxDeliveries === 1) return;
+      // These records have no options.
+      if (worker.request?.mayResend !== true && isAtMostOnce(this.#log.settings ?? settings)) return;
       if (bytes > capacity.bytesMax || this.#allowed() <= 0) return;
       wake(tail);
     }
@@ -430,9 +447,11 @@ export class Dispatcher {
     this.#reserved += countOf(chosen);
     let taken: readonly TakenRange[] = [];
     let unavailable: readonly number[] = [];
+    let unread: readonly number[] = [];
     try {
       const found = isEarly ? { ...UNREAD, ranges: chosen } : await this.#read(chosen, capacity.bytesMax);
       unavailable = found.unavailable;
+      unread = unreadUrgent(chosen, found);
       if (found.erased.length > 0) await this.#skipErased(found.erased);
       if (rules === undefined && found.gaps.length > 0) await this.#skipGaps(found.gaps);
       if (found.ranges.length === 0) return NOTHING;
@@ -450,12 +469,13 @@ export class Dispatcher {
       if (countOf(taken) < countOf(ranges)) this.#log.inBackground(this.marked.dropReplaced());
       worker.addPrefetched(offsetsOf(taken).slice(freeHandlers), grant, this.#context.time.nowMs);
       const isAll = !isEarly && countOf(taken) === countOf(found.ranges);
-      const { batches } = isAll ? found : await this.#reader.read(taken, Number.POSITIVE_INFINITY);
+      const { batches } = isAll ? found : await readInOrder(this.#reader, taken, Number.POSITIVE_INFINITY);
       return { batches, taken };
     } finally {
       this.#reserved -= countOf(chosen);
       worker.finishDispatch(countOf(chosen), countOf(taken));
-      this.#finishDispatch(worker.id, chosen, taken, unavailable);
+      if (unavailable.length > 0) this.#unavailableMs = this.#context.time.nowMs;
+      this.#finishDispatch(worker.id, chosen, taken, [...unavailable, ...unread]);
     }
   }
 
@@ -484,8 +504,8 @@ export class Dispatcher {
    * one key displace the later keys every time. With key rules, the jobs whose turn is last are left out instead.
    * @param nextMax The job limit of the next read. It halves, or a large job could cost one read per small job.
    */
-  async #read(chosen: readonly WantedRange[], bytesMax: number, nextMax = chosen.length): Promise<RangeRead> {
-    const found = await this.#reader.read(inLogOrder(chosen), bytesMax);
+  async #read(chosen: readonly Chosen[], bytesMax: number, nextMax = chosen.length): Promise<RangeRead> {
+    const found = await readInOrder(this.#reader, byPriority(chosen), bytesMax);
     if (this.#queue.rules === undefined || !found.isFull || found.ranges.length === 0) return found;
     const first = chosen.slice(0, Math.min(countOf(found.ranges), nextMax));
     // If the last job that fits is a retry, a new job has the next turn.
@@ -496,19 +516,56 @@ export class Dispatcher {
   }
 
   /**
-   * Chooses up to `max` jobs: in the order of their turns if the queue has key rules, and otherwise in log order. New
-   * jobs and retries each get half of the free handlers, so that neither starves the other after an outage. Only new
-   * jobs with more than one delivery left are prefetched.
+   * Chooses up to `max` jobs, those with a priority first. The worker decides which job starts last, so nothing is
+   * prefetched beside a job that may be on its last delivery.
    */
-  #choose(id: string, freeHandlers: number, max: number, settings: CatalogQueue, tail: number): readonly WantedRange[] {
+  #choose(id: string, freeHandlers: number, max: number, settings: CatalogQueue, tail: number): readonly Chosen[] {
+    if (max <= 0) return [];
+    // A prefetched job would occupy a slot of the queue's `concurrency` without running.
+    const urgent = this.#takeUrgent(
+      id,
+      freeHandlers,
+      settings.concurrency === undefined ? max : freeHandlers,
+      settings,
+    );
+    const { length } = urgent.jobs;
+    const others = this.#takeOthers(id, Math.max(0, freeHandlers - length), urgent.max - length, settings, tail);
+    return length === 0 ? others : [...urgent.jobs, ...others];
+  }
+
+  #takeUrgent(id: string, freeHandlers: number, max: number, settings: CatalogQueue): Urgent {
+    const jobs: Chosen[] = [];
+    for (let limit = max, unwanted = 0; jobs.length < limit && unwanted < UNWANTED_MAX; ) {
+      const next = this.candidates.nextUrgent();
+      if (next === 'unknown') break;
+      const hasHandler = jobs.length < freeHandlers;
+      const suspect = hasHandler ? this.#takeSuspect(id, settings, next?.priority ?? 1) : undefined;
+      if (suspect === undefined && next === undefined) return { jobs, max: limit };
+      const offset = suspect ?? next!.offset;
+      const record = this.#log.state!.find(offset)!;
+      // Only the first loss of a prefetched job goes uncounted.
+      const needsHandler = record.losses > 0 || this.#isLastChance(offset, settings, record);
+      if (needsHandler && !hasHandler) break;
+      if (suspect !== undefined || this.candidates.takeUrgent(next!, this.#isWantedBy(id, settings))) {
+        jobs.push({ ...this.#claim(offset), priority: this.#log.state!.priorityOf(offset) });
+        if (needsHandler) limit = freeHandlers;
+      } else unwanted += 1;
+    }
+    return { jobs, max: jobs.length };
+  }
+
+  /**
+   * Chooses jobs without a priority: in the order of their turns if the queue has key rules, and otherwise in log
+   * order. New jobs and retries each get half of the free handlers, so that neither starves the other after an outage.
+   * Only new jobs with more than one delivery left are prefetched.
+   */
+  #takeOthers(id: string, freeHandlers: number, max: number, settings: CatalogQueue, tail: number): readonly Chosen[] {
     if (max <= 0) return [];
     const half = Math.floor((freeHandlers + (this.#favorsNew ? 0 : 1)) / 2);
     const retries = this.#takeRetries(id, half, settings);
-    // The worker decides which job starts last, so nothing is prefetched beside a job that may be on its last delivery.
-    const mayPrefetch = settings.maxDeliveries !== 1 && retries.length === 0;
-    // A prefetched job would occupy a slot of the queue's `concurrency` without running.
-    const left = (mayPrefetch && settings.concurrency === undefined ? max : freeHandlers) - retries.length;
-    const fresh = this.#isFull() ? [] : this.candidates.takeNew(left, tail);
+    const mayPrefetch = !isAtMostOnce(settings) && retries.length === 0;
+    const starting = freeHandlers - retries.length;
+    const fresh = this.#isFull() ? [] : this.#takeNew(starting, mayPrefetch ? max : starting, settings, tail);
     const more = this.#takeRetries(id, freeHandlers - retries.length - countOf(fresh), settings);
     const old = [...retries, ...more];
     const inTurn = this.#favorsNew ? interleave(fresh, old) : interleave(old, fresh);
@@ -518,36 +575,62 @@ export class Dispatcher {
     return this.#queue.rules === undefined ? inLogOrder(inTurn) : inTurn;
   }
 
+  #takeNew(freeHandlers: number, max: number, settings: CatalogQueue, tail: number): readonly WantedRange[] {
+    if (max <= freeHandlers || !this.#queue.machine.admitted.isOn) return this.candidates.takeNew(max, tail);
+    const mayPrefetch = (offset: number): boolean => !this.#isLastChance(offset, settings);
+    const starting = this.candidates.takeNew(freeHandlers, tail);
+    if (!offsetsOf(starting).every(mayPrefetch)) return starting;
+    return [...starting, ...this.candidates.takeNew(max - countOf(starting), tail, mayPrefetch)];
+  }
+
   /** Takes jobs that were dispatched or chosen before, and are free again. */
-  #takeRetries(id: string, max: number, { maxDeliveries, holdMs }: CatalogQueue): readonly WantedRange[] {
+  #takeRetries(id: string, max: number, settings: CatalogQueue): readonly WantedRange[] {
     const nowMs = this.#context.env.clock.nowMs();
-    const rejectIfExhausted = (offset: number, record: OpenRecord): boolean => {
-      const isExhausted = record.deliveries >= maxDeliveries;
-      if (isExhausted) this.#rejectExhausted(offset, record);
-      return isExhausted;
-    };
-    // A repeated settlement or an early wake-up makes a job a candidate twice, but a read must name it only once.
-    const isEligible = (offset: number, record: OpenRecord): boolean =>
-      this.#chosenRetries.get(offset) !== record.grant && !rejectIfExhausted(offset, record);
-    const isWanted = (offset: number, record: OpenRecord): boolean =>
-      isEligible(offset, record) && this.#poisonJobs.admit(id, holdMs, offset, record);
-    const tryChoose = (offset: number, record: OpenRecord): boolean =>
-      isEligible(offset, record) && this.candidates.tryChoose(offset);
+    const isWanted = this.#isWantedBy(id, settings);
     const jobs: WantedRange[] = [];
     while (jobs.length < max) {
-      const offset = this.#poisonJobs.take(id, holdMs, tryChoose) ?? this.candidates.takeRetry(nowMs, isWanted);
+      const offset = this.#takeSuspect(id, settings, 0) ?? this.candidates.takeRetry(nowMs, isWanted);
       if (offset === undefined) break;
-      const { grant, keyHash = 0 } = this.#log.state?.find(offset) ?? {};
-      this.#chosenRetries.set(offset, grant);
-      jobs.push({ first: offset, last: offset, keyHash, after: -1 });
+      jobs.push(this.#claim(offset));
     }
     return jobs;
   }
 
-  /** Rejects a job that has used up its deliveries. */
-  #rejectExhausted(offset: number, { grant, deliveries }: OpenRecord): void {
+  /** Takes a job that waits in PoisonJobs, if the worker may have one. */
+  #takeSuspect(id: string, settings: CatalogQueue, priorityMin: number): number | undefined {
+    if (this.#poisonJobs.isEmpty) return undefined;
+    const tryChoose: IsWanted = (offset, record) =>
+      this.#isEligible(offset, record, settings) && this.candidates.tryChoose(offset);
+    return this.#poisonJobs.take(id, settings.holdMs, tryChoose, priorityMin);
+  }
+
+  #isWantedBy(id: string, settings: CatalogQueue): IsWanted {
+    return (offset, record) =>
+      this.#isEligible(offset, record, settings) && this.#poisonJobs.admit(id, settings.holdMs, offset, record);
+  }
+
+  /** Whether a free job may be chosen. One that has used up its deliveries is rejected. */
+  #isEligible(offset: number, record: OpenRecord, settings: CatalogQueue): boolean {
+    // A repeated settlement or an early wake-up makes a job a candidate twice, but a read must name it only once.
+    if (this.#chosenRetries.get(offset) === record.grant) return false;
+    const exhaustion = exhaustionOf(policyOf(this.#log.state, settings, offset), record);
+    if (exhaustion !== undefined) this.#rejectExhausted(offset, record, exhaustion);
+    return exhaustion === undefined;
+  }
+
+  #isLastChance(offset: number, settings: CatalogQueue, record?: OpenRecord): boolean {
+    return isLastChance(policyOf(this.#log.state, settings, offset), record);
+  }
+
+  #claim(offset: number): WantedRange {
+    const { grant, keyHash = 0 } = this.#log.state?.find(offset) ?? {};
+    this.#chosenRetries.set(offset, grant);
+    return { first: offset, last: offset, keyHash, after: -1 };
+  }
+
+  #rejectExhausted(offset: number, { grant }: OpenRecord, exhaustion: string): void {
     const { error } = this.#log.state?.notes.get(offset) ?? {};
-    const reason = [`given up after ${deliveries} deliveries`, ...(error ? [error] : [])].join(': ');
+    const reason = [exhaustion, ...(error ? [error] : [])].join(': ');
     const settlement = { kind: 'reject', reason } as const;
     const ranges = [{ first: offset, last: offset }];
     const rejected = this.#log.propose({ kind: 'settle', queue: this.#queue.name, grant, settlement, ranges });
@@ -596,7 +679,6 @@ export class Dispatcher {
       this.#rate.refund();
       this.candidates.refund(offset);
       this.#unavailable.push(offset);
-      this.#unavailableMs = this.#context.time.nowMs;
     }
     // Until now, the leased jobs have counted twice toward `concurrency`.
     if (countOf(chosen) !== countOf(taken) || this.#log.settings?.concurrency !== undefined) this.wake();
@@ -657,6 +739,13 @@ export class Dispatcher {
     const free = this.#blockerOfAll(settings) === undefined ? this.#freeSlots(settings) : 0;
     return free <= 0 ? 0 : Math.min(free, this.#rate.allowed);
   }
+}
+
+/** The urgent job at which a read has failed, if any. It is set aside, or it would hold back all lower priorities. */
+function unreadUrgent(chosen: readonly Chosen[], { ranges, erased, unavailable }: RangeRead): readonly number[] {
+  if (ranges.length + erased.length + unavailable.length > 0) return [];
+  const { first, priority } = byPriority(chosen)[0]!;
+  return priority === undefined ? [] : [first];
 }
 
 function inLogOrder<Range extends OffsetRange>(ranges: readonly Range[]): readonly Range[] {

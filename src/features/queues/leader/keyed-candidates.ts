@@ -5,19 +5,24 @@
  *
  * With ordering, the next record of a key is dispatched when the previous one is settled. With a concurrency limit, it
  * is dispatched while fewer records of its key are leased. Applying a `take` command checks both again.
+ *
+ * A job with a delay or a priority is outside the order of its key until it is due. It then waits in a lane, even with
+ * priority 0. It follows the job that has the key, and precedes the key's records. Once it is chosen, it has the key
+ * like any other job, and the next leader inherits it. So a job that is not due needs no memory here.
  */
 import { Fifo } from '../../../base/fifo.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { firstLeftBy, type JobBlocker, markerIn } from '../../../protocol/index.ts';
 import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from '../machine/index.ts';
 import { type Block, blockBy } from './blockers.ts';
-import { Candidates, type CandidatesParts, type KeyPage } from './candidates.ts';
+import { Candidates, type CandidatesParts, type IsWanted, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { unsettledOffsets } from './jobs.ts';
 import { QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
 import { OpenShares } from './open-shares.ts';
 import { type Pass, PassedKeys } from './passed-keys.ts';
+import type { LaneJob } from './priority-lanes.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
 export interface KeyRules {
@@ -112,6 +117,8 @@ export class KeyedCandidates extends Candidates {
   /** Keys that have used up their rate, in the order in which they may continue. */
   #throttled: KeyState[] = [];
   #nowMs = 0;
+  /** Due jobs that a cut holds back. In their lane, they could hide an older job that another partition waits for. */
+  readonly #behindCuts: number[] = [];
   readonly #inherited: InheritedJobs;
   readonly #passed: PassedKeys;
   readonly #openShares: OpenShares;
@@ -184,6 +191,7 @@ export class KeyedCandidates extends Candidates {
 
   override blockOf(offset: number, queue: Queue): Block | undefined {
     if (this.#chosen.has(offset) || this.#inherited.isLoading) return undefined;
+    if (this.#awaitsKey(offset)) return this.#blockOfDeferred(offset, queue);
     if (queue.isDispatched(offset)) return this.#blockOfRetry(offset);
     const key = this.#keysByOffset.get(offset);
     if (key === undefined) return this.#isBeyondIndex(offset) ? { blockedBy: 'read-ahead' } : undefined;
@@ -200,15 +208,30 @@ export class KeyedCandidates extends Candidates {
   #blockOfNew(key: KeyState, offset: number, queue: Queue): Block | undefined {
     const blocker = this.#blockerOfNew(key, offset, queue);
     if (blocker === 'added-partition' || !this.#parts.rules.isOrdered) return blockBy(blocker);
-    const behind = this.#jobInFront(key, queue) ?? this.#firstOf(key, queue) ?? offset;
+    const behind = this.#jobInFront(key, queue) ?? this.#firstDeferred(key) ?? this.#firstOf(key, queue) ?? offset;
     return behind === offset ? blockBy(blocker) : { blockedBy: 'order', behind };
+  }
+
+  #blockOfDeferred(offset: number, queue: Queue): Block | undefined {
+    const key = this.#knownKey(this.#keyHashOf(offset));
+    const blocker = this.#blockerOfNew(key, offset, queue);
+    if (blocker === 'added-partition') return blockBy(blocker);
+    const first = this.#firstDeferred(key) ?? offset;
+    const isOutranked = queue.priorityOf(first) >= queue.priorityOf(offset);
+    const behind = this.#jobInFront(key, queue) ?? (isOutranked ? first : offset);
+    return behind === offset ? blockBy(blocker) : { blockedBy: 'order', behind };
+  }
+
+  /** The due job that gets the key next. */
+  #firstDeferred({ keyHash }: KeyState): number | undefined {
+    return this.lanes.firstOf(keyHash).find((offset) => this.#awaitsKey(offset));
   }
 
   #blockOfRetry(offset: number): Block | undefined {
     const keyHash = this.#keyHashOf(offset);
     const behind = this.#inherited.holds(offset, keyHash) ? this.#inherited.oldest(keyHash) : offset;
     if (behind !== offset) return { blockedBy: 'order', behind };
-    return blockBy(this.#reachedLimit(this.#keys.get(keyHash) ?? newKeyState(keyHash)));
+    return blockBy(this.#reachedLimit(this.#knownKey(keyHash)));
   }
 
   /** The size limit that dispatching a new record of the key would exceed. In log order, no key is singled out. */
@@ -252,11 +275,10 @@ export class KeyedCandidates extends Candidates {
 
   override count(_tail: number, nowMs: number): number {
     this.#unthrottle(nowMs);
-    return this.countDue(nowMs) + Math.min(this.#indexed, this.#ready.size * this.#concurrency);
+    return this.countDue(nowMs) + Math.min(this.#indexed, this.#ready.size * this.concurrency);
   }
 
-  /** How many records of a key may be leased at the same time. */
-  get #concurrency(): number {
+  protected override get concurrency(): number {
     const { isOrdered, perKey } = this.#parts.rules;
     return isOrdered ? 1 : perKey || Number.MAX_SAFE_INTEGER;
   }
@@ -267,27 +289,78 @@ export class KeyedCandidates extends Candidates {
     this.#release(this.#keyHashOf(offset));
   }
 
-  override takeRetry(nowMs: number, isWanted: (offset: number, record: OpenRecord) => boolean): number | undefined {
+  override takeRetry(nowMs: number, isWanted: IsWanted): number | undefined {
     if (this.#inherited.isLoading) return undefined;
-    const offset = super.takeRetry(
-      nowMs,
-      (retry, record) => !this.#inherited.holdBack(retry, this.#keyHashOf(retry)) && isWanted(retry, record),
-    );
+    const offset = super.takeRetry(nowMs, this.#unlessHeldBack(isWanted));
     if (offset !== undefined) this.#chooseRetry(offset);
     return offset;
   }
 
+  override takeUrgent(job: LaneJob, isWanted: IsWanted): boolean {
+    const isChosen = super.takeUrgent(job, this.#unlessHeldBack(isWanted));
+    if (isChosen) this.#chooseRetry(job.offset);
+    return isChosen;
+  }
+
+  #unlessHeldBack(isWanted: IsWanted): IsWanted {
+    return (offset, record) => !this.#inherited.holdBack(offset, this.#keyHashOf(offset)) && isWanted(offset, record);
+  }
+
   override tryChoose(offset: number): boolean {
-    const isBlocked = this.isKeyBlocked(offset);
-    if (isBlocked) this.addDue(offset);
-    else this.#chooseRetry(offset);
+    const isLaned = this.laneOf(offset) !== undefined;
+    const isBlocked = isLaned ? !this.mayStart(offset, this.turnKeyOf(offset)) : this.isKeyBlocked(offset);
+    if (!isBlocked) this.#chooseRetry(offset);
+    else if (!this.putBackInLane(offset)) this.addDue(offset);
     return !isBlocked;
   }
 
   protected override isKeyBlocked(offset: number): boolean {
     const key = this.#keyState(this.#keyHashOf(offset));
     this.#touched.add(key);
-    return !this.#hasCapacity(key) || this.#yieldToNew(key);
+    return !this.#mayRetry(key);
+  }
+
+  /** Whether a retry without a priority may have a slot of the key. */
+  #mayRetry(key: KeyState): boolean {
+    return this.#hasCapacity(key) && !this.#yieldToLanes(key, 1) && !this.#yieldToNew(key);
+  }
+
+  /** Whether the job was enqueued with a delay or a priority, and must take its place in the order of its key. */
+  #awaitsKey(offset: number): boolean {
+    const { rules, hasOptions } = this.#parts;
+    if (!rules.isOrdered || hasOptions?.() !== true) return false;
+    return this.#parts.queue()?.isDeferred(offset) === true && this.#keyHashOf(offset) !== 0;
+  }
+
+  protected override laneOf(offset: number): number | undefined {
+    return super.laneOf(offset) ?? (this.#awaitsKey(offset) ? 0 : undefined);
+  }
+
+  protected override isInLane(offset: number, priority: number): boolean {
+    if (!super.isInLane(offset, priority)) return false;
+    if (!this.#awaitsKey(offset) || this.#parts.cuts?.holds(this.#keyHashOf(offset), offset) !== true) return true;
+    this.#behindCuts.push(offset);
+    return false;
+  }
+
+  protected override turnKeyOf(offset: number): number {
+    return this.#takesTurns ? this.#keyHashOf(offset) : 0;
+  }
+
+  protected override holdsKey(offset: number): boolean {
+    if (!this.#parts.rules.isOrdered || this.#keyHashOf(offset) === 0) return false;
+    return this.#parts.queue()?.isDeferred(offset) === false;
+  }
+
+  protected override mayStart(offset: number, keyHash: number): boolean {
+    if (keyHash === 0) return true;
+    const key = this.#knownKey(keyHash);
+    if (!this.#awaitsKey(offset)) return this.#hasCapacity(key);
+    return this.#blockerOfNew(key, offset, this.#parts.queue()!) === undefined;
+  }
+
+  protected override get hasKeys(): boolean {
+    return !this.#inherited.isLoading;
   }
 
   protected override addDue(offset: number): void {
@@ -309,7 +382,7 @@ export class KeyedCandidates extends Candidates {
     for (const key of this.#retrying) {
       this.#retrying.delete(key);
       // #release() adds a blocked key again when it has capacity.
-      const offset = this.#hasCapacity(key) && !this.#yieldToNew(key) ? key.retries?.shift() : undefined;
+      const offset = this.#mayRetry(key) ? key.retries?.shift() : undefined;
       if (offset === undefined) continue;
       this.#retries -= 1;
       this.#touched.add(key);
@@ -320,7 +393,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   protected override get dueCount(): number {
-    return super.dueCount + Math.min(this.#retries, this.#retrying.size * this.#concurrency);
+    return super.dueCount + Math.min(this.#retries, this.#retrying.size * this.concurrency);
   }
 
   protected override get isAtCapacity(): boolean {
@@ -328,16 +401,23 @@ export class KeyedCandidates extends Candidates {
     return this.#inherited.isLoading || this.#retrying.size >= RETRYING_MAX;
   }
 
-  override takeNew(max: number): readonly WantedRange[] {
+  override takeNew(max: number, _tail?: number, mayTake?: (offset: number) => boolean): readonly WantedRange[] {
     const queue = this.#parts.queue();
-    if (queue === undefined || max <= 0) return [];
+    // A due job that is not filed yet may precede the records of its key.
+    if (queue === undefined || max <= 0 || this.lanes.isFiling) return [];
     const chosen: WantedRange[] = [];
     for (const key of this.#takesTurns || this.#mayBeUnreadable ? this.#next() : this.#inLogOrder(queue)) {
       const offset = this.#firstOf(key, queue);
       if (offset === undefined || !this.#mayDispatch(key, queue) || this.#yieldToRetry(key)) continue;
+      if (this.#yieldToLanes(key, 0)) continue;
       if (this.#exceededSize(key, queue) !== undefined) {
         this.#overLimit.add(key);
         continue;
+      }
+      if (mayTake?.(offset) === false) {
+        this.#leftOut.add(key);
+        this.#ready.add(key);
+        break;
       }
       chosen.push({ first: offset, last: offset, ...this.#claim(key) });
       key.at += 1;
@@ -399,9 +479,12 @@ export class KeyedCandidates extends Candidates {
       this.#touched.add(key);
       const isNew = this.#parts.queue()?.isDispatched(offset) === false;
       if (!isNew) this.#keysByOffset.delete(offset);
+      // The job before it was settled.
+      if (key.last === offset && this.#awaitsKey(offset)) key.last = -1;
       if (isDispatched(offset)) continue;
       if (isNew) unleased.push({ ...range, key });
       if (isAnyLeased) this.#keepTurn(key, offset, !isNew);
+      else if (!isNew && this.putBackInLane(offset)) this.#release(key.keyHash);
       else if (!isNew) this.add(offset);
     }
     // Records are put back in reverse, which restores their order.
@@ -431,6 +514,7 @@ export class KeyedCandidates extends Candidates {
     if (key.throttledUntilMs === 0 || key.throttledBy !== offset) return;
     key.throttledUntilMs = 0;
     this.#throttled.splice(this.#throttled.lastIndexOf(key), 1);
+    this.lanes.wake(key.keyHash);
   }
 
   override settling(ranges: readonly OffsetRange[]): () => void {
@@ -492,6 +576,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   override tick(mayBeUnblocked: boolean, nowMs: number): void {
+    for (const offset of mayBeUnblocked ? this.#behindCuts.splice(0) : []) this.putBackInLane(offset);
     super.tick(mayBeUnblocked, nowMs);
     this.#unthrottle(nowMs);
     const queue = this.#parts.queue();
@@ -534,6 +619,12 @@ export class KeyedCandidates extends Candidates {
       if (this.#isEnded) break;
       this.#resumeInherited(keyHash);
     }
+    for (const keyHash of this.lanes.keyHashes()) {
+      if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
+      visits += 1;
+      if (this.#isEnded) break;
+      this.lanes.wake(keyHash);
+    }
     this.#isSweeping = false;
     this.#parts.found([]);
   }
@@ -542,6 +633,7 @@ export class KeyedCandidates extends Candidates {
     // The state may have been forgotten since the check was scheduled. The key may even have a new one.
     if (this.#keys.get(key.keyHash) !== key) return;
     this.#resumeInherited(key.keyHash);
+    this.lanes.wake(key.keyHash);
     // This also removes dropped and trimmed records from the index, which must not wait until the key has capacity.
     const hasNew = this.#firstOf(key, queue) !== undefined;
     this.#passed.noteShrunk(key);
@@ -651,6 +743,11 @@ export class KeyedCandidates extends Candidates {
     return key;
   }
 
+  /** The state of a key, without adding one to the index. */
+  #knownKey(keyHash: number): KeyState {
+    return this.#keys.get(keyHash) ?? newKeyState(keyHash);
+  }
+
   /** The key hash of an open record. It is 0 if the record has no key, or no rule has needed it. */
   #keyHashOf(offset: number): number {
     return this.#inherited.keyHashOf(offset) ?? this.#parts.queue()?.find(offset)?.keyHash ?? 0;
@@ -737,8 +834,17 @@ export class KeyedCandidates extends Candidates {
     return true;
   }
 
+  /** Leaves the key's slot to a job that waits in a lane with at least this priority. @returns whether it did. */
+  #yieldToLanes(key: KeyState, priorityMin: number): boolean {
+    const isClaimed = this.lanes.claims(key.keyHash, priorityMin);
+    // The next tick offers the key again, in case that job is dropped meanwhile.
+    if (isClaimed) this.#touched.add(key);
+    return isClaimed;
+  }
+
   #chooseRetry(offset: number): void {
     const key = this.#keyState(this.#keyHashOf(offset));
+    if (this.#awaitsKey(offset)) key.last = offset;
     key.favorsNew = true;
     this.#choose(offset, key);
   }
@@ -764,12 +870,14 @@ export class KeyedCandidates extends Candidates {
       key.throttledUntilMs = 0;
       this.#touched.add(key);
       this.#markReady(key);
+      this.lanes.wake(key.keyHash);
     }
   }
 
   /** Called when a record of the key was settled or lost its lease. */
   #release(keyHash: number): void {
     this.#resumeInherited(keyHash);
+    this.lanes.wake(keyHash);
     const key = this.#keys.get(keyHash);
     if (key === undefined) return;
     this.#touched.add(key);

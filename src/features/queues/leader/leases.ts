@@ -1,4 +1,5 @@
 /** The workers of one queue in one partition, as its leader knows them. It renews their leases, and revokes them. */
+import { groupBy } from '../../../base/group-by.ts';
 import { isSilent } from '../../../broker/running-time.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import { firstChars, type TakenRange } from '../../../protocol/index.ts';
@@ -10,6 +11,7 @@ import {
   deliveryKey,
   LEASES_LEVEL,
   type OffsetRange,
+  offsetsOf,
   type Queue,
   type QueueCommand,
   type RemovedJob,
@@ -20,6 +22,7 @@ import { LeaseDurations } from './lease-durations.ts';
 import { limitsOf, type QueueLimits } from './limits.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { isIn, RemovedLeases } from './removed-leases.ts';
+import { isAtMostOnce, policyOf, type RetryPolicy } from './retry-policy.ts';
 import type { Leased, Resend } from './unlisted-jobs.ts';
 import { Worker } from './worker.ts';
 
@@ -112,9 +115,9 @@ export class Leases {
     // A new request ends the worker's long poll, so that settlements never wait behind one.
     worker.endPoll?.();
     this.#removed.onRequest(request);
-    const resend = this.#resendFor(request, settings);
+    const resendOf = (offset: number): Resend => this.#resendFor(request, policyOf(state, settings, offset));
     const room = this.#limits.workerJobs - countOf(held);
-    const missing = worker.unlisted.update(state.leasedBy(id), request, resend, room, nowMs);
+    const missing = worker.unlisted.update(state.leasedBy(id), request, resendOf, room, nowMs);
     return { worker, missing, budget: worker.budgetOf(room), storing: this.#durations.grant(settings.holdMs) };
   }
 
@@ -193,9 +196,9 @@ export class Leases {
     return this.#context.host.catalog.level >= LEASES_LEVEL;
   }
 
-  #resendFor({ mayResend }: TakeRequest, { maxDeliveries }: CatalogQueue): Resend {
+  #resendFor({ mayResend }: TakeRequest, policy: RetryPolicy): Resend {
     if (mayResend === true || !this.#hasLevel) return 'always';
-    return maxDeliveries === 1 ? 'never' : 'once';
+    return isAtMostOnce(policy) ? 'never' : 'once';
   }
 
   #add(id: string, holdMs: number): Worker {
@@ -242,12 +245,24 @@ export class Leases {
   ): Promise<void> {
     const { env, attempts } = this.#context;
     const expired = expiredAttempts(jobs, notStarted, { worker: name || id, timeMs: env.clock.nowMs() });
-    await this.#log.propose(command);
+    // The crashes go first. The command then ends the leases that they have left.
+    const crashes = this.#log.settings?.maxCrashes === undefined ? [] : this.#crashesOf(jobs, notStarted);
+    await Promise.all([...crashes, command].map((each) => this.#log.propose(each)));
     // A settlement that was in flight may have completed a job before its lease was revoked.
     const unsettled = expired.filter(({ offset }) => this.#log.state?.isDecided(offset) === false);
     if (unsettled.length > 0) this.#onAttemptsExpired();
     void attempts.store(this.#queue, unsettled, 0);
     for (const offset of jobs.keys()) this.#dispatcher.candidates.add(offset);
     this.#dispatcher.wake();
+  }
+
+  /** The commands that count the expired leases of started jobs toward `maxCrashes`. */
+  #crashesOf(jobs: Leased, notStarted: readonly OffsetRange[]): readonly QueueCommand[] {
+    const spared = new Set(offsetsOf(notStarted));
+    const started = [...jobs].filter(([offset]) => !spared.has(offset)).sort(([a], [b]) => a - b);
+    return [...groupBy(started, ([, { grant }]) => grant)].map(([grant, leased]) => {
+      const ranges = rangesOf(leased.map(([offset]) => offset));
+      return { kind: 'settle', queue: this.#queue.name, grant, settlement: { kind: 'crash' }, ranges };
+    });
   }
 }

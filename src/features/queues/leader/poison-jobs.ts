@@ -5,7 +5,7 @@
  */
 import type { OffsetRange, OpenRecord, Queue } from '../machine/index.ts';
 
-/** A job is suspected after this many lost leases, or after one if its next delivery is the last. */
+/** A job is suspected after this many lost leases, or after one if it would not survive the next. */
 const POISON_LOSSES = 2;
 
 interface Trial {
@@ -18,11 +18,12 @@ interface Trial {
 interface WaitingJob {
   readonly offset: number;
   readonly record: OpenRecord;
+  readonly priority: number;
 }
 
 export interface PoisonJobsParts {
-  /** How many deliveries a job gets before it is rejected. */
-  deliveriesMax(): number;
+  /** Whether the job would be dead-lettered if the lease of its next delivery expired. */
+  isLastChance(offset: number, record: OpenRecord): boolean;
   queue(): Queue | undefined;
   /** The running time of this process. See RunningTime. */
   nowMs(): number;
@@ -30,18 +31,18 @@ export interface PoisonJobsParts {
 
 export class PoisonJobs {
   readonly #parts: PoisonJobsParts;
-  /** The suspected jobs that wait for a worker. */
+  /** The suspected jobs that wait for a worker, highest priority first. */
   readonly #waiting: WaitingJob[] = [];
   /** The last suspected job that each worker got. */
   readonly #trials = new Map<string, Trial>();
 
   constructor(parts: PoisonJobsParts) {
     this.#parts = parts;
-    const { deliveriesMax, queue, nowMs } = parts;
+    const { queue, nowMs } = parts;
     // An earlier leader may have dispatched some.
     for (const [offset, record] of queue()?.open ?? []) {
       const { worker, deliveries } = record;
-      const wasSuspected = isSuspected({ ...record, deliveries: deliveries - 1 }, deliveriesMax());
+      const wasSuspected = this.#isSuspected(offset, { ...record, deliveries: deliveries - 1 });
       if (worker !== undefined && wasSuspected)
         this.#trials.set(worker, { offset, sinceMs: nowMs(), isDispatched: true });
     }
@@ -53,16 +54,20 @@ export class PoisonJobs {
 
   /** @returns whether the worker gets this job. If not, the job is suspected, and waits here from now on. */
   admit(worker: string, leaseMs: number, offset: number, record: OpenRecord): boolean {
-    if (!isSuspected(record, this.#parts.deliveriesMax())) return true;
+    if (!this.#isSuspected(offset, record)) return true;
     const isAdmitted = this.mayGoTo(worker, leaseMs);
     if (isAdmitted) this.#beginTrial(worker, offset);
-    else this.#waiting.push({ offset, record });
+    else this.#wait({ offset, record, priority: this.#parts.queue()?.priorityOf(offset) ?? 0 });
     return isAdmitted;
+  }
+
+  #wait(job: WaitingJob): void {
+    this.#waiting.splice(this.#waiting.findLastIndex(({ priority }) => priority >= job.priority) + 1, 0, job);
   }
 
   /** Whether the job is suspected, and some worker may not get it because it runs another such job. */
   holds(offset: number, record: OpenRecord, leaseMs: number): boolean {
-    if (!isSuspected(record, this.#parts.deliveriesMax())) return false;
+    if (!this.#isSuspected(offset, record)) return false;
     for (const [worker, trial] of this.#trials)
       if (trial.offset !== offset && !this.mayGoTo(worker, leaseMs)) return true;
     return false;
@@ -83,10 +88,12 @@ export class PoisonJobs {
     worker: string,
     leaseMs: number,
     tryChoose: (offset: number, record: OpenRecord) => boolean,
+    priorityMin = 0,
   ): number | undefined {
     while (this.mayGoTo(worker, leaseMs)) {
-      const next = this.#waiting.shift();
-      if (next === undefined) return undefined;
+      const [next] = this.#waiting;
+      if (next === undefined || next.priority < priorityMin) return undefined;
+      this.#waiting.shift();
       const { offset, record } = next;
       // The lost worker may have settled the job after all.
       const now = this.#parts.queue()?.find(offset);
@@ -114,9 +121,9 @@ export class PoisonJobs {
   forget(worker: string): void {
     this.#trials.delete(worker);
   }
-}
 
-/** Whether a job that has no worker may be a poison job. */
-function isSuspected({ losses, deliveries }: OpenRecord, deliveriesMax: number): boolean {
-  return losses >= POISON_LOSSES || (losses > 0 && deliveries === deliveriesMax - 1);
+  /** Whether a job that has no worker may be a poison job. */
+  #isSuspected(offset: number, record: OpenRecord): boolean {
+    return record.losses >= POISON_LOSSES || (record.losses > 0 && this.#parts.isLastChance(offset, record));
+  }
 }

@@ -48,7 +48,7 @@ import { hasCutNames, withAllNames } from './long-waits.ts';
 import { Meter } from './meter.ts';
 import { oldestAgeMs } from './oldest-job.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
-import { notCompleted, SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
+import { adjustCommand, notCompleted, SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
 import { revokedJobs, type Worker } from './worker.ts';
 
 export interface TakeAnswer extends Dispatched {
@@ -457,9 +457,12 @@ export class QueueLeader {
     const settled = named.flatMap((jobs) => {
       if (jobs.intent.kind === 'surplus') this.#dispatcher.refund(jobs);
       const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
-      return settleCommands(jobs, inputs, env.random).map((command) =>
+      const adjust = adjustCommand(jobs, settings);
+      const adjusted = adjust === undefined ? [] : [this.#log.propose(adjust).then((): readonly JobRange[] => [])];
+      const applied = settleCommands(jobs, inputs, env.random).map((command) =>
         this.#applySettlement(complete?.(command) ?? command, jobs.intent),
       );
+      return [...adjusted, ...applied];
     });
     return (await Promise.all(settled)).flat();
   }

@@ -1,5 +1,6 @@
-/** Turns a worker's settlement into commands, by the queue's retry policy and the cluster's feature level. */
+/** Turns a worker's settlement into commands, by the retry policy of each job and the cluster's feature level. */
 import type { Random } from '../../../base/env.ts';
+import { groupBy } from '../../../base/group-by.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import { firstChars, TIME_MS_MAX } from '../../../protocol/index.ts';
 import { type DecodedSettlement, type DelayIntent, namesInNote, type RetryIntent } from '../intents.ts';
@@ -14,6 +15,7 @@ import {
   type Settlement,
   WAITS_LEVEL,
 } from '../machine/index.ts';
+import { attemptsOf, isAtMostOnce, policyOf, type RetryPolicy } from './retry-policy.ts';
 
 export type SettleCommand = Extract<QueueCommand, { kind: 'settle' }>;
 
@@ -45,19 +47,38 @@ export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
   await: 'postpone',
 };
 
+/** The command that must precede the settlement, if it changes the priority or the budget of its jobs. */
+export function adjustCommand(jobs: DecodedSettlement, settings: CatalogQueue): QueueCommand | undefined {
+  const { first, last, grant, priority } = jobs;
+  const isRestart = restartsBudget(jobs, settings);
+  if (priority === undefined && !isRestart) return undefined;
+  return { kind: 'adjust', queue: settings.name, grant, ranges: [{ first, last }], priority, isRestart };
+}
+
+function restartsBudget({ hasNewStep }: DecodedSettlement, { retries }: CatalogQueue): boolean {
+  return hasNewStep && retries === 'step';
+}
+
 export function settleCommands(
   jobs: DecodedSettlement,
   inputs: SettleInputs,
   random: Random,
 ): readonly SettleCommand[] {
   const { first, last, grant, intent } = jobs;
-  const { name: queue, maxDeliveries } = inputs.settings;
+  const { state, settings } = inputs;
+  const { name: queue, maxCrashes } = settings;
   const command = (settlement: Settlement, ranges: readonly OffsetRange[] = [{ first, last }]) =>
     ({ kind: 'settle', queue, grant, settlement, ranges }) as const;
+  /** Rejects the jobs that have started and must not start again, and settles the others. */
+  const unlessFinal = (isFinal: (policy: RetryPolicy) => boolean, reason: string, others: Settlement) => {
+    const groups = groupBy(offsetsOf([jobs]), (offset) => isFinal(policyOf(state, settings, offset)));
+    return [...groups].map(([is, offsets]) => command(is ? rejection(reason, inputs) : others, rangesOf(offsets)));
+  };
   switch (intent.kind) {
     case 'ack':
       return [command({ kind: 'ack' })];
     case 'retry':
+      if (intent.isGivenUp && maxCrashes !== undefined) return [command({ kind: 'crash' })];
       return retries(jobs, intent, inputs, random).map(({ settlement, ranges }) => command(settlement, ranges));
     case 'reject':
       return [command(rejection(intent.reason, inputs))];
@@ -65,12 +86,17 @@ export function settleCommands(
     case 'surplus':
       return [command({ kind: 'return' })];
     case 'interrupted':
-      // An at-most-once job must not start again.
-      return [command(maxDeliveries === 1 ? rejection(intent.reason, inputs) : { kind: 'return' })];
+      return unlessFinal(isAtMostOnce, intent.reason, { kind: 'return' });
+    case 'step-refused':
+      // A worker of 0.5.0 knows only the `maxDeliveries` of the queue.
+      return unlessFinal(
+        ({ maxDeliveries }) => maxDeliveries === 1,
+        intent.reason ?? '',
+        postponement(jobs, intent, inputs),
+      );
     case 'postponed':
     case 'sleeping':
     case 'awaiting':
-    case 'step-refused':
       return [command(postponement(jobs, intent, inputs))];
   }
 }
@@ -79,28 +105,27 @@ function rejection(reason: string, { level, worker }: SettleInputs): Settlement 
   return level >= JOBS_LEVEL ? { kind: 'refuse', reason, worker } : { kind: 'reject', reason };
 }
 
-/** A retry gets the backoff for its number of deliveries, and becomes a rejection after the last delivery. */
+/** A retry gets the backoff for its number of attempts, and becomes a rejection after the last one. */
 function retries(
-  jobs: OffsetRange,
+  jobs: DecodedSettlement,
   { reason, delayMs }: RetryIntent,
   inputs: SettleInputs,
   random: Random,
 ): readonly Pick<SettleCommand, 'settlement' | 'ranges'>[] {
   const { state, settings, worker, level, nowMs } = inputs;
-  const { backoffMs, jitterPercent, maxDeliveries } = settings;
-  const byDeliveries = new Map<number, number[]>();
-  for (const offset of offsetsOf([jobs])) {
-    const { deliveries = 1 } = state?.find(offset) ?? {};
-    const offsets = byDeliveries.get(deliveries);
-    if (offsets === undefined) byDeliveries.set(deliveries, [offset]);
-    else offsets.push(offset);
-  }
-  return [...byDeliveries].flatMap(([deliveries, offsets]) => {
+  const { jitterPercent } = settings;
+  /** The delay before the job's retry, or the reason for its rejection. */
+  const fateOf = (offset: number): number | string => {
+    const job = state?.find(offset) ?? { deliveries: 1 };
+    const { maxDeliveries, backoffMs } = policyOf(state, settings, offset);
+    const attempts = restartsBudget(jobs, settings) ? 1 : attemptsOf(job);
+    if (attempts >= maxDeliveries) return reason ?? `given up after ${job.deliveries} deliveries`;
+    return delayMs ?? backoffMs[Math.min(attempts, backoffMs.length) - 1] ?? 0;
+  };
+  return [...groupBy(offsetsOf([jobs]), fateOf)].flatMap(([fate, offsets]) => {
     const ranges = rangesOf(offsets);
-    if (deliveries >= maxDeliveries) {
-      return { settlement: rejection(reason ?? `given up after ${deliveries} deliveries`, inputs), ranges };
-    }
-    const waitMs = delayMs ?? backoffMs[Math.min(deliveries, backoffMs.length) - 1] ?? 0;
+    if (typeof fate === 'string') return { settlement: rejection(fate, inputs), ranges };
+    const waitMs = fate;
     const error = firstChars(reason ?? '', ERROR_CHARS_MAX);
     const retryAfter = (ms: number): Settlement => {
       const dueMs = Math.min(nowMs + ms, TIME_MS_MAX);

@@ -37,7 +37,13 @@ export class UnlistedJobs {
   }
 
   /** Compares a request with the worker's leases. @returns at most `max` jobs to send again. */
-  update(leased: Leased, { held, settle }: TakeRequest, resend: Resend, max: number, nowMs: number): TakenRange[] {
+  update(
+    leased: Leased,
+    { held, settle }: TakeRequest,
+    resendOf: (offset: number) => Resend,
+    max: number,
+    nowMs: number,
+  ): TakenRange[] {
     for (const [offset, grant] of this.#resent) if (leased.get(offset)?.grant !== grant) this.#resent.delete(offset);
     const listed = [...held, ...settle];
     const before = this.#jobs;
@@ -47,6 +53,7 @@ export class UnlistedJobs {
     for (const [offset, { grant, deliveries, losses }] of leased) {
       this.#newestGrant = Math.max(this.#newestGrant, grant);
       if (listed.some((range) => range.first <= offset && offset <= range.last && range.grant === grant)) continue;
+      const resend = resendOf(offset);
       const isSent = resend === 'always' || (resend === 'once' && losses === 0 && !this.#resent.has(offset));
       const known = before.get(offset);
       const withheldMs = (known?.grant === grant ? known.withheldMs : undefined) ?? nowMs;
