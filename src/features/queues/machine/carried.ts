@@ -25,6 +25,8 @@ export interface Parcel {
 export interface CarriedJobs {
   /** Each unsettled job below this offset has been spared by a trim already. */
   readonly below: number;
+  /** Changes whenever an unsettled job loses its copy. Until then, what has() has said of such a job holds. */
+  readonly epoch: object;
   has(offset: number): boolean;
 }
 
@@ -37,6 +39,8 @@ export class Carried implements CarriedJobs {
   /** The parcels with a job in each bucket, oldest first. Not part of the state. */
   readonly #buckets = new Map<number, Parcel[]>();
   #below = 0;
+  /** Not part of the state. */
+  epoch: object = {};
   /** The last hit of has(). Trims ask for a million ascending offsets in one event-loop tick. */
   #hit: Float64Array | undefined;
   #hitAt = 0;

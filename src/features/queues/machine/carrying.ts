@@ -21,7 +21,9 @@ export function applyCarry(
     freed = command.replaces.flatMap((parcel) => [...carried.remove(parcel, Number.POSITIVE_INFINITY)]);
   }
   const logStart = Math.max(carried.below, command.kind === 'carry' ? command.logStart : 0);
-  const lost = freed.filter((offset) => offset < logStart && !carried.has(offset)).sort((a, b) => a - b);
+  const uncarried = freed.filter((offset) => !carried.has(offset));
+  if (uncarried.some((offset) => queues.some(({ postponed }) => postponed.has(offset)))) carried.epoch = {};
+  const lost = uncarried.filter((offset) => offset < logStart).sort((a, b) => a - b);
   for (const queue of queues) queue.loseRecords(lost);
   carried.trimmed(logStart);
   return lost;
@@ -43,6 +45,6 @@ export function uncarriedOf(
   { from, before, max }: { readonly from: number; readonly before: number; readonly max: number },
 ): readonly number[] {
   const range = { first: Math.max(from, carried.below), last: before - 1 };
-  const offsets = new Set(queues.flatMap(({ postponed }) => postponed.offsetsOutside(carried, range, max)));
+  const offsets = new Set(queues.flatMap(({ postponed }) => postponed.uncarried(carried, range, max)));
   return [...offsets].sort((a, b) => a - b).slice(0, max);
 }

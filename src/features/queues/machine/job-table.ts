@@ -5,6 +5,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
+import type { CarriedJobs } from './carried.ts';
 import type { OffsetRange } from './offset-set.ts';
 import { packStanding, type Standing, unpackStanding } from './standing.ts';
 import type { DeadLetterRef } from './types.ts';
@@ -44,8 +45,6 @@ interface Summary extends DueRows {
   readonly untilMs: number;
 }
 
-type Offsets = Pick<ReadonlySet<number>, 'has'>;
-
 interface Chunk {
   /** Token of the table that may change the chunk in place. */
   readonly owner: object;
@@ -55,6 +54,8 @@ interface Chunk {
   earliestMs: number;
   /** Cached until the chunk changes. */
   summary: Summary | undefined;
+  /** The epoch in which all its rows were found to be carried. Cached likewise. */
+  carriedIn: object | undefined;
 }
 
 const COLUMNS = 10;
@@ -161,7 +162,7 @@ export class JobTable {
    * Removes the rows below an offset that have no dead letter and are not carried, a chunk at a time.
    * @returns how many were removed.
    */
-  trim(before: number, carried?: Offsets): number {
+  trim(before: number, carried?: CarriedJobs): number {
     const size = this.#size;
     const end = this.#chunkOf(before);
     const below = this.#chunks.slice(0, end);
@@ -176,7 +177,7 @@ export class JobTable {
     return size - this.#size;
   }
 
-  #withCopies(chunk: Chunk, carried: Offsets | undefined): Chunk {
+  #withCopies(chunk: Chunk, carried: CarriedJobs | undefined): Chunk {
     const { values, rows, earliestMs } = chunk;
     const starts: number[] = [];
     for (let start = 0; start < rows * COLUMNS; start += COLUMNS) {
@@ -206,15 +207,18 @@ export class JobTable {
     return offsets;
   }
 
-  /** The first `max` offsets in a range that are not among `others`. It passes a million rows in milliseconds. */
-  offsetsOutside(others: Offsets, { first, last }: OffsetRange, max: number): readonly number[] {
+  /** The first `max` offsets in a range that are not carried. A trim may pass a million rows that are. */
+  uncarried(carried: CarriedJobs, { first, last }: OffsetRange, max: number): readonly number[] {
     const offsets: number[] = [];
     for (let at = this.#chunkOf(first); at < this.#chunks.length; at += 1) {
       const chunk = this.#chunks[at]!;
-      for (let position = positionIn(chunk, first); position < chunk.rows; position += 1) {
+      if (chunk.carriedIn === carried.epoch) continue;
+      const [start, found] = [positionIn(chunk, first), offsets.length];
+      for (let position = start; position < chunk.rows; position += 1) {
         const offset = chunk.values[position * COLUMNS]!;
-        if (offset > last || (!others.has(offset) && offsets.push(offset) === max)) return offsets;
+        if (offset > last || (!carried.has(offset) && offsets.push(offset) === max)) return offsets;
       }
+      if (start === 0 && offsets.length === found) chunk.carriedIn = carried.epoch;
     }
     return offsets;
   }
@@ -326,6 +330,7 @@ export class JobTable {
     const chunk = this.#chunks[at]!;
     const own = chunk.owner === this.#owner ? chunk : { ...chunk, owner: this.#owner, values: chunk.values.slice() };
     own.summary = undefined;
+    own.carriedIn = undefined;
     this.#chunks[at] = own;
     return own;
   }
@@ -343,7 +348,7 @@ export class JobTable {
 function emptyChunk(owner: object): Chunk {
   // The extra row is the sentinel.
   const values = new Float64Array((ROWS_MAX + 1) * COLUMNS).fill(-1);
-  return { owner, values, rows: 0, earliestMs: Number.POSITIVE_INFINITY, summary: undefined };
+  return { owner, values, rows: 0, earliestMs: Number.POSITIVE_INFINITY, summary: undefined, carriedIn: undefined };
 }
 
 function summaryOf({ values, rows }: Chunk, beforeMs: number): Summary {

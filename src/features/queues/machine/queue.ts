@@ -131,7 +131,7 @@ export class Queue {
     return this.#open;
   }
 
-  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'dueBefore' | 'offsetsOutside'> {
+  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'dueBefore' | 'uncarried'> {
     return this.#postponed;
   }
 
@@ -705,7 +705,7 @@ export class Queue {
   /** The first open or postponed offset that no parcel covers, or Infinity. */
   #firstUncarried(carried: CarriedJobs | undefined): number {
     if (carried === undefined) return this.#first;
-    let [first = Infinity] = this.#postponed.offsetsOutside(carried, { first: carried.below, last: Infinity }, 1);
+    let [first = Infinity] = this.#postponed.uncarried(carried, { first: carried.below, last: Infinity }, 1);
     for (const offset of this.#open.keys()) {
       if (offset < first && offset >= carried.below && !carried.has(offset)) first = offset;
     }

@@ -58,6 +58,15 @@ test('a job that loses its copy is removed only if its record is gone too', () =
   expect([left(), machine.keepIndex, machine.get(queue)!.takeTrimmed()]).toEqual([[12_000], undefined, 3]);
 });
 
+test('a job that loses its copy keeps the log again, even if no row has changed', () => {
+  const { machine, apply, carry } = withDeferred([3, 5]);
+  const parcel = carry([3, 5]);
+  carry([9]);
+  expect(machine.keepFrom).toBe(20_000);
+  apply({ kind: 'uncarry', parcel, before: 4 });
+  expect(machine.keepFrom).toBe(3);
+});
+
 test('a replica that was restored from a snapshot continues like the others', () => {
   const { machine, carry } = withDeferred([3, 5, 5_000]);
   const parcel = carry([3, 5_000]);

@@ -147,6 +147,16 @@ const LEVEL_COMMANDS: readonly QueueCommand[] = [
   },
 ];
 
+const CARRY_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 5 },
+  { kind: 'defer', queue, jobs: [5, 6].map((offset) => ({ offset, dueMs: 9_000, keyHash: 0 })) },
+  ...[[], [3]].map((replaces): QueueCommand => {
+    const jobs = [5, 6].map((offset) => ({ offset, keyHash: 2 ** 50 + offset, appendTimeMs: 900 }));
+    return { kind: 'carry', position: 7, logStart: 2, bytes: 300, replaces, jobs };
+  }),
+  { kind: 'uncarry', parcel: 4, before: 6 },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -157,6 +167,7 @@ test.each([
   ['v3', WAIT_COMMANDS],
   ['v4', LEASE_COMMANDS],
   ['v5', LEVEL_COMMANDS],
+  ['v5-carried', CARRY_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);

@@ -13,7 +13,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/queues/machine/queue.ts',
-        from: 'if (this.outcomes.isTracked) this.#noteTrimmed(logStart);',
+        from: 'if (this.outcomes.isTracked) this.#noteTrimmed(logStart, carried);',
         to: '',
       },
     ],

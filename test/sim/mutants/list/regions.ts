@@ -119,8 +119,8 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/queues/leader/job-export.ts',
-        from: '(offset >= earliest || copy !== undefined)',
-        to: 'offset >= earliest',
+        from: 'offset >= earliest || copy !== undefined ||',
+        to: 'offset >= earliest ||',
       },
     ],
     regions: ['queues'],
