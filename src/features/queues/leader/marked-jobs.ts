@@ -217,6 +217,9 @@ export class MarkedJobs {
       const reads = indexedReads(this.#context, groupId);
       const row = reads.streamRow(key);
       if (row === undefined) continue;
+      // The stream index has forgotten a carried job, so the row may describe only later records.
+      const isCarried = offset < reads.earliest && machine.carried.has(offset);
+      if (isCarried && !(await reads.isRemoved(key, offset, reads.tail))) continue;
       // A job that was deleted or trimmed from its stream has lost its name too.
       if (row.isDeleted || offset < Math.max(row.first, reads.earliestOf(key))) {
         // A dead job does not keep its stream from expiring, and a redrive must still run it.
