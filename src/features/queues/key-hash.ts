@@ -15,12 +15,13 @@ export function keyHashOf(key: Uint8Array | undefined): number {
 }
 
 /** Two keyed 64-bit hashes. Without the secret, nobody can choose a name that collides with another. */
-export function nameHashOf(secret: NameHash, key: Uint8Array | undefined, name: string): NameHash {
+export function nameHashOf(secret: NameHash, key: Uint8Array | undefined, name: string | Uint8Array): NameHash {
   const keyBytes = key?.length ?? 0;
   const bytes = Buffer.allocUnsafe(4 + keyBytes + Buffer.byteLength(name));
   bytes.writeUInt32BE(key === undefined ? 0 : keyBytes + 1);
   if (key !== undefined) bytes.set(key, 4);
-  bytes.write(name, 4 + keyBytes);
+  if (typeof name === 'string') bytes.write(name, 4 + keyBytes);
+  else bytes.set(name, 4 + keyBytes);
   hashKey([secret[0], secret[1]], bytes, HASH);
   const { a, b } = HASH;
   hashKey([secret[2], secret[3]], bytes, HASH);

@@ -16,7 +16,7 @@ import { A, acked, changeLeader, leaderOf, take, withQueue } from './workers.ts'
 type Wanted = Partial<StoredOptions>;
 
 const HOUR_MS = 3_600_000;
-const RULES = [[{}], [{ perKey: 1 }]] as const;
+const RULES = [[{}], [{ perKey: 1_000 }]] as const;
 
 async function setUp(settings = {}, limits = {}) {
   foundClustersAt(12);

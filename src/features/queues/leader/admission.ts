@@ -375,7 +375,8 @@ export class Admission {
       throw new LogError('NOT_YET', what);
     }
     const before = Math.min(end, outcome.nextOffset);
-    const jobs = await jobsIn(this.#context, { topic, groupId, admitted: this.#state, from, before }, outcome);
+    const scan = { topic, groupId, admitted: this.#state, from, before, markersFrom: log.reads.markersFrom };
+    const jobs = await jobsIn(this.#context, scan, outcome);
     const size = Math.min(JOBS_MAX, Math.ceil(CHANGES_MAX / machine.working.length));
     const parts = Array.from({ length: Math.ceil(jobs.length / size) }, (_, at) =>
       this.#part(jobs.slice(at * size, (at + 1) * size), jobs[(at + 1) * size]?.offset ?? before),

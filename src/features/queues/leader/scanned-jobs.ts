@@ -3,7 +3,9 @@ import type { CatalogTopic } from '../../../machines/index.ts';
 import { crc32c } from '../../../partition/index.ts';
 import {
   type DecodedRecord,
+  firstLeftBy,
   JOB_HEADER,
+  MARKER_HEADER,
   markerOf,
   OPTIONS_HEADER,
   optionsIn,
@@ -23,17 +25,28 @@ export interface Scan {
   readonly admitted: Admitted;
   readonly from: number;
   readonly before: number;
+  /** See Reads.markersFrom. */
+  readonly markersFrom: number;
 }
 
 /** How many records are examined between two yields. */
 const RECORDS_AT_ONCE = 1_000;
 const OPTIONS_BYTES = Buffer.from(OPTIONS_HEADER);
-const MARK_BYTES = Buffer.from(JOB_HEADER);
+const STREAM_BYTES = [JOB_HEADER, MARKER_HEADER].map((header) => Buffer.from(header));
+const NO_OPTIONS = {
+  dueMs: 0,
+  keyHash: 0,
+  priority: 0,
+  policy: undefined,
+  isNameKey: false,
+  keepNameMs: 0,
+  isExempt: false,
+} as const;
 
-/** Looks for the name of a header, without decoding the batch. @param hasMarks Whether JOB_HEADER counts too. */
-export function mayHaveOptions(batch: Uint8Array, hasMarks: boolean): boolean {
+/** Looks for the name of a header, without decoding the batch. With streams, released names and markers count. */
+export function mayHaveOptions(batch: Uint8Array, hasStreams: boolean): boolean {
   const bytes = Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength);
-  return bytes.includes(OPTIONS_BYTES) || (hasMarks && bytes.includes(MARK_BYTES));
+  return bytes.includes(OPTIONS_BYTES) || (hasStreams && STREAM_BYTES.some((header) => bytes.includes(header)));
 }
 
 export function hasReleasedNames(batch: Uint8Array): boolean {
@@ -46,34 +59,65 @@ export async function jobsIn(
   scan: Scan,
   { batches, appendTimes }: { readonly batches: readonly Uint8Array[]; readonly appendTimes: readonly number[] },
 ): Promise<readonly AdmittedJob[]> {
-  const { topic, admitted, from, before } = scan;
-  const hasMarks = (topic.streams ?? topic.wasSwitched) === true;
+  const { topic, from, before, markersFrom } = scan;
+  const hasStreams = (topic.streams ?? topic.wasSwitched) === true;
   const jobs: AdmittedJob[] = [];
+  /** The last of these jobs for each name that is a key, by its hash. */
+  const inStreams = new Map<string, number>();
   let examined = 0;
   for (const [at, batch] of batches.entries()) {
-    for (const record of mayHaveOptions(batch, hasMarks) ? recordsOfJobs(batch).records : []) {
-      const { offset, key } = record;
-      if (offset < from || offset >= before || (hasMarks && markerOf(record) !== undefined)) continue;
+    for (const record of mayHaveOptions(batch, hasStreams) ? recordsOfJobs(batch).records : []) {
+      if (record.offset < from || record.offset >= before) continue;
       examined += 1;
       if (examined % RECORDS_AT_ONCE === 0) await context.nextTick();
-      const options = optionsIn(record, topic.name, crc32c) ?? (hasMarks ? releasedOptionsIn(record) : undefined);
-      if (options === undefined) continue;
-      const { name, isNameKey = false, isChecked = false, keepNameMs, priority, maxDeliveries, backoffMs } = options;
-      const isRepeated = isNameKey && !options.replace && !isChecked && (await hasPredecessor(context, scan, record));
-      jobs.push({
-        offset,
-        dueMs: options.dueMs > appendTimes[at]! ? options.dueMs : 0,
-        keyHash: keyHashOf(key),
-        priority,
-        policy: (maxDeliveries ?? backoffMs) === undefined ? undefined : { maxDeliveries, backoffMs },
-        name: name === undefined ? undefined : nameHashOf(admitted.secret!, isNameKey ? undefined : key, name),
-        keepNameMs,
-        claim: isRepeated ? 'duplicate' : claimOf(scan, offset, options),
-        isExempt: isNameKey || isChecked,
-      });
+      const isMarker = hasStreams && record.offset >= markersFrom && markerOf(record) !== undefined;
+      const options = optionsIn(record, topic.name, crc32c) ?? releasedName(record, hasStreams);
+      const job = isMarker
+        ? releaseOf(scan, record, inStreams)
+        : options && jobOf(scan, record, options, appendTimes[at]!);
+      if (job === undefined) continue;
+      const mayRepeat = job.isNameKey && job.claim === 'unique' && options?.isChecked !== true;
+      const isRepeated = mayRepeat && (await hasPredecessor(context, scan, record));
+      jobs.push(isRepeated ? { ...job, claim: 'duplicate' } : job);
+      if (job.isNameKey && !isRepeated) inStreams.set(`${job.name}`, job.offset);
     }
   }
   return jobs;
+}
+
+/** Of the released form, only the name is admitted. Its delay remains the task of MarkedJobs. */
+function releasedName(record: DecodedRecord, hasStreams: boolean): StoredOptions | undefined {
+  const options = hasStreams ? releasedOptionsIn(record) : undefined;
+  return options?.name === undefined ? undefined : { ...options, dueMs: 0 };
+}
+
+function jobOf(scan: Scan, { offset, key }: DecodedRecord, options: StoredOptions, appendTimeMs: number): AdmittedJob {
+  const { name, isNameKey = false, isChecked = false, keepNameMs, dueMs, priority, maxDeliveries, backoffMs } = options;
+  const secret = scan.admitted.secret!;
+  // Two keys that are no valid text may be decoded as the same name.
+  const ofKey = isNameKey && key !== undefined ? nameHashOf(secret, undefined, key) : undefined;
+  return {
+    offset,
+    dueMs: dueMs > appendTimeMs ? dueMs : 0,
+    keyHash: keyHashOf(key),
+    priority,
+    policy: (maxDeliveries ?? backoffMs) === undefined ? undefined : { maxDeliveries, backoffMs },
+    name: name === undefined ? undefined : (ofKey ?? nameHashOf(secret, key, name)),
+    isNameKey,
+    keepNameMs,
+    claim: claimOf(scan, offset, options),
+    isExempt: isNameKey || isChecked,
+  };
+}
+
+/** @returns undefined if the marker removes no job that holds its key as a name. */
+function releaseOf({ admitted }: Scan, marker: DecodedRecord, scanned: Map<string, number>): AdmittedJob | undefined {
+  const { offset, key } = marker;
+  if (key === undefined) return undefined;
+  const name = nameHashOf(admitted.secret!, undefined, key);
+  const holder = scanned.get(`${name}`) ?? admitted.find(name, 0)?.offset ?? offset;
+  const end = markerOf(marker) === 'delete' ? offset : Math.min(offset, firstLeftBy(marker));
+  return holder < end ? { ...NO_OPTIONS, offset, name, claim: 'release' } : undefined;
 }
 
 /**

@@ -7,8 +7,9 @@ import { NAME_HASH, type NameHash, type OptionRow, optional, RETRY_POLICY } from
 /**
  * What a job does to the holder of its name. It yields to it (`unique`), replaces it (`replace`), or takes the name and
  * lets the holder run too (`succeed`). A job that the leader knows to be a `duplicate` yields even if the name is free.
+ * A `release` is no job but a marker, which has removed the holder from the stream of its name.
  */
-const CLAIMS = ['unique', 'replace', 'succeed', 'duplicate'] as const;
+const CLAIMS = ['unique', 'replace', 'succeed', 'duplicate', 'release'] as const;
 export type NameClaim = (typeof CLAIMS)[number];
 
 export interface AdmittedJob extends Omit<OptionRow, 'stage' | 'untilMs'> {
@@ -64,6 +65,7 @@ export const ADMITTED_JOB: Layout<AdmittedJob> = struct<AdmittedJob>({
   priority: varint,
   policy: optional(RETRY_POLICY),
   name: optional(NAME_HASH),
+  isNameKey: flag,
   keepNameMs: varint,
   claim,
   isExempt: flag,

@@ -174,6 +174,10 @@ export class Admitted {
     const state = this.#state;
     const { offset, name, claim } = job;
     const holder = name && state.table.holderOf(name);
+    if (claim === 'release') {
+      if (holder?.isNameKey === true && holder.offset < offset) this.#store(holder.offset, withoutName(state, holder));
+      return;
+    }
     const isInUse = holder !== undefined && isTaken(state, holder, nowMs);
     if (claim === 'duplicate' || (claim === 'unique' && isInUse)) {
       state.skipped.add({ first: offset, last: offset });
@@ -192,10 +196,10 @@ export class Admitted {
     this.#add(job, hasRoom);
   }
 
-  #add({ offset, priority, policy, name, keepNameMs }: AdmittedJob, mayHoldName: boolean): void {
+  #add({ offset, priority, policy, name, isNameKey, keepNameMs }: AdmittedJob, mayHoldName: boolean): void {
     if (priority === 0 && policy === undefined && name === undefined) return;
     const stage = name !== undefined && mayHoldName ? 'taken' : 'unfinished';
-    this.#store(offset, { offset, priority, policy, name, keepNameMs, stage, untilMs: 0 });
+    this.#store(offset, { offset, priority, policy, name, isNameKey, keepNameMs, stage, untilMs: 0 });
   }
 
   /** Writes or deletes a row. A row that holds a name takes it from its previous holder. */
@@ -237,7 +241,8 @@ export class Admitted {
     const lag = this.#lags.get(queue.name)!;
     const jobs = scanned.filter(({ offset }) => lag.from <= offset && offset < lag.before && !queue.isDecided(offset));
     for (const job of jobs) {
-      if (state.skipped.has(job.offset)) continue;
+      if (job.claim === 'release') this.#enter(job, namesMax, [], nowMs);
+      if (job.claim === 'release' || state.skipped.has(job.offset)) continue;
       const holder = job.name && state.table.holderOf(job.name);
       // The queue runs every job that has had the name, so the latest one is the last to finish.
       const isLatest = holder === undefined ? job.isExempt || this.taken < namesMax : holder.offset <= job.offset;

@@ -25,6 +25,8 @@ export interface OptionRow {
   readonly policy: RetryPolicy | undefined;
   /** A job keeps the hash after it has lost the name, so that a redrive can take the name back. */
   readonly name: NameHash | undefined;
+  /** The name is the key of the job's record, so that deleting this stream frees it. */
+  readonly isNameKey: boolean;
   readonly keepNameMs: number;
   readonly stage: Stage;
   /** The end of the stage `kept` or `free`, in ms since the epoch. Otherwise 0. */
@@ -61,7 +63,8 @@ export const RETRY_POLICY: Layout<RetryPolicy> = struct<RetryPolicy>({
   backoffMs: optional(list(varint, varint)),
 });
 
-const HAS_NAME = 8;
+/** The bits of a row's flags. */
+const FLAGS = { stage: 7, hasName: 8, isNameKey: 16 } as const;
 
 /** Rows in offset order. Each policy object is written once, with the first row that has it. */
 export const OPTION_ROWS: Layout<readonly OptionRow[]> = {
@@ -69,11 +72,11 @@ export const OPTION_ROWS: Layout<readonly OptionRow[]> = {
     const numbers = new Map<RetryPolicy | undefined, number>([[undefined, 0]]);
     let next = 0;
     writer.varint(rows.length);
-    for (const { offset, priority, policy, name, keepNameMs, stage, untilMs } of rows) {
+    for (const { offset, priority, policy, name, isNameKey, keepNameMs, stage, untilMs } of rows) {
       writer.varint(offset - next);
       next = offset + 1;
       writer.u8(priority);
-      writer.u8(STAGES.indexOf(stage) + (name === undefined ? 0 : HAS_NAME));
+      writer.u8(STAGES.indexOf(stage) | (name === undefined ? 0 : FLAGS.hasName) | (isNameKey ? FLAGS.isNameKey : 0));
       writer.varint(numbers.get(policy) ?? numbers.size);
       if (policy !== undefined && !numbers.has(policy)) {
         numbers.set(policy, numbers.size);
@@ -93,13 +96,13 @@ export const OPTION_ROWS: Layout<readonly OptionRow[]> = {
       offset += reader.varint() + 1;
       const [priority, flags, number] = [reader.u8(), reader.u8(), reader.varint()];
       if (number === policies.length) policies.push(RETRY_POLICY.read(reader));
-      const hasName = flags >= HAS_NAME;
-      const stage = STAGES[hasName ? flags - HAS_NAME : flags];
+      const [hasName, isNameKey] = [(flags & FLAGS.hasName) !== 0, (flags & FLAGS.isNameKey) !== 0];
+      const stage = STAGES[flags & FLAGS.stage];
       if (stage === undefined || (holdsName(stage) && !hasName) || priority > PRIORITY_MAX || number >= policies.length)
         throw new MalformedBytes('invalid options of a job');
       const name = hasName ? NAME_HASH.read(reader) : undefined;
       const [keepNameMs, untilMs] = hasName ? [reader.varint(), reader.varint()] : [0, 0];
-      rows.push({ offset, priority, policy: policies[number], name, keepNameMs, stage, untilMs });
+      rows.push({ offset, priority, policy: policies[number], name, isNameKey, keepNameMs, stage, untilMs });
     }
     return rows;
   },

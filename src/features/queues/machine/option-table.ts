@@ -36,10 +36,14 @@ interface Chunk {
 type EndingStage = 'kept' | 'free';
 
 const COLUMNS = 8;
-/** The first column is the offset. PACKED has the priority, the stage and the policy id. Without a name, NAME is -1. */
+/**
+ * The first column is the offset. PACKED has the priority, the stage, `isNameKey` and the policy id. Without a name,
+ * NAME is -1.
+ */
 const [PACKED, KEEP, UNTIL, NAME] = [1, 2, 3, 4];
 const STAGE_UNIT = PRIORITY_MAX + 1;
-const POLICY_UNIT = 8 * STAGE_UNIT;
+const NAME_KEY_UNIT = 8 * STAGE_UNIT;
+const POLICY_UNIT = 2 * NAME_KEY_UNIT;
 const NO_NAME: NameHash = [-1, 0, 0, 0];
 const ROWS_MAX = 512;
 /** Two neighbors are merged when they have this many rows together. */
@@ -84,8 +88,9 @@ export class OptionTable {
 
   /** Adds or replaces a row. If it holds a name, no other row may hold that. */
   set(row: OptionRow): void {
-    const { offset, priority, policy, name = NO_NAME, keepNameMs, stage, untilMs } = row;
-    const packed = this.#policies.acquire(policy) * POLICY_UNIT + STAGES.indexOf(stage) * STAGE_UNIT + priority;
+    const { offset, priority, policy, name = NO_NAME, isNameKey, keepNameMs, stage, untilMs } = row;
+    const flags = (isNameKey ? NAME_KEY_UNIT : 0) + STAGES.indexOf(stage) * STAGE_UNIT + priority;
+    const packed = this.#policies.acquire(policy) * POLICY_UNIT + flags;
     const before = this.get(offset);
     const chunk = this.#own(before === undefined ? this.#chunkWithRoom(offset) : this.#chunkOf(offset));
     const { values } = chunk;
@@ -240,6 +245,7 @@ export class OptionTable {
       priority: packed % STAGE_UNIT,
       policy: this.#policies.get(Math.floor(packed / POLICY_UNIT)),
       name: values[at]! < 0 ? undefined : [values[at]!, values[at + 1]!, values[at + 2]!, values[at + 3]!],
+      isNameKey: packed % POLICY_UNIT >= NAME_KEY_UNIT,
       keepNameMs: values[start + KEEP]!,
       stage: stageAt(values, start),
       untilMs: values[start + UNTIL]!,
@@ -248,7 +254,7 @@ export class OptionTable {
 }
 
 function stageAt(values: Float64Array, start: number): Stage {
-  return STAGES[Math.floor((values[start + PACKED]! % POLICY_UNIT) / STAGE_UNIT)]!;
+  return STAGES[Math.floor((values[start + PACKED]! % NAME_KEY_UNIT) / STAGE_UNIT)]!;
 }
 
 function cacheEnds(chunk: Chunk): Readonly<Record<EndingStage, number>> {

@@ -33,7 +33,15 @@ type Wanted = Partial<Omit<AdmittedJob, 'name'>> & { readonly name?: string };
 const only = (offset: number): OffsetRange[] => [{ first: offset, last: offset }];
 
 function jobAt(offset: number, { name, ...wanted }: Wanted): AdmittedJob {
-  const plain = { dueMs: 0, keyHash: 0, priority: 0, policy: undefined, keepNameMs: 0, isExempt: false };
+  const plain = {
+    dueMs: 0,
+    keyHash: 0,
+    priority: 0,
+    policy: undefined,
+    isNameKey: false,
+    keepNameMs: 0,
+    isExempt: false,
+  };
   const hash = name === undefined ? undefined : nameHashOf(secret, KEY, name);
   return { offset, ...plain, claim: 'unique', ...wanted, name: hash };
 }
@@ -189,6 +197,13 @@ describe('a name', () => {
     log.apply({ kind: 'close', queue: 'a' });
     log.sweep(FREE_NAME_MS);
     expect(log.rows).toEqual([]);
+  });
+
+  test('that is a key is freed by a marker, which leaves any other name alone', () => {
+    const log = new Log('a');
+    log.admit({ name: 'x', isNameKey: true, priority: 1 }, { name: 'y' });
+    log.admit({ name: 'x', claim: 'release' }, { name: 'y', claim: 'release' });
+    expect([log.find('x'), log.find('y')?.offset, log.machine.options.get(0)]).toEqual([undefined, 1, { priority: 1 }]);
   });
 
   test('is not given to a job that finds the table full, unless that is exempt or replaces another', () => {
@@ -351,6 +366,7 @@ describe('the table', () => {
           priority: random.below(32),
           policy,
           name: nameOf(offset),
+          isNameKey: step % 2 === 0,
           keepNameMs: step,
           stage,
           untilMs,

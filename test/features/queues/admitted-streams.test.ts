@@ -1,0 +1,55 @@
+// @module-tag slow
+/** Names of the released form, and jobs whose keys are streams, in a partition that admits options. */
+import { expect, onTestFinished, test } from 'vitest';
+import { utf8 } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+
+const DAY_MS = 86_400_000;
+const name = 'order-7';
+
+async function setUp() {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'mails', streams: true });
+  await client.admin.ensureQueue({ topic: 'mails', name: 'send' });
+  const mails = client.topic('mails', utf8);
+  const ran: string[] = [];
+  const runAll = async (): Promise<readonly string[]> => {
+    mails.queue('send').work(({ value }) => void ran.push(value));
+    await broker.advance(2 * DAY_MS);
+    await broker.idle();
+    return ran;
+  };
+  return { mails, runAll };
+}
+
+test('a released name that waits since before the first option collides with the new form', async () => {
+  const { mails, runAll } = await setUp();
+  const { id } = await mails.enqueue({ name, value: 'old' }, { afterMs: DAY_MS });
+  expect(await mails.enqueue({ name, value: 'duplicate', keepNameMs: 1 })).toEqual({ id, isNew: false });
+  await mails.enqueue({ name, value: 'new', keepNameMs: 1, replace: true });
+  expect(await runAll()).toEqual(['new']);
+});
+
+test('deleting a stream frees the released name at once, and no name of the new form', async () => {
+  const { mails, runAll } = await setUp();
+  await mails.enqueue({ name: 'other', value: 'kept', keepNameMs: 1, afterMs: DAY_MS });
+  await mails.append({ key: 'other', value: 'deleted' });
+  await mails.enqueue({ name, value: 'deleted' }, { afterMs: DAY_MS });
+  for (const stream of [name, 'other']) await mails.stream(stream).delete();
+  expect(await mails.enqueue({ name, value: 'new' })).toMatchObject({ isNew: true });
+  expect(await mails.enqueue({ name: 'other', value: 'duplicate', keepNameMs: 1 })).toMatchObject({ isNew: false });
+  expect(await runAll()).toEqual(['new', 'kept']);
+});
+
+test('a job with a delay or a priority does not start after its stream is deleted, like any other', async () => {
+  const { mails, runAll } = await setUp();
+  await mails.enqueue([
+    { key: 'gone', value: 'urgent', priority: 1 },
+    { key: 'gone', value: 'delayed', afterMs: 1_000 },
+    { key: 'kept', value: 'kept', priority: 1 },
+  ]);
+  await mails.stream('gone').delete();
+  expect(await runAll()).toEqual(['kept']);
+});
