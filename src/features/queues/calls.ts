@@ -149,7 +149,15 @@ const ROWS = {
     method: 'take',
     form: 'keysBefore',
     fields: { groupId: 'count', queue: 'text', from: 'count', keysBefore: 'count', tails: 'count[]' },
-    answer: { keyHashes: 'count[]?', next: 'count?' },
+    answer: { keyHashes: 'count[]?', hasDeferred: 'flag?', next: 'count?' },
+    isRepeatable: true,
+  },
+  // Makes keys wait for the jobs at these offsets of another partition. Needs feature level 12.
+  'claim-keys': {
+    method: 'take',
+    form: 'claimedKeys',
+    fields: { groupId: 'count', queue: 'text', partition: 'count', offsets: 'count[]', claimedKeys: 'count[]' },
+    answer: { busy: 'count[]', claimsBelow: 'count?' },
     isRepeatable: true,
   },
   // Stores the tails of all partitions before their count changes. Needs feature level 11.

@@ -113,6 +113,7 @@ export class Queues implements Feature {
       'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
       'unfinished-keys': (leader, request) => leader.unfinishedKeys(request),
+      'claim-keys': (leader, request) => leader.claimKeys(request),
       'store-cut': (leader, { queue, cut }) => leader.storeCut(queue, cut),
       'find-name': (leader, request) => findName(this.#context, leader, request),
       'count-names': async (leader, { fencedEpoch }) => ({ taken: await leader.enqueuer.countNames(fencedEpoch) }),

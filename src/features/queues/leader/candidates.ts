@@ -34,6 +34,8 @@ export type IsWanted = (offset: number, record: OpenRecord) => boolean;
 export interface KeyPage {
   /** Absent while the keys are unknown. */
   readonly keyHashes?: readonly number[] | undefined;
+  /** Whether the page has a job that must claim its key before it starts. Its key is left out until it is due. */
+  readonly hasDeferred?: true | undefined;
   /** The offset at which the next page starts. Absent on the last page. */
   readonly next?: number | undefined;
 }
@@ -342,6 +344,16 @@ export class Candidates {
   /** The keys of the jobs in [from, before) that a later job of their key must wait for. */
   unfinishedKeys(_from: number, _before: number): KeyPage {
     return {};
+  }
+
+  /** Whether a job of the key has started and is not settled, or that is unknown. */
+  isKeyBusy(_keyHash: number): boolean {
+    return false;
+  }
+
+  /** Reports that the due jobs of these keys may have become free. */
+  wakeKeys(keyHashes: readonly number[]): void {
+    for (const keyHash of keyHashes) this.lanes.wake(keyHash);
   }
 
   /** Whether so many jobs are open that no new one may be dispatched. */

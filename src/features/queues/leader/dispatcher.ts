@@ -29,6 +29,7 @@ import { RateLimit } from '../rate.ts';
 import { AdmissionGate } from './admission-gate.ts';
 import { type Block, blockBy, reasonOf } from './blockers.ts';
 import { Candidates, type IsWanted } from './candidates.ts';
+import { KeyClaims } from './key-claims.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import { letterCopies } from './letter-copies.ts';
 import { limitsOf, type QueueLimits, type SharedLimit } from './limits.ts';
@@ -41,6 +42,7 @@ import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { type RangeRead, RangeReader } from './range-reader.ts';
 import { keyedRecordsOf } from './record-keys.ts';
 import { exhaustionOf, isAtMostOnce, isLastChance, policyOf } from './retry-policy.ts';
+import type { Claim } from './waiting-keys.ts';
 import type { Worker } from './worker.ts';
 
 /** How much a worker can take. */
@@ -114,6 +116,7 @@ export class Dispatcher {
   #watch: { cancel(): void } | undefined;
   #dueTimer: TimerHandle | undefined;
   readonly #barrier: OrderBarrier | undefined;
+  readonly #claims: KeyClaims | undefined;
   readonly #onLogClosed: () => void;
 
   constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, onLogClosed: () => void) {
@@ -133,13 +136,19 @@ export class Dispatcher {
     const cuts = rules?.isOrdered === true ? new OrderCuts(context, queue, log, onLowered) : undefined;
     this.cuts = cuts;
     this.#barrier = barrier;
+    const onGranted = (keyHashes: readonly number[]): void => {
+      this.candidates.wakeKeys(keyHashes);
+      this.wake();
+    };
+    const claims = rules?.isOrdered === true ? new KeyClaims(context, queue, log, onGranted) : undefined;
+    this.#claims = claims;
     const marked = new MarkedJobs(context, queue, log, {
       drop: (ranges) => this.drop(ranges),
       onDeferred: (offset, dueMs) => this.candidates.add(offset, dueMs),
     });
     this.marked = marked;
     this.gate = new AdmissionGate(queue, log, marked);
-    const keyed = { ...parts, reads, barrier, cuts, marked: this.gate, limits: this.#limits };
+    const keyed = { ...parts, reads, barrier, cuts, claims, marked: this.gate, limits: this.#limits };
     this.candidates = rules === undefined ? new Candidates(parts) : new KeyedCandidates({ ...keyed, rules });
     this.#poisonJobs = new PoisonJobs({
       isLastChance: (offset, record) => log.settings !== undefined && this.#isLastChance(offset, log.settings, record),
@@ -239,6 +248,7 @@ export class Dispatcher {
     this.candidates.tick(isTrimmed, this.#context.env.clock.nowMs());
     this.#barrier?.tick();
     this.cuts?.tick();
+    this.#claims?.tick();
     const hasMarks = this.marked.isEager && this.#context.host.catalog.level >= NAMES_LEVEL;
     // Delays and replacements also take effect while the queue has no worker.
     if (hasMarks) this.candidates.readAhead();
@@ -257,6 +267,19 @@ export class Dispatcher {
       this.#reserved -= 1;
       freeKey?.();
     };
+  }
+
+  /**
+   * Makes keys wait for the older jobs that another partition is about to start. See KeyClaims.
+   * @returns the keys that are busy here, and the offset from which that partition's jobs need no claim, if known.
+   */
+  claimKeys(claim: Claim): { readonly busy: readonly number[]; readonly claimsBelow: number | undefined } {
+    // This leader's catalog may not have the order yet.
+    if (this.cuts === undefined) return { busy: claim.claimedKeys, claimsBelow: undefined };
+    const claimed = [...this.cuts.claim(claim), ...(this.#barrier === undefined ? [] : [this.#barrier.claim(claim)])];
+    const busy = [...new Set(claimed.flatMap(({ keys }) => keys))].filter((key) => this.candidates.isKeyBusy(key));
+    const below = Math.max(0, ...claimed.map((each) => each.below));
+    return { busy, claimsBelow: Number.isFinite(below) ? below : undefined };
   }
 
   forgetWorker(id: string): void {

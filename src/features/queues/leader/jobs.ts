@@ -11,8 +11,11 @@ import {
 import type { InspectedJob, PartitionJob } from '../calls.ts';
 import { decodeEntry, describes, encodeEntry, stateAfter } from '../history/entries.ts';
 import { awaitedNames } from '../intents.ts';
-import { ERROR_CHARS_MAX, type Queue } from '../machine/index.ts';
+import { ERROR_CHARS_MAX, type JobRow, type Queue } from '../machine/index.ts';
 import { firstOf, neverDispatched, offsetsIn, type QueueMoment, stateOf } from './job-state.ts';
+
+/** How many postponed jobs unsettledPage() looks at. */
+const ROWS_PER_PAGE = 50_000;
 
 export interface JobsView extends QueueMoment {
   nameOf(worker: string): string | undefined;
@@ -23,13 +26,26 @@ export function jobsOf(view: JobsView, state: JobState, from: number, max: numbe
   return offsetsIn(view, state, from, max).map((offset) => describe(view, offset, state));
 }
 
-/** The first `max` offsets in [from, before) that are not settled. */
-export function unsettledOffsets(queue: Queue, from: number, before: number, max: number): readonly number[] {
-  const others = [queue.postponed.from(from), neverDispatched(queue, from, before)].flatMap((rows) =>
-    firstOf(rows, max),
-  );
-  const offsets = [...queue.open.keys(), ...others].filter((offset) => from <= offset && offset < before);
-  return offsets.sort((a, b) => a - b).slice(0, max);
+/** The first `max` offsets in [from, before) that are not settled, and where the next page begins. */
+export function unsettledPage(
+  queue: Queue,
+  { from, before, max }: { readonly from: number; readonly before: number; readonly max: number },
+  isOmitted: (postponed: JobRow) => boolean,
+): { readonly offsets: readonly number[]; readonly next: number | undefined } {
+  const postponed: number[] = [];
+  let [end, visits] = [before, 0];
+  for (const row of queue.postponed.from(from)) {
+    if (row.offset >= before || postponed.length === max || visits === ROWS_PER_PAGE) {
+      end = Math.min(before, row.offset);
+      break;
+    }
+    visits += 1;
+    if (!isOmitted(row)) postponed.push(row.offset);
+  }
+  const all = [...queue.open.keys(), ...postponed, ...firstOf(neverDispatched(queue, from, end), max)];
+  const offsets = all.filter((offset) => from <= offset && offset < end).sort((a, b) => a - b);
+  if (offsets.length >= max) return { offsets: offsets.slice(0, max), next: offsets[max - 1]! + 1 };
+  return { offsets, next: end < before ? end : undefined };
 }
 
 export function describe({ queue, nameOf }: JobsView, offset: number, state: JobState): PartitionJob {

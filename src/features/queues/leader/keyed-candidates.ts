@@ -17,7 +17,8 @@ import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRang
 import { type Block, blockBy } from './blockers.ts';
 import { Candidates, type CandidatesParts, type IsWanted, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
-import { unsettledOffsets } from './jobs.ts';
+import { unsettledPage } from './jobs.ts';
+import type { KeyClaims } from './key-claims.ts';
 import { QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
 import { OpenShares } from './open-shares.ts';
@@ -65,6 +66,7 @@ export interface KeyedParts extends CandidatesParts {
   readonly barrier?: { holds(keyHash: number): boolean } | undefined;
   /** See OrderCuts. */
   readonly cuts?: { holds(keyHash: number, offset: number): boolean } | undefined;
+  readonly claims?: Pick<KeyClaims, 'has' | 'holds' | 'request'> | undefined;
   readonly limits?: QueueLimits;
   /** See MarkedJobs. */
   readonly marked?: { readonly isActive: boolean; screen(batches: readonly Uint8Array[]): Promise<boolean> };
@@ -215,7 +217,9 @@ export class KeyedCandidates extends Candidates {
   #blockOfDeferred(offset: number, queue: Queue): Block | undefined {
     const key = this.#knownKey(this.#keyHashOf(offset));
     const blocker = this.#blockerOfNew(key, offset, queue);
-    if (blocker === 'added-partition') return blockBy(blocker);
+    const { claims } = this.#parts;
+    if (blocker === 'added-partition' || (claims?.has(offset) === true && claims.holds(offset)))
+      return blockBy('added-partition');
     const first = this.#firstDeferred(key) ?? offset;
     const isOutranked = queue.priorityOf(first) >= queue.priorityOf(offset);
     const behind = this.#jobInFront(key, queue) ?? (isOutranked ? first : offset);
@@ -240,13 +244,19 @@ export class KeyedCandidates extends Candidates {
   }
 
   override unfinishedKeys(from: number, before: number): KeyPage {
-    const { rules, reads } = this.#parts;
+    const { rules, reads, claims } = this.#parts;
     const queue = this.#parts.queue();
     this.readAhead();
     const end = Math.min(before, reads.tail);
     if (queue === undefined || !rules.isOrdered || this.#inherited.isLoading || this.#from() < end) return {};
     if (this.holdsAll) return {};
-    const offsets = unsettledOffsets(queue, from, end, KEYS_AT_ONCE);
+    let hasDeferred: true | undefined;
+    const hasOptions = this.#parts.hasOptions?.() === true;
+    const { offsets, next } = unsettledPage(queue, { from, before: end, max: KEYS_AT_ONCE }, (row) => {
+      if (!hasOptions || row.grant !== queue.id || row.keyHash === 0) return false;
+      hasDeferred = true;
+      return row.timeMs > this.#nowMs && claims?.has(row.offset) !== true;
+    });
     const keyHashes = new Set([...this.#removed].filter(({ offset }) => offset < end).map(({ keyHash }) => keyHash));
     for (const offset of offsets) {
       const record = queue.find(offset);
@@ -255,7 +265,16 @@ export class KeyedCandidates extends Candidates {
     }
     for (const keyHash of this.#passed.keyHashesBelow(end)) keyHashes.add(keyHash);
     keyHashes.delete(0);
-    return { keyHashes: [...keyHashes], next: offsets.length === KEYS_AT_ONCE ? offsets.at(-1)! + 1 : undefined };
+    return { keyHashes: [...keyHashes], hasDeferred, next };
+  }
+
+  override isKeyBusy(keyHash: number): boolean {
+    const queue = this.#parts.queue();
+    if (this.#inherited.isLoading) this.readAhead();
+    if (queue === undefined || this.#inherited.isLoading || this.holdsAll) return true;
+    const key = this.#knownKey(keyHash);
+    if (queue.leasedOfKey(keyHash) + key.chosen + key.removed > 0) return true;
+    return this.#jobInFront(key, queue) !== undefined;
   }
 
   /** An estimate, because some ready keys may have no records left. */
@@ -356,7 +375,11 @@ export class KeyedCandidates extends Candidates {
     if (keyHash === 0) return true;
     const key = this.#knownKey(keyHash);
     if (!this.#awaitsKey(offset)) return this.#hasCapacity(key);
-    return this.#blockerOfNew(key, offset, this.#parts.queue()!) === undefined;
+    if (this.#blockerOfNew(key, offset, this.#parts.queue()!) !== undefined) return false;
+    const { claims } = this.#parts;
+    if (claims?.holds(offset) !== true) return true;
+    claims.request(offset, keyHash);
+    return false;
   }
 
   protected override get hasKeys(): boolean {
@@ -477,6 +500,8 @@ export class KeyedCandidates extends Candidates {
       this.#chosen.delete(offset);
       key.chosen -= 1;
       this.#touched.add(key);
+      // Until now, a leased job has counted twice toward the limit of its key.
+      this.lanes.wake(key.keyHash);
       const isNew = this.#parts.queue()?.isDispatched(offset) === false;
       if (!isNew) this.#keysByOffset.delete(offset);
       // The job before it was settled.

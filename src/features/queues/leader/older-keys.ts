@@ -1,7 +1,9 @@
 /** Asks the other partitions of an ordered queue which keys have unfinished jobs below given tails. */
 import { REQUEST_MS } from '../../../broker/leader-requests.ts';
 import type { QueueContext } from '../context.ts';
+import type { Queue } from '../machine/index.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
+import type { OlderKeys } from './waiting-keys.ts';
 
 /** If more keys than this have older jobs, all keys wait. */
 const KEYS_MAX = 1_000_000;
@@ -10,8 +12,8 @@ export const IDLE_TICKS = 40;
 
 export interface KeySearch {
   readonly tails: readonly number[];
-  /** The keys that have waited so far. Undefined if all have. */
-  readonly keys: ReadonlySet<number> | undefined;
+  /** Whether a key has waited so far. */
+  isWaiting(keyHash: number): boolean;
   /** The partitions that are not asked. Those without older jobs are added. */
   readonly cleared: Set<number>;
   onExtraPage(): void;
@@ -22,9 +24,10 @@ export async function findOlderKeys(
   { env, host, ask, nextTick }: QueueContext,
   { topicId, name: queue }: QueuePartition,
   log: Pick<QueueLog, 'isEnded'>,
-  { tails, keys: waiting, cleared, onExtraPage }: KeySearch,
-): Promise<ReadonlySet<number> | undefined> {
+  { tails, isWaiting, cleared, onExtraPage }: KeySearch,
+): Promise<OlderKeys | undefined> {
   const keys = new Set<number>();
+  let hasDeferred = false;
   for (const [at, keysBefore] of tails.entries()) {
     if (cleared.has(at)) continue;
     const groupId = host.catalog.topicById(topicId)?.partitions[at]?.groupId;
@@ -34,13 +37,19 @@ export async function findOlderKeys(
       const call = { groupId, queue, from, keysBefore, tails };
       const { head } = await ask(groupId, 'unfinished-keys', call, env.clock.monotonicMs() + REQUEST_MS);
       if (head.keyHashes === undefined || keys.size > KEYS_MAX || log.isEnded) return undefined;
-      for (const keyHash of head.keyHashes) if (waiting?.has(keyHash) ?? true) keys.add(keyHash);
-      isClear &&= head.keyHashes.length === 0;
+      for (const keyHash of head.keyHashes) if (isWaiting(keyHash)) keys.add(keyHash);
+      hasDeferred ||= head.hasDeferred === true;
+      isClear &&= head.keyHashes.length === 0 && head.hasDeferred !== true;
       if (head.next === undefined) break;
       from = head.next;
       await nextTick();
     }
     if (isClear) cleared.add(at);
   }
-  return keys;
+  return { keys, hasDeferred };
+}
+
+/** Whether a job of this partition may be waiting for other partitions. */
+export function mayHaveWaitingJobs({ log, machine }: QueuePartition, { next, postponed }: Queue): boolean {
+  return next < log.reads.tail || (machine.admitted.isOn && postponed.size > 0);
 }

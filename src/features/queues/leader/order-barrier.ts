@@ -14,8 +14,9 @@ import type { CatalogPartition } from '../../../machines/index.ts';
 import type { QueueContext } from '../context.ts';
 import { BARRIER_LEVEL } from '../machine/index.ts';
 import { describeAll } from './across-partitions.ts';
-import { findOlderKeys, IDLE_TICKS } from './older-keys.ts';
+import { findOlderKeys, IDLE_TICKS, type KeySearch, mayHaveWaitingJobs } from './older-keys.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
+import { type Claim, type Claimed, NO_OLDER_KEYS, type OlderKeys, WaitingKeys } from './waiting-keys.ts';
 
 export class OrderBarrier {
   readonly #context: QueueContext;
@@ -24,10 +25,7 @@ export class OrderBarrier {
   readonly #onLowered: () => void;
   readonly #checks: Background;
   #tails: readonly number[] | undefined;
-  /** The hashes of the keys that have older jobs. Undefined while they are unknown. */
-  #keys: ReadonlySet<number> | undefined;
-  /** The earlier partitions that have no older jobs. */
-  readonly #cleared = new Set<number>();
+  readonly #keys: WaitingKeys;
   /** The ticks since the last check, minus one for each extra page that it took. */
   #ticks = 0;
   /** Whether only an import suggests that the barrier was passed. */
@@ -53,15 +51,23 @@ export class OrderBarrier {
     const { state } = log;
     const isPassed = this.#isStored ? state?.barrier?.isPassed : state?.isDispatched(queue.log.reads.earliest);
     this.#isInDoubt = isPassed === true && !this.#isStored && log.settings?.originalPartitions !== undefined;
-    if (isPassed === true && !this.#isInDoubt) this.#keys = new Set();
+    this.#keys = new WaitingKeys([], isPassed === true && !this.#isInDoubt ? NO_OLDER_KEYS : undefined);
   }
 
   get holdsAll(): boolean {
-    return this.#keys === undefined;
+    return this.#keys.holdsAll;
   }
 
   holds(keyHash: number): boolean {
-    return this.#keys?.has(keyHash) ?? true;
+    return this.#keys.holds(keyHash);
+  }
+
+  /** See KeyClaims. */
+  claim(claim: Claim): Claimed {
+    if (this.#keys.isOver || claim.partition >= this.#queue.partition) return { keys: [], below: 0 };
+    const tails = this.#log.state?.barrier?.tails ?? this.#tails;
+    const below = tails?.[claim.partition] ?? Number.POSITIVE_INFINITY;
+    return { keys: this.#keys.claim(claim, below), below };
   }
 
   tick(): void {
@@ -71,9 +77,10 @@ export class OrderBarrier {
     if (state === undefined || state.barrier?.isPassed === true || tail === 0 || settings?.paused === true) return;
     if (this.#checks.isBusy) return;
     this.#ticks += 1;
-    if (this.#keys?.size === 0) {
+    const isNeeded = this.holdsAll || (!this.#keys.isEmpty && mayHaveWaitingJobs(this.#queue, state));
+    if (this.#keys.isOver) {
       if (this.#isStored) this.#checks.run(() => this.#store(true));
-    } else if (this.#ticks > (this.holdsAll || state.next < tail ? 0 : IDLE_TICKS)) {
+    } else if (this.#ticks > (isNeeded ? 0 : IDLE_TICKS)) {
       this.#ticks = 0;
       this.#checks.run(() => this.#check());
     }
@@ -87,31 +94,34 @@ export class OrderBarrier {
     const { topicId, partition } = this.#queue;
     const earlier = this.#context.host.catalog.topicById(topicId)?.partitions.slice(0, partition);
     if (earlier === undefined) return;
-    const keys = await this.#waitingKeys(earlier);
-    if (keys === undefined || keys.size === this.#keys?.size) return;
-    this.#keys = keys;
-    this.#onLowered();
+    if (await this.#keys.search((isWaiting) => this.#waitingKeys(earlier, isWaiting))) this.#onLowered();
   }
 
-  async #waitingKeys(earlier: readonly CatalogPartition[]): Promise<ReadonlySet<number> | undefined> {
-    if (this.#isStored) return await this.#olderKeys(earlier);
+  async #waitingKeys(
+    earlier: readonly CatalogPartition[],
+    isWaiting: KeySearch['isWaiting'],
+  ): Promise<OlderKeys | undefined> {
+    if (this.#isStored) return await this.#olderKeys(earlier, isWaiting);
     if (!this.#isInDoubt) return await this.#noneIfSettled(earlier);
     // An older node cannot list keys, and would itself take the barrier as passed.
     const hasOlderNode = this.#context.peers.list.some((peer) => peer.isUp && (peer.featureLevel ?? 0) < BARRIER_LEVEL);
-    return hasOlderNode ? new Set() : await this.#olderKeys(earlier);
+    return hasOlderNode ? NO_OLDER_KEYS : await this.#olderKeys(earlier, isWaiting);
   }
 
-  async #noneIfSettled(earlier: readonly CatalogPartition[]): Promise<ReadonlySet<number> | undefined> {
+  async #noneIfSettled(earlier: readonly CatalogPartition[]): Promise<OlderKeys | undefined> {
     const answers = await describeAll(this.#context, earlier, this.#queue.name);
     this.#tails ??= answers.map(({ tail = 0 }) => tail);
     const isSettled = answers.every(
       ({ firstOpen, firstRemoved = firstOpen }, at) => Math.min(firstOpen, firstRemoved) >= this.#tails![at]!,
     );
-    return isSettled ? new Set() : undefined;
+    return isSettled ? NO_OLDER_KEYS : undefined;
   }
 
   /** @returns those of the waiting keys that still have older jobs, or undefined if that is unknown. */
-  async #olderKeys(earlier: readonly CatalogPartition[]): Promise<ReadonlySet<number> | undefined> {
+  async #olderKeys(
+    earlier: readonly CatalogPartition[],
+    isWaiting: KeySearch['isWaiting'],
+  ): Promise<OlderKeys | undefined> {
     const { name: queue } = this.#queue;
     if (this.#log.state?.barrier === undefined) {
       this.#tails ??= (await describeAll(this.#context, earlier, queue)).map(({ tail = 0 }) => tail);
@@ -119,8 +129,8 @@ export class OrderBarrier {
     }
     return await findOlderKeys(this.#context, this.#queue, this.#log, {
       tails: this.#log.state?.barrier?.tails ?? this.#tails ?? [],
-      keys: this.#keys,
-      cleared: this.#cleared,
+      isWaiting,
+      cleared: this.#keys.cleared,
       onExtraPage: () => {
         this.#ticks -= 1;
       },

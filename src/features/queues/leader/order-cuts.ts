@@ -15,8 +15,9 @@ import { type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
 import type { QueueContext } from '../context.ts';
 import { BARRIER_LEVEL, type Barrier } from '../machine/index.ts';
 import { describeAll } from './across-partitions.ts';
-import { findOlderKeys, IDLE_TICKS } from './older-keys.ts';
+import { findOlderKeys, IDLE_TICKS, mayHaveWaitingJobs } from './older-keys.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
+import { type Claim, type Claimed, WaitingKeys } from './waiting-keys.ts';
 
 /** Prepares the ordered queues of a topic for a new partition count. @throws LogError if a partition has no leader. */
 export async function storeCuts(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
@@ -46,19 +47,13 @@ function queuesToCut({ host }: QueueContext, topic: CatalogTopic, count: number)
   return queues.filter(({ order }) => order === 'key').map(({ name }) => name);
 }
 
-interface Progress {
-  /** The hashes of the keys that have older jobs. Undefined while they are unknown. */
-  keys: ReadonlySet<number> | undefined;
-  readonly cleared: Set<number>;
-}
-
 export class OrderCuts {
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
   readonly #onLowered: () => void;
   readonly #checks: Background;
-  readonly #progress = new Map<Barrier, Progress>();
+  readonly #progress = new Map<Barrier, WaitingKeys>();
   /** The ticks since the last check, minus one for each extra page that it took. */
   #ticks = 0;
 
@@ -74,13 +69,27 @@ export class OrderCuts {
   /** Whether all keys wait behind a cut. */
   get holdsAll(): boolean {
     const last = this.#queue.log.reads.tail - 1;
-    return this.#cuts.some((cut) => this.#isBehind(cut, last) && this.#progress.get(cut)?.keys === undefined);
+    return this.#cuts.some((cut) => this.#isBehind(cut, last) && (this.#progress.get(cut)?.holdsAll ?? true));
   }
 
   holds(keyHash: number, offset: number): boolean {
-    return this.#cuts.some(
-      (cut) => this.#isBehind(cut, offset) && (this.#progress.get(cut)?.keys?.has(keyHash) ?? true),
-    );
+    return this.#cuts.some((cut) => this.#isBehind(cut, offset) && (this.#progress.get(cut)?.holds(keyHash) ?? true));
+  }
+
+  /** See KeyClaims. */
+  claim(claim: Claim): readonly Claimed[] {
+    return this.#cuts
+      .filter(({ isPassed }) => !isPassed)
+      .map((cut) => {
+        const below = cut.tails[claim.partition] ?? 0;
+        return { keys: this.#keysOf(cut).claim(claim, below), below };
+      });
+  }
+
+  #keysOf(cut: Barrier): WaitingKeys {
+    const keys = this.#progress.get(cut) ?? new WaitingKeys([this.#queue.partition]);
+    this.#progress.set(cut, keys);
+    return keys;
   }
 
   /** The offset from which the jobs of this partition must not hold back a cut or barrier with these tails. */
@@ -99,7 +108,8 @@ export class OrderCuts {
     // A paused queue may be in the middle of an import.
     if (open.length === 0 || this.#log.settings?.paused === true || this.#checks.isBusy) return;
     this.#ticks += 1;
-    if (this.#ticks <= (this.#log.state!.next < this.#queue.log.reads.tail ? 0 : IDLE_TICKS)) return;
+    const holdsAny = open.some((cut) => this.#progress.get(cut)?.isEmpty !== true);
+    if (this.#ticks <= (holdsAny && mayHaveWaitingJobs(this.#queue, this.#log.state!) ? 0 : IDLE_TICKS)) return;
     this.#ticks = 0;
     this.#checks.run(async () => {
       for (const cut of open) await this.#check(cut);
@@ -116,18 +126,17 @@ export class OrderCuts {
 
   async #check(cut: Barrier): Promise<void> {
     const { tails } = cut;
-    const { name: queue, partition } = this.#queue;
-    const progress = this.#progress.get(cut) ?? { keys: undefined, cleared: new Set([partition]) };
-    this.#progress.set(cut, progress);
+    const { name: queue } = this.#queue;
+    const keys = this.#keysOf(cut);
     const onExtraPage = (): void => {
       this.#ticks -= 1;
     };
-    const keys = await findOlderKeys(this.#context, this.#queue, this.#log, { ...progress, tails, onExtraPage });
-    if (keys !== undefined && keys.size !== progress.keys?.size) {
-      progress.keys = keys;
-      this.#onLowered();
-    }
-    if (keys?.size === 0) await this.#log.propose({ kind: 'cut', queue, tails, isPassed: true });
+    const search = { tails, cleared: keys.cleared, onExtraPage };
+    const isLowered = await keys.search((isWaiting) =>
+      findOlderKeys(this.#context, this.#queue, this.#log, { ...search, isWaiting }),
+    );
+    if (isLowered) this.#onLowered();
+    if (keys.isOver) await this.#log.propose({ kind: 'cut', queue, tails, isPassed: true });
   }
 }
 

@@ -173,6 +173,12 @@ export class PartitionLeader implements Leader {
     return candidates.unfinishedKeys(from, Math.min(keysBefore, cuts?.endFor(tails) ?? keysBefore));
   }
 
+  async claimKeys(request: CallOf<'claim-keys', QueueCalls>): Promise<AnswerOf<'claim-keys', QueueCalls>> {
+    // A later leader asks for the keys itself, after this call has begun.
+    await expectLeading(this.log);
+    return this.expectQueue(request.queue).dispatcher.claimKeys(request);
+  }
+
   async storeCut(queue: string, tails: readonly number[]): Promise<object> {
     this.expectQueue(queue);
     expectAppended(await this.log.propose(encodeQueueCommand({ kind: 'cut', queue, tails, isPassed: false })));

@@ -1,0 +1,131 @@
+/**
+ * Keeps a job with a delay or a priority from overlapping with its key after partitions were added. Such a job blocks
+ * nothing while it is not due, so its key may be running in another partition by then. Before the job starts, its
+ * leader therefore claims the key from the other partitions. Each one makes the key wait behind its barrier or cuts
+ * again, and answers whether a job of the key has started there. If so, the claim is repeated.
+ *
+ * Crash argument: claims are not stored. A partition with such jobs keeps the barriers and cuts of the others from
+ * being passed, and reports the key from the claim on until the job is settled. A new leader of another partition holds
+ * all keys until it has asked. A new leader of this partition claims again, unless the job has started.
+ *
+ * No deadlock: a claim waits only for started jobs, and those wait for no other partition.
+ */
+import { Background } from '../../../base/background.ts';
+import { REQUEST_MS } from '../../../broker/leader-requests.ts';
+import type { QueueContext } from '../context.ts';
+import type { QueueLog, QueuePartition } from './queue-log.ts';
+
+/** The number of jobs in one call, and of granted claims that one tick looks at. */
+const JOBS_AT_ONCE = 2_000;
+
+export class KeyClaims {
+  readonly #context: QueueContext;
+  readonly #queue: QueuePartition;
+  readonly #log: QueueLog;
+  readonly #onGranted: (keyHashes: readonly number[]) => void;
+  readonly #calls: Background;
+  /** The key hashes of the jobs whose claims are to be made or are in flight, by offset. */
+  readonly #wanted = new Map<number, number>();
+  /** The same for the claims that the next tick repeats. */
+  readonly #refused = new Map<number, number>();
+  /** The jobs that may start, until they have. */
+  readonly #granted = new Set<number>();
+  /** `claimsBelow` of each partition. It holds while their count is unchanged. */
+  #claimsBelow: number[] = [];
+
+  constructor(
+    context: QueueContext,
+    queue: QueuePartition,
+    log: QueueLog,
+    onGranted: (keyHashes: readonly number[]) => void,
+  ) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#log = log;
+    this.#onGranted = onGranted;
+    this.#calls = new Background(context.env.logger, 'keys cannot be claimed from other partitions; retrying');
+  }
+
+  /** Whether the job must wait for a claim. Asking makes none. */
+  holds(offset: number): boolean {
+    return !this.#granted.has(offset) && this.#partitionsFor(offset).length > 0;
+  }
+
+  /** Whether the job's key must be reported, although a clock that went back may say that the job is not due. */
+  has(offset: number): boolean {
+    return this.#granted.has(offset) || this.#wanted.has(offset) || this.#refused.has(offset);
+  }
+
+  request(offset: number, keyHash: number): void {
+    if (this.has(offset)) return;
+    this.#wanted.set(offset, keyHash);
+    this.#claimInBackground();
+  }
+
+  tick(): void {
+    let left = Math.min(this.#granted.size, JOBS_AT_ONCE);
+    for (const offset of this.#granted) {
+      if (left === 0) break;
+      left -= 1;
+      this.#granted.delete(offset);
+      if (this.#log.state?.isDeferred(offset) === true) this.#granted.add(offset);
+    }
+    for (const [offset, keyHash] of this.#refused) this.#wanted.set(offset, keyHash);
+    this.#refused.clear();
+    this.#claimInBackground();
+  }
+
+  /** The other partitions to which the key of a job may have moved. */
+  #partitionsFor(offset: number): readonly number[] {
+    const { topicId, partition } = this.#queue;
+    const count = this.#context.host.catalog.topicById(topicId)?.partitions.length ?? 0;
+    const { originalPartitions, partitions = count } = this.#log.settings ?? {};
+    if (count <= (originalPartitions ?? partitions)) return [];
+    if (this.#claimsBelow.length !== count) {
+      this.#claimsBelow = Array.from({ length: count }, (_, at) => (at === partition ? 0 : Number.POSITIVE_INFINITY));
+    }
+    return this.#claimsBelow.flatMap((below, at) => (offset < below ? [at] : []));
+  }
+
+  #claimInBackground(): void {
+    if (this.#wanted.size === 0 || this.#calls.isBusy) return;
+    this.#calls.run(async () => {
+      while (this.#wanted.size > 0) {
+        // The dispatch that has made the request may make more.
+        await this.#context.nextTick();
+        if (this.#log.isEnded) return;
+        await this.#claimSome();
+      }
+    });
+  }
+
+  async #claimSome(): Promise<void> {
+    const { env, host, ask } = this.#context;
+    const { topicId, partition, name: queue } = this.#queue;
+    const jobs = new Map<number, number>();
+    for (const [offset, keyHash] of this.#wanted) if (jobs.set(offset, keyHash).size === JOBS_AT_ONCE) break;
+    const [offsets, claimedKeys] = [[...jobs.keys()], [...jobs.values()]];
+    const others = this.#partitionsFor(Math.min(...offsets));
+    const claimsBelow = this.#claimsBelow;
+    const partitions = host.catalog.topicById(topicId)?.partitions ?? [];
+    const answers = await Promise.all(
+      others.map(async (at) => {
+        const { groupId } = partitions[at]!;
+        const call = { groupId, queue, partition, offsets, claimedKeys };
+        const { head } = await ask(groupId, 'claim-keys', call, env.clock.monotonicMs() + REQUEST_MS);
+        claimsBelow[at] = head.claimsBelow ?? Number.POSITIVE_INFINITY;
+        return head.busy;
+      }),
+    );
+    const busy = new Set(answers.flat());
+    const granted: number[] = [];
+    for (const [offset, keyHash] of jobs) {
+      this.#wanted.delete(offset);
+      const isDeferred = this.#log.state?.isDeferred(offset) === true;
+      if (isDeferred && busy.has(keyHash)) this.#refused.set(offset, keyHash);
+      else granted.push(keyHash);
+      if (isDeferred && !busy.has(keyHash)) this.#granted.add(offset);
+    }
+    this.#onGranted(granted);
+  }
+}
