@@ -184,12 +184,7 @@ export class Guard implements BrokerApi {
     const permissions = this.#permissions;
     const { admission, features, lag, usages, isStopping } = this.#context;
     const { topic } = request;
-    const resources = {
-      topics: [topic],
-      streams: () =>
-        hasJobs(request) ? streamsOf(keysOfJobs(request, this.#context.env.clock.nowMs())) : streamsIn(request.batch),
-    };
-    permissions.expect(NEEDED.append, resources);
+    this.#expectAppender(request);
     const isTrusted = request.isOwn === true || permissions.principal.rights.admin === true;
     // A mirror needs `manage`, which permits every header.
     const isUnchecked = isTrusted || request.mirrorEpoch !== undefined;
@@ -206,7 +201,7 @@ export class Guard implements BrokerApi {
         admission.release(this.caller, request.batch.byteLength);
       }
       // The caller's permissions may have changed meanwhile.
-      permissions.expect(NEEDED.append, resources);
+      this.#expectAppender(request);
     }
     const batch = isUnchecked
       ? request.batch
@@ -231,6 +226,18 @@ export class Guard implements BrokerApi {
     const result = await this.#produce(withClientProducer(allowed));
     usages.onAppended(result.topicId, result.recordCount, batch.byteLength);
     return result;
+  }
+
+  #expectAppender(request: AppendRequest): void {
+    const topics = [request.topic];
+    if (!hasJobs(request)) {
+      this.#permissions.expect(NEEDED.append, { topics, streams: () => streamsIn(request.batch) });
+      return;
+    }
+    const keys = (): readonly (Uint8Array | undefined)[] => keysOfJobs(request, this.#context.env.clock.nowMs());
+    this.#permissions.expect(NEEDED.append, { topics, streams: () => streamsOf(keys()) });
+    // A job that is in no stream hides the others from that check, and a name may be that of a history stream.
+    this.#permissions.expect(NEEDED.append, { topics, streams: () => keys().flatMap((key) => streamsOf([key])) });
   }
 
   #produce(request: AppendRequest): Promise<AppendResult> {

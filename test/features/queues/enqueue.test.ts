@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
+import { Admission } from '../../../src/features/queues/leader/admission.ts';
 import { Partition } from '../../../src/partition/index.ts';
 import { LogError, OPTIONS_HEADER, partitionOfKey, type QueueSettings } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
@@ -250,7 +251,53 @@ describe('a topic with streams', () => {
   });
 });
 
+test('a list cannot write the history of a job through a name', async () => {
+  const { broker, admin } = await setUp({ queue: { history: true } });
+  await admin.setUser({ name: 'worker', append: ['mails.steps'] });
+  const { token } = await admin.createToken('worker');
+  const steps = broker.client({ auth: { token } }).topic('mails.steps', utf8);
+  const jobs = [{ value }, { name: 'send/~1-0-0', value }];
+  await expect(steps.enqueue(jobs)).rejects.toThrow('history stream');
+});
+
+test('a full table refuses only new names of the new form', async () => {
+  const { mails, post } = await setUp({ streams: true, listen: true });
+  const spy = vi.spyOn(Admission.prototype, 'namesMax', 'get').mockReturnValue(2);
+  onTestFinished(() => spy.mockRestore());
+  const send = (...names: string[]) => post('/jobs', { jobs: names.map((name) => ({ name, key: 'ann', value })) });
+  expect(await send('a', 'b', 'c')).toMatchObject({ code: 'OVERLOADED' });
+  expect((await send('a', 'b', 'a')).jobs).toHaveLength(3);
+  expect(await send('c')).toMatchObject({ code: 'OVERLOADED' });
+  expect(await mails.enqueue({ name: 'a', key: 'ann', value, replace })).toMatchObject({ isNew: true });
+  expect(await mails.enqueue([{ name, value }, { value }])).toHaveLength(2);
+});
+
+test('a released name finds the result of a job that has outlived its record', async () => {
+  const { broker, admin, mails, work } = await setUp({ streams: true, queue: { history: true } });
+  await admin.setRetention('mails', { maxAgeMs: 7 * DAY_MS });
+  work(() => 'sent');
+  const { id } = await mails.enqueue({ name, value, afterMs: 14 * DAY_MS });
+  await broker.advance(14 * DAY_MS);
+  await mails.queue('send').result(id);
+  await broker.advance(10_000);
+  expect(await mails.queue('send').result({ name })).toBe('sent');
+});
+
 describe('an outbox', () => {
+  test('that takes a name after the check of enqueue() makes that job a duplicate', async () => {
+    const { admin, mails, outbox, unfinished } = await setUp();
+    const prepared = await outbox.prepare({ topic: mails, name, value: 'first' });
+    const { append } = Partition.prototype;
+    const spy = vi.spyOn(Partition.prototype, 'append').mockImplementation(async function (this: Partition, ...all) {
+      if (Buffer.from(all[0]).includes('second')) await prepared.commit();
+      return await append.apply(this, all);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const [enqueued] = await mails.enqueue([{ name, value: 'second' }]);
+    const { job: id, record } = await admin.getJob('mails', 'send', { name });
+    expect([enqueued, record!.value, await unfinished()]).toEqual([{ id, isNew: false }, 'first', [id]]);
+  });
+
   test('deduplicates a name, and replaces only when asked to', async () => {
     const { admin, mails, outbox, unfinished } = await setUp({ partitions: 3 });
     const job = { topic: mails, key: 'ann', name, afterMs: DAY_MS, priority: 2 };

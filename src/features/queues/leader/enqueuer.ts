@@ -30,6 +30,7 @@ import {
   readBatchHeader,
   releasedOptionsIn,
   routingKeyOf,
+  type StoredOptions,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { type Duplicate, encodeQueueCommand } from '../machine/index.ts';
@@ -39,6 +40,8 @@ import { type NamedRecord, type NamesLeader, namedRecordOf } from './named-recor
 
 /** How long names wait for added partitions, before this leader cancels their addition. */
 const FENCE_MS = 5_000;
+/** How many records are examined between two yields. */
+const RECORDS_AT_ONCE = 1_000;
 
 interface Call extends JobAppend {
   readonly partition: Partition;
@@ -70,9 +73,11 @@ export class Enqueuer {
     if (isReleased && !admission.isOn) return await this.#appendAll(partition, append);
     const records = decodeRecords(append.batch);
     const known = this.#topic;
-    const options = records.map((record) =>
-      isReleased ? releasedOptionsIn(record) : optionsIn(record, known.name, crc32c),
-    );
+    const options: (StoredOptions | undefined)[] = [];
+    for (const record of records) {
+      if (options.length > 0 && options.length % RECORDS_AT_ONCE === 0) await this.#context.nextTick();
+      options.push(isReleased ? releasedOptionsIn(record) : optionsIn(record, known.name, crc32c));
+    }
     if (!isReleased) {
       if (options.every((one) => one === undefined)) return await this.#appendAll(partition, append);
       if (known.hasJobOptions !== true) await expectCurrentCatalog(this.#context);
@@ -258,14 +263,22 @@ export class Enqueuer {
     const taken: number[] = [];
     for (const index of call.records.keys()) {
       const duplicate = byIndex.get(index);
-      // An outbox may have taken the name between the check and the append.
-      const holder = duplicate === undefined ? admission.duplicateOf(next!) : holderOf(duplicate, offsets);
+      const holder = duplicate === undefined ? this.#overtaker(call.names[index], next!) : holderOf(duplicate, offsets);
       offsets.push(holder ?? next!);
       if (holder !== undefined) taken.push(index);
       if (duplicate === undefined) next! += 1;
     }
     if (taken.length === 0) return { outcome };
     return { outcome: { ...outcome, baseOffset: undefined }, offsets, duplicates: taken };
+  }
+
+  /** Returns the job that took the name of an appended one after its check, such as that of an outbox. */
+  #overtaker(job: NamedRecord | undefined, offset: number): number | undefined {
+    const { admission, machine } = this.#leader;
+    if (job === undefined || !machine.admitted.skipped.has(offset)) return undefined;
+    // Only the leader that admitted the record remembers the verdict. A later holder means that it was replaced.
+    const holder = admission.duplicateOf(offset) ?? admission.findName(job.key, job.name)?.offset;
+    return holder !== undefined && holder < offset ? holder : undefined;
   }
 
   async #unchanged(partition: Partition): Promise<AppendOutcome> {

@@ -1,7 +1,8 @@
 /** Finds the jobs of a request whose names are taken: in the table, in a stream, or earlier in the same list. */
+import { expectLeading } from '../../../broker/leader-requests.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import { overloaded } from '../../../node/index.ts';
-import { withJobIndex } from '../../../protocol/index.ts';
+import { type LogError, withJobIndex } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { withoutNamedJob } from '../job-names.ts';
 import type { Duplicate } from '../machine/index.ts';
@@ -35,10 +36,12 @@ export class NameCheck {
   /**
    * Returns the duplicates, which hold until the next await, or else a promise after which to check again.
    * @param withStreams Whether a name that is the key of its record is also taken while its stream exists.
-   * @throws LogError INVALID, OVERLOADED
+   * The promise rejects with INVALID or OVERLOADED if the request is refused.
    */
   check(topic: CatalogTopic, names: Names, withStreams: boolean): Duplicate[] | Promise<unknown> {
-    const { admission } = this.#leader;
+    const { admission, machine } = this.#leader;
+    const { namesMax } = admission;
+    const room = namesMax - machine.admitted.taken - this.#held.size;
     const duplicates: Duplicate[] = [];
     /** The index of the last new job of each name. */
     const added = new Map<string, number>();
@@ -60,11 +63,14 @@ export class NameCheck {
           const holder = latest?.offset ?? this.#inStreams.get(job);
           if (holder !== undefined) duplicates.push({ index, isInList: false, holder });
           else if (!this.#inStreams.has(job)) unread.push(job);
-          else throw withJobIndex(withoutNamedJob(topic, job.name), index);
+          else return this.#refuse(withJobIndex(withoutNamedJob(topic, job.name), index));
           continue;
         }
       }
-      if (isNameKey !== true && latest?.isTaken !== true) this.#expectRoom(topic, added.size);
+      if (isNameKey !== true && latest?.isTaken !== true && added.size >= room) {
+        const what = `a partition of topic "${topic.name}" holds at most ${namesMax} taken job names`;
+        return this.#refuse(overloaded(what));
+      }
       added.set(job.id, index);
     }
     return unread.length === 0 ? duplicates : this.#readStreams(unread);
@@ -113,10 +119,9 @@ export class NameCheck {
     }
   }
 
-  #expectRoom({ name }: CatalogTopic, added: number): void {
-    const { admission, machine } = this.#leader;
-    const { namesMax } = admission;
-    if (machine.admitted.taken + this.#held.size + added < namesMax) return;
-    throw overloaded(`a partition of topic "${name}" holds at most ${namesMax} taken job names`);
+  /** The successor of a deposed leader may have accepted an earlier attempt of the request. */
+  async #refuse(error: LogError): Promise<never> {
+    await expectLeading(this.#leader.log);
+    throw error;
   }
 }
