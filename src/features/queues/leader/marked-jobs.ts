@@ -25,6 +25,7 @@ import { mayImport } from '../settings.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { KEY_READ_BYTES } from './record-keys.ts';
+import { mayHaveOptions } from './scanned-jobs.ts';
 
 export interface MarkedJob extends JobMark {
   readonly offset: number;
@@ -167,7 +168,7 @@ export class MarkedJobs {
   /** Whether a `take` command may ask for these records. Applying that command leaves out the replaced ones. */
   async admit(batches: readonly Uint8Array[]): Promise<boolean> {
     const jobs = markedIn(batches);
-    if (!(await this.#tryApply(jobs, false))) return false;
+    if (!(await this.#tryApply(jobs, false)) || !(await this.#tryDropRemoved(batches))) return false;
     const nowMs = this.#context.env.clock.nowMs();
     return jobs.every(({ offset }) => (this.#log.state?.find(offset)?.dueMs ?? 0) <= nowMs);
   }
@@ -188,6 +189,32 @@ export class MarkedJobs {
       this.#context.metrics.add('logdrive_queue_settled_total', offsets.length, { how: 'cancel' });
     } finally {
       for (const offset of offsets) this.#dropping.delete(offset);
+    }
+  }
+
+  /**
+   * Drops the jobs that the scanner has deferred, and that a marker has removed from their stream since. The read-ahead
+   * applies markers only to undispatched records. @returns false if the streams cannot be checked now.
+   */
+  async #tryDropRemoved(batches: readonly Uint8Array[]): Promise<boolean> {
+    const { state } = this.#log;
+    const { machine, partition } = this.#queue;
+    const topic = this.#topic;
+    if (state === undefined || topic?.streams !== true || !machine.admitted.isOn) return true;
+    const records = batches.flatMap((batch) => (mayHaveOptions(batch, false) ? recordsOfJobs(batch).records : []));
+    const removed = new Set<number>();
+    try {
+      for (const { offset, key } of records) {
+        if (key === undefined || state.postponed.get(offset)?.grant !== state.id) continue;
+        const reads = indexedReads(this.#context, topic.partitions[partition]!.groupId);
+        if (await reads.isRemoved(key, offset, reads.tail)) removed.add(offset);
+      }
+      await this.#replace(removed);
+      return true;
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      this.#context.env.logger.debug({ err: error }, 'the streams of deferred jobs cannot be checked; retrying');
+      return false;
     }
   }
 

@@ -157,6 +157,31 @@ const CARRY_COMMANDS: readonly QueueCommand[] = [
   { kind: 'uncarry', parcel: 4, before: 6 },
 ];
 
+const secret = [1, 2, 3, 2 ** 32 - 1] as const;
+const policy = { maxDeliveries: 3, backoffMs: [5_000, 60_000] };
+const row = { offset: 0, priority: 31, policy, name: [9, 8, 7, 6], isNameKey: true, keepNameMs: 500 } as const;
+const job = { ...row, dueMs: 1_700_000_000_000, keyHash: 2 ** 50, isExempt: true } as const;
+const plain = { ...job, policy: undefined, name: undefined, isNameKey: false, claim: 'unique' } as const;
+const claims = ['unique', 'replace', 'duplicate', 'succeed', 'release'] as const;
+
+/** The commands that admit jobs with options. */
+const ADMISSION_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'reset-admitted', secret, before: 4, logStart: 0 },
+  { kind: 'import-admitted', rows: [{ ...row, stage: 'kept', untilMs: 2_000 }], skipped: [{ first: 1, last: 2 }] },
+  {
+    kind: 'admit',
+    secret,
+    before: 9,
+    namesMax: 99,
+    jobs: claims.map((claim, at) => ({ ...job, claim, offset: 4 + at })),
+  },
+  { kind: 'admit', secret, before: 11, namesMax: 99, jobs: [{ ...job, claim: 'unique', offset: 9 }] },
+  { kind: 'readmit', queueId: 1, secret, before: 4, namesMax: 99, jobs: [{ ...plain, offset: 3 }] },
+  { kind: 'review', offsets: [0, 3], evicted: [7] },
+  { kind: 'open', queue: 'other', next: 5 },
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -167,6 +192,7 @@ test.each([
   ['v3', WAIT_COMMANDS],
   ['v4', LEASE_COMMANDS],
   ['v5', LEVEL_COMMANDS],
+  ['v5-admission', ADMISSION_COMMANDS],
   ['v5-carried', CARRY_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
