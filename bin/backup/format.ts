@@ -21,7 +21,7 @@
  * which the records of deleted streams are missing in the same way. Version 4 adds delayed records.
  * Version 5 adds histories and state blocks, which replace the groups and queues in the plan and the later blocks.
  * It also adds trim blocks, and revisions: a later plan replaces the earlier one, whose topics and partitions keep
- * their indexes.
+ * their indexes. Version 6 has the same blocks, and state that needs feature level 12: job options and carried jobs.
  */
 import type { LaterInfo, Timeline } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
@@ -29,7 +29,8 @@ import type { TopicSettings } from '../copy/topic-settings.ts';
 import type { StateItem, TopicState } from '../state/index.ts';
 
 export const STATE_VERSION = 5;
-const VERSION_MAX = STATE_VERSION;
+export const JOB_OPTIONS_VERSION = 6;
+const VERSION_MAX = JOB_OPTIONS_VERSION;
 export const FILE_HEADER_BYTES = 16;
 export const BLOCK_HEADER_BYTES = 20;
 /** Maximum plausible length of a block: one read response plus one batch of the maximum size. */

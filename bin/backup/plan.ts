@@ -95,7 +95,7 @@ async function readStarts(
  */
 export async function completeState(saving: Saving): Promise<readonly Gap[]> {
   const { writer, withoutMajority, report } = saving;
-  const { plan, check, blocks: exportedAt } = writer;
+  const { plan, check } = writer;
   const lacksInVersion4 = ({ hasLater }: SavedTopic, at: number): boolean =>
     plan.lacksState === true || (hasLater === true && !check.laterOf(at).isWhole);
   const lackedAtFirst = plan.lacking ?? plan.topics.filter(lacksInVersion4).map(({ name }) => name);
@@ -106,16 +106,29 @@ export async function completeState(saving: Saving): Promise<readonly Gap[]> {
     report.warn(`${lacking.join(', ')}: groups, delayed records or work queues are not saved completely`);
     return [];
   }
-  const { gaps, stepTails } = await writeState(saving, plan.topics, lacking, exportedAt);
-  const restarts = lacking.filter((name) => !isAffected(name, gaps));
+  // Delayed records that were delivered since the first attempt exist only after the planned tails.
+  const delivered = plan.mayHaveDelayed ?? plan.topics.filter(({ hasLater }) => hasLater).map(({ name }) => name);
+  return await exportAgain(saving, lacking, delivered);
+}
+
+/**
+ * Replaces the state of topics, and plans all topics again, because jobs that are done by now may have appended to any.
+ * @param needNewTails The topics whose new state is unusable with their earlier tails.
+ * @returns the state that could not be read. Its topics keep their earlier state.
+ */
+export async function exportAgain(
+  saving: Saving,
+  topics: readonly string[],
+  needNewTails: readonly string[],
+): Promise<readonly Gap[]> {
+  const { writer } = saving;
+  const { plan, blocks: exportedAt } = writer;
+  const { gaps, stepTails } = await writeState(saving, plan.topics, topics, exportedAt);
+  const restarts = topics.filter((name) => !isAffected(name, gaps));
   if (restarts.length === 0) return gaps;
-  // Jobs that are done by now may have appended to any topic. Delayed records that were delivered since the first
-  // attempt exist only after the planned tails, so their topics cannot do without new ones.
-  const delivered = new Set(
-    plan.mayHaveDelayed ?? plan.topics.filter(({ hasLater }) => hasLater).map(({ name }) => name),
-  );
   const restarted = new Map([...stepTails].filter(([name]) => restarts.some((jobs) => stepsTopicOf(jobs) === name)));
-  await revisePlan(saving, plan.topics, ({ name }) => !(delivered.has(name) && restarts.includes(name)), restarted);
+  const mayKeepTails = ({ name }: SavedTopic): boolean => !(needNewTails.includes(name) && restarts.includes(name));
+  await revisePlan(saving, plan.topics, mayKeepTails, restarted);
   await writer.write({ kind: 'state', state: { exportedAt, restarts, items: [] } });
   return gaps;
 }

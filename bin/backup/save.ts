@@ -3,8 +3,8 @@
  * partition up to its tail at the start of the backup. The backup is not a snapshot of one point in time.
  *
  * Afterward, a topic is planned again and saved up to its new tails if its plan is outdated, or if it may have dead
- * letters that the restore needs (new-dead-letters.ts). Each revision of the plan is a block of the file, and a resumed
- * backup repeats these checks, so an interruption at any point loses nothing.
+ * letters or carried jobs that the restore needs (new-dead-letters.ts, carried-jobs.ts). Each revision of the plan is a
+ * block of the file, and a resumed backup repeats these checks, so an interruption at any point loses nothing.
  *
  * If a majority of the nodes is lost, `withoutMajority` saves what the remaining nodes know to be committed. That may
  * be less than what was acknowledged, so the offsets are reported before any record is written.
@@ -18,6 +18,7 @@ import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import type { Gap } from '../state/index.ts';
+import { CarriedJobs } from './carried-jobs.ts';
 import type { Files } from './files.ts';
 import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
 import { prepareNewDeadLetters } from './new-dead-letters.ts';
@@ -137,7 +138,10 @@ async function saveRecords(saving: SavingToFile, gaps: readonly Gap[]): Promise<
   for (const { what, error } of withoutMajority ? distinct : []) {
     report.warn(`${what} are not saved completely: ${error.message}`);
   }
-  const saved = await saveTopics(saving, missing);
+  const carried = new CarriedJobs(saving);
+  let saved: Awaited<ReturnType<typeof saveTopics>>;
+  do saved = await saveTopics(saving, missing);
+  while (missing.length === 0 && (await carried.exportIfOvertaken(saved)));
   const planned = writer.plan.topics;
   const deleted = [...planned.keys()].filter((at) => saved[at] === undefined);
   for (const at of deleted) report.warn(deletedWarning(planned[at]!.name));

@@ -2,6 +2,7 @@
  * Writes a backup to `<file>.partial`, which is flushed and renamed when it is complete. So a file with the final name
  * is always complete. A partial file can be resumed: a damaged end is truncated and saved again.
  */
+import { isJobLevel } from '../state/index.ts';
 import { type File, type Files, NODE_FILES } from './files.ts';
 import {
   type BackupPlan,
@@ -11,6 +12,7 @@ import {
   encodeBlock,
   encodeFileHeader,
   FILE_HEADER_BYTES,
+  JOB_OPTIONS_VERSION,
   STATE_VERSION,
   versionOf,
 } from './format.ts';
@@ -94,7 +96,9 @@ export class BackupWriter {
       throw new BackupError(this.#path, this.#position, `${what}: save some of the topics at a time, with --topic`);
     }
     // The header has the lowest version that can hold the blocks, so that older releases can read the file.
-    if (this.#check.stateLocations.length === 0 && ['state', 'plan', 'trim'].includes(block.kind)) {
+    if (block.kind === 'state' && block.state.items.some(isJobLevel)) {
+      await this.#file.write(encodeFileHeader(JOB_OPTIONS_VERSION), 0);
+    } else if (this.#check.stateLocations.length === 0 && ['state', 'plan', 'trim'].includes(block.kind)) {
       await this.#file.write(encodeFileHeader(block.kind === 'plan' ? versionOf(block.plan) : STATE_VERSION), 0);
     }
     // A block that a reader would reject is never written.

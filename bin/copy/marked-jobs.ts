@@ -1,12 +1,14 @@
-/** Keeps named and delayed jobs out of a cluster whose leaders would run them early, and replace none. */
+/** Keeps named jobs and other jobs with options out of a cluster whose leaders would run them early, and replace none. */
 import type { Client } from '../../src/client/index.ts';
 import { JOB_HEADER, jobMarkIn, LogError, NAMES_LEVEL, recordsOfJobs } from '../../src/protocol/index.ts';
+import { hasJobWithOptions, prepareForJobs } from './job-options.ts';
 import { isRefusal, isUnknownField } from './refusal.ts';
 
 export class MarkedJobsCheck {
   readonly #target: Client;
   readonly #topic: string;
   #isSupported = false;
+  #hasOptions = false;
 
   constructor(target: Client, topic: string) {
     this.#target = target;
@@ -15,6 +17,13 @@ export class MarkedJobsCheck {
 
   /** Raises the target's feature level if the batches need it. @throws LogError UNSUPPORTED */
   async admit(batches: readonly Uint8Array[]): Promise<void> {
+    if (this.#hasOptions) return;
+    // The state says so too, but these records may be newer than the state.
+    if (batches.some((batch) => hasJobWithOptions(batch, this.#topic))) {
+      await prepareForJobs(this.#target, this.#topic, true);
+      this.#hasOptions = true;
+      return;
+    }
     if (this.#isSupported || !batches.some(hasMarkedJob)) return;
     const { admin } = this.#target;
     const { featureLevel = 0 } = await admin.cluster();

@@ -26,6 +26,7 @@ import {
   exportState,
   ifCopy,
   isComplete,
+  isParcel,
   removeState,
 } from '../state/index.ts';
 import { firstDifference, firstMarker } from './records.ts';
@@ -309,9 +310,10 @@ export class Adoption {
   /** Stores the state of a topic of the target, as far as the source has received it. */
   async #storeReceived(topic: string): Promise<void> {
     const { target, state, receipts } = this.#parts;
-    const gaps = await exportState({ client: target, topics: [topic] }, (items) => {
+    // The topic keeps its own parcels. Noted without a value, one would pass for the source's parcel with its id.
+    const gaps = await exportState({ client: target, topics: [topic], isKnown: isParcel }, (items) => {
       // Queues and groups stay in place. They are noted, so that a round removes those that the source deleted.
-      const received = items.filter((item) => receipts.wasReceived(item));
+      const received = items.filter((item) => !isParcel(item) && receipts.wasReceived(item));
       return state.store(received.map((item) => (item.feature === DELAYED ? item : { ...item, value: null })));
     });
     const gap = gaps.find((one) => !isComplete([one], { feature: DELAYED, topic }));

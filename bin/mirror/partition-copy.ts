@@ -22,13 +22,14 @@
  */
 
 import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
-import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
+import { LogError, OPTIONS_LEVEL, readBatchHeader } from '../../src/protocol/index.ts';
 import type { Semaphore } from '../../storage/index.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { hasMarkedJob, MarkedJobsCheck } from '../copy/marked-jobs.ts';
 import { isTrimmed, READ_BYTES } from '../copy/read-batches.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
 import { deletesStream, mayHaveMarkers } from '../copy/steps.ts';
+import { hasParcels } from '../state/index.ts';
 import { letterTailsOf } from './dead-letters.ts';
 import type { Writer } from './filling-writer.ts';
 import { differsAt, lacksTombstone, type Pair } from './records.ts';
@@ -294,7 +295,9 @@ export class PartitionCopy {
     const letters = hasQueues() ? await letterTailsOf(source, state.clusterId, topic) : [];
     // An empty copy has nothing to keep, and nobody should read filler records.
     const isWaiting = !hasFillers && this.#next! > this.#earliest;
-    await state.setTrim(topic, partition, { before: earliest, letters, ...(isWaiting && { tail }) });
+    const mayCarry = isWaiting && hasQueues() && ((await source.admin.cluster()).featureLevel ?? 0) >= OPTIONS_LEVEL;
+    const carried = mayCarry && (await hasParcels(source, topic, partition)) && { hasParcels: true as const };
+    await state.setTrim(topic, partition, { before: earliest, letters, ...(isWaiting && { tail }), ...carried });
     this.#gapEnd = earliest;
     this.#noteGap(tail);
     await this.#append([], earliest);

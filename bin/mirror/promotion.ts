@@ -252,9 +252,15 @@ class Promotion {
     const { target, warn } = this.#parts;
     const { name, mirror, timelines } = topic;
     for (const [partition, tail] of this.#tails.get(name)!.entries()) {
-      const { before = 0, tail: needed = 0, letters = [] } = stateOf(this.#rows, topic).trimOf(name, partition) ?? {};
+      const trim = stateOf(this.#rows, topic).trimOf(name, partition);
+      const { before = 0, tail: needed = 0, letters = [] } = trim ?? {};
       if (before === 0 || before > tail || before <= (await target.topic(name).tail(partition)).earliest) continue;
       const what = `${name}/${partition}: the source trimmed to offset ${before} before everything was copied`;
+      if (trim?.hasParcels === true) {
+        const why = 'The copy keeps its older records, because waiting jobs may need them.';
+        warn(`${what}. ${why} Readers skip the gap. Let retention remove it before a redrive or a backup.`);
+        continue;
+      }
       // The gap of a copy without timelines consists of filler records, which must not become jobs.
       if (timelines !== undefined && !(await hasLetters(target, this.#dependenciesOf(topic), letters))) {
         const why = 'The copy keeps its older records, because their dead letters may be missing.';

@@ -3,6 +3,7 @@
  *
  *   1. Export the state of all topics, and store the items that have changed. Nothing is deleted yet, so a promotion
  *      finds too much rather than too little. Queue items that rely on dead letters are held: see held-export.ts.
+ *      So are those of a topic with job options or carried jobs, which rely on the topic's own records.
  *   2. Read the tails of the source, and give the copies some time to reach them.
  *   3. Save the positions of groups, cut to what is copied.
  *   4. Store the held items whose dead letters are copied.
@@ -15,6 +16,7 @@ import { sleep } from '../../src/base/sleep.ts';
 import type { Tail } from '../../src/client/index.ts';
 import { LogError, mayKnowTopic, SCHEDULES_TOPIC, stepsTopicOf, type TopicInfo } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
+import { prepareForJobs } from '../copy/job-options.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { jobsTopicOf } from '../copy/steps.ts';
 import {
@@ -26,8 +28,11 @@ import {
   hasDrops,
   type ItemId,
   importState,
+  isAdmission,
   isComplete,
   isFollowed,
+  isJobLevel,
+  isParcel,
   isQueueItem,
   pendingHistoryIn,
   removeState,
@@ -129,8 +134,11 @@ export class Round {
   async #export(signal: AbortSignal): Promise<void> {
     const { source, state, expectSameCluster } = this.#parts;
     const topics = [...this.#visits.keys(), SCHEDULES_TOPIC];
-    const options = { client: source, topics, isKnown: (id: ItemId) => state.has(id) };
-    this.#gaps = await exportState(options, async (items, letters) => {
+    const isKnown = (id: ItemId): boolean => state.has(id);
+    const onJobLevel = (topic: string, hasJobOptions: boolean): Promise<void> => this.#prepare(topic, hasJobOptions);
+    const withParcels = new Set(topics.filter((topic) => state.itemsOf(topic).some(isParcel)));
+    const admissions: StateItem[] = [];
+    this.#gaps = await exportState({ client: source, topics, isKnown, onJobLevel }, async (items, letters) => {
       signal.throwIfAborted();
       expectSameCluster();
       const withValues = items.filter(({ value }) => value !== undefined);
@@ -144,11 +152,32 @@ export class Round {
         if (pendingHistoryIn(item).length > 0) this.#withPendingHistory.add(item.topic);
         if (letters !== undefined) visit?.awaited.add(letters);
         if (visit !== undefined && awaitsSuccessors(visit, item)) visit.awaited.add(item.topic);
-        if (visit !== undefined && isQueueItem(item) && isHolding(visit)) visit.held.set(nameOf(item), item);
-        else unheld.push(item);
+        // A carried job that has died has only its dead letter, once the item of its parcel is deleted.
+        if (withParcels.has(item.topic)) {
+          for (const topic of [item.topic, ...deadLetterTopicsOf(item)]) visit?.awaited.add(topic);
+        }
+        if (isAdmission(item)) admissions.push(item);
+        else if (!this.#hold(item)) unheld.push(item);
       }
       await state.store(unheld);
     });
+    await state.store(admissions.filter((item) => this.#hasAllQueues(item.topic) && !this.#hold(item)));
+  }
+
+  /** @returns false if the item may be stored at once. */
+  #hold(item: StateItem): boolean {
+    const visit = this.#visits.get(item.topic);
+    if (visit === undefined || !isQueueItem(item) || !isHolding(visit)) return false;
+    visit.held.set(nameOf(item), item);
+    return true;
+  }
+
+  /** Raises the level of the target now, because a promotion has no second chance. */
+  async #prepare(topic: string, hasJobOptions: boolean): Promise<void> {
+    const { rounds } = this.#visits.get(topic)!.copy;
+    if (rounds.prepared?.hasJobOptions === hasJobOptions) return;
+    await prepareForJobs(this.#parts.target, topic, hasJobOptions, this.#conditions.get(topic));
+    rounds.prepared = { hasJobOptions };
   }
 
   async #readTails(): Promise<void> {
@@ -389,7 +418,7 @@ function awaitsSuccessors({ copy: { info, rounds } }: Visit, item: StateItem): b
   // An earlier export that is not reached yet will become the recovery point.
   const hasEarlierState =
     rounds.completed.stateAtMs !== undefined || Number.isFinite(rounds.storedAtMs) || rounds.held.items.length > 0;
-  return mayHaveNames && hasEarlierState && hasDrops(item);
+  return hasEarlierState && (isJobLevel(item) || (mayHaveNames && hasDrops(item)));
 }
 
 function hasSteps({ copy }: Visit): boolean {

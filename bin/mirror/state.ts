@@ -71,6 +71,8 @@ export interface OvertakingTrim {
   readonly tail?: number;
   /** The tails of the topic's dead-letter topics after the trim, as far as they could be read. */
   readonly letters: readonly NotedLetters[];
+  /** The source had carried jobs. The stored state may lack their parcels until the mirror itself applies the trim. */
+  readonly hasParcels?: true;
 }
 
 /** The kind of the rows in which version 0.3.0 stored delayed records. */

@@ -33,6 +33,8 @@ export class TopicRounds {
   /** Why the last round could not read all state. */
   problem: string | undefined;
   hasHadRound = false;
+  /** What the target has been prepared for: see prepareForJobs(). */
+  prepared: { readonly hasJobOptions: boolean } | undefined;
   /** When the last export began whose held items are stored. */
   storedAtMs: number = Number.NEGATIVE_INFINITY;
   /** The followed items as they were imported into the target, by name. */

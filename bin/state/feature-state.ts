@@ -20,6 +20,7 @@ export interface ExportContext {
   readonly client: Client;
   readonly lookups: Lookups;
   readonly clusterId: string;
+  readonly featureLevel: number;
   /** The topics whose state is wanted. */
   readonly topics: readonly TopicInfo[];
   /** Every topic that the caller may know, by name. */
@@ -27,6 +28,8 @@ export interface ExportContext {
   readonly wantsSchedules: boolean;
   /** Whether the caller already has an immutable item, whose value may then be left undefined. */
   isKnown(id: ItemId): boolean;
+  /** Called before the first item of a topic that needs feature level 12. Its LogError becomes a gap. */
+  onJobLevel(topic: string, hasJobOptions: boolean): Promise<void>;
   /** @param letters A dead-letter topic whose records stand for dead jobs that the items do not list. */
   write(items: readonly StateItem[], letters?: string): Promise<void>;
   /** Runs a part of the export, and records a gap if the source fails it. */
@@ -72,9 +75,12 @@ export interface FeatureState<Value = unknown> {
   readonly stages: readonly Stage[];
   /** Set if importState() can take the items in slices, so that they need not fit into memory. */
   readonly isSliced?: true;
-  /** Writes the items in an order in which any prefix, stored over an earlier export, loses nothing. */
-  exportState(context: ExportContext): Promise<void>;
+  /**
+   * Writes the items in an order in which any prefix, stored over an earlier export, loses nothing. A string names the
+   * feature whose export writes them.
+   */
+  readonly exportState: ((context: ExportContext) => Promise<void>) | string;
   importState(context: ImportContext, items: readonly StateItem<Value>[]): Promise<void>;
   /** Removes state that the source no longer has, or that a topic had before it became a copy. */
-  removeState(client: Client, ids: readonly ItemId[], conditions: CopyConditions): Promise<void>;
+  removeState?(client: Client, ids: readonly ItemId[], conditions: CopyConditions): Promise<void>;
 }

@@ -10,11 +10,14 @@ import type { Client } from '../../src/client/index.ts';
 import { type ExportedJob, HIDDEN_TOPIC, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
+import { isAdmission } from './admission.ts';
 import type { ExportContext, FeatureState, Gap, ImportContext, Imported } from './feature-state.ts';
 import { GROUPS, groupItem, groupsState, savedGroups } from './groups.ts';
 import type { CopyConditions } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
+import { JOB_LEVEL, jobLevelState } from './job-level.ts';
 import { DELAYED, laterState } from './later.ts';
+import { isParcel, PARCELS, parcelsState } from './parcels.ts';
 import {
   deadLetterTopicsOf,
   type ExportedQueue,
@@ -30,10 +33,12 @@ import { queuesState } from './queues.ts';
 import { SCHEDULES, schedulesState } from './schedules.ts';
 import type { TopicState } from './summary.ts';
 
+export { isAdmission } from './admission.ts';
 export type { Gap, Imported, Stage } from './feature-state.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';
+export { hasParcels, isParcel } from './parcels.ts';
 export { readJobs, readLetterTopics } from './queue-export.ts';
 export {
   deadLetterTopicsOf,
@@ -53,6 +58,8 @@ export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summar
  */
 export const FEATURES: Readonly<Record<string, FeatureState<never> | 'in the records'>> = {
   streams: 'in the records',
+  [JOB_LEVEL]: jobLevelState,
+  [PARCELS]: parcelsState,
   [QUEUES]: queuesState,
   [GROUPS]: groupsState,
   [DELAYED]: laterState,
@@ -72,21 +79,30 @@ export interface ExportOptions {
   readonly topics: readonly string[];
   /** Whether the caller already has an immutable item. If so, the item is exported with an undefined value. */
   isKnown?(id: ItemId): boolean;
+  readonly onJobLevel?: ExportContext['onJobLevel'];
   readonly withoutMajority?: boolean;
 }
 
 /**
  * @param write Is never called concurrently. To replace an earlier export, store the items in this order, and delete
- * those that have vanished only after the export has ended.
+ * those that have vanished only after the export has ended. The items of admission.ts are an exception: store them
+ * last, and only if the queues of their topic have no gap.
  * @returns what could not be read.
  * @throws the error of `write`, or a LogError if the topics cannot be listed.
  */
 export async function exportState(
-  { client, topics: names, isKnown = () => false, withoutMajority }: ExportOptions,
+  {
+    client,
+    topics: names,
+    isKnown = () => false,
+    onJobLevel = () => Promise.resolve(),
+    withoutMajority,
+  }: ExportOptions,
   write: ExportContext['write'],
 ): Promise<readonly Gap[]> {
   const lookups = new Lookups(client, withoutMajority);
-  const [{ clusterId = '' }, listed] = await Promise.all([client.admin.cluster(), lookups.run('listTopics', {})]);
+  const [cluster, listed] = await Promise.all([client.admin.cluster(), lookups.run('listTopics', {})]);
+  const { clusterId = '', featureLevel = 0 } = cluster;
   const catalog = new Map(listed.topics.map((topic) => [topic.name, topic]));
   const gaps = names.filter((name) => !catalog.has(name) && !name.startsWith('.')).map(deletedTopic);
   const writes = new SerialQueue();
@@ -95,10 +111,12 @@ export async function exportState(
     client,
     lookups,
     clusterId,
+    featureLevel,
     topics: names.flatMap((name) => catalog.get(name) ?? []),
     catalog,
     wantsSchedules: names.includes(SCHEDULES_TOPIC),
     isKnown,
+    onJobLevel,
     write: (items, letters) =>
       writes.run(async () => {
         for (const failure of writeFailures) throw failure;
@@ -118,7 +136,9 @@ export async function exportState(
       }
     },
   });
-  const outcomes = await Promise.allSettled([...STATES].map(([name, state]) => state.exportState(contextOf(name))));
+  const outcomes = await Promise.allSettled(
+    [...STATES].flatMap(([name, { exportState: run }]) => (typeof run === 'string' ? [] : run(contextOf(name)))),
+  );
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   return gaps;
 }
@@ -130,9 +150,10 @@ function deletedTopic(topic: string): Gap {
 
 /** Whether an export with these gaps has every item of a feature in a topic. If not, a missing item means nothing. */
 export function isComplete(gaps: readonly Gap[], { feature, topic }: Omit<ItemId, 'key'>): boolean {
+  const exporter = STATES.get(feature)?.exportState;
   return !gaps.some((gap) => {
     if (gap.topic === topic && gap.error.code === 'TOPIC_NOT_FOUND') return true;
-    return gap.feature === feature && (gap.topic ?? topic) === topic;
+    return gap.feature === (typeof exporter === 'string' ? exporter : feature) && (gap.topic ?? topic) === topic;
   });
 }
 
@@ -183,6 +204,11 @@ export function isQueueItem({ feature }: Pick<ItemId, 'feature'>): boolean {
   return feature === QUEUES;
 }
 
+/** Whether the item says that the state of its topic needs feature level 12. */
+export function isJobLevel({ feature }: Pick<ItemId, 'feature'>): boolean {
+  return feature === JOB_LEVEL;
+}
+
 /** The other topics whose records an item relies on, such as the dead-letter topic of a queue. */
 export function dependenciesOf(item: StateItem): readonly string[] {
   return deadLetterTopicsOf(item).filter((name) => name !== HIDDEN_TOPIC);
@@ -190,7 +216,7 @@ export function dependenciesOf(item: StateItem): readonly string[] {
 
 /** Cancels delayed records, and deletes queues and the groups that have no other topic. Schedules stay. */
 export async function removeState(client: Client, ids: Iterable<ItemId>, conditions: CopyConditions): Promise<void> {
-  for (const [state, some] of groupedBy(ids, stateOf)) await state.removeState(client, some, conditions);
+  for (const [state, some] of groupedBy(ids, stateOf)) await state.removeState?.(client, some, conditions);
 }
 
 /** The items for the state that backups and mirrors of 0.3.0 stored for a topic. */
@@ -198,9 +224,9 @@ export function itemsOfSummary(topic: string, state: TopicState & { readonly rem
   return [...(state.groups ?? []).map((group) => groupItem(topic, group)), ...queueItemsOfSummary(topic, state)];
 }
 
-/** Whether a summary needs an item. Jobs and delayed records, of which there may be millions, are left out. */
+/** Whether a summary needs an item. Jobs, names and records, of which there may be millions, are left out. */
 export function isSummarized(item: StateItem): boolean {
-  return item.feature !== DELAYED && !isSpan(item);
+  return item.feature !== DELAYED && !isSpan(item) && !isAdmission(item) && !isParcel(item);
 }
 
 /** The groups and queues among the items of one topic, as `snapshot inspect` shows them. */

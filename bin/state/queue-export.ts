@@ -5,14 +5,19 @@ import {
   historyOf,
   type JobExport,
   LogError,
+  levelOfQueue,
+  OPTIONS_LEVEL,
   type QueueInfo,
   type QueueSettings,
   type Timeline,
 } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
+import { exportAdmission } from './admission.ts';
 import type { ExportContext } from './feature-state.ts';
+import { jobLevelItem } from './job-level.ts';
 import { packRanges } from './packed-ranges.ts';
+import { exportParcels, hasParcels } from './parcels.ts';
 import { lettersItem, partitionItem, settingsItem, settledItem, spanItems, spanOf, spansIn } from './queue-items.ts';
 
 /** A summary lists no more dead jobs of a queue than this. */
@@ -20,21 +25,55 @@ const SUMMARY_JOBS_MAX = 10_000;
 /** Dispatched ranges beyond this number are packed. A blocked key can leave millions. */
 const PLAIN_RANGES_MAX = 100_000;
 
-export function exportQueues(context: ExportContext): Promise<void> {
-  const { lookups, topics, attempt, write } = context;
-  return concurrently(topics, (topic) =>
-    attempt(topic.name, `${topic.name}: work queues`, async () => {
-      // A cluster with nodes of 0.1.0 has no queues.
-      const listed = await lookups.run('listQueues', { topic: topic.name }).catch(ignoring('UNSUPPORTED'));
-      for (const settings of listed?.queues ?? []) {
-        await exportQueue(context, topic, settings).catch(ignoring('QUEUE_NOT_FOUND'));
-      }
-      if (topic.retention.settled === true) await write([settledItem(topic.name)]);
-    }),
-  );
+/** The export of one topic. */
+interface TopicContext extends ExportContext {
+  /** Writes the item of job-level.ts, once. */
+  requireJobLevel(): Promise<void>;
+  /** Whether that item is written. A summary cannot stand for such state. */
+  isJobLevelRequired(): boolean;
 }
 
-async function exportQueue(context: ExportContext, topic: TopicInfo, settings: QueueSettings): Promise<void> {
+export function exportQueues(context: ExportContext): Promise<void> {
+  const { topics, attempt, write, onJobLevel } = context;
+  return concurrently(topics, (topic) => {
+    const { name, hasJobOptions = false } = topic;
+    let required: Promise<void> | undefined;
+    const ofTopic: TopicContext = {
+      ...context,
+      // The level may come from a node whose catalog lags.
+      featureLevel: Math.max(context.featureLevel, hasJobOptions ? OPTIONS_LEVEL : 0),
+      requireJobLevel: () => {
+        required ??= onJobLevel(name, hasJobOptions).then(() => write([jobLevelItem(name, hasJobOptions)]));
+        return required;
+      },
+      isJobLevelRequired: () => required !== undefined,
+    };
+    return attempt(name, `${name}: work queues`, () => exportTopic(ofTopic, topic));
+  });
+}
+
+async function exportTopic(context: TopicContext, topic: TopicInfo): Promise<void> {
+  const { lookups, featureLevel, attempt, write, requireJobLevel, isJobLevelRequired } = context;
+  const { name, hasJobOptions, partitions, retention } = topic;
+  const inEachPartition = (read: (partition: number) => Promise<void>): Promise<void> =>
+    concurrently(partitions, ({ partition }) => attempt(name, `${name}: work queues`, () => read(partition)));
+  // A cluster with nodes of 0.1.0 has no queues.
+  const { queues = [] } = (await lookups.run('listQueues', { topic: name }).catch(ignoring('UNSUPPORTED'))) ?? {};
+  if (hasJobOptions === true || queues.some((settings) => levelOfQueue(settings) >= OPTIONS_LEVEL)) {
+    await requireJobLevel();
+  }
+  // Carrying a named job gives its partition a table of names, although the topic has no options.
+  if (featureLevel >= OPTIONS_LEVEL && (hasJobOptions === true || queues.length > 0)) {
+    await inEachPartition((partition) => exportAdmission(context, name, partition, requireJobLevel));
+  }
+  for (const settings of queues) await exportQueue(context, topic, settings).catch(ignoring('QUEUE_NOT_FOUND'));
+  if (isJobLevelRequired() && queues.length > 0) {
+    await inEachPartition((partition) => exportParcels(context, name, partition));
+  }
+  if (retention.settled === true) await write([settledItem(name)]);
+}
+
+async function exportQueue(context: TopicContext, topic: TopicInfo, settings: QueueSettings): Promise<void> {
   const { client, catalog, clusterId, attempt, write } = context;
   const { name: queue, deadLetters } = settings;
   const what = `${topic.name}: work queues`;
@@ -59,7 +98,11 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   );
   const deleted = refusals.find(({ code }) => code === 'QUEUE_NOT_FOUND');
   if (deleted !== undefined) throw deleted;
-  if (refusals.length > 0) await attempt(topic.name, what, () => exportSummary(context, settings, info));
+  const [refusal] = refusals;
+  if (refusal !== undefined) {
+    await expectSummaryEnough(context, info, refusal);
+    await attempt(topic.name, what, () => exportSummary(context, settings, info));
+  }
   const historyIn = (name: string | false): readonly Timeline[] | undefined => {
     const letters = name === false ? undefined : catalog.get(name);
     return letters && historyOf(letters, clusterId);
@@ -75,6 +118,18 @@ async function exportQueue(context: ExportContext, topic: TopicInfo, settings: Q
   await attempt(topic.name, what, () => Promise.reject(error));
 }
 
+/** @throws LogError with the code of the refusal, if a summary would lose options or carried jobs. */
+async function expectSummaryEnough(context: TopicContext, info: QueueInfo, refusal: LogError): Promise<void> {
+  const { topic, name, partitions } = info;
+  let isEnough = !context.isJobLevelRequired();
+  for (const { partition } of context.featureLevel >= OPTIONS_LEVEL ? partitions : []) {
+    isEnough &&= !(await hasParcels(context.client, topic, partition));
+  }
+  if (isEnough) return;
+  const what = `Queue "${name}" has job options or carried jobs, so it must be exported job by job.`;
+  throw new LogError(refusal.code, `${what} ${refusal.message}`, { details: { topic }, cause: refusal });
+}
+
 interface QueuePartition {
   readonly topic: string;
   readonly queue: string;
@@ -83,7 +138,7 @@ interface QueuePartition {
 
 /** The topics that have dead letters of the jobs in one partition of a queue. */
 export function readLetterTopics(client: Client, partition: QueuePartition): Promise<ReadonlySet<string>> {
-  return exportPartition({ client, write: () => Promise.resolve() }, partition, undefined);
+  return readPartition(client, partition, () => Promise.resolve());
 }
 
 /** Reads the open and dead jobs in one partition of a queue, and keeps those that are wanted. */
@@ -96,17 +151,31 @@ export async function readJobs(
   const write: ExportContext['write'] = async (items) => {
     for (const { jobs } of spansIn(items)) wanted.push(...jobs.filter(isWanted));
   };
-  await exportPartition({ client, write }, partition, undefined);
+  await readPartition(client, partition, write);
   return wanted;
+}
+
+async function readPartition(
+  client: Client,
+  partition: QueuePartition,
+  write: ExportContext['write'],
+): Promise<ReadonlySet<string>> {
+  const { featureLevel = 0 } = await client.admin.cluster();
+  const requireJobLevel = (): Promise<void> => Promise.resolve();
+  return await exportPartition({ client, featureLevel, write, requireJobLevel }, partition, undefined);
 }
 
 /** @returns the topics that have dead letters of its jobs. */
 async function exportPartition(
-  { client, write }: Pick<ExportContext, 'client' | 'write'>,
+  context: Pick<TopicContext, 'client' | 'featureLevel' | 'write' | 'requireJobLevel'>,
   { topic, queue, partition }: QueuePartition,
   deadLetters: string | undefined,
 ): Promise<ReadonlySet<string>> {
+  const { client, featureLevel, write, requireJobLevel } = context;
+  // Nodes of earlier releases do not know the field.
+  const understood = featureLevel >= OPTIONS_LEVEL && { level: OPTIONS_LEVEL };
   const letterTopics = new Set<string>();
+  const replaced: number[] = [];
   const pages: Pick<JobExport, 'dispatched' | 'dropped' | 'finished'>[] = [];
   const packed: string[] = [];
   let ranges = 0;
@@ -116,7 +185,9 @@ async function exportPartition(
   const letters = (): string | undefined => (unscannedBelow === undefined ? undefined : deadLetters);
   let page: JobExport | undefined;
   do {
-    page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next });
+    page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next, ...understood });
+    if (page.level !== undefined) await requireJobLevel();
+    for (const offset of page.replaced ?? []) replaced.push(offset);
     const isPacked = ranges >= PLAIN_RANGES_MAX;
     ranges += page.dispatched.length;
     if (isPacked) packed.push(packRanges(page.dispatched));
@@ -146,6 +217,7 @@ async function exportPartition(
     unscannedBelow,
     orderBarrier,
     orderCuts,
+    ...(replaced.length > 0 && { replaced }),
     ...outcomes,
   };
   const more = packed.length > 0 && { moreDispatched: packed };

@@ -9,6 +9,7 @@ import {
   HIDDEN_TOPIC,
   type JobExport,
   levelOfQueue,
+  OPTIONS_LEVEL,
   QUEUE_SETTINGS,
   type QueueSettings,
   queueSettingNames,
@@ -29,6 +30,7 @@ export interface QueueTarget {
 
 const JOBS_AT_ONCE = 500;
 const RANGES_AT_ONCE = 4_000;
+const REPLACED_AT_ONCE = 200;
 /** Each of these may have a result of 16 KiB. */
 const FINISHED_AT_ONCE = 25;
 
@@ -143,10 +145,15 @@ async function importJobs(
   const condition = context.conditions.get(topic);
   const { name: queue, paused = false, expiresAfterMs } = exported.settings;
   const { partitions, unlinked } = await linkDeadLetters(context, info, exported, removesSettled);
+  const hasReadyTimes = partitions.some(({ jobs }) => jobs.some(({ readyMs }) => readyMs !== undefined));
+  // The age of a waiting job is no reason to raise the level.
+  const dropsReadyTimes = hasReadyTimes && ((await admin.cluster()).featureLevel ?? 0) < OPTIONS_LEVEL;
   await concurrently(partitions, async ({ partition, jobs, dispatched, unscannedBelow }) => {
     const fields = { topic, queue, partition, ifCopy: condition };
     for (let at = 0; at < jobs.length; at += JOBS_AT_ONCE) {
-      await admin.run('importJobs', { ...fields, jobs: jobs.slice(at, at + JOBS_AT_ONCE) });
+      const some = jobs.slice(at, at + JOBS_AT_ONCE);
+      const accepted = dropsReadyTimes ? some.map(({ readyMs: _, ...job }) => job) : some;
+      await admin.run('importJobs', { ...fields, jobs: accepted });
     }
     const { exact, jobs: all = [] } = exported.partitions.get(partition) ?? {};
     const linked = new Set(jobs.map(({ offset }) => offset));
@@ -160,7 +167,10 @@ async function importJobs(
         unscannedBelow,
       });
     }
-    const { orderBarrier, orderCuts = [] } = exact ?? {};
+    const { orderBarrier, orderCuts = [], replaced = [] } = exact ?? {};
+    for (let at = 0; at < replaced.length; at += REPLACED_AT_ONCE) {
+      await admin.run('importJobs', { ...fields, replaced: replaced.slice(at, at + REPLACED_AT_ONCE) });
+    }
     const cuts = [...orderCuts, ...missedCuts(exported, context.tails.get(topic)!, partition)];
     const orders = [['orderBarrier', orderBarrier] as const, ...cuts.map((cut) => ['orderCut', cut] as const)];
     for (const [field, offsets] of orders) {

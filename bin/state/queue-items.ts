@@ -49,6 +49,7 @@ export interface PartitionValue {
     | 'unscannedBelow'
     | 'orderBarrier'
     | 'orderCuts'
+    | 'replaced'
     | 'dropped'
     | 'unknownBelow'
     | 'finished'
@@ -70,6 +71,8 @@ type Drops = Pick<JobExport, 'dropped' | 'unknownBelow'>;
 
 interface SpanValue extends Span, Drops {
   readonly kind: 'span';
+  /** `readyMs` of the jobs, by offset. It is stored apart, because a target below feature level 12 refuses it. */
+  readonly readyMs?: Readonly<Record<number, number>>;
 }
 
 export type QueueValue = SettingsValue | LettersValue | PartitionValue | SpanValue | { readonly kind: 'settled' };
@@ -114,11 +117,16 @@ export function spanItems(
 ): readonly StateItem<QueueValue>[] {
   return Array.from(groupedBy(jobs, spanOf), ([span, ofSpan]) => {
     const key = `${encodeURIComponent(queue)}/${partition}/${span}`;
+    const times = ofSpan.flatMap(({ offset, readyMs }) => (readyMs === undefined ? [] : [[offset, readyMs] as const]));
+    const apart = times.length > 0 && {
+      jobs: ofSpan.map(({ readyMs: _, ...job }) => job),
+      readyMs: Object.fromEntries(times),
+    };
     return {
       feature: QUEUES,
       topic,
       key,
-      value: { kind: 'span', queue, partition, jobs: ofSpan, ...dropsIn(span, drops) },
+      value: { kind: 'span', queue, partition, jobs: ofSpan, ...apart, ...dropsIn(span, drops) },
     };
   });
 }
@@ -191,7 +199,7 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
     .map(({ settings, letters: history }) => {
       const rows = (partitions.get(settings.name) ?? []).map((value) => {
         const own = spans.get(`${value.queue} ${value.partition}`) ?? [];
-        const jobs = own.flatMap((span) => span.jobs);
+        const jobs = own.flatMap(jobsWithReadyTimes);
         const exact = value.exact && {
           ...value.exact,
           dispatched: value.exact.dispatched.concat(value.moreDispatched?.flatMap(unpackRanges) ?? []),
@@ -206,6 +214,10 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
         letters.set(settings.deadLetters, history ?? letters.get(settings.deadLetters));
       return { settings, letters, partitions: new Map(rows) };
     });
+}
+
+function jobsWithReadyTimes({ jobs, readyMs: times }: SpanValue): readonly ExportedJob[] {
+  return jobs.map((job) => (times?.[job.offset] === undefined ? job : { ...job, readyMs: times[job.offset] }));
 }
 
 export function savedQueue({ settings, partitions }: ExportedQueue, count: number): SavedQueue {

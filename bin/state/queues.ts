@@ -3,6 +3,7 @@ import type { Client } from '../../src/client/index.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { boundsOf, settingsOf } from '../copy/topic-settings.ts';
+import { importAdmission } from './admission.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
 import type { FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
@@ -25,6 +26,7 @@ export const queuesState: FeatureState<QueueValue> = {
           const target = { topic, removesSettled };
           if (!(await importQueue(context, target, await rewoundIfMixed(context, target, queue)))) isWhole = false;
         }
+        await importAdmission(context, topic, ofTopic);
         // This rule is set last, because retention could otherwise remove records that one of the queues still needs.
         if (removesSettled) await setSettled(context.client, topic, isWhole, context.conditions.get(topic));
       },

@@ -15,6 +15,7 @@ export * from './feature-level.ts';
 export * from './fields.ts';
 export * from './frame.ts';
 export * from './groups.ts';
+export type * from './job-copies.ts';
 export type * from './job-details.ts';
 export * from './job-history.ts';
 export * from './job-marks.ts';

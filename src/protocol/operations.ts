@@ -10,6 +10,7 @@ import type { BalancePlan, BalanceStatus } from './balance.ts';
 import { LogError } from './errors.ts';
 import { checkNames, FIELD_CHECKS, type Fields, type FieldTypes } from './fields.ts';
 import type { Assignment, GroupInfo, GroupSummary, LockInfo } from './groups.ts';
+import type { AdmissionExport, ParcelExport } from './job-copies.ts';
 import type { FoundJobs, JobDetails, ListedJob } from './job-details.ts';
 import type { JobStatus } from './job-history.ts';
 import type { LaterList } from './later.ts';
@@ -107,6 +108,8 @@ interface ResultTypes {
   readonly foundJobs: FoundJobs;
   readonly answered: Answered;
   readonly jobExport: JobExport;
+  readonly admissionExport: AdmissionExport;
+  readonly parcelExport: ParcelExport;
   readonly stream: StreamInfo;
   readonly streams: StreamList;
   readonly later: LaterList;
@@ -749,7 +752,7 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'work',
-    fields: { topic: 'text', queue: 'text', partition: 'number', from: 'number?' },
+    fields: { topic: 'text', queue: 'text', partition: 'number', from: 'number?', level: 'count?' },
     result: 'jobExport',
     level: 10,
   },
@@ -770,11 +773,57 @@ export const QUEUE_OPERATIONS = {
       dropped: 'objects?',
       unknownBelow: 'number?',
       finished: 'objects?',
+      replaced: 'numbers?',
       ifCopy: 'text?',
     },
     secretFields: ['dispatched', 'jobs', 'dropped', 'finished'],
     result: 'done',
     level: 10,
+  },
+  exportAdmission: {
+    http: 'GET /v1/topics/:topic/admission/:partition',
+    status: 200,
+    effect: 'none',
+    permission: 'read',
+    fields: { topic: 'text', partition: 'number', from: 'number?' },
+    result: 'admissionExport',
+    level: 12,
+  },
+  importAdmission: {
+    http: 'POST /v1/topics/:topic/admission',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: {
+      topic: 'text',
+      hasJobOptions: 'flag?',
+      partition: 'number?',
+      head: 'text?',
+      spans: 'objects?',
+      ifCopy: 'text?',
+    },
+    secretFields: ['head', 'spans'],
+    result: 'done',
+    level: 12,
+  },
+  exportParcels: {
+    http: 'GET /v1/topics/:topic/parcels/:partition',
+    status: 200,
+    effect: 'none',
+    permission: 'read',
+    fields: { topic: 'text', partition: 'number', from: 'number?', batches: 'flag?' },
+    result: 'parcelExport',
+    level: 12,
+  },
+  importParcel: {
+    http: 'POST /v1/topics/:topic/parcels/:partition',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: { topic: 'text', partition: 'number', batches: 'json', ifCopy: 'text?' },
+    secretFields: ['batches'],
+    result: 'done',
+    level: 12,
   },
   resolveDeadLetters: {
     http: 'POST /v1/topics/:topic/queues/:queue/dead-letters',

@@ -247,6 +247,21 @@ export interface ExportedJob {
   readonly awaits?: readonly string[] | undefined;
   /** The latest failed attempts. Only the first jobs of a partition have them. */
   readonly attempts?: readonly FailedAttempt[] | undefined;
+  /** What the attempts have changed about the job's priority and retry budget. Needs `level` 12, like the next two. */
+  readonly standing?: ExportedStanding | undefined;
+  /** The job was enqueued with a delay or a priority, and has never been leased. */
+  readonly isDeferred?: boolean | undefined;
+  /** Since when the job has waited for a worker, in ms since the epoch. 0 stands for its append time. */
+  readonly readyMs?: number | undefined;
+}
+
+interface ExportedStanding {
+  /** The priority that a worker has set. */
+  readonly priority?: number | undefined;
+  /** How many deliveries do not count toward `maxDeliveries`. */
+  readonly forgiven: number;
+  /** How many expired leases count toward `maxCrashes`. */
+  readonly crashes: number;
 }
 
 interface ExportedLetter {
@@ -294,6 +309,10 @@ export interface JobExport {
   readonly unknownBelow?: number | undefined;
   /** The history that the steps topic has not accepted yet. */
   readonly finished?: readonly FinishedJobs[] | undefined;
+  /** The unsettled jobs of this page that a later job of their name has replaced. */
+  readonly replaced?: readonly number[] | undefined;
+  /** The feature level that an import of this page needs, if that is 12 or more. */
+  readonly level?: number | undefined;
   /** `from` of the next page. Absent on the last page. */
   readonly next?: number | undefined;
 }

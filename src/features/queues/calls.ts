@@ -1,6 +1,7 @@
 /** The calls to the leader of a partition about its queues. On the wire, all of them are forms of the method `take`. */
 import { type CallTable, defineCalls, type FieldCheck } from '../../cluster/index.ts';
 import type {
+  AdmissionExport,
   ExportedJob,
   JobExport,
   JobInfo,
@@ -72,6 +73,7 @@ interface Types {
   readonly partitionJob: PartitionJob;
   readonly inspectedJob: InspectedJob;
   readonly jobChange: JobChange;
+  readonly admissionPage: AdmissionExport;
   readonly exportPage: JobExportPage;
   readonly importPage: Omit<JobExportPage, 'firstOpen' | 'next'>;
 }
@@ -133,7 +135,7 @@ const ROWS = {
   'export-jobs': {
     method: 'take',
     form: 'exportFrom',
-    fields: { groupId: 'count', queue: 'text', exportFrom: 'count' },
+    fields: { groupId: 'count', queue: 'text', exportFrom: 'count', withOptions: 'flag?' },
     answer: { page: 'exportPage' },
     isRepeatable: true,
   },
@@ -141,6 +143,35 @@ const ROWS = {
     method: 'take',
     form: 'imported',
     fields: { groupId: 'count', queue: 'text', imported: 'importPage' },
+    answer: {},
+    isRepeatable: true,
+  },
+  // The next four calls need feature level 12. The bytes of a parcel follow the head.
+  'export-admission': {
+    method: 'take',
+    form: 'admissionFrom',
+    fields: { groupId: 'count', admissionFrom: 'count' },
+    answer: { page: 'admissionPage' },
+    isRepeatable: true,
+  },
+  'import-admission': {
+    method: 'take',
+    form: 'admission',
+    fields: { groupId: 'count', admission: 'admissionPage' },
+    answer: {},
+    isRepeatable: true,
+  },
+  'export-parcels': {
+    method: 'take',
+    form: 'parcelsFrom',
+    fields: { groupId: 'count', parcelsFrom: 'count', withBatches: 'flag?' },
+    answer: { ids: 'count[]' },
+    isRepeatable: true,
+  },
+  'import-parcel': {
+    method: 'take',
+    form: 'isParcel',
+    fields: { groupId: 'count', isParcel: 'flag' },
     answer: {},
     isRepeatable: true,
   },
@@ -245,6 +276,7 @@ export const QUEUE_CALLS: QueueCalls = defineCalls<typeof ROWS, Types>(ROWS, {
   partitionJob: isObject,
   inspectedJob: isObject,
   jobChange: isObject,
+  admissionPage: isObject,
   exportPage: isObject,
   importPage: isObject,
 });

@@ -3,6 +3,7 @@ import { expectRunningSupport } from '../../broker/feature-level.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import {
   EXPORTED_STATES,
+  type ExportedJob,
   FIELD_CHECKS,
   type FieldsOf,
   type FinishedJobs,
@@ -12,8 +13,11 @@ import {
   JOB_OUTCOMES,
   type JobExport,
   LogError,
+  levelOfQueue,
   type OffsetSpan,
+  OPTIONS_LEVEL,
   objectOf,
+  PRIORITY_MAX,
   REASON_CHARS_MAX,
   TIME_MS_MAX,
   topicNameProblem,
@@ -23,22 +27,41 @@ import type { PartitionExportedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { admittedResult, checkProgress } from './history/entries.ts';
 import { keyHashOf } from './key-hash.ts';
-import { BARRIER_LEVEL, type DeadLetterRef, ERROR_CHARS_MAX, IMPORT_LEVEL, ROW_JOBS_MAX } from './machine/index.ts';
+import { hasOptionState } from './leader/option-export.ts';
+import {
+  BARRIER_LEVEL,
+  CRASHES_MAX,
+  type DeadLetterRef,
+  ERROR_CHARS_MAX,
+  FORGIVEN_MAX,
+  IMPORT_LEVEL,
+  ROW_JOBS_MAX,
+} from './machine/index.ts';
+import { raiseOptionsLevel } from './partition-transfer.ts';
 import { expectQueue } from './settings.ts';
 
-const JOB_FIELDS = 'offset state timeMs deliveries losses keyHash letter error worker awaits attempts'.split(' ');
+const JOB_FIELDS = [
+  ...'offset state timeMs deliveries losses keyHash letter error worker awaits attempts'.split(' '),
+  ...'standing isDeferred readyMs'.split(' '),
+];
 const FINISHED_FIELDS = 'first last outcome timeMs deliveries error result progress'.split(' ');
 
 export async function exportJobs(context: QueueContext, fields: FieldsOf<'exportJobs'>): Promise<JobExport> {
   const { routes, host, env, ask } = context;
-  const { queue, from = 0 } = fields;
+  const { queue, from = 0, level = 0 } = fields;
   const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
-  const { partitions, originalPartitions = partitions } = expectQueue(topic, queue);
+  const settings = expectQueue(topic, queue);
+  const { partitions, originalPartitions = partitions } = settings;
+  const withOptions = level >= OPTIONS_LEVEL;
+  if (!withOptions && (topic.hasJobOptions === true || levelOfQueue(settings) >= OPTIONS_LEVEL)) {
+    throw outdatedTool(topic.name);
+  }
   // The level is not raised, because a backup must not prevent a downgrade.
   expectRunningSupport(context, IMPORT_LEVEL);
   const { groupId } = partition;
-  const call = { groupId, queue, exportFrom: from };
+  const call = { groupId, queue, exportFrom: from, ...(withOptions && { withOptions }) };
   const { head } = await ask(groupId, 'export-jobs', call, env.clock.monotonicMs() + REQUEST_MS);
+  if (!withOptions && head.page.level !== undefined) throw outdatedTool(topic.name);
   const jobs = head.page.jobs.map(({ copy, ...job }) => {
     if (copy === undefined || host.catalog.isDeleted(copy.group)) return { ...job, letter: undefined };
     const letters = host.catalog.topicOfGroup(copy.group);
@@ -50,9 +73,16 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
   return { ...head.page, jobs: from === 0 ? await withAttempts(context, source, jobs) : jobs, originalPartitions };
 }
 
+/** The code is not UNSUPPORTED or FORBIDDEN, to which released tools respond by copying a summary of the queue. */
+function outdatedTool(topic: string): LogError {
+  const what = `Topic "${topic}" has job options or carried jobs, which this export would lose.`;
+  const advice = `Use a backup or mirror tool of version 0.6.0 or later, or set level to ${OPTIONS_LEVEL}.`;
+  return new LogError('INVALID', `${what} ${advice}`, { details: { topic } });
+}
+
 export async function importJobs(context: QueueContext, fields: FieldsOf<'importJobs'>): Promise<object> {
   const { routes, env, ask } = context;
-  const { queue, unscannedBelow, orderBarrier, orderCut } = fields;
+  const { queue, unscannedBelow, orderBarrier, orderCut, replaced } = fields;
   const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
   const { deadLetters, originalPartitions, paused } = expectQueue(topic, queue);
   if (originalPartitions === undefined || paused !== true) {
@@ -84,8 +114,10 @@ export async function importJobs(context: QueueContext, fields: FieldsOf<'import
     unscannedBelow,
     orderBarrier,
     orderCuts: orderCut && [orderCut],
+    replaced,
     ...outcomes,
   };
+  if (replaced !== undefined || jobs.some(hasOptionState)) await raiseOptionsLevel(context);
   const { groupId } = partition;
   const failed = checked.map(({ offset, attempts = [] }) => ({ partition: partition.partition, offset, attempts }));
   await context.attempts.import(topic, queue, failed);
@@ -169,7 +201,21 @@ function checkedJob(given: object, letterAt: (letter: unknown) => DeadLetterRef)
     worker: optional('worker', checkedText),
     awaits: optional('awaits', FIELD_CHECKS.texts),
     attempts: optional('attempts', checkedAttempts),
+    standing: optional('standing', checkedStanding),
+    isDeferred: optional('isDeferred', FIELD_CHECKS.flag),
+    readyMs: optional('readyMs', (value, name) => Math.min(integerOf(value, name, 0), TIME_MS_MAX)),
   };
+}
+
+function checkedStanding(given: unknown): ExportedJob['standing'] {
+  const standing = objectOf(given, ['priority', 'forgiven', 'crashes'], 'standing');
+  const upTo = (name: string, max: number): number => {
+    const value = integerOf(standing[name], `standing.${name}`, 0);
+    if (value > max) throw new LogError('INVALID', `standing.${name} must be at most ${max}.`);
+    return value;
+  };
+  const priority = (standing.priority ?? undefined) === undefined ? undefined : upTo('priority', PRIORITY_MAX);
+  return { priority, forgiven: upTo('forgiven', FORGIVEN_MAX), crashes: upTo('crashes', CRASHES_MAX) };
 }
 
 function checkedText(value: unknown, name: string): string {

@@ -31,6 +31,7 @@ import { JobOperations } from './job-operations.ts';
 import { findJobs } from './job-search.ts';
 import { exportJobs, importJobs } from './job-transfer.ts';
 import { IMPORT_LEVEL } from './machine/index.ts';
+import { exportAdmission, exportParcels, importAdmission, importParcel } from './partition-transfer.ts';
 import { changedSettings, differencesOf, expectQueue, newSettings, queueIn, settingsOf } from './settings.ts';
 import { queueVersionOf } from './versions.ts';
 
@@ -179,6 +180,22 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   importJobs(fields: FieldsOf<'importJobs'>): Promise<object> {
     return importJobs(this.#context, fields);
+  }
+
+  exportAdmission(fields: FieldsOf<'exportAdmission'>): Promise<ResultOf<'exportAdmission'>> {
+    return exportAdmission(this.#context, fields);
+  }
+
+  importAdmission(fields: FieldsOf<'importAdmission'>): Promise<object> {
+    return importAdmission(this.#context, fields);
+  }
+
+  exportParcels(fields: FieldsOf<'exportParcels'>): Promise<ResultOf<'exportParcels'>> {
+    return exportParcels(this.#context, fields);
+  }
+
+  importParcel(fields: FieldsOf<'importParcel'>): Promise<object> {
+    return importParcel(this.#context, fields);
   }
 
   answerJob(fields: FieldsOf<'answerJob'>): Promise<ResultOf<'answerJob'>> {

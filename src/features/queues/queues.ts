@@ -50,6 +50,7 @@ import { checkReports } from './leader/job-reports.ts';
 import { LimitUse } from './leader/limit-use.ts';
 import { findName } from './leader/name-lookup.ts';
 import { growthVersionOf, storeCuts } from './leader/order-cuts.ts';
+import { admissionPage, parcelPage, storeAdmission, storeParcel } from './leader/partition-export.ts';
 import { PartitionLeader } from './leader/partition-leader.ts';
 import type { TakeAnswer } from './leader/queue-leader.ts';
 import { LetterRetention } from './letter-retention.ts';
@@ -110,8 +111,12 @@ export class Queues implements Feature {
         leader.expectWritable(catalogIndex);
         return leader.changeJobs(queue, steer);
       },
-      'export-jobs': (leader, { queue, exportFrom }) => leader.exportJobs(queue, exportFrom),
+      'export-jobs': (leader, request) => leader.exportJobs(request),
       'import-jobs': (leader, { queue, imported }) => leader.importJobs(queue, imported),
+      'export-admission': (leader, { admissionFrom }) => admissionPage(leader, admissionFrom),
+      'import-admission': (leader, { admission }) => storeAdmission(this.#context, leader, admission),
+      'export-parcels': (leader, request) => parcelPage(leader, request),
+      'import-parcel': (leader, _, bytes) => storeParcel(this.#context, leader, bytes),
       'unfinished-keys': (leader, request) => leader.unfinishedKeys(request),
       'claim-keys': (leader, request) => leader.claimKeys(request),
       'store-cut': (leader, { queue, cut }) => leader.storeCut(queue, cut),

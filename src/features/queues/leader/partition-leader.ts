@@ -38,6 +38,7 @@ import { stateOf } from './job-state.ts';
 import { endsWait } from './job-waiters.ts';
 import { describe, describeFinished, inspect, type JobsView, jobsOf, type WorkerWait } from './jobs.ts';
 import type { KeyRules } from './keyed-candidates.ts';
+import { importOptionState, withOptionState } from './option-export.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand, levelCommand } from './queue-log.ts';
 
@@ -301,13 +302,19 @@ export class PartitionLeader implements Leader {
     return jobs;
   }
 
-  async exportJobs(name: string, from: number): Promise<AnswerOf<'export-jobs', QueueCalls>> {
+  async exportJobs(request: CallOf<'export-jobs', QueueCalls>): Promise<AnswerOf<'export-jobs', QueueCalls>> {
+    const { queue: name, exportFrom: from, withOptions } = request;
     const leader = this.expectQueue(name);
     if (this.#context.jobsLevel.isReached) await this.#adopt(name);
     // A deposed leader would export jobs as open that were settled before the backup began.
     await expectLeading(this.log);
     const { queue } = this.#viewOf(leader, name);
-    const { finished, ...page } = exportPage(queue, this.machine.get(ARCHIVE_PREFIX + name), from);
+    const source = { queue, archive: this.machine.get(ARCHIVE_PREFIX + name), machine: this.machine, from };
+    const { finished, ...page } = withOptionState(
+      exportPage(queue, source.archive, from),
+      source,
+      withOptions === true,
+    );
     // The caller copies the steps topic afterward, so the page needs only the history that has not arrived there.
     return {
       page: finished === undefined || (await leader.history.flush(queue.outcomes)) ? page : { ...page, finished },
@@ -322,6 +329,7 @@ export class PartitionLeader implements Leader {
     const { unscannedBelow, orderBarrier: tails } = imported;
     const commands = [
       importCommand(name, imported, this.log.reads, this.machine.carried),
+      ...importOptionState(name, imported, this.log.reads.tail),
       ...importOutcomes(name, imported, this.log.reads.tail),
     ];
     if (tails !== undefined) commands.push({ kind: 'barrier', queue: name, tails, isPassed: false });

@@ -111,7 +111,17 @@ const imported = struct<ImportedJob>({
   awaits: NAMES,
 });
 
-const standings = list(varint, struct<ImportedStanding>({ offset: varint, standing: STANDING, isDeferred: flag }));
+const optionalTime: Layout<number | undefined> = {
+  write: (writer, timeMs = -1) => writer.varint(timeMs + 1),
+  read(reader) {
+    const stored = reader.varint();
+    return stored === 0 ? undefined : stored - 1;
+  },
+};
+const standings = list(
+  varint,
+  struct<ImportedStanding>({ offset: varint, standing: STANDING, isDeferred: flag, readyMs: optionalTime }),
+);
 
 const optionalPriority: Layout<number | undefined> = {
   write: (writer, priority = -1) => writer.u8(priority + 1),

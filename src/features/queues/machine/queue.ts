@@ -295,10 +295,11 @@ export class Queue {
 
   importStandings(jobs: readonly ImportedStanding[]): void {
     this.raiseLevel(READY_TIMES_LEVEL);
-    for (const { offset, standing, isDeferred } of jobs) {
+    for (const { offset, standing, isDeferred, readyMs } of jobs) {
       this.#setStanding(offset, standing);
-      const row = isDeferred ? this.#postponed.get(offset) : undefined;
-      if (row !== undefined) this.#postponed.set({ ...row, grant: this.id });
+      const row = this.#postponed.get(offset);
+      if (row === undefined) continue;
+      this.#postponed.set({ ...row, grant: isDeferred ? this.id : row.grant, readyMs: readyMs ?? row.readyMs });
     }
   }
 

@@ -84,6 +84,7 @@ export interface ImportedStanding {
   readonly standing: Standing | undefined;
   /** See Queue.isDeferred(). */
   readonly isDeferred: boolean;
+  readonly readyMs?: number | undefined;
 }
 
 /** A job that was enqueued with a delay. */

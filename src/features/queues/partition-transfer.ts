@@ -1,0 +1,100 @@
+/**
+ * The operations that export and import what the queues of a partition share: the options and names of its jobs, and
+ * the records of its carried jobs. The partition's leader does the work. They need no queue.
+ */
+import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
+import { REQUEST_MS } from '../../broker/leader-requests.ts';
+import { expectCopy } from '../../broker/mirrored-topic.ts';
+import {
+  type AdmissionExport,
+  type AdmissionSpan,
+  type FieldsOf,
+  integerOf,
+  LogError,
+  OPTIONS_LEVEL,
+  objectOf,
+  type ParcelExport,
+} from '../../protocol/index.ts';
+import type { QueueContext } from './context.ts';
+
+const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
+
+export async function exportAdmission(
+  context: QueueContext,
+  { topic, partition, from = 0 }: FieldsOf<'exportAdmission'>,
+): Promise<AdmissionExport> {
+  const groupId = await sourceOf(context, topic, partition);
+  if (groupId === undefined) return { spans: [] };
+  const call = { groupId, admissionFrom: from };
+  return (await context.ask(groupId, 'export-admission', call, deadlineOf(context))).head.page;
+}
+
+export async function importAdmission(context: QueueContext, fields: FieldsOf<'importAdmission'>): Promise<object> {
+  const { routes, topics, ask } = context;
+  const { topic: name, partition, hasJobOptions } = fields;
+  const head = fields.head === undefined ? undefined : checkedBase64(fields.head, 'head');
+  const spans = (fields.spans ?? []).map(checkedSpan);
+  const hasState = head !== undefined || spans.length > 0;
+  if (hasState && partition === undefined) throw new LogError('INVALID', 'head and spans need a partition.');
+  const groupId = hasState ? targetOf(context, name, partition!) : undefined;
+  if (routes.topic({ name }).hasJobOptions !== true && hasJobOptions === true) {
+    await topics.change({ kind: 'use-job-options', name });
+  }
+  await raiseOptionsLevel(context);
+  if (groupId === undefined) return {};
+  await ask(groupId, 'import-admission', { groupId, admission: { head, spans } }, deadlineOf(context));
+  return {};
+}
+
+export async function exportParcels(context: QueueContext, fields: FieldsOf<'exportParcels'>): Promise<ParcelExport> {
+  const { topic, partition, from = 0, batches: withBatches } = fields;
+  const groupId = await sourceOf(context, topic, partition);
+  if (groupId === undefined) return { parcels: [] };
+  const call = { groupId, parcelsFrom: from, withBatches };
+  const { head, bytes } = await context.ask(groupId, 'export-parcels', call, deadlineOf(context));
+  const batches = withBatches === true ? Buffer.from(bytes).toString('base64') : undefined;
+  return { parcels: head.ids.map((id) => ({ id, batches })) };
+}
+
+export async function importParcel(context: QueueContext, fields: FieldsOf<'importParcel'>): Promise<object> {
+  const bytes = [Buffer.from(checkedBase64(fields.batches, 'batches'), 'base64')];
+  const groupId = targetOf(context, fields.topic, fields.partition);
+  await raiseOptionsLevel(context);
+  await context.ask(groupId, 'import-parcel', { groupId, isParcel: true }, deadlineOf(context), { bytes });
+  return {};
+}
+
+/** @throws LogError UNSUPPORTED */
+export async function raiseOptionsLevel({ host, topics }: QueueContext): Promise<void> {
+  if (host.catalog.level < OPTIONS_LEVEL) await topics.change({ kind: 'raise-level', level: OPTIONS_LEVEL });
+}
+
+/** @returns the Raft group of a partition, or undefined below feature level 12. An export never raises the level. */
+async function sourceOf(context: QueueContext, name: string, partition: number): Promise<number | undefined> {
+  const { host, routes } = context;
+  // A catalog that lags must not make the state look empty.
+  if (host.catalog.level < OPTIONS_LEVEL) await expectCurrentCatalog(context);
+  const { groupId } = routes.partition({ name }, partition).partition;
+  return host.catalog.level < OPTIONS_LEVEL ? undefined : groupId;
+}
+
+/** @returns the Raft group of a partition. @throws LogError FORBIDDEN unless its topic is a copy. */
+function targetOf({ routes }: QueueContext, name: string, number: number): number {
+  const { topic, partition } = routes.partition({ name }, number);
+  expectCopy(topic, { topicId: topic.id, mirrorEpoch: undefined });
+  return partition.groupId;
+}
+
+function deadlineOf({ env }: QueueContext): number {
+  return env.clock.monotonicMs() + REQUEST_MS;
+}
+
+function checkedSpan(given: object): AdmissionSpan {
+  const { first, bytes } = objectOf(given, ['first', 'bytes'], 'each of spans');
+  return { first: integerOf(first, 'first', 0), bytes: checkedBase64(bytes, 'bytes') };
+}
+
+function checkedBase64(value: unknown, name: string): string {
+  if (typeof value === 'string' && BASE64.test(value)) return value;
+  throw new LogError('INVALID', `${name} must be a string in base64, as an export has it.`);
+}
