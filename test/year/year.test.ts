@@ -62,14 +62,15 @@ test('a steady mix of every feature stops growing, and jobs that wait all year k
 
   await node.idle();
   await shop.endYear();
-  await node.advance(14 * DAY_MS);
+  await node.advance(21 * DAY_MS);
   await node.idle();
-  const weekly = ['plain', 'retry', 'nap', 'ask', 'die'].map((kind) => `order ${kind}`);
+  const weekly = ['plain', 'retry', 'nap', 'ask', 'die', 'with options'].map((kind) => `order ${kind}`);
   weekly.push('mail named', 'mail delayed', 'mail prepared', 'export named');
   expect.soft(Object.fromEntries(shop.done)).toMatchObject({
     ...Object.fromEntries(weekly.map((work) => [work, WEEKS])),
     'order sleep all year': 2,
     'order ask all year': 2,
+    'order due next year': 2,
     'export dead all year': 2,
   });
   expect([...shop.stepRuns].filter(([, runs]) => runs !== 1)).toEqual([]);

@@ -7,7 +7,16 @@ export const HOUR_MS = 3_600_000;
 export const DAY_MS: number = 24 * HOUR_MS;
 
 /** What a job of the topic `orders` does between its two steps. */
-type Order = 'plain' | 'retry' | 'nap' | 'ask' | 'die' | 'sleep all year' | 'ask all year';
+type Order =
+  | 'plain'
+  | 'retry'
+  | 'nap'
+  | 'ask'
+  | 'die'
+  | 'sleep all year'
+  | 'ask all year'
+  | 'with options'
+  | 'due next year';
 
 /** Failures are part of the mix, so they are not logged. */
 const QUIET = { onFailed: (): void => undefined };
@@ -84,6 +93,8 @@ export class Shop {
       await orders.enqueue({ value: 'sleep all year' });
       this.#askingAllYear.push((await orders.enqueue({ value: 'ask all year' })).id);
       await exports.enqueue({ value: 'dead all year' });
+      const afterMs = (days + 2) * DAY_MS;
+      await orders.enqueue({ value: 'due next year', key: 'ada', name: `renewal-${left}`, afterMs, priority: 1 });
     }
   }
 
@@ -117,6 +128,9 @@ export class Shop {
     const client = this.#client;
     const orders = client.topic('orders', json<Order>());
     for (const value of ['plain', 'retry', 'nap'] as const) await orders.enqueue({ value, key: `customer-${round}` });
+    const job = { value: 'with options', key: `customer-${round}`, name: 'refill', afterMs: 24 * DAY_MS } as const;
+    await orders.enqueue(job);
+    await orders.enqueue({ ...job, replace: true, keepNameMs: 5 * DAY_MS, priority: round % 4, maxDeliveries: 3 });
     await this.#resumeOrders();
     this.#asking.push((await orders.enqueue({ value: 'ask' })).id);
     this.#dying.push((await orders.enqueue({ value: 'die' })).id);
