@@ -166,6 +166,50 @@ test('a stream does not expire while it has a carried job', async () => {
   expect(await it.wake()).toEqual(['sleep']);
 });
 
+test('a carried job keeps its name, whatever else its stream gets, until the stream is deleted', async () => {
+  const it = await mailer({ streams: true });
+  const enqueue = (name: string, value: string, replace = false) =>
+    it.mails.enqueue({ name, value }, { afterMs: 100 * DAY, replace });
+  const { id } = await enqueue('kept', 'first');
+  await enqueue('replaced', 'old');
+  await enqueue('deleted', 'old');
+  await it.expire();
+  expect(await enqueue('kept', 'second')).toEqual({ id, isNew: false });
+  expect(await it.admin.getJob('mails', 'send', { name: 'kept' })).toMatchObject({ job: id });
+  await enqueue('replaced', 'new', true);
+  await it.mails.stream('deleted').delete();
+  expect(await enqueue('deleted', 'again')).toMatchObject({ isNew: true });
+  await it.admin.setRetention('mails', {});
+  await it.add('plain', 'kept');
+  expect((await it.wake()).toSorted()).toEqual(['again', 'first', 'new']);
+});
+
+test('a job whose stream was deleted is canceled instead of carried, and frees its name', async () => {
+  const it = await mailer({ streams: true });
+  const enqueue = (name: string, value: string) => it.mails.enqueue({ name, value }, { afterMs: 100 * DAY });
+  await enqueue('kept', 'first');
+  await enqueue('deleted', 'old');
+  await it.broker.idle();
+  await it.mails.stream('deleted').delete();
+  await it.expire();
+  expect(await enqueue('deleted', 'again')).toMatchObject({ isNew: true });
+  expect((await it.wake()).toSorted()).toEqual(['again', 'first']);
+});
+
+test('a carried job keeps all its options', async () => {
+  const it = await mailer();
+  const job = { key: 'ada', name: 'renewal', afterMs: 150 * DAY, priority: 3, maxDeliveries: 4 };
+  const { id } = await it.mails.enqueue({ ...job, value: 'first' });
+  await it.mails.enqueue({ ...job, key: 'bob', value: 'old' });
+  await it.expire();
+  await it.expire();
+  expect(await it.mails.enqueue({ ...job, value: 'second' })).toEqual({ id, isNew: false });
+  expect(await it.admin.getJob('mails', 'send', id)).toMatchObject({ name: 'renewal', priority: 3, maxDeliveries: 4 });
+  await it.mails.enqueue({ ...job, key: 'bob', value: 'new', replace: true });
+  expect((await it.wake()).toSorted()).toEqual(['first', 'new']);
+  expect(it.done.map(({ name }) => name)).toEqual(['renewal', 'renewal']);
+});
+
 test('thousands of carried jobs come due at once, and each runs once', async () => {
   const it = await mailer();
   await it.admin.ensureTopic({ name: 'bulk', retention: WEEK });

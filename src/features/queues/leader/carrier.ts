@@ -27,7 +27,7 @@ import { limitsOf } from './limits.ts';
 import { bytesOf, PARCEL_JOBS, ParcelWriter, type ParcelWriterParts, type Piece } from './parcel-writer.ts';
 import { keyedRecordsOf } from './record-keys.ts';
 
-export interface CarrierParts extends Pick<ParcelWriterParts, 'admit'> {
+export interface CarrierParts extends Pick<ParcelWriterParts, 'admit' | 'dropErased'> {
   readonly groupId: number;
   readonly machine: Queues;
   readonly log: TopicLog;
@@ -71,7 +71,7 @@ export class Carrier {
     this.#parts = parts;
     this.#records = new CarriedRecords(parts.machine, () => context.host.get(parts.groupId)?.reads);
     const partition = (): Partition => this.#partition;
-    this.#writer = new ParcelWriter(context, { records: this.#records, partition, admit: parts.admit });
+    this.#writer = new ParcelWriter(context, { ...parts, records: this.#records, partition });
     this.#rounds = new Background(context.env.logger, 'waiting jobs cannot be carried now; retrying');
   }
 

@@ -5,7 +5,7 @@ import { overloaded } from '../../../node/index.ts';
 import { type LogError, withJobIndex } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { withoutNamedJob } from '../job-names.ts';
-import type { Duplicate } from '../machine/index.ts';
+import type { Duplicate, NamedJob } from '../machine/index.ts';
 import { findInStream, indexedReads } from './name-index.ts';
 import type { NamedRecord, NamesLeader } from './named-records.ts';
 
@@ -50,7 +50,7 @@ export class NameCheck {
       if (job === undefined) continue;
       const { replace, isNameKey } = job.options;
       const earlier = added.get(job.id);
-      const latest = admission.findName(job.key, job.name);
+      const latest = this.#latestOf(job);
       // The header of a released call always says `replace`, because its append is conditional.
       if (!replace || !withStreams) {
         if (earlier !== undefined) {
@@ -103,6 +103,14 @@ export class NameCheck {
   appended(offset: number, count: number): void {
     if (offset > Math.max(this.#knownBelow, this.#leader.admission.below)) return;
     this.#knownBelow = Math.max(this.#knownBelow, offset + count);
+  }
+
+  /** Deleting a stream frees its name at once, although the queues drop its job only later. */
+  #latestOf({ key, name, options }: NamedRecord): NamedJob | undefined {
+    const latest = this.#leader.admission.findName(key, name);
+    if (latest === undefined || options.isNameKey !== true) return latest;
+    const row = indexedReads(this.#context, this.#leader.groupId).streamRow(Buffer.from(name));
+    return row?.isDeleted === true && row.last > latest.offset ? undefined : latest;
   }
 
   #hasStream(name: string): boolean {

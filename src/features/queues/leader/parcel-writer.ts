@@ -31,6 +31,8 @@ export interface ParcelWriterParts {
   partition(): Partition;
   /** Resolves when the state has the names and options in these records, which precede `end`. */
   admit(batches: readonly Uint8Array[], end: number): Promise<void>;
+  /** Cancels the jobs at these ascending offsets, whose records are deleted, unless they have a dead letter. */
+  dropErased(offsets: readonly number[]): Promise<unknown>;
 }
 
 export class ParcelWriter {
@@ -125,7 +127,7 @@ export class ParcelWriter {
     const keyHashes = new Map(batches.flatMap(keyedRecordsOf).map(({ offset, keyHash }) => [offset, keyHash]));
     const jobs = pieces
       .flatMap(({ offsets, appendTimeMs = 0, replaces }) =>
-        // An erased job is listed once, so that retention passes it. It ends when its parcel is replaced.
+        // A job without a record is listed once, so that retention passes it. A redriven one has its dead letter.
         offsets
           .filter((offset) => replaces === undefined || keyHashes.has(offset))
           .map((offset) => ({ offset, keyHash: keyHashes.get(offset) ?? 0, appendTimeMs: Math.floor(appendTimeMs) })),
@@ -134,6 +136,7 @@ export class ParcelWriter {
     const replaces = pieces.flatMap((piece) => piece.replaces ?? []);
     const command = encodeQueueCommand({ kind: 'carry', position, logStart, bytes: bytesOf(batches), replaces, jobs });
     expectAppended(await this.#parts.partition().proposeParcel(command, batches));
+    await this.#parts.dropErased(jobs.map(({ offset }) => offset).filter((offset) => !keyHashes.has(offset)));
   }
 }
 

@@ -83,6 +83,8 @@ export class PartitionLeader implements Leader {
       log: this.log,
       applyDelays: () => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.gate.catchUp())),
       admit: (batches, end) => this.admission.keepNames(batches, end),
+      dropErased: (offsets) =>
+        Promise.all([...this.#queues].map(([name, queue]) => dropErased(queue, machine.get(name), offsets))),
     });
     this.enqueuer = new Enqueuer(context, this);
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
@@ -554,6 +556,11 @@ export class PartitionLeader implements Leader {
       }
     });
   }
+}
+
+async function dropErased(leader: QueueLeader, queue: Queue | undefined, offsets: readonly number[]): Promise<void> {
+  const lost = offsets.filter((offset) => queue?.postponed.has(offset) && queue.find(offset)?.copy === undefined);
+  if (lost.length > 0) await leader.drop(rangesOf(lost));
 }
 
 function describeAny(view: JobsView, offset: number): InspectedJob {
