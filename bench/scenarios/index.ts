@@ -31,6 +31,7 @@ import { produce } from './produce.ts';
 import { raftCore } from './raft-core.ts';
 import { rate } from './rate.ts';
 import { recovery } from './recovery.ts';
+import { reminders } from './reminders.ts';
 import { singles } from './singles.ts';
 import { snapshot } from './snapshot.ts';
 import { start } from './start.ts';
@@ -39,6 +40,7 @@ import { takeover } from './takeover.ts';
 import { tls } from './tls.ts';
 import { topics } from './topics.ts';
 import { turns } from './turns.ts';
+import { urgent } from './urgent.ts';
 import { work } from './work.ts';
 
 export const SCENARIOS: readonly Scenario[] = [
@@ -67,6 +69,8 @@ export const SCENARIOS: readonly Scenario[] = [
   followers,
   work,
   names,
+  reminders,
+  urgent,
   turns,
   job,
   jobStart,
