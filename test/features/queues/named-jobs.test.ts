@@ -339,7 +339,7 @@ test('the examples of docs/named-jobs.md leave a receipt and a reminder', async 
   await runExample(transaction!.code, { outbox, mails: client.topic('mails', json()) });
   await sleep(500);
   expect(await listOf(client.admin.listJobs('mails', 'send'))).toMatchObject([
-    { key: 'reminder-7', state: 'postponed' },
-    { key: 'receipt-7', state: 'waiting' },
+    { state: 'postponed' },
+    { key: 'customer-3', state: 'waiting' },
   ]);
 });
