@@ -12,6 +12,29 @@ import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 
+/** How long work waits for added partitions, before its leader cancels their addition. */
+const FENCE_MS = 5_000;
+
+/** Lifts a fence that has held up a leader's work for too long. */
+export class FenceTimer {
+  readonly #context: QueueContext;
+  /** When the current fence first held up work, in monotonic time. */
+  #fenced: { readonly epoch: number; readonly sinceMs: number } | undefined;
+
+  constructor(context: QueueContext) {
+    this.#context = context;
+  }
+
+  /** Reports that the fence for this epoch holds up work. */
+  async noteWait({ name }: CatalogTopic, epoch: number): Promise<void> {
+    const { env, topics } = this.#context;
+    const nowMs = env.clock.monotonicMs();
+    const isOverdue = this.#fenced?.epoch === epoch && nowMs - this.#fenced.sinceMs >= FENCE_MS;
+    if (isOverdue || this.#fenced?.epoch !== epoch) this.#fenced = { epoch, sinceMs: nowMs };
+    if (isOverdue) await topics.change({ kind: 'cancel-growth', name, epoch });
+  }
+}
+
 /** @throws LogError INVALID while names are taken. */
 export async function fenceNames(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
   // A copy has the partitions of its source.

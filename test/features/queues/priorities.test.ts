@@ -1,6 +1,7 @@
 /** The order in which jobs with priorities and delays are dispatched. */
 // @module-tag slow
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Topics } from '../../../src/broker/topics.ts';
 import { partitionOfKey } from '../../../src/protocol/index.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { appendTo } from './dead-letters/support/queue-cluster.ts';
@@ -150,6 +151,21 @@ describe("with order: 'key'", () => {
     expect((await poll(cluster)).values).toEqual([]);
     await cluster.time.advance(3_000);
     expect(await runAll(cluster, { max: 10 })).toEqual([['a urgent'], ['a higher'], ['a same'], ['a 1']]);
+  });
+
+  test('an urgent job waits while partitions may have been added, and ends a growth that is stuck', async () => {
+    const cluster = await withQueue(0, { order: 'key' });
+    await enqueue(cluster, [urgent('a urgent')]);
+    const { change } = Topics.prototype;
+    const spy = vi.spyOn(Topics.prototype, 'change').mockImplementation(function (this: Topics, ...request) {
+      return request[0].kind === 'set-partitions' ? new Promise(() => {}) : change.apply(this, request);
+    });
+    onTestFinished(() => spy.mockRestore());
+    void cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions: 2 });
+    await cluster.time.advance(500);
+    expect((await poll(cluster)).values).toEqual([]);
+    await cluster.time.advance(5_000);
+    expect((await poll(cluster)).values).toEqual(['a urgent']);
   });
 
   describe.each([

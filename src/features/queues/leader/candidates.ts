@@ -423,7 +423,10 @@ export class Candidates {
     for (const { offset, timeMs } of this.#parts.queue()?.postponed.within(this.#knownUntilMs, untilMs, from) ?? []) {
       if (left === 0) return offset;
       left -= 1;
-      this.#addDelayed(offset, timeMs, this.laneOf(offset));
+      const lane = this.laneOf(offset);
+      // The rows come in log order, so a backlog of jobs without a delay needs no sorting.
+      if (lane !== undefined && timeMs === 0) this.lanes.add(offset, lane);
+      else this.#addDelayed(offset, timeMs, lane);
     }
     return undefined;
   }

@@ -106,7 +106,7 @@ export class Dispatcher {
   readonly #polls = new Map<Wake, Poll>();
   readonly #unlisten: () => void;
   readonly #unwatchRounds: (() => void) | undefined;
-  /** Urgent jobs, and the dead letters of redriven jobs, that could not be read. The jobs become candidates again at the next tick. */
+  /** Urgent and redriven jobs that could not be read. They become candidates again at the next tick. */
   readonly #unavailable: number[] = [];
   #unavailableMs = Number.NEGATIVE_INFINITY;
   /** The jobs that count toward `concurrency` without a lease: chosen ones, and removed ones that may be running. */

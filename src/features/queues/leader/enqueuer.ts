@@ -34,12 +34,11 @@ import {
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { type Duplicate, encodeQueueCommand } from '../machine/index.ts';
+import { FenceTimer } from '../name-fence.ts';
 import { withoutLateReplacements } from './late-replacements.ts';
 import { NameCheck } from './name-check.ts';
 import { type NamedRecord, type NamesLeader, namedRecordOf } from './named-records.ts';
 
-/** How long names wait for added partitions, before this leader cancels their addition. */
-const FENCE_MS = 5_000;
 /** How many records are examined between two yields. */
 const RECORDS_AT_ONCE = 1_000;
 
@@ -58,13 +57,13 @@ export class Enqueuer {
   readonly #lastOf = new Map<string, Promise<unknown>>();
   /** The appends with names that have passed the fence and are not committed yet. */
   readonly #appending = new Set<Promise<unknown>>();
-  /** When the current fence first held up a call, in monotonic time. */
-  #fenced: { readonly epoch: number; readonly sinceMs: number } | undefined;
+  readonly #fence: FenceTimer;
 
   constructor(context: QueueContext, leader: NamesLeader) {
     this.#context = context;
     this.#leader = leader;
     this.#check = new NameCheck(context, leader);
+    this.#fence = new FenceTimer(context);
   }
 
   async append(partition: Partition, append: JobAppend): Promise<JobAppendOutcome> {
@@ -171,12 +170,8 @@ export class Enqueuer {
   }
 
   /** Makes the sender retry. See name-fence.ts. */
-  async #waitForGrowth({ name }: CatalogTopic, epoch: number): Promise<AppendOutcome> {
-    const { env, topics } = this.#context;
-    const nowMs = env.clock.monotonicMs();
-    const isOverdue = this.#fenced?.epoch === epoch && nowMs - this.#fenced.sinceMs >= FENCE_MS;
-    if (isOverdue || this.#fenced?.epoch !== epoch) this.#fenced = { epoch, sinceMs: nowMs };
-    if (isOverdue) await withoutEffect(topics.change({ kind: 'cancel-growth', name, epoch }));
+  async #waitForGrowth(topic: CatalogTopic, epoch: number): Promise<AppendOutcome> {
+    await withoutEffect(this.#fence.noteWait(topic, epoch));
     return { kind: 'not-leader' };
   }
 

@@ -8,11 +8,16 @@
  * being passed, and reports the key from the claim on until the job is settled. A new leader of another partition holds
  * all keys until it has asked. A new leader of this partition claims again, unless the job has started.
  *
+ * A leader whose catalog lags does not know whom to ask. The fence of name-fence.ts is in its own log, so it makes no
+ * claim, and starts no such job, until its catalog has the outcome of the growth.
+ *
  * No deadlock: a claim waits only for started jobs, and those wait for no other partition.
  */
 import { Background } from '../../../base/background.ts';
 import { REQUEST_MS } from '../../../broker/leader-requests.ts';
+import type { CatalogTopic } from '../../../machines/index.ts';
 import type { QueueContext } from '../context.ts';
+import { FenceTimer } from '../name-fence.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 
 /** The number of jobs in one call, and of granted claims that one tick looks at. */
@@ -24,6 +29,7 @@ export class KeyClaims {
   readonly #log: QueueLog;
   readonly #onGranted: (keyHashes: readonly number[]) => void;
   readonly #calls: Background;
+  readonly #fence: FenceTimer;
   /** The key hashes of the jobs whose claims are to be made or are in flight, by offset. */
   readonly #wanted = new Map<number, number>();
   /** The same for the claims that the next tick repeats. */
@@ -43,12 +49,13 @@ export class KeyClaims {
     this.#queue = queue;
     this.#log = log;
     this.#onGranted = onGranted;
+    this.#fence = new FenceTimer(context);
     this.#calls = new Background(context.env.logger, 'keys cannot be claimed from other partitions; retrying');
   }
 
   /** Whether the job must wait for a claim. Asking makes none. */
   holds(offset: number): boolean {
-    return !this.#granted.has(offset) && this.#partitionsFor(offset).length > 0;
+    return !this.#granted.has(offset) && (this.#isFenced || this.#partitionsFor(offset).length > 0);
   }
 
   /** Whether the job's key must be reported, although a clock that went back may say that the job is not due. */
@@ -75,10 +82,19 @@ export class KeyClaims {
     this.#claimInBackground();
   }
 
+  get #topic(): CatalogTopic | undefined {
+    return this.#context.host.catalog.topicById(this.#queue.topicId);
+  }
+
+  /** Whether partitions may have been added that this leader's catalog lacks. */
+  get #isFenced(): boolean {
+    return (this.#topic?.growthEpoch ?? 0) < this.#queue.machine.enqueues.openEpoch;
+  }
+
   /** The other partitions to which the key of a job may have moved. */
   #partitionsFor(offset: number): readonly number[] {
-    const { topicId, partition } = this.#queue;
-    const count = this.#context.host.catalog.topicById(topicId)?.partitions.length ?? 0;
+    const { partition } = this.#queue;
+    const count = this.#topic?.partitions.length ?? 0;
     const { originalPartitions, partitions = count } = this.#log.settings ?? {};
     if (count <= (originalPartitions ?? partitions)) return [];
     if (this.#claimsBelow.length !== count) {
@@ -93,21 +109,23 @@ export class KeyClaims {
       while (this.#wanted.size > 0) {
         // The dispatch that has made the request may make more.
         await this.#context.nextTick();
-        if (this.#log.isEnded) return;
-        await this.#claimSome();
+        const topic = this.#topic;
+        if (this.#log.isEnded || topic === undefined) return;
+        // The next tick tries again.
+        if (this.#isFenced) return await this.#fence.noteWait(topic, this.#queue.machine.enqueues.openEpoch - 1);
+        await this.#claimSome(topic);
       }
     });
   }
 
-  async #claimSome(): Promise<void> {
-    const { env, host, ask } = this.#context;
-    const { topicId, partition, name: queue } = this.#queue;
+  async #claimSome({ partitions }: CatalogTopic): Promise<void> {
+    const { env, ask } = this.#context;
+    const { partition, name: queue } = this.#queue;
     const jobs = new Map<number, number>();
     for (const [offset, keyHash] of this.#wanted) if (jobs.set(offset, keyHash).size === JOBS_AT_ONCE) break;
     const [offsets, claimedKeys] = [[...jobs.keys()], [...jobs.values()]];
     const others = this.#partitionsFor(Math.min(...offsets));
     const claimsBelow = this.#claimsBelow;
-    const partitions = host.catalog.topicById(topicId)?.partitions ?? [];
     const answers = await Promise.all(
       others.map(async (at) => {
         const { groupId } = partitions[at]!;

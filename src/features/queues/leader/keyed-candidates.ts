@@ -18,7 +18,6 @@ import { type Block, blockBy } from './blockers.ts';
 import { Candidates, type CandidatesParts, type IsWanted, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { unsettledPage } from './jobs.ts';
-import type { KeyClaims } from './key-claims.ts';
 import { QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
 import { OpenShares } from './open-shares.ts';
@@ -66,7 +65,10 @@ export interface KeyedParts extends CandidatesParts {
   readonly barrier?: { holds(keyHash: number): boolean } | undefined;
   /** See OrderCuts. */
   readonly cuts?: { holds(keyHash: number, offset: number): boolean } | undefined;
-  readonly claims?: Pick<KeyClaims, 'has' | 'holds' | 'request'> | undefined;
+  /** See KeyClaims. */
+  readonly claims?:
+    | { has(offset: number): boolean; holds(offset: number): boolean; request(offset: number, keyHash: number): void }
+    | undefined;
   readonly limits?: QueueLimits;
   /** See MarkedJobs. */
   readonly marked?: { readonly isActive: boolean; screen(batches: readonly Uint8Array[]): Promise<boolean> };
