@@ -97,6 +97,8 @@ test('queues are created, listed, described and deleted', async () => {
     concurrency: null,
     history: null,
     jitterPercent: null,
+    retries: null,
+    maxCrashes: null,
   };
   const flags = '--from latest --hold 10s --max-deliveries 3 --backoff 1s,1m --dead-letters failed --rate 50';
   const byKey = '--order key --per-key 2';

@@ -44,6 +44,8 @@ def test_ensure_queue_updates_only_the_given_settings(client):
     client.ensure_queue(topic, "jobs", max_deliveries=3, hold_ms=5_000)
     queue = client.ensure_queue(topic, "jobs", update=True, max_deliveries=4, jitter_percent=20, from_="latest")
     assert [queue[name] for name in ("maxDeliveries", "jitterPercent", "holdMs", "from")] == [4, 20, 5_000, "earliest"]
+    queue = client.ensure_queue(topic, "jobs", update=True, retries="step", max_crashes=2)
+    assert (queue["retries"], queue["maxCrashes"]) == ("step", 2)
 
 
 def test_ensure_topic_makes_irreversible_changes_only_if_told_to(client):

@@ -60,13 +60,15 @@ async def ensure_topic(
 async def ensure_queue(transport: Transport, topic: str, name: str, settings: Mapping[str, Any], update: bool) -> Json:
     fields = _to_fields(settings)
     body = {**fields, "queue": name}
+    shows_retries = "retries" in fields or "maxCrashes" in fields or None
     try:
-        queue: Json = await transport.send(Request("POST", route("topics", topic, "queues"), body, idempotent=True))
+        path = route("topics", topic, "queues", retrySettings=shows_retries)
+        queue: Json = await transport.send(Request("POST", path, body, idempotent=True))
     except LogError as error:
         if not update or error.code != "QUEUE_EXISTS":
             raise
         changes = {field: value for field, value in fields.items() if field not in ("from", "firstOffsets")}
-        path = route("topics", topic, "queues", name, "settings")
+        path = route("topics", topic, "queues", name, "settings", retrySettings=shows_retries)
         queue = await transport.send(Request("POST", path, changes, idempotent=True))
     return queue
 

@@ -8,6 +8,7 @@ import {
   LogError,
   type OperationName,
   type Overview,
+  type QueueSettings,
   type TopicInfo,
 } from '../../protocol/index.ts';
 import type { HttpRequest } from './exchange.ts';
@@ -38,6 +39,15 @@ const JOB_OPTIONS: OptIn = {
   },
 };
 
+const RETRY_SETTINGS: OptIn = {
+  parameter: 'retrySettings',
+  description: 'Adds the settings `retries` and `maxCrashes`.',
+  omit(queue) {
+    const { retries: _retries, maxCrashes: _maxCrashes, ...rest } = queue as QueueSettings;
+    return rest;
+  },
+};
+
 const OF_TOPIC = [TRIM_DELETED, JOB_OPTIONS];
 
 export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>> = {
@@ -47,6 +57,15 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
     ...optIn,
     omit: (result) => ({ ...result, topics: (result as { topics: object[] }).topics.map(omit) }),
   })),
+  createQueue: [RETRY_SETTINGS],
+  setQueue: [RETRY_SETTINGS],
+  describeQueue: [RETRY_SETTINGS],
+  listQueues: [
+    {
+      ...RETRY_SETTINGS,
+      omit: (result) => ({ ...result, queues: (result as { queues: object[] }).queues.map(RETRY_SETTINGS.omit) }),
+    },
+  ],
   listJobs: [
     {
       parameter: 'blockers',

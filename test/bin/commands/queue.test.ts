@@ -121,6 +121,10 @@ test('result waits for a job, which job and jobs then show as finished', { tags:
   expect(await resultOf('set', 'exports', 'run', '--no-history')).toMatchObject({ history: null });
   expect(await resultOf('set', 'exports', 'run', '--jitter', '25%')).toMatchObject({ jitterPercent: 25 });
   expect(await resultOf('set', 'exports', 'run', '--jitter', '0')).toMatchObject({ jitterPercent: null });
+  const retrying = async (retries: string, maxCrashes: string) =>
+    await resultOf('set', 'exports', 'run', '--retries', retries, '--max-crashes', maxCrashes);
+  expect(await retrying('step', '3')).toMatchObject({ retries: 'step', maxCrashes: 3 });
+  expect(await retrying('job', 'none')).toMatchObject({ retries: null, maxCrashes: null });
 });
 
 test('jobs escapes the control characters of an error', { tags: 'slow' }, async () => {
