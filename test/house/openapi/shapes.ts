@@ -176,6 +176,8 @@ interface SettledJob extends HeldJob {
   how?: 'ack' | 'retry' | 'reject' | 'return';
   /** The delay of a retry, or of a returned job. */
   afterMs?: number;
+  /** The job's priority from now on, from 0 to 31. It needs a retry, or a return with `afterMs`. */
+  priority?: number;
   reason?: string;
   /** A traceback, or an object with `name`, `message`, `stack` and `cause`. */
   error?: unknown;
