@@ -114,6 +114,20 @@ describe('a repeated list', () => {
     expect(ran).toEqual(['a', 'b', 'c']);
   });
 
+  test('adds no job and gets no wrong id once its answers are forgotten', async () => {
+    const { broker, post, list, stored } = await setUp({ listen: true });
+    await list(['a']);
+    await list(['a', 'b'], 0);
+    await broker.advance(2 * DAY_MS);
+    await broker
+      .client()
+      .topic('mails', utf8)
+      .enqueue([{ name: 'a', value }]);
+    expect((await list(['a', 'b'], 0)).jobs.map(({ id }) => id)).toEqual([null, null]);
+    expect(await post('/jobs', { jobs: [{ name: 'c', value }] }, 2)).toMatchObject({ jobs: [{ isNew: true }] });
+    expect(await stored()).toBe(3);
+  });
+
   test('that was refused uses no sequence number, and leaves no answers behind', async () => {
     const { mails, post, list } = await setUp({ streams: true, listen: true });
     await list(['a']);
@@ -296,6 +310,16 @@ describe('an outbox', () => {
     const [enqueued] = await mails.enqueue([{ name, value: 'second' }]);
     const { job: id, record } = await admin.getJob('mails', 'send', { name });
     expect([enqueued, record!.value, await unfinished()]).toEqual([{ id, isNew: false }, 'first', [id]]);
+  });
+
+  test('appends nothing before the log of the partition says that jobs must be admitted', async () => {
+    const { mails, outbox, stored } = await setUp();
+    const prepared = await outbox.prepare({ topic: mails, value, afterMs: DAY_MS });
+    const spy = vi.spyOn(Admission.prototype, 'switchOn').mockRejectedValue(new LogError('NOT_LEADER'));
+    onTestFinished(() => spy.mockRestore());
+    expect([await prepared.commit(), await stored()]).toEqual(['pending', 0]);
+    spy.mockRestore();
+    await eventually(async () => (await stored()) === 1, { what: 'the record' });
   });
 
   test('deduplicates a name, and replaces only when asked to', async () => {

@@ -182,6 +182,18 @@ const ADMISSION_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue: 'other', next: 5 },
 ];
 
+const ENQUEUE_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 5 },
+  { kind: 'fence-names', epoch: 2 },
+  ...[7, 10].map((sequence): QueueCommand => {
+    const duplicates = [
+      { index: 0, isInList: false, holder: 2 ** 40 },
+      { index: 2, isInList: true, holder: 1 },
+    ];
+    return { kind: 'filtered', list: { producer: { id: 'ab'.repeat(16), epoch: 1, sequence }, count: 3, duplicates } };
+  }),
+];
+
 function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
@@ -194,6 +206,7 @@ test.each([
   ['v5', LEVEL_COMMANDS],
   ['v5-admission', ADMISSION_COMMANDS],
   ['v5-carried', CARRY_COMMANDS],
+  ['v5-enqueues', ENQUEUE_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);

@@ -87,7 +87,7 @@ export const DELIVERY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/features/later/routing.ts',
-        from: 'if (delayed.isCommitted) return true;',
+        from: 'if (delayed.isCommitted || hasNames(topic, delayed)) return true;',
         to: 'return delayed.isCommitted;',
       },
     ],

@@ -29,11 +29,10 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'job-id-in-headers',
     mistake: 'A redriven job has its id in a header, which its handler forwards to other jobs.',
-    edits: [`${QUEUES}/leader/letter-copies.ts`, 'src/client/queue/client-job.ts'].map((file) => ({
-      file,
-      from: 'producerHeaders(record.headers)',
-      to: 'record.headers',
-    })),
+    edits: [
+      { file: `${QUEUES}/leader/letter-copies.ts`, from: 'headersOfCopy(record.headers)', to: 'record.headers' },
+      { file: 'src/client/queue/client-job.ts', from: 'producerHeaders(record.headers)', to: 'record.headers' },
+    ],
   },
   {
     id: 'order-barrier-inferred',
