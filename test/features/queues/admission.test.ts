@@ -152,6 +152,30 @@ test('a new leader does not read a long backlog without options again', async ()
   expect(Math.min(...reads.mock.calls.map(([offset]) => offset))).toBeGreaterThan(15);
 });
 
+test('a later queue that cannot read an old record says so, and holds back no other', async () => {
+  const { cluster } = await setUp();
+  await add(cluster, [{ name: 'x' }]);
+  await runAll(cluster);
+  const { read } = Reads.prototype;
+  const reads = vi.spyOn(Reads.prototype, 'read').mockImplementation(function (this: Reads, offset, bytesMax) {
+    return offset === 0 ? Promise.resolve({ kind: 'damaged' } as never) : read.call(this, offset, bytesMax);
+  });
+  const queue = 'audit';
+  const blocked = async (name: string) => {
+    const described = cluster.broker('n1').run('describeQueue', { topic: 'mails', queue: name });
+    return (await cluster.wait(described)).partitions[0]!.blocked;
+  };
+  await cluster.wait(cluster.broker('n1').run('createQueue', { topic: 'mails', queue }));
+  await add(cluster, [{ name: 'y' }]);
+  expect([await runAll(cluster), await runAll(cluster, { queue })]).toEqual([[1], []]);
+  expect([await blocked('send'), await blocked(queue)]).toEqual([
+    undefined,
+    expect.stringMatching(/0 on cannot be read/),
+  ]);
+  reads.mockRestore();
+  expect([await runAll(cluster, { queue }), await blocked(queue)]).toEqual([[0, 1], undefined]);
+});
+
 describe('the table of names', () => {
   test('frees the names that expire on an idle partition, and those of a deleted queue', async () => {
     const { cluster, leader } = await setUp();

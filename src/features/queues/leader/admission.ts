@@ -85,7 +85,10 @@ export class Admission {
   /** Whether a caller needs the scanner, which otherwise starts only for a queue that runs. */
   #isWanted = false;
   #isScanning = false;
-  #problem: string | undefined;
+  /** Why reads have failed, unless it was for load, by the offset at which each began. */
+  readonly #problems = new Map<number, string>();
+  /** The queues whose lag could not be read. They wait for the next tick, so that they slow down no other. */
+  readonly #stuck = new Set<Queue>();
   #watch: { cancel(): void } | undefined;
   #isEnded = false;
 
@@ -140,9 +143,11 @@ export class Admission {
     return topic === undefined ? QUEUE_LIMITS.names : limitsOf(this.#context, topic.name).names;
   }
 
-  /** Why the scanner is stuck, for operators. */
-  get blockedReason(): string | undefined {
-    return this.#problem;
+  /** Why the scanner is stuck for a queue, for operators. */
+  blockedReason(name: string): string | undefined {
+    const queue = this.#parts.machine.get(name);
+    const lag = this.#state.lagOf(name);
+    return this.#problems.get(queue && lag ? this.#startOfLag(queue, lag) : this.#startOfNew);
   }
 
   /** The latest admitted job of a name. A name that is the key of its record is looked up without a key. */
@@ -166,6 +171,7 @@ export class Admission {
 
   tick(): void {
     if (!this.isOn || this.#isCopy) return;
+    this.#stuck.clear();
     this.#scan();
     this.#sweep.tick();
   }
@@ -197,7 +203,9 @@ export class Admission {
     this.#isWanted = true;
     if (await this.until(() => this.#isStarted && this.below >= end, REACH_MS)) return;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
-    const what = this.#problem ?? `the options of the jobs from offset ${this.below} on have not been read yet`;
+    const what =
+      this.#problems.get(this.#startOfNew) ??
+      `the options of the jobs from offset ${this.below} on have not been read yet`;
     throw new LogError('NOT_YET', `Topic "${this.#topic?.name}" is not ready: ${what}. Retry.`);
   }
 
@@ -298,25 +306,39 @@ export class Admission {
   #scan(): void {
     if (this.#isScanning || !this.#mayScan) return;
     this.#isScanning = true;
-    void this.#scanAll().catch(
-      onLogError((error) => this.#context.env.logger.debug({ err: error }, 'jobs cannot be admitted; retrying')),
-    );
+    void this.#scanAll().catch(onLogError((error) => this.#onFailed(error)));
+  }
+
+  #onFailed(error: LogError, lagging?: Queue): void {
+    if (lagging !== undefined) this.#stuck.add(lagging);
+    this.#context.env.logger.debug({ err: error }, 'jobs cannot be admitted; retrying');
+  }
+
+  get #startOfNew(): number {
+    return Math.max(this.below, this.#parts.log.reads.earliest);
+  }
+
+  #startOfLag({ next }: Queue, { from }: Lag): number {
+    return Math.max(from, next, this.#parts.log.reads.earliest);
   }
 
   /** New records and the lags of queues take turns, so that a new queue holds back no other. */
   async #scanAll(): Promise<void> {
     const { machine, log } = this.#parts;
     const lagging = (): readonly Queue[] =>
-      machine.working.filter((queue) => this.#state.lagOf(queue.name) !== undefined && this.#mayReadmit(queue));
+      machine.working.filter(
+        (queue) => this.#state.lagOf(queue.name) !== undefined && !this.#stuck.has(queue) && this.#mayReadmit(queue),
+      );
     try {
       if (!this.#isStarted) await this.#start();
       while (this.#mayScan && this.#isStarted) {
         await this.#scanNew();
-        for (const queue of lagging()) await this.#scanLag(queue, this.#state.lagOf(queue.name));
+        for (const queue of lagging())
+          await this.#scanLag(queue).catch(onLogError((error) => this.#onFailed(error, queue)));
         if (this.below >= log.reads.tail && lagging().length === 0) break;
         await this.#context.nextTick();
       }
-      this.#problem = undefined;
+      if (this.#stuck.size === 0) this.#problems.clear();
     } finally {
       this.#isScanning = false;
     }
@@ -340,8 +362,7 @@ export class Admission {
 
   async #scanNew(): Promise<void> {
     const { reads } = this.#parts.log;
-    const from = Math.max(this.below, reads.earliest);
-    const { parts, before, bytes } = await this.#read(from, Number.POSITIVE_INFINITY);
+    const { parts, before, bytes } = await this.#read(this.#startOfNew, Number.POSITIVE_INFINITY);
     for (const part of parts) await this.#propose({ kind: 'admit', ...part });
     const hasAdvanced = parts.length > 0 || before > this.below;
     this.#passedBelow = Math.max(this.#passedBelow, before);
@@ -352,10 +373,10 @@ export class Admission {
     await this.#propose({ kind: 'admit', ...this.#part([], Math.min(this.below, reads.tail)) });
   }
 
-  async #scanLag(queue: Queue, lag: Lag | undefined): Promise<void> {
+  async #scanLag(queue: Queue): Promise<void> {
+    const lag = this.#state.lagOf(queue.name);
     if (lag === undefined) return;
-    const from = Math.max(lag.from, queue.next, this.#parts.log.reads.earliest);
-    const { parts, before } = await this.#read(from, lag.before);
+    const { parts, before } = await this.#read(this.#startOfLag(queue, lag), lag.before);
     for (const part of parts.length > 0 ? parts : [this.#part([], before)])
       await this.#propose({ kind: 'readmit', queueId: queue.id, ...part });
     this.#notify();
@@ -371,7 +392,7 @@ export class Admission {
     if (outcome.kind === 'closed' || topic === undefined) throw new LogError('NOT_LEADER');
     if (outcome.kind !== 'batches') {
       const what = `the options of the jobs from offset ${from} on cannot be read (${outcome.kind})`;
-      if (outcome.kind !== 'busy') this.#problem = what;
+      if (outcome.kind !== 'busy') this.#problems.set(from, what);
       throw new LogError('NOT_YET', what);
     }
     const before = Math.min(end, outcome.nextOffset);

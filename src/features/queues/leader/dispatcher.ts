@@ -196,7 +196,7 @@ export class Dispatcher {
     if (blocker === 'unknown-key') return reasonOf(blocker, this.#limits);
     if (this.#lacksDeadLetters) return reasonOf('dead-letter', this.#limits);
     if ((this.#log.state?.open.size ?? 0) >= this.#limits.open) return reasonOf('open-limit', this.#limits);
-    return this.#queue.admission.blockedReason ?? this.candidates.blockedReason;
+    return this.#queue.admission.blockedReason(this.#queue.name) ?? this.candidates.blockedReason;
   }
 
   /** The used fraction of a limit, which exceeds 1 while its reserve is in use. */
