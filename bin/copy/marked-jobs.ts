@@ -1,4 +1,4 @@
-/** Keeps named jobs and other jobs with options out of a cluster whose leaders would run them early, and replace none. */
+/** Keeps jobs with options out of a cluster whose leaders would run them early, and replace none. */
 import type { Client } from '../../src/client/index.ts';
 import { JOB_HEADER, jobMarkIn, LogError, NAMES_LEVEL, recordsOfJobs } from '../../src/protocol/index.ts';
 import { hasJobWithOptions, prepareForJobs } from './job-options.ts';

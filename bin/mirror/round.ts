@@ -70,6 +70,9 @@ interface Visit {
   problem?: string | undefined;
 }
 
+/** Parcels are read again after this time, so that the records of deleted streams leave the target too. */
+const PARCELS_KEPT_MS = 24 * 3_600_000;
+
 export class Round {
   readonly #parts: RoundParts;
   readonly #visits: ReadonlyMap<string, Visit>;
@@ -134,7 +137,11 @@ export class Round {
   async #export(signal: AbortSignal): Promise<void> {
     const { source, state, expectSameCluster } = this.#parts;
     const topics = [...this.#visits.keys(), SCHEDULES_TOPIC];
-    const isKnown = (id: ItemId): boolean => state.has(id);
+    const copies = [...this.#visits.values()].map(({ copy }) => copy);
+    const isStale = ({ info, rounds }: ActiveCopy): boolean =>
+      info.streams === true && this.#startedAtMs >= rounds.parcelsReadAtMs + PARCELS_KEPT_MS;
+    const stale = new Map(copies.filter(isStale).map(({ name, rounds }) => [name, rounds]));
+    const isKnown = (id: ItemId): boolean => state.has(id) && !(isParcel(id) && stale.has(id.topic));
     const onJobLevel = (topic: string, hasJobOptions: boolean): Promise<void> => this.#prepare(topic, hasJobOptions);
     const withParcels = new Set(topics.filter((topic) => state.itemsOf(topic).some(isParcel)));
     const admissions: StateItem[] = [];
@@ -162,6 +169,7 @@ export class Round {
       await state.store(unheld);
     });
     await state.store(admissions.filter((item) => this.#hasAllQueues(item.topic) && !this.#hold(item)));
+    for (const [name, rounds] of stale) if (this.#hasAllQueues(name)) rounds.parcelsReadAtMs = this.#startedAtMs;
   }
 
   /** @returns false if the item may be stored at once. */

@@ -35,6 +35,8 @@ export class TopicRounds {
   hasHadRound = false;
   /** What the target has been prepared for: see prepareForJobs(). */
   prepared: { readonly hasJobOptions: boolean } | undefined;
+  /** When the last export began that has read all parcels, known or not. */
+  parcelsReadAtMs: number = Number.NEGATIVE_INFINITY;
   /** When the last export began whose held items are stored. */
   storedAtMs: number = Number.NEGATIVE_INFINITY;
   /** The followed items as they were imported into the target, by name. */

@@ -1,5 +1,5 @@
 /**
- * The records of carried jobs, with one immutable item for each parcel of the source.
+ * The records of carried jobs, with one item for each parcel of the source. It changes only if a stream is deleted.
  *
  * They are exported after the jobs. A job that is exported as waiting therefore has its record in the log or in an
  * exported parcel, unless it has ended since. A job that is carried again meanwhile moves to a parcel with a higher id,
