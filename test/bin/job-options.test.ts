@@ -1,0 +1,472 @@
+/** Job options, names and carried jobs in backups and mirrors. */
+// @module-tag slow
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { MirrorState, stateRows } from '../../bin/mirror/state.ts';
+import { isParcel } from '../../bin/state/index.ts';
+import { type Client, LogError, utf8 } from '../../src/client/index.ts';
+import type { TestBroker } from '../../src/testing/index.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
+import { DAY_MS, Scene } from './backup/support/scene.ts';
+import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until, withoutRecords } from './mirror/support.ts';
+
+const QUEUE = { topic: 'mails', queue: 'send' };
+const GOLDEN = new URL('../golden/backup/backup.v6.hex', import.meta.url);
+const REMINDER = { key: 'ann', afterMs: 30 * DAY_MS };
+
+const mailsOf = (client: Client) => client.topic('mails', utf8);
+const earliestOf = async (client: Client): Promise<number> => (await mailsOf(client).tail()).earliest;
+const versionOf = (scene: Scene): number => readFileSync(scene.pathOf('backup')).readUInt32LE(8);
+
+async function create({ admin }: Client, settings: object = {}): Promise<void> {
+  await admin.createTopic({ name: 'mails', retention: { maxAgeMs: HOUR_MS } });
+  await admin.ensureQueue({ topic: 'mails', name: 'send', ...settings });
+}
+
+/** Lets retention pass all records. Their jobs must be postponed or done. */
+async function carry(broker: TestBroker, client: Client): Promise<void> {
+  const { offset: tail } = await mailsOf(client).tail();
+  await client.admin.snapshot('mails', 0);
+  await broker.advance(2 * HOUR_MS);
+  await until('retention to pass the jobs', async () => (await earliestOf(client)) >= tail);
+}
+
+/** Runs the jobs that come due within a time, one at a time. @returns `value id` of each. */
+async function run(broker: TestBroker, client: Client, ms = 0): Promise<readonly string[]> {
+  const ran: string[] = [];
+  await broker.advance(ms);
+  const worker = mailsOf(client)
+    .queue('send')
+    .work((job) => void ran.push(`${job.value} ${job.id}`), { concurrency: 1 });
+  await broker.idle();
+  await worker.drain();
+  return ran;
+}
+
+/** Runs `act` once, before the first such call. */
+function actingBefore(client: Client, name: string, act: () => Promise<unknown>): Client {
+  let acting: Promise<unknown> | undefined;
+  return intercepted(client, async (method, [operation], call) => {
+    if (method !== name && operation !== name) return await call();
+    acting ??= act();
+    await acting;
+    return await call();
+  });
+}
+
+/** Jobs with every option, of which the first two are carried. Returns a check of the copy. */
+async function fill(eu: TestBroker, source: Client): Promise<(us: TestBroker, target: Client) => Promise<void>> {
+  await create(source, { maxCrashes: 3, retries: 'step' });
+  const mails = mailsOf(source);
+  const done = await mails.enqueue({ value: 'done', name: 'done', keepNameMs: 10 * DAY_MS });
+  await run(eu, source);
+  await mails.enqueue({ ...REMINDER, value: 'old', name: 'moved' });
+  const moved = await mails.enqueue({ ...REMINDER, value: 'new', name: 'moved', replace: true, priority: 1 });
+  const policy = { maxDeliveries: 2, backoffMs: [7_000] };
+  const urgent = await mails.enqueue({ ...REMINDER, value: 'urgent', name: 'urgent', priority: 5, ...policy });
+  await carry(eu, source);
+  const retried = await mails.enqueue({ value: 'retried', name: 'retried', maxDeliveries: 4 });
+  for await (const job of mails.queue('send').jobs()) {
+    await job.retry({ afterMs: 20 * DAY_MS, priority: 9 });
+    break;
+  }
+  const { dueMs } = await source.admin.getJob('mails', 'send', { name: 'moved', key: 'ann' });
+  return async (us, target) => {
+    const get = (name: string, key?: string) => target.admin.getJob('mails', 'send', { name, key });
+    const again = (name: string, key?: string) => mailsOf(target).enqueue({ value: 'again', name, key });
+    expect(await earliestOf(target)).toBe(4);
+    expect(await target.admin.describeQueue('mails', 'send')).toMatchObject({ maxCrashes: 3, retries: 'step' });
+    expect(await get('moved', 'ann')).toMatchObject({ job: moved.id, state: 'postponed', dueMs, priority: 1 });
+    expect(await get('urgent', 'ann')).toMatchObject({ job: urgent.id, priority: 5, ...policy });
+    expect(await get('retried')).toMatchObject({ job: retried.id, deliveries: 1, maxDeliveries: 4 });
+    expect(await again('moved', 'ann')).toEqual({ id: moved.id, isNew: false });
+    expect(await again('done')).toEqual({ id: done.id, isNew: false });
+    expect(await run(us, target)).toEqual([]);
+    expect(await run(us, target, 31 * DAY_MS)).toEqual([
+      `retried ${retried.id}`,
+      `urgent ${urgent.id}`,
+      `new ${moved.id}`,
+    ]);
+    expect(await again('done')).toMatchObject({ isNew: true });
+  };
+}
+
+describe('a backup', () => {
+  test('keeps options, names and carried jobs, and raises the level of its target', async () => {
+    foundClustersAt(11);
+    await using scene = await Scene.start();
+    const check = await fill(scene.eu, scene.source);
+    await scene.save();
+    expect(versionOf(scene)).toBe(6);
+    await scene.restore();
+    await check(scene.us, scene.target);
+  });
+
+  test('of version 6 stays readable', async () => {
+    await using scene = await Scene.start();
+    if (!existsSync(GOLDEN) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined) {
+      await fill(scene.eu, scene.source);
+      await scene.save('golden');
+      writeFileSync(GOLDEN, readFileSync(scene.pathOf('golden'), 'hex').replace(/.{1,64}/g, '$&\n'));
+    }
+    writeFileSync(scene.pathOf('backup'), readFileSync(GOLDEN, 'utf8').replace(/\s/g, ''), 'hex');
+    const { takenAtMs } = await scene.restore();
+    const again = await mailsOf(scene.target).enqueue({ value: 'again', name: 'moved', key: 'ann' });
+    expect(again).toEqual({ id: '809662922-0-2', isNew: false });
+    const ran = await run(scene.us, scene.target, Math.max(0, takenAtMs + 31 * DAY_MS - Date.now()));
+    expect(ran).toEqual(['retried 809662922-0-4', 'urgent 809662922-0-3', 'new 809662922-0-2']);
+  });
+
+  test('without such state keeps its format and the level of its target', async () => {
+    foundClustersAt(11);
+    await using scene = await Scene.start();
+    await scene.source.admin.upgradeCluster();
+    await create(scene.source);
+    await mailsOf(scene.source).enqueue({ value: 'plain' });
+    for await (const job of mailsOf(scene.source).queue('send').jobs()) {
+      await job.retry({ afterMs: DAY_MS });
+      break;
+    }
+    await scene.save();
+    expect(versionOf(scene)).toBe(5);
+    await scene.restore();
+    expect((await scene.target.admin.cluster()).featureLevel).toBe(11);
+  });
+
+  test('keeps a sleeping job that was carried in a topic without options', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    const value = 'x'.repeat(900_000);
+    const { id } = await mailsOf(scene.source).enqueue({ value });
+    for await (const job of mailsOf(scene.source).queue('send').jobs()) {
+      await job.postpone({ afterMs: 10 * DAY_MS });
+      break;
+    }
+    await carry(scene.eu, scene.source);
+    await expect(scene.source.admin.run('exportJobs', { ...QUEUE, partition: 0 })).rejects.toThrow('0.6.0');
+    await scene.save();
+    await scene.restore();
+    expect(await run(scene.us, scene.target, 11 * DAY_MS)).toEqual([`${value} ${id}`]);
+  });
+
+  test('keeps the names and delays of a topic without a queue', async () => {
+    await using scene = await Scene.start();
+    await scene.source.admin.createTopic({ name: 'mails' });
+    const job = { ...REMINDER, value: 'a', name: 'a' };
+    const { id } = await mailsOf(scene.source).enqueue(job);
+    await scene.save();
+    await scene.restore();
+    expect(await mailsOf(scene.target).enqueue(job)).toEqual({ id, isNew: false });
+    await scene.target.admin.ensureQueue({ topic: 'mails', name: 'send' });
+    expect(await run(scene.us, scene.target)).toEqual([]);
+    expect(await run(scene.us, scene.target, 31 * DAY_MS)).toEqual([`a ${id}`]);
+  });
+
+  test.each(['exportAdmission', 'exportJobs', 'exportParcels'])(
+    'runs each job once that is enqueued or replaced before %s',
+    async (operation) => {
+      await using scene = await Scene.start();
+      await create(scene.source);
+      const mails = mailsOf(scene.source);
+      await mails.enqueue({ ...REMINDER, value: 'old', name: 'moved' });
+      const added: string[] = [];
+      const client = actingBefore(scene.source, operation, async () => {
+        for (const name of ['moved', 'added']) {
+          added.push(`${name} ${(await mails.enqueue({ ...REMINDER, value: name, name, replace: true })).id}`);
+        }
+      });
+      await scene.save('backup', { client });
+      await scene.restore();
+      expect(await run(scene.us, scene.target)).toEqual([]);
+      expect(await run(scene.us, scene.target, 31 * DAY_MS)).toEqual(added);
+    },
+  );
+
+  test('runs a job that has reused a name after the export', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    const enqueue = (value: string) => mailsOf(scene.source).enqueue({ value, name: 'nightly' });
+    const ids = [(await enqueue('first')).id];
+    const client = actingBefore(scene.source, 'exportParcels', async () => {
+      await run(scene.eu, scene.source);
+      ids.push((await enqueue('second')).id);
+    });
+    await scene.save('backup', { client });
+    await scene.restore();
+    expect(await run(scene.us, scene.target)).toEqual([`first ${ids[0]}`, `second ${ids[1]}`]);
+  });
+
+  test('exports again if a job is carried past it', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    const { id } = await mailsOf(scene.source).enqueue({ value: 'a' });
+    const unheld = intercepted(scene.source, (_, [name], call) =>
+      name === 'holdRetention' ? Promise.reject(new LogError('FORBIDDEN')) : call(),
+    );
+    const client = actingBefore(unheld, 'readBatches', async () => {
+      for await (const job of mailsOf(scene.source).queue('send').jobs()) {
+        await job.postpone({ afterMs: 10 * DAY_MS });
+        break;
+      }
+      await carry(scene.eu, scene.source);
+    });
+    await scene.save('backup', { client });
+    await scene.restore();
+    expect(await run(scene.us, scene.target, 11 * DAY_MS)).toEqual([`a ${id}`]);
+  });
+
+  test('finds a job that is carried again while the parcels are read', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    const { id } = await mailsOf(scene.source).enqueue({ ...REMINDER, value: 'a' });
+    await carry(scene.eu, scene.source);
+    const parcelIds = async () =>
+      (await scene.source.admin.run('exportParcels', { topic: 'mails', partition: 0 })).parcels.map(({ id }) => id);
+    const [first] = await parcelIds();
+    let isMoved = false;
+    const client = intercepted(scene.source, async (_, [name, fields], call) => {
+      if (name === 'holdRetention') throw new LogError('FORBIDDEN');
+      if (name !== 'exportParcels' || !(fields as { batches?: boolean }).batches || isMoved) return await call();
+      isMoved = true;
+      await mailsOf(scene.source).enqueue({ value: 'x'.repeat(10_000) });
+      await run(scene.eu, scene.source);
+      await carry(scene.eu, scene.source);
+      expect(await parcelIds()).not.toContain(first);
+      return await call();
+    });
+    await scene.save('backup', { client });
+    await scene.restore();
+    expect(await run(scene.us, scene.target, 31 * DAY_MS)).toEqual([`a ${id}`]);
+  });
+
+  test('does not repeat a running job that was replaced', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    const enqueue = (value: string) => mailsOf(scene.source).enqueue({ value, name: 'moved', replace: true });
+    await enqueue('old');
+    let id = '';
+    for await (const job of mailsOf(scene.source).queue('send').jobs()) {
+      ({ id } = await enqueue('new'));
+      await scene.save();
+      await job.ack();
+      break;
+    }
+    await scene.restore();
+    expect(await run(scene.us, scene.target)).toEqual([`new ${id}`]);
+  });
+
+  test('keeps since when a job has waited', async () => {
+    await using scene = await Scene.start();
+    await scene.target.admin.upgradeCluster();
+    await scene.source.admin.upgradeCluster();
+    await create(scene.source);
+    const { id } = await mailsOf(scene.source).enqueue({ value: 'a' });
+    for await (const job of mailsOf(scene.source).queue('send').jobs()) {
+      await job.postpone({ afterMs: DAY_MS });
+      break;
+    }
+    await scene.source.admin.runJob('mails', 'send', id);
+    const jobsOf = async ({ admin }: Client) =>
+      (await admin.run('exportJobs', { ...QUEUE, partition: 0, level: 12 })).jobs;
+    const [{ readyMs } = { readyMs: 0 }] = await jobsOf(scene.source);
+    expect(readyMs).toBeGreaterThan(0);
+    await scene.save();
+    await scene.us.advance(HOUR_MS);
+    await scene.restore();
+    expect(await jobsOf(scene.target)).toMatchObject([{ readyMs }]);
+  });
+
+  test('sends many names in bounded messages', async () => {
+    await using scene = await Scene.start();
+    await scene.source.admin.createTopic({ name: 'mails' });
+    const listAt = (at: number) => Array.from({ length: 1_000 }, (_, n) => ({ value: '', name: `${at}-${n}` }));
+    for (let at = 0; at < 40; at++) await mailsOf(scene.source).enqueue(listAt(at));
+    const sizes: number[] = [];
+    const measured = (client: Client): Client =>
+      intercepted(client, async (_, [operation, fields], call) => {
+        const result = await call();
+        if (String(operation).endsWith('Admission')) sizes.push(JSON.stringify([fields, result]).length);
+        return result;
+      });
+    await scene.save('backup', { client: measured(scene.source) });
+    await scene.restore('backup', { client: measured(scene.target) });
+    expect(Math.max(...sizes)).toBeLessThan(1024 * 1024);
+    for (const at of [0, 20, 39]) {
+      expect((await mailsOf(scene.target).enqueue(listAt(at))).filter(({ isNew }) => isNew)).toEqual([]);
+    }
+  });
+
+  test('fails rather than summarize a queue with options, or restore it without them', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    await mailsOf(scene.source).enqueue({ ...REMINDER, value: 'a' });
+    const refusing = (client: Client, operation: string, error: LogError): Client =>
+      intercepted(client, (_, [name], call) => (name === operation ? Promise.reject(error) : call()));
+    const reader = refusing(scene.source, 'exportJobs', new LogError('FORBIDDEN', 'The user may not work.'));
+    await expect(scene.save('summary', { client: reader })).rejects.toThrow('job by job. The user may not work.');
+    await scene.save();
+    const old = refusing(scene.target, 'importAdmission', new LogError('UNSUPPORTED', 'n2 is too old.'));
+    await expect(scene.restore('backup', { client: old })).rejects.toThrow('level 12 in the target. n2 is too old.');
+  });
+});
+
+describe('a mirror', () => {
+  test('raises the level of its target, and a promotion keeps options, names and carried jobs', async () => {
+    foundClustersAt(11);
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    const check = await fill(eu.broker, eu.client);
+    await copy(eu, us, ['mails']);
+    expect((await us.admin.cluster()).featureLevel).toBe(12);
+    await us.promote();
+    await check(us.broker, us.client);
+  });
+
+  test('follows jobs that are carried, and reads each parcel once', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client);
+    const { id } = await mailsOf(eu.client).enqueue({ ...REMINDER, value: 'a', name: 'a' });
+    const read: number[] = [];
+    const source = (client: Client): Client =>
+      intercepted(client, (_, [operation, fields], call) => {
+        const { batches, from = 0 } = (fields ?? {}) as { batches?: boolean; from?: number };
+        if (operation === 'exportParcels' && batches === true) read.push(from);
+        return call();
+      });
+    {
+      await using mirror = new Mirror(eu, us, { source });
+      await mirror.round('mails');
+      await carry(eu.broker, eu.client);
+      for (let round = 0; round < 2; round++) await mirror.round('mails');
+      await until('the trim', async () => (await earliestOf(us.client)) === 1);
+    }
+    expect(read).toHaveLength(1);
+    await us.promote();
+    expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([`a ${id}`]);
+  });
+
+  test.each(['records', 'state'])('keeps one job of a replaced name while the %s lag', async (lagging) => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client);
+    const enqueue = async (value: string) =>
+      `${value} ${(await mailsOf(eu.client).enqueue({ ...REMINDER, value, name: 'moved', replace: true })).id}`;
+    const old = await enqueue('old');
+    await copy(eu, us, ['mails']);
+    const next = await enqueue('new');
+    let exports = 0;
+    const source = (client: Client): Client =>
+      intercepted(withoutRecords('mails', () => lagging === 'records')(client), (_, [operation], call) => {
+        if (operation !== 'exportJobs') return call();
+        exports += 1;
+        return lagging === 'state' ? Promise.reject(new LogError('TIMEOUT')) : call();
+      });
+    {
+      await using _ = new Mirror(eu, us, { source, stateMs: 100 });
+      await until('two rounds', () => exports > 2);
+      if (lagging === 'state') await until('the records', async () => (await us.values('mails')).length === 2);
+    }
+    await us.promote();
+    expect(await run(us.broker, us.client)).toEqual([]);
+    expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([lagging === 'records' ? old : next]);
+  });
+
+  test('keeps the records of waiting jobs if a trim has overtaken it', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client);
+    const { id } = await mailsOf(eu.client).enqueue({ ...REMINDER, value: 'a' });
+    await copy(eu, us, ['mails']);
+    await mailsOf(eu.client).enqueue({ ...REMINDER, value: 'lost' });
+    await carry(eu.broker, eu.client);
+    await eu.append('mails', 'last');
+    const source = (client: Client): Client =>
+      intercepted(client, (_, [name], call) =>
+        name === 'exportJobs' ? Promise.reject(new LogError('TIMEOUT')) : call(),
+      );
+    {
+      await using _ = new Mirror(eu, us, { source });
+      await until('the records', async () => (await mailsOf(us.client).tail()).offset === 3);
+    }
+    await us.promote();
+    expect(us.warnings.join()).toContain('waiting jobs may need them');
+    expect(await run(us.broker, us.client, 31 * DAY_MS)).toContain(`a ${id}`);
+  });
+
+  test.each([false, true])('runs no carried job of a deleted stream (parcels read again: %s)', async (isReread) => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client);
+    await eu.admin.enableStreams('mails');
+    await mailsOf(eu.client).enqueue({ ...REMINDER, value: 'secret' });
+    const { id } = await mailsOf(eu.client).enqueue({ ...REMINDER, key: 'bob', value: 'kept' });
+    await carry(eu.broker, eu.client);
+    {
+      await using mirror = new Mirror(eu, us);
+      await mirror.round('mails');
+      await mailsOf(eu.client).stream('ann').delete();
+      await mirror.round('mails');
+    }
+    if (isReread) await copy(eu, us, ['mails']);
+    const rows = stateRows(us.client, () => true);
+    await rows.refresh();
+    const state = new MirrorState(rows, (await eu.admin.cluster()).clusterId!);
+    const parcels = [...state.load(state.itemsOf('mails').filter(isParcel))];
+    const stored = parcels.map(({ value }) => Buffer.from((value as { batches: string }).batches, 'base64')).join();
+    expect(stored.includes('secret')).toBe(!isReread);
+    await us.promote();
+    expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([`kept ${id}`]);
+  });
+
+  test('fails back the names and jobs of the promoted topic', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client);
+    const enqueue = (region: Region, name: string, afterMs: number) =>
+      mailsOf(region.client).enqueue({ value: name, name, afterMs });
+    await enqueue(eu, 'soon', DAY_MS);
+    const late = await enqueue(eu, 'late', 30 * DAY_MS);
+    await carry(eu.broker, eu.client);
+    await copy(eu, us, ['mails']);
+    await us.promote();
+    expect(await run(us.broker, us.client, 2 * DAY_MS)).toHaveLength(1);
+    const added = await enqueue(us, 'added', 29 * DAY_MS);
+    await carry(us.broker, us.client);
+    await copy(us, eu, ['mails']);
+    await eu.promote();
+    expect(await enqueue(eu, 'late', 0)).toEqual({ id: late.id, isNew: false });
+    expect(await enqueue(eu, 'added', 0)).toEqual({ id: added.id, isNew: false });
+    const soon = await enqueue(eu, 'soon', 0);
+    expect(await listOf(eu.admin.listJobs('mails', 'send'))).toHaveLength(3);
+    const ran = await run(eu.broker, eu.client, 32 * DAY_MS);
+    expect(ran.toSorted()).toEqual([`added ${added.id}`, `late ${late.id}`, `soon ${soon.id}`]);
+  });
+});
+
+test('a tool before 0.6.0 is refused only for a topic with options', async () => {
+  await using eu = await Region.start();
+  await create(eu.client);
+  const exportAsReleased = () => eu.admin.run('exportJobs', { ...QUEUE, partition: 0 });
+  await mailsOf(eu.client).enqueue({ value: 'plain' });
+  await exportAsReleased();
+  await mailsOf(eu.client).enqueue({ value: 'urgent', priority: 1 });
+  // Released tools answer UNSUPPORTED and FORBIDDEN with a summary of the queue.
+  await expect(exportAsReleased()).rejects.toMatchObject({ code: 'INVALID' });
+});
+
+test('only a copy imports names and parcels, and only valid ones', async () => {
+  await using eu = await Region.start();
+  await create(eu.client);
+  const fields = { topic: 'mails', partition: 0 };
+  const imports = (bytes: string) => [
+    () => eu.admin.run('importAdmission', { ...fields, head: bytes }),
+    () => eu.admin.run('importAdmission', { ...fields, spans: [{ first: 0, bytes }] }),
+    () => eu.admin.run('importParcel', { ...fields, batches: bytes }),
+  ];
+  for (const call of imports('AAAA')) await expect(call()).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  await eu.admin.setMirror('mails', { source: 'us', clusterId: 'us', topicId: 1, epoch: 1 });
+  for (const call of [...imports('!'), ...imports('/////w==')]) {
+    await expect(call()).rejects.toMatchObject({ code: expect.stringMatching(/INVALID|CORRUPT/) });
+  }
+});
