@@ -1,6 +1,7 @@
 /** `logdrive queue job | result | run`: one job of a work queue. */
 import { escapeControls, escapeForTerminal } from '../../src/base/control-characters.ts';
 import { formatError } from '../../src/base/error-info.ts';
+import { utf8 } from '../../src/client/index.ts';
 import {
   type FailedAttempt,
   isFinishedState,
@@ -14,7 +15,8 @@ import { CLIENT_FLAGS, type Command } from '../cli/command.ts';
 import { jobDetailsDocument } from '../cli/documents.ts';
 import { EXIT_OTHER, ExitError, UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
-import { type Column, countOf, formatBytes, renderDocument, renderTable } from '../cli/render.ts';
+import { type Column, countOf, formatBytes, formatDuration, renderDocument, renderTable } from '../cli/render.ts';
+import { jobNameOf, KEY_OF_NAME_FLAGS } from '../queue/job-name.ts';
 import { namesOf } from './queue.ts';
 
 const STEP_COLUMNS: readonly Column<JobStep>[] = [
@@ -28,6 +30,7 @@ export const queueJob: Command = {
   flags: {
     ...CLIENT_FLAGS,
     'by-name': { kind: 'switch', description: 'Take <job> as the name that the job was enqueued with.' },
+    ...KEY_OF_NAME_FLAGS,
     'by-key': { kind: 'switch', description: 'Take <job> as a key, and show the newest job of that key.' },
   },
   examples: [
@@ -39,7 +42,7 @@ export const queueJob: Command = {
     const given = invocation.argument('job');
     const [isKey, isName] = [invocation.isOn('by-key'), invocation.isOn('by-name')];
     if (isKey && isName) throw new UsageError('--by-key cannot be combined with --by-name');
-    const which = isKey ? { key: given } : isName ? { name: given } : given;
+    const which = jobNameOf(invocation, '--by-name', isName ? given : undefined) ?? (isKey ? { key: given } : given);
     await withClient(invocation, async (client) => {
       const job = await client.admin.getJob(topic, queue, which);
       const { terminal, output } = invocation;
@@ -55,19 +58,20 @@ export const queueResult: Command = {
     ...CLIENT_FLAGS,
     job: { kind: 'text', description: 'The id of the job.', placeholder: 'ID' },
     name: { kind: 'text', description: 'The name of the job.', placeholder: 'NAME' },
+    ...KEY_OF_NAME_FLAGS,
   },
   examples: [['$0 queue result mails send --name order-7', 'wait for the job, and print its result as JSON']],
   run: async (invocation) => {
     const [topic, queue] = namesOf(invocation);
-    const [job, name] = [invocation.text('job'), invocation.text('name')];
+    const [job, name] = [invocation.text('job'), jobNameOf(invocation, '--name', invocation.text('name'))];
     if ((job === undefined) === (name === undefined)) throw new UsageError('give either --job or --name');
     const { terminal, output } = invocation;
     await withClient(invocation, async (client) => {
       const onProgress = (progress: unknown): void => terminal.info(`Progress: ${JSON.stringify(progress)}`);
       const result = await client
-        .topic(topic)
+        .topic(topic, utf8)
         .queue(queue)
-        .result(job ?? { name: name! }, { onProgress });
+        .result(job ?? name!, { onProgress });
       const text = result === undefined ? '' : `${escapeControls(JSON.stringify(result))}\n`;
       terminal.out.writeText(renderDocument(output, { topic, queue, result }, () => text));
     });
@@ -93,9 +97,13 @@ function describeJob(job: JobDetails): string {
   const { state, deliveries, worker, deadSinceMs, waitsFor, error, record, attempts = [], steps = [] } = job;
   const facts = [
     ['Job', job.job],
+    ['Name', job.name],
     ['State', deadSinceMs === undefined ? state : `${state} since ${timeOf(deadSinceMs)}`],
     ['Waits for', waitsFor && describeWait(waitsFor)],
     ['Deliveries', isFinishedState(state) && job.outcome === undefined ? undefined : String(deliveries)],
+    ['Priority', job.priority?.toString()],
+    ['Attempts', job.maxDeliveries === undefined ? undefined : `at most ${job.maxDeliveries}`],
+    ['Backoff', job.backoffMs?.map(formatDuration).join(', ')],
     ['Finished', job.finishedMs === undefined ? undefined : `${timeOf(job.finishedMs)}, ${job.outcome}`],
     ['Progress', JSON.stringify(job.progress)],
     ['Result', job.resultOmitted === undefined ? JSON.stringify(job.result) : `(${job.resultOmitted})`],

@@ -131,3 +131,33 @@ test('enqueues a named job once, which the queue commands find and drop', { tags
   }
   expect(await recordsOf('mails')).toBe('a\nc\n');
 });
+
+test('the flags of a job combine, and the queue commands find its name with its key', async () => {
+  const run = async (words: string, stdin = ''): Promise<string> =>
+    (await logdriveOk([...words.split(' '), ...server], { stdin })).stdout.toString();
+  const flags = '--key ada --name hello --keep-name 1h --after 400d --priority 5 --max-deliveries 2 --backoff 5s,1m';
+  expect(await run(`produce greetings --create ${flags}`, 'a\n')).toMatch(/^Enqueued job/);
+  expect(JSON.parse(await run('topic info greetings --output json')).streams).not.toBe(true);
+  expect(await run('produce greetings -k : --name hello', 'ada:b\n')).toMatch(/has this name already/);
+  expect(await run('produce greetings --key bob --name hello --at 2020-01-01', 'c\n')).toMatch(/^Enqueued job/);
+  await run('queue create greetings send --steps');
+  expect(await run('queue job greetings send hello --by-name --key ada')).toMatch(
+    /Name +hello\n[^]*Priority +5\nAttempts +at most 2\nBackoff +5s, 1m\n/,
+  );
+  await run('queue answer greetings send hello approval true --by-name --key ada');
+  expect(await run('queue drop greetings send --name hello --key ada')).toBe('Dropped 1 job.\n');
+  const result = await logdrive([...'queue result greetings send --name hello --key ada'.split(' '), ...server]);
+  expect(result.stderr).toContain('JOB_FAILED');
+});
+
+test.each([
+  ['produce mails --keep-name 1h', '--keep-name needs --name'],
+  ['produce mails --after 1h --at 2030-01-01', '--at cannot be combined with --after'],
+  ['produce mails --priority 32', '--priority must be from 0 to 31'],
+  ['produce mails --key a -k :', '--key cannot be combined with a key in the input'],
+  ['queue drop mails send --state dead --key a', '--key needs --name'],
+  ['queue job mails send 1-0-0 --key a', '--key needs --by-name'],
+])('`%s` is refused', async (words, message) => {
+  const { code, stderr } = await logdrive([...words.split(' '), ...server], { stdin: 'b:c\n' });
+  expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+});
