@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { JobDetails } from '../client/browser.ts';
-import { count, counted, dateTime, size } from './format.ts';
+import { count, counted, dateTime, duration, size } from './format.ts';
 import { JobActions, type JobRef } from './job-actions.tsx';
 import { Failures, Timeline } from './job-history.tsx';
 import { Progress, Result } from './job-output.tsx';
@@ -115,6 +115,7 @@ function summaryOf({ state, waitsFor, worker, deadSinceMs, deliveries, outcome, 
 
 function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayRead: boolean }): JSX.Element {
   const { key, isKeyUnknown, state, deliveries, worker, partition, offset, record } = job;
+  const { name, priority, maxDeliveries, backoffMs } = job;
   const position = `partition ${partition}, offset ${count(offset)}`;
   const href = linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset) });
   const headers = record?.headers.map((header) => {
@@ -125,9 +126,13 @@ function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayR
       <h2>Details</h2>
       <Facts
         rows={[
+          ...(name == null ? [] : [['Name', name] as const]),
           ['Key', isKeyUnknown ? 'unknown' : (key ?? '–')],
           ['Created', <Time key="created" ms={record?.timestampMs} />],
           ...(hasAttemptCount(job) ? [['Attempts used', count(deliveries)] as const] : []),
+          ...(maxDeliveries == null ? [] : [['Attempts allowed', count(maxDeliveries)] as const]),
+          ...(backoffMs == null ? [] : [['Backoff', backoffMs.map(duration).join(', ')] as const]),
+          ...(priority == null ? [] : [['Priority', count(priority)] as const]),
           ...(isFinished(state) ? [] : [['Last worker', worker ?? '–'] as const]),
           [
             'Record',
