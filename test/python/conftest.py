@@ -41,6 +41,11 @@ def previous_node(tmp_path):
 
 
 @pytest.fixture
+def last_node(tmp_path):
+    yield from run_release("0.5.0", tmp_path)
+
+
+@pytest.fixture
 def client(node):
     with node.client() as client:
         yield client

@@ -5,12 +5,13 @@ import inspect
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from datetime import date
+from datetime import date, datetime, timedelta, timezone
 
 import pytest
 
 import logdrive
-from logdrive import Enqueued, _takes, aio
+from logdrive import Enqueued, NewJob, _takes, aio
+from logdrive._partitioning import partition_of_key
 from logdrive._transport import Transport
 from support.calls import create_topic, fails_with, is_settled, jobs_in, values, working
 from support.cluster import Cluster
@@ -74,6 +75,99 @@ def test_a_name_gives_one_job_in_any_partition(either):
         for job, name in zip(ids, names, strict=True):
             assert either.result(topic, "jobs", name=name) == either.result(topic, "jobs", job) == [job, name, name]
     assert either.get_job(topic, "jobs", ids[0])["outcome"] == "completed"
+
+
+def plain_queue(client, partitions=1):
+    topic = create_topic(client, partitions=partitions)
+    client.ensure_queue(topic, "jobs", history=True, hold_ms=600_000)
+    return topic
+
+
+@pytest.mark.parametrize("key", ["ada", b"\xff"])
+def test_all_options_combine_and_a_name_is_found_with_its_key(either, key):
+    topic = plain_queue(either, partitions=3)
+    at = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=400)
+    options = {"name": "mail", "keep_name_ms": HOUR, "priority": 3, "max_deliveries": 2, "backoff_ms": [5_000]}
+    job = either.enqueue(topic, 1, key=key, at=at, **options).id
+    assert either.enqueue(topic, 2, key=key, name="mail") == Enqueued(job, False)
+    assert either.enqueue(topic, 3, key="bob", name="mail", after_ms=-5).is_new
+    found = either.get_job(topic, "jobs", name="mail", key=key)
+    shown = [found[field] for field in ("job", "name", "priority", "maxDeliveries", "backoffMs", "dueMs")]
+    assert shown == [job, "mail", 3, 2, [5_000], at.timestamp() * 1000]
+    assert either.answer(topic, "jobs", name="mail", key=key, question="approval", value=1) is False
+    assert either.drop_job(topic, "jobs", name="mail", key=key)
+    with working(either, topic, lambda job: [job.name, job.key]):
+        assert either.result(topic, "jobs", name="mail", key="bob") == ["mail", "bob"]
+
+
+def test_a_list_gets_its_first_answers_after_a_lost_response(client, either, proxy):
+    topic = plain_queue(client, partitions=3)
+    taken = client.enqueue(topic, "taken", name="n2").id
+    jobs = [*(NewJob(number, name=f"n{number}") for number in range(6)), "plain", NewJob("again", name="n0")]
+    assert either.enqueue_batch(topic, []) == []
+    proxy.responses_to_lose = 1
+    results = either.enqueue_batch(topic, jobs)
+    assert [one.is_new for one in results] == [True, True, False, True, True, True, True, False]
+    assert (results[2].id, results[7].id) == (taken, results[0].id)
+    assert either.enqueue_batch(topic, ["next"])[0].is_new
+    assert len(jobs_in(client, topic, "waiting")) == 8
+
+
+def test_an_invalid_job_refuses_its_list(client):
+    topic = plain_queue(client, partitions=3)
+    invalid = [{"priority": 32}, {"keep_name_ms": 1}, {"backoff_ms": []}, {"at": 5}, {"key": "\ud800"}]
+    for options in invalid:
+        with fails_with("INVALID") as raised:
+            client.enqueue_batch(topic, [NewJob(0, key="a"), NewJob(1, **options)])
+        assert raised.value.details["records"] == "1"
+    with fails_with("TOO_LARGE"):
+        client.enqueue_batch(topic, range(1_001))
+    assert jobs_in(client, topic, "waiting") == []
+
+
+def test_a_list_that_fails_in_one_partition_says_what_was_enqueued(client):
+    topic = plain_queue(client, partitions=2)
+    [first, second] = [next(key for key in "abcdef" if partition_of_key(key, 2) == at) for at in range(2)]
+    with fails_with("TOO_LARGE", "unknown") as raised:
+        client.enqueue_batch(topic, [NewJob(0, key=first), NewJob("x" * 1_100_000, key=second)])
+    [stored] = jobs_in(client, topic, "waiting")
+    assert raised.value.details["enqueued"] == [Enqueued(stored["job"], True), None]
+
+
+def test_a_retry_sets_the_priority(client):
+    topic = plain_queue(client)
+    job = client.enqueue(topic, 1, priority=1, backoff_ms=[HOUR]).id
+
+    def handler(_):
+        raise logdrive.Retry(priority=7)
+
+    with working(client, topic, handler):
+        eventually(lambda: client.get_job(topic, "jobs", job)["priority"] == 7)
+
+
+def test_a_node_of_the_last_release_runs_released_calls_and_refuses_new_options(last_node):
+    with last_node.client() as client:
+        topic = create_queue(client)
+        client.enqueue(topic, 1, name="a")
+        calls = [
+            lambda: client.enqueue(topic, 1, priority=1),
+            lambda: client.enqueue(topic, 1, name="a", key="k"),
+            lambda: client.enqueue_batch(topic, [1]),
+            lambda: client.result(topic, "jobs", name="a", key="k"),
+            lambda: client.get_job(topic, "jobs", name="a", key="k"),
+            lambda: client.drop_job(topic, "jobs", name="a", key="k"),
+        ]
+        for call in calls:
+            with fails_with("UNSUPPORTED"):
+                call()
+
+        def handler(job):
+            if job.deliveries == 1:
+                raise logdrive.Retry(after_ms=0, priority=7)
+            return job.deliveries
+
+        with working(client, topic, handler):
+            assert client.result(topic, "jobs", name="a") == 2
 
 
 def test_a_held_job_names_its_blocker(either):
@@ -222,7 +316,7 @@ def test_bad_arguments_are_refused(client):
     for name in ("", 7, "\ud800"):
         with fails_with("INVALID"):
             client.enqueue(topic, 1, name=name)
-    for options in ({"replace": True}, {"after_ms": -1}, {"name": "a", "key": "k"}):
+    for options in ({"replace": True}, {"after_ms": "1"}, {"name": "a", "key": ""}):
         with fails_with("INVALID"):
             client.enqueue(topic, 1, **options)
     for options in ({}, {"job": "1-0-0", "name": "a"}, {"name": "a", "on_progress": asyncio.sleep}):

@@ -11,6 +11,7 @@ Its manual is docs/other-languages.md.
 from ._client import Client, Later, Stream
 from ._errors import LogError
 from ._jobs import Job, Reject, Retry
+from ._new_jobs import NewJob
 from ._records import NewRecord, Record
 from ._streams import StreamAck
 from ._subscription import Subscription
@@ -23,6 +24,7 @@ __all__ = [
     "Job",
     "Later",
     "LogError",
+    "NewJob",
     "NewRecord",
     "Record",
     "Reject",

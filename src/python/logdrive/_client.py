@@ -14,6 +14,7 @@ from ._blocking import BlockingRuntime, run
 from ._errors import LogError
 from ._jobs import Handler
 from ._member import DEFAULT_SESSION_MS, Member
+from ._new_jobs import NewJob, encode_job, encode_jobs
 from ._producers import Producers
 from ._queues import JobRef, OnProgress
 from ._readers import Limits, Reader, Start, partition_reader
@@ -22,7 +23,7 @@ from ._runners import ExecutorRunner, ThreadRunner
 from ._signals import on_stop_signal
 from ._streams import BaseStream, StreamAck, Version
 from ._subscription import Subscription
-from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time, job_options
+from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from ._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from ._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 
@@ -252,8 +253,13 @@ class Client:
         value: Any,
         *,
         name: str | None = None,
-        after_ms: float = 0,
+        keep_name_ms: float | None = None,
         replace: bool = False,
+        after_ms: float = 0,
+        at: datetime | None = None,
+        priority: int = 0,
+        max_deliveries: int | None = None,
+        backoff_ms: Sequence[float] | None = None,
         key: Key | None = None,
         headers: Headers | None = None,
         partition: int | None = None,
@@ -261,17 +267,42 @@ class Client:
         """Append a job for the work queues of a topic, and return its id. Retries never store a copy.
 
         Args:
-            topic: The topic, which needs streams for a name or a delay.
+            topic: The topic of the queues.
             value: The value of the job.
-            name: Makes the job unique in its topic. If the name is taken, the existing job is returned.
-            after_ms: Delays the job, by at most 90 days.
+            name: Makes the job unique among those with its key. While it is taken, the existing job is returned.
+            keep_name_ms: How long the name stays taken after the job has ended.
             replace: Always create a job, which takes over the name. The earlier one is not delivered again.
-            key: The key of a job that has neither a name nor a delay.
+            after_ms: Delays the job, by at most ten years. A negative delay means now.
+            at: The earliest start, instead of `after_ms`. A past time means now.
+            priority: From 0 to 31. Within a partition, higher priorities start first.
+            max_deliveries: Overrides the queue's setting for this job.
+            backoff_ms: Overrides the queue's setting for this job.
+            key: Selects the partition, and is subject to the queue's rules for keys.
             headers: The headers of the record.
             partition: As for `append`.
         """
-        options = job_options(name, after_ms, replace)
-        return run(self._topics.enqueue(topic, value, key, headers, partition, options))
+        job = NewJob(
+            value,
+            key=key,
+            headers=headers,
+            name=name,
+            keep_name_ms=keep_name_ms,
+            replace=replace,
+            after_ms=after_ms,
+            at=at,
+            priority=priority,
+            max_deliveries=max_deliveries,
+            backoff_ms=backoff_ms,
+        )
+        return run(self._topics.enqueue(topic, encode_job(job), partition))
+
+    def enqueue_batch(self, topic: str, jobs: Iterable[Any], *, partition: int | None = None) -> list[Enqueued]:
+        """Enqueue up to 1,000 jobs, each a `NewJob` or a plain value, and return one result for each.
+
+        An invalid job refuses the whole list. Each partition gets all of its jobs or none. If one fails after others
+        succeeded, the error's outcome is "unknown", and `details["enqueued"]` has the result of each job, or None.
+        """
+        return run(self._topics.enqueue_batch(topic, encode_jobs(jobs), partition))
 
     def result(
         self,
@@ -280,6 +311,7 @@ class Client:
         job: str | None = None,
         *,
         name: str | None = None,
+        key: Key | None = None,
         on_progress: OnProgress | None = None,
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
@@ -293,27 +325,40 @@ class Client:
             queue: The name of the queue.
             job: The id of the job.
             name: The name of the job, instead of its id.
+            key: The key that the job with this name was enqueued with.
             on_progress: Called with each new value of `job.progress()`. It may skip some. Its exception ends the wait.
             stop: Setting this event ends the wait with ABORTED.
             timeout_ms: Ends the wait with TIMEOUT after this time.
         """
         if on_progress is not None:
             _check_plain("on_progress", on_progress)
-        return run(JobRef(self._transport, topic, queue, job, name).result(on_progress, Limits(stop, timeout_ms)))
+        return run(JobRef(self._transport, topic, queue, job, name, key).result(on_progress, Limits(stop, timeout_ms)))
 
-    def get_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> Json:
+    def get_job(
+        self, topic: str, queue: str, job: str | None = None, *, name: str | None = None, key: Key | None = None
+    ) -> Json:
         """Describe the job with this id or name, as the HTTP API does. Fails with NOT_FOUND if there is none."""
-        return run(JobRef(self._transport, topic, queue, job, name).describe())
+        return run(JobRef(self._transport, topic, queue, job, name, key).describe())
 
     def answer(
-        self, topic: str, queue: str, job: str | None = None, *, name: str | None = None, question: str, value: Any
+        self,
+        topic: str,
+        queue: str,
+        job: str | None = None,
+        *,
+        name: str | None = None,
+        key: Key | None = None,
+        question: str,
+        value: Any,
     ) -> bool:
         """Answer a question that a job awaits or will await, and tell whether it was waiting. The first answer wins."""
-        return run(JobRef(self._transport, topic, queue, job, name).answer(question, value))
+        return run(JobRef(self._transport, topic, queue, job, name, key).answer(question, value))
 
-    def drop_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> bool:
+    def drop_job(
+        self, topic: str, queue: str, job: str | None = None, *, name: str | None = None, key: Key | None = None
+    ) -> bool:
         """Cancel the job with this id or name. Return False if it is finished, or if no job has the name."""
-        return run(JobRef(self._transport, topic, queue, job, name).drop())
+        return run(JobRef(self._transport, topic, queue, job, name, key).drop())
 
     def work(
         self,

@@ -1,6 +1,8 @@
 """The exception that every operation raises."""
 
+import contextlib
 import math
+from collections.abc import Iterator
 from typing import Any, Literal
 
 Outcome = Literal["none", "unknown"]
@@ -41,6 +43,19 @@ def no_response(node: object, cause: BaseException, *, is_timeout: bool, was_sen
     message = f"No response from {node}: {str(cause) or type(cause).__name__}"
     code = "TIMEOUT" if is_timeout else "CONNECTION"
     return LogError(code, message, outcome="unknown" if was_sent else "none", retriable=True)
+
+
+@contextlib.contextmanager
+def needing(feature: str, *fields: str) -> Iterator[None]:
+    """Turn the refusal of a field that a node does not know into UNSUPPORTED. Released nodes say that only as text."""
+    try:
+        yield
+    except LogError as error:
+        refusals = (f'unknown {kind} "{field}"' for field in fields for kind in ("member", "parameter"))
+        if error.code != "INVALID" or not any(refusal in error.message for refusal in refusals):
+            raise
+        message = f"The node is too old for {feature}: upgrade it."
+        raise LogError("UNSUPPORTED", message, outcome=error.outcome) from error
 
 
 def milliseconds(name: str, value: float, lowest: int, highest: int = 2**53 - 1) -> int:

@@ -12,7 +12,8 @@ from multiprocessing.pool import AsyncResult
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, NoReturn
 
-from ._errors import LogError, milliseconds
+from ._errors import LogError, check_range, milliseconds
+from ._new_jobs import PRIORITY_MAX
 from ._reasons import capture_error, cause_of, describe_decision, describe_error, shorten
 from ._records import Json, Record, portable_copy
 from ._transport import logger
@@ -28,11 +29,20 @@ class Reject(Exception):
 
 
 class Retry(Exception):
-    """Raise this in a handler to have the job retried after `after_ms` instead of the queue's backoff."""
+    """Raise this in a handler to have the job retried after `after_ms`, or with another `priority` from 0 to 31.
 
-    def __init__(self, reason: str = "", *, after_ms: float) -> None:
+    By default, the delay is that of the backoff, and the job keeps its priority.
+    """
+
+    #: The default also covers subclasses with their own constructor.
+    priority: int | None = None
+
+    def __init__(self, reason: str = "", *, after_ms: float | None = None, priority: int | None = None) -> None:
         super().__init__(reason)
-        self.after_ms = milliseconds("after_ms", after_ms, 0)
+        self.after_ms = None if after_ms is None else milliseconds("after_ms", after_ms, 0)
+        if priority is not None:
+            check_range("priority", priority, 0, PRIORITY_MAX)
+        self.priority = priority
 
     def __reduce__(self) -> tuple[Any, ...]:
         # By default, unpickling calls the constructor without its keyword.
@@ -58,19 +68,21 @@ class Job(Record):
         id: The same in every delivery of the record, also after a restore or a promotion. Store it with the result to
             handle a record once.
         event_id: As `id`, and no other job of any cluster has it. None if the node is older than 0.4.0.
+        name: The name that the job was enqueued with, or None.
         deliveries: The number of this delivery, from 1.
         grant: A fencing token that grows with each delivery.
         lost: Set when the job timed out, was canceled or went to another worker. The handler's result is then ignored.
             It is never set in another process.
     """
 
-    __slots__ = ("_progress", "_reporting", "deliveries", "event_id", "grant", "id", "lost")
+    __slots__ = ("_progress", "_reporting", "deliveries", "event_id", "grant", "id", "lost", "name")
     partition: int
 
     def __init__(self, topic: str, fields: Json, reporting: Reporting | None = None) -> None:
         super().__init__(topic, fields["partition"], fields)
         self.id: str = fields["id"]
         self.event_id: str | None = fields.get("eventId")
+        self.name: str | None = fields.get("name")
         self.deliveries: int = fields["deliveries"]
         self.grant: int = fields["grant"]
         self.lost = threading.Event()
@@ -174,7 +186,7 @@ def settle_failure(job: Job, error: BaseException) -> Json:
             settlement = {**how, "reason": describe_error(error), "error": capture_error(error)}
             logger.error("Job %s of %s failed in delivery %d.", job.id, job.topic, job.deliveries, exc_info=error)
             return settlement
-        how = {**how, "afterMs": decision.after_ms} if isinstance(decision, Retry) else {"how": "reject"}
+        how = how | _wishes_of(decision) if isinstance(decision, Retry) else {"how": "reject"}
         settlement = {**how, "reason": describe_decision(decision), "error": capture_error(error)}
         message = "Job %s of %s ended in delivery %d with %r."
         logger.warning(message, job.id, job.topic, job.deliveries, decision, exc_info=cause_of(decision))
@@ -191,6 +203,11 @@ def settle_failure(job: Job, error: BaseException) -> Json:
         return {**how, "reason": shorten(f"{headline}\n{frames}")}
 
 
+def _wishes_of(retry: Retry) -> Json:
+    wishes = {"afterMs": retry.after_ms, "priority": retry.priority}
+    return {name: value for name, value in wishes.items() if value is not None}
+
+
 def _decision_in(error: Any) -> Reject | Retry | None:
     """Return the handler's decision. In a group of nothing but decisions, `Reject` wins, and then the longest delay."""
     if not isinstance(error, _GROUP):
@@ -198,4 +215,6 @@ def _decision_in(error: Any) -> Reject | Retry | None:
     decisions = [_decision_in(member) for member in error.exceptions]
     if None in decisions:
         return None
-    return max(decisions, key=lambda decision: decision.after_ms if isinstance(decision, Retry) else float("inf"))
+    return max(
+        decisions, key=lambda decision: (decision.after_ms or 0) if isinstance(decision, Retry) else float("inf")
+    )

@@ -2,11 +2,12 @@
 
 import json
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from typing import Any
 
-from ._errors import LogError, check_text
+from ._errors import LogError, check_text, needing
 from ._readers import Limits
-from ._records import Json, portable_copy
+from ._records import Json, Key, portable_copy, set_content
 from ._transport import Request, Transport, route
 
 OnProgress = Callable[[Any], object]
@@ -15,41 +16,50 @@ _FINAL_STATES = ("completed", "dead", "dropped", "finished")
 
 
 class JobRef:
-    def __init__(self, transport: Transport, topic: str, queue: str, job: str | None, name: str | None) -> None:
+    def __init__(
+        self, transport: Transport, topic: str, queue: str, job: str | None, name: str | None, key: Key | None
+    ) -> None:
         if (job is None) == (name is None):
             raise LogError("INVALID", "Give either the id of a job or its name.")
+        if key is not None and name is None:
+            raise LogError("INVALID", "key needs the name of a job.")
         self._transport = transport
         self._queue = ("topics", topic, "queues", queue)
         self._field = "job" if name is None else "name"
         self._text = check_text(self._field, job if name is None else name)
         self._by_name = {} if name is None else {"byName": True}
+        self._key = {} if key is None else set_content({}, "key", key)
+
+    async def _send(self, request: Request) -> Json:
+        with _needing_keys():
+            response: Json = await self._transport.send(request)
+        return response
 
     async def describe(self) -> Json:
         try:
-            return await self._describe(blockers=True)
+            return await self._describe(blockers=True, options=True)
         except LogError as error:
-            # A node before 0.6.0 refuses the parameter. Any other mistake is reported again.
+            # A node before 0.6.0 refuses the parameters. Any other mistake is reported again.
             if error.code != "INVALID":
                 raise
         return await self._describe()
 
     async def _describe(self, **query: bool) -> Json:
-        path = route(*self._queue, "jobs", self._text, **self._by_name, **query)
-        job: Json = await self._transport.send(Request("GET", path))
-        return job
+        path = route(*self._queue, "jobs", self._text, **self._by_name, **self._key, **query)
+        return await self._send(Request("GET", path))
 
     async def answer(self, question: str, value: Any) -> bool:
         body = {"job": self._text, "name": question, "value": portable_copy(value)}
         if self._by_name:
             # A name is resolved only once, or a retry could also answer the job that has taken it over.
-            status = await self._transport.send(Request("GET", route(*self._queue, "result", name=self._text)))
+            status = await self._send(Request("GET", route(*self._queue, "result", name=self._text, **self._key)))
             body["job"] = status["job"]
         response = await self._transport.send(Request("POST", route(*self._queue, "answers"), body, idempotent=True))
         return bool(response["wasWaiting"])
 
     async def drop(self) -> bool:
         # A repetition could drop the job that has taken over the name, or report that there was none.
-        response = await self._transport.send(Request("POST", route(*self._queue, "drop"), {self._field: self._text}))
+        response = await self._send(Request("POST", route(*self._queue, "drop"), {self._field: self._text} | self._key))
         return bool(response["records"])
 
     async def result(self, on_progress: OnProgress | None, limits: Limits) -> Any:
@@ -60,8 +70,10 @@ class JobRef:
         while not limits.is_stopped():
             async with limits.turn():
                 wait_ms = limits.wait_ms()
-                path = route(*self._queue, "result", **{self._field: self._text}, waitMs=wait_ms, after=after)
-                status = await self._transport.try_send(limits.request(path, wait_ms))
+                which = {self._field: self._text} | self._key
+                path = route(*self._queue, "result", **which, waitMs=wait_ms, after=after)
+                with _needing_keys():
+                    status = await self._transport.try_send(limits.request(path, wait_ms))
             if status:
                 if on_progress is not None:
                     after = status["cursor"]
@@ -72,6 +84,10 @@ class JobRef:
                     return _result_in(status)
             limits.check_timeout("result")
         raise stopped()
+
+
+def _needing_keys() -> AbstractContextManager[None]:
+    return needing("the key of a name", "key", "keyBase64")
 
 
 def stopped() -> LogError:

@@ -162,9 +162,9 @@ def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
     is_binary = isinstance(value, (bytes, bytearray, memoryview))
     fields: Json = {"valueBase64": b64encode(value).decode()} if is_binary else {"value": to_json(value)}
     if key is not None:
-        _set_content(fields, "key", key)
+        set_content(fields, "key", key)
     if headers:
-        fields["headers"] = [_set_content({"key": name}, "value", content) for name, content in headers.items()]
+        fields["headers"] = [set_content({"key": name}, "value", content) for name, content in headers.items()]
     return fields
 
 
@@ -181,13 +181,13 @@ def encode_batch(values: Iterable[Any], key: Key | None, headers: Headers | None
     ]
 
 
-def check_batch(values: Iterable[Any]) -> None:
+def check_batch(values: Iterable[Any], method: str = "append_batch") -> None:
     """Refuse a single value that is iterable, which would be stored as its characters, bytes or keys."""
     if isinstance(values, (str, bytes, bytearray, memoryview, Mapping)):
-        raise LogError("INVALID", f"append_batch() takes a list of values, not one {type(values).__name__}.")
+        raise LogError("INVALID", f"{method}() takes a list of values, not one {type(values).__name__}.")
 
 
-def _set_content(fields: Json, name: str, content: str | bytes) -> Json:
+def set_content(fields: Json, name: str, content: str | bytes) -> Json:
     if isinstance(content, str):
         fields[name] = content
     elif isinstance(content, bytes):

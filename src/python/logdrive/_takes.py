@@ -11,7 +11,7 @@ from typing import NamedTuple
 from ._errors import LogError
 from ._jobs import Reporting
 from ._records import Json, to_json_bytes
-from ._transport import Request, Transport, random, route
+from ._transport import Request, Transport, logger, random, route
 
 JOBS_MAX = 1_000
 #: The settlements and progress in one request have at most this many bytes, until a node or proxy refuses that.
@@ -44,7 +44,7 @@ class Takes:
         self.confirmed_at = 0.0
         self._transport = transport
         self._reporting = reporting
-        self._path = route("topics", topic, "queues", queue, "take")
+        self._path = route("topics", topic, "queues", queue, "take", names=True)
         name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
         self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
         #: Sent back to the node, because a recreated topic reuses the offsets and grants of this worker's jobs.
@@ -131,6 +131,10 @@ class Takes:
             [lease] = settle
             omission = {"resultOmitted": "too large"} if "result" in settle[lease] else {}
             self.settlements[lease] = _without(self.settlements[lease], _DETAILS) | omission
+        elif code in ("INVALID", "UNSUPPORTED") and any("priority" in settlement for settlement in settle.values()):
+            logger.error("The cluster is too old for the priority of a Retry, so the job is retried without it.")
+            for lease in settle:
+                self.settlements[lease] = _without(self.settlements[lease], ["priority"])
         elif code == "INVALID" and self._is_node_current:
             self._is_node_current = False
         elif code == "INVALID" and self._topic_id is not None:

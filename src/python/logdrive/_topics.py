@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple, TypeVar
 
-from ._errors import LogError, check_text, milliseconds
+from ._errors import LogError, needing
+from ._new_jobs import EncodedJob, about_job
 from ._partitioning import partition_of_key
 from ._producers import Producers
 from ._records import Headers, Json, Key, encode_batch, encode_record
@@ -65,6 +66,7 @@ class BaseLater:
 
 
 _Later = TypeVar("_Later", bound=BaseLater)
+_Item = TypeVar("_Item")
 
 
 class _Layout(NamedTuple):
@@ -73,7 +75,7 @@ class _Layout(NamedTuple):
     with_leader: Sequence[int]
     expires: float
 
-    def split(self, records: Sequence[tuple[Key | None, Json]]) -> dict[int, list[Json]]:
+    def split(self, records: Sequence[tuple[Key | None, _Item]]) -> dict[int, list[_Item]]:
         keyless = random.choice(self.with_leader or range(self.partitions))
         batches = defaultdict(list)
         for key, record in records:
@@ -110,7 +112,8 @@ class Topics:
             batches = layout.split(records)
             target = next(iter(batches))
             request = _append_request(topic, target, batches.pop(target))
-            if result := await self._try_cached_layout(("records", topic, layout.topic_id, target), request):
+            scope = ("records", topic, layout.topic_id, target)
+            if result := await self._try_cached_layout(scope, request, len(request.body["records"])):
                 ack = self._acknowledge(topic, layout.topic_id, result)
                 return await self._append_batches(topic, layout.topic_id, batches, [ack])
         layout = await self.load_layout(topic)
@@ -134,30 +137,53 @@ class Topics:
         result = await self._producers.send(("later", topic, target), request)
         return kind(result["id"], topic, target, result["dueMs"], layout.topic_id, self._transport)
 
-    async def enqueue(
-        self, topic: str, value: Any, key: Key | None, headers: Headers | None, partition: int | None, options: Json
-    ) -> Enqueued:
-        record = encode_record(value, key, headers)
-
-        def routed(layout: _Layout) -> tuple[Hashable, Request]:
-            [target] = layout.split([(options["name"] or key, record)]) if partition is None else [partition]
-            path = route("topics", topic, "jobs", partition=target, **options)
-            return ("jobs", topic, layout.topic_id, target), Request("POST", path, {"records": [record]})
+    async def enqueue(self, topic: str, job: EncodedJob, partition: int | None) -> Enqueued:
+        def routed(layout: _Layout) -> tuple[Hashable, Request, int]:
+            [target] = layout.split([(job.routing_key, job)]) if partition is None else [partition]
+            scope = ("jobs", topic, layout.topic_id, target)
+            if not job.fits_released_request:
+                return scope, _list_request(topic, target, [job]), 1
+            path = route("topics", topic, "jobs", partition=target, **job.options)
+            return scope, Request("POST", path, {"records": [job.record]}), 1
 
         layout = self._cached_layout(topic)
         result = await self._try_cached_layout(*routed(layout)) if layout else None
-        result = result or await self._producers.send(*routed(await self.load_layout(topic)))
-        if result["id"] is None:
-            raise LogError("INTERNAL", "The job was enqueued, but its id is no longer known.", outcome="unknown")
-        return Enqueued(result["id"], result["isNew"])
+        result = result or await self._send_jobs(*routed(await self.load_layout(topic)))
+        return _enqueued(result["jobs"][0] if "jobs" in result else result)
 
-    async def _try_cached_layout(self, scope: Hashable, request: Request) -> Json | None:
+    async def enqueue_batch(self, topic: str, jobs: Sequence[EncodedJob], partition: int | None) -> list[Enqueued]:
+        """Send one list to each partition in turn. The layout is loaded first: a stale one could fail halfway."""
+        if not jobs:
+            return []
+        layout = await self.load_layout(topic)
+        routed = [(job.routing_key, index) for index, job in enumerate(jobs)]
+        parts = layout.split(routed) if partition is None else {partition: list(range(len(jobs)))}
+        results: dict[int, Enqueued] = {}
+        for target, indexes in parts.items():
+            request = _list_request(topic, target, [jobs[index] for index in indexes])
+            try:
+                response = await self._send_jobs(("jobs", topic, layout.topic_id, target), request, len(indexes))
+                results.update(zip(indexes, map(_enqueued, response["jobs"]), strict=True))
+            except LogError as error:
+                refused = error.details.get("records", "").partition(",")[0]
+                failure = about_job(indexes[int(refused)], error) if refused else error
+                if results:
+                    failure.outcome = "unknown"
+                    failure.details["enqueued"] = [results.get(index) for index in range(len(jobs))]
+                raise failure from error.__cause__
+        return [results[index] for index in range(len(jobs))]
+
+    async def _send_jobs(self, scope: Hashable, request: Request, count: int) -> Json:
+        with needing("these job options, or a list of jobs", "jobs"):
+            return await self._producers.send(scope, request, count)
+
+    async def _try_cached_layout(self, scope: Hashable, request: Request, count: int) -> Json | None:
         """Send an append only if the topic was not recreated. Otherwise store nothing and return None.
 
         A request cannot name a topic id. But a recreated topic refuses the producers of its predecessor.
         """
         try:
-            return await self._producers.resume(scope, request, len(request.body["records"]))
+            return await self._producers.resume(scope, request, count)
         except LogError as error:
             # A topic with streams refuses a key in the wrong partition before it checks the producer.
             if error.code not in ("PARTITION_NOT_FOUND", "INVALID") or error.outcome != "none":
@@ -217,13 +243,15 @@ def delivery_time(after_ms: float | None, at: datetime | None) -> Json:
     return {"deliverAtMs": 0 if 0 < at_ms < 100_000_000 else at_ms}
 
 
-def job_options(name: str | None, after_ms: float, replace: bool) -> Json:
-    """Return the parameters of a request that enqueues a job."""
-    return {
-        "name": None if name is None else check_text("name", name),
-        "afterMs": milliseconds("after_ms", after_ms, 0) or None,
-        "replace": replace or None,
-    }
+def _list_request(topic: str, partition: int, jobs: Sequence[EncodedJob]) -> Request:
+    body = {"jobs": [job.record | job.options for job in jobs]}
+    return Request("POST", route("topics", topic, "jobs", partition=partition), body)
+
+
+def _enqueued(result: Json) -> Enqueued:
+    if result.get("id") is None:
+        raise LogError("INTERNAL", "The job was enqueued, but its id is no longer known.", outcome="unknown")
+    return Enqueued(result["id"], result["isNew"])
 
 
 def _append_request(topic: str, partition: int, batch: list[Json]) -> Request:

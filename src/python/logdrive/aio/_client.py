@@ -11,12 +11,13 @@ from .. import _admin
 from .._errors import LogError
 from .._jobs import Job
 from .._member import DEFAULT_SESSION_MS, Member
+from .._new_jobs import NewJob, encode_job, encode_jobs
 from .._producers import Producers
 from .._queues import JobRef, OnProgress
 from .._readers import Limits, Reader, Start, partition_reader
 from .._records import Headers, Json, Key, NewRecord, Record, check_batch
 from .._streams import BaseStream, StreamAck, Version
-from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time, job_options
+from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
 from .._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 from ._handover import Handover
@@ -245,16 +246,40 @@ class Client:
         value: Any,
         *,
         name: str | None = None,
-        after_ms: float = 0,
+        keep_name_ms: float | None = None,
         replace: bool = False,
+        after_ms: float = 0,
+        at: datetime | None = None,
+        priority: int = 0,
+        max_deliveries: int | None = None,
+        backoff_ms: Sequence[float] | None = None,
         key: Key | None = None,
         headers: Headers | None = None,
         partition: int | None = None,
     ) -> Enqueued:
         """Append a job for the work queues of a topic, and return its id. Retries never store a copy."""
-        options = job_options(name, after_ms, replace)
-        async with self._append_slots.hold(topic, [name or key], partition):
-            return await self._topics.enqueue(topic, value, key, headers, partition, options)
+        job = NewJob(
+            value,
+            key=key,
+            headers=headers,
+            name=name,
+            keep_name_ms=keep_name_ms,
+            replace=replace,
+            after_ms=after_ms,
+            at=at,
+            priority=priority,
+            max_deliveries=max_deliveries,
+            backoff_ms=backoff_ms,
+        )
+        encoded = encode_job(job)
+        async with self._append_slots.hold(topic, [encoded.routing_key], partition):
+            return await self._topics.enqueue(topic, encoded, partition)
+
+    async def enqueue_batch(self, topic: str, jobs: Iterable[Any], *, partition: int | None = None) -> list[Enqueued]:
+        """Enqueue up to 1,000 jobs, each a `NewJob` or a plain value, and return one result for each."""
+        encoded = encode_jobs(jobs)
+        async with self._append_slots.hold(topic, (job.routing_key for job in encoded), partition):
+            return await self._topics.enqueue_batch(topic, encoded, partition)
 
     async def result(
         self,
@@ -263,6 +288,7 @@ class Client:
         job: str | None = None,
         *,
         name: str | None = None,
+        key: Key | None = None,
         on_progress: OnProgress | None = None,
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
@@ -271,22 +297,34 @@ class Client:
 
         `on_progress` may be an `async def` function. Canceling this call does not cancel the job.
         """
-        ref = JobRef(self._result_transport, topic, queue, job, name)
+        ref = JobRef(self._result_transport, topic, queue, job, name, key)
         return await self._results.wait(ref, on_progress, stop, timeout_ms)
 
-    async def get_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> Json:
+    async def get_job(
+        self, topic: str, queue: str, job: str | None = None, *, name: str | None = None, key: Key | None = None
+    ) -> Json:
         """Describe the job with this id or name, as the HTTP API does. Fails with NOT_FOUND if there is none."""
-        return await JobRef(self._transport, topic, queue, job, name).describe()
+        return await JobRef(self._transport, topic, queue, job, name, key).describe()
 
     async def answer(
-        self, topic: str, queue: str, job: str | None = None, *, name: str | None = None, question: str, value: Any
+        self,
+        topic: str,
+        queue: str,
+        job: str | None = None,
+        *,
+        name: str | None = None,
+        key: Key | None = None,
+        question: str,
+        value: Any,
     ) -> bool:
         """Answer a question that a job awaits or will await, and tell whether it was waiting. The first answer wins."""
-        return await JobRef(self._transport, topic, queue, job, name).answer(question, value)
+        return await JobRef(self._transport, topic, queue, job, name, key).answer(question, value)
 
-    async def drop_job(self, topic: str, queue: str, job: str | None = None, *, name: str | None = None) -> bool:
+    async def drop_job(
+        self, topic: str, queue: str, job: str | None = None, *, name: str | None = None, key: Key | None = None
+    ) -> bool:
         """Cancel the job with this id or name. Return False if it is finished, or if no job has the name."""
-        return await JobRef(self._transport, topic, queue, job, name).drop()
+        return await JobRef(self._transport, topic, queue, job, name, key).drop()
 
     async def work(
         self,
