@@ -4,7 +4,7 @@ import { connect, json } from 'logdrive/client';
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 // Children have their own queue, so that waiting parents cannot occupy all of their workers.
 for (const topic of ['shipments', 'parcels']) {
-  await client.admin.ensureTopic({ name: topic, streams: true, retention: { maxAgeMs: 7 * 86_400_000 } });
+  await client.admin.ensureTopic({ name: topic, retention: { maxAgeMs: 7 * 86_400_000 } });
   await client.admin.ensureTopic({ name: `${topic}.dead`, retention: { maxAgeMs: 30 * 86_400_000 } });
   await client.admin.ensureQueue({ topic, name: 'run', history: true });
 }
@@ -21,8 +21,8 @@ parcels.queue('run').work(({ value: item }) => {
 async function ship(job) {
   const weights = await Promise.all(
     job.value.map(async (item, index) => {
-      // A retry of the parent uses the same names, so it finds its children instead of repeating them.
-      const { id } = await parcels.enqueue({ name: `${job.id}~${index}`, value: item });
+      // A retry of the parent finds its children by name. With keepNameMs, it also finds those that have finished.
+      const { id } = await parcels.enqueue({ name: `${job.id}~${index}`, keepNameMs: 86_400_000, value: item });
       return await parcels.queue('run').result(id, { signal: job.signal }); // throws if the child is dead
     }),
   );

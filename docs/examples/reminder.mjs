@@ -13,7 +13,7 @@ database.exec('CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, paid I
 const findOrder = (id) => database.prepare('SELECT paid FROM orders WHERE id = ?').get(id);
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'order-reminders', streams: true, retention: { maxAgeMs: 7 * 86_400_000 } });
+await client.admin.ensureTopic({ name: 'order-reminders', retention: { maxAgeMs: 7 * 86_400_000 } });
 await client.admin.ensureTopic({ name: 'order-reminders.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'order-reminders', name: 'send' });
 const reminders = client.topic('order-reminders', json());

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, json } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'updates', partitions: 2, streams: true, retention: { maxAgeMs: 86_400_000 } });
+await client.admin.ensureTopic({ name: 'updates', partitions: 2, retention: { maxAgeMs: 86_400_000 } });
 await client.admin.ensureTopic({ name: 'updates.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
 await client.admin.ensureQueue({ topic: 'updates', name: 'index', order: 'key' }); // one at a time for a product
 const updates = client.topic('updates', json());
@@ -14,7 +14,7 @@ let updateCount = 0;
 
 async function setPrice(product, price) {
   prices.set(product, price); // first the change, then its job
-  await updates.enqueue({ name: product, value: {} }, { afterMs: 1_000, replace: true });
+  await updates.enqueue({ key: product, name: 'update', value: {}, afterMs: 1_000, replace: true });
 }
 
 updates.queue('index').work(async ({ key: product }) => {
@@ -26,7 +26,7 @@ updates.queue('index').work(async ({ key: product }) => {
 
 const changes = Array.from({ length: 500 }, (_, at) => setPrice(`product ${at % 5}`, at));
 await Promise.all(changes);
-for (const name of prices.keys()) await updates.queue('index').result({ name });
+for (const key of prices.keys()) await updates.queue('index').result({ name: 'update', key });
 await client.drain();
 console.log(`${changes.length} changes, ${updateCount} updates of the index`);
 console.log(`indexed prices: ${[...index.values()].sort().join(', ')}`);
