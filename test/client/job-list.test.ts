@@ -192,3 +192,22 @@ describe('a schedule', () => {
     expect(await outcomeOf(invalid)).toBe('INVALID none');
   });
 });
+
+test('a test broker waits for prioritized jobs, and stops at a delay of years and at each own backoff', async () => {
+  const { broker, mails } = await setUp();
+  await mails.enqueue([
+    { value: 'far', key: 'k', afterMs: 800 * DAY_MS, maxDeliveries: 2, backoffMs: [DAY_MS] },
+    { value: 'plain' },
+    { value: 'urgent', priority: 1 },
+  ]);
+  const ran: string[] = [];
+  const handler = (job: Job<string, string>): void => {
+    ran.push(job.value);
+    if (job.value === 'far') throw new Error('no answer');
+  };
+  mails.queue('send').work(handler, { concurrency: 1, onFailed: () => {} });
+  await broker.idle();
+  expect(ran).toEqual(['urgent', 'plain']);
+  await broker.advance(810 * DAY_MS, { stepwise: true });
+  expect(ran).toEqual(['urgent', 'plain', 'far', 'far']);
+});

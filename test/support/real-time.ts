@@ -20,6 +20,7 @@ const REAL_TIME: readonly string[] = [
   'test/processes/',
   'test/protocol/browser.test.ts',
   'test/releases/backup-formats.test.ts',
+  'test/releases/job-options.test.ts',
   'test/releases/journal.test.ts',
   'test/releases/killed-nodes.test.ts',
   'test/releases/programs.test.ts',

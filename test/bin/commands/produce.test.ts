@@ -142,7 +142,7 @@ test('the flags of a job combine, and the queue commands find its name with its 
   expect(await run('produce greetings --key bob --name hello --at 2020-01-01', 'c\n')).toMatch(/^Enqueued job/);
   await run('queue create greetings send --steps');
   expect(await run('queue job greetings send hello --by-name --key ada')).toMatch(
-    /Name +hello\n[^]*Priority +5\nAttempts +at most 2\nBackoff +5s, 1m\n/,
+    /Name +hello\n.*Priority +5\nAttempts +at most 2\nBackoff +5s, 1m\n/s,
   );
   await run('queue answer greetings send hello approval true --by-name --key ada');
   expect(await run('queue drop greetings send --name hello --key ada')).toBe('Dropped 1 job.\n');
