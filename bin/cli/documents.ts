@@ -75,7 +75,11 @@ export function jobDocument(job: ListedJob): ListedJob {
 }
 
 export function jobDetailsDocument(job: JobDetails): JobDetails {
-  return { ...jobDocument(job), ...withFields(job, ['record', 'waitsFor', 'attempts', 'steps', 'missing']) };
+  const options = ['name', 'priority', 'maxDeliveries', 'backoffMs'] as const;
+  return {
+    ...jobDocument(job),
+    ...withFields(job, [...options, 'record', 'waitsFor', 'attempts', 'steps', 'missing']),
+  };
 }
 
 export function queueDocument(queue: QueueInfo): QueueInfo {

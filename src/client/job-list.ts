@@ -128,7 +128,7 @@ export class JobList<V, K> {
   async #sendUnanswered(router: Router, topic: TopicInfo): Promise<readonly LogError[]> {
     let sends: readonly (() => Promise<void>)[];
     try {
-      sends = this.#partsOf(router, topic).map((part) => this.#prepare(topic, part));
+      sends = this.#partsOf(router, topic).map((part) => this.#prepare(part));
     } catch (error) {
       return [asLogError(error)];
     }
@@ -154,14 +154,15 @@ export class JobList<V, K> {
   }
 
   /** Encodes the batch of a partition, and returns the function that sends it. */
-  #prepare(topic: TopicInfo, { refs, jobs }: Part): () => Promise<void> {
+  #prepare({ refs, jobs }: Part): () => Promise<void> {
     const { oneShots, pool } = this.#host;
     const signal = this.#signal;
     const limitBytes = pool.limits?.recordBytesMax ?? Number.POSITIVE_INFINITY;
     for (const { record, index } of jobs) this.#about(index, () => checkRecordBytes(record, limitBytes));
     const { record, options } = jobs[0]!;
-    // Nodes of 0.5.0 know only the request with `job`.
-    const isReleased = !this.#isList && isReleasedForm(topic, { ...options, key: record.key });
+    // The request with `job` works on nodes of 0.5.0, and raises no feature level if the topic has streams. The cached
+    // metadata cannot tell that, because it may predate them.
+    const isReleased = !this.#isList && isReleasedForm({ streams: true }, { ...options, key: record.key });
     const batch = isReleased ? encodeBatch([record], this.#host) : this.#batchOf(jobs);
     const how = isReleased ? { signal, job: options } : { signal, isJobList: true };
     return async () => {
@@ -244,7 +245,7 @@ export function encodeJobList({ platform, pool }: SenderHost, jobs: readonly Job
   throw new LogError('TOO_LARGE', what, { details: { limitBytes, actualBytes: batch.length } });
 }
 
-/** For a single job in the form of 0.5.0, a taken name is a refusal that names the job. */
+/** In the request with `job`, a taken name is a refusal that names the job. */
 async function answersOf(sent: Promise<AckMessage>): Promise<readonly EnqueuedJob[]> {
   try {
     const { jobs, jobId } = await sent;
@@ -257,9 +258,9 @@ async function answersOf(sent: Promise<AckMessage>): Promise<readonly EnqueuedJo
 
 /** Whether nothing was stored, and outdated metadata of the topic may be the reason. */
 function mayBeStale({ code, outcome }: LogError): boolean {
-  return outcome === 'none' && ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'INVALID', 'UNSUPPORTED'].includes(code);
+  return outcome === 'none' && ['TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'INVALID'].includes(code);
 }
 
 function hasOtherLayout(a: TopicInfo, b: TopicInfo): boolean {
-  return a.id !== b.id || a.partitions.length !== b.partitions.length || a.streams !== b.streams;
+  return a.id !== b.id || a.partitions.length !== b.partitions.length;
 }

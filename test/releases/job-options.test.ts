@@ -12,7 +12,7 @@ test.runIf(hasReleased)('a node of 0.5.0 runs the released calls, and each new o
   const { admin } = client;
   await admin.ensureTopic({ name: 'mails' });
   const [mails, value, name, key] = [client.topic('mails', utf8), 'a', 'n', 'k'];
-  expect(await outcomeOf(mails.enqueue({ name, value }))).toBe('UNSUPPORTED none');
+  expect(await outcomeOf(mails.enqueue({ name, value }))).toBe('INVALID none');
   // The client's metadata does not show the streams yet.
   await other.admin.ensureTopic({ name: 'mails', streams: true });
   const first = await mails.enqueue({ name, value, afterMs: 1, priority: 0 });
