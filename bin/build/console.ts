@@ -10,15 +10,17 @@ import { gzipSync } from 'node:zlib';
 import { build, type Plugin } from 'esbuild';
 import { withoutLong } from './browser-client.ts';
 
-/** Classes of the client that the console never instantiates, by module. Methods of `Client` would pull them in. */
+/** Classes and functions of the client that the console never calls, by module. `Client` would pull them in. */
 const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/consumer/group-subscription.ts': ['ConsumerSubscription'],
+  'src/client/job-list.ts': ['JobList'],
   'src/client/outbox.ts': ['ClientOutbox'],
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],
+  'src/client/schedule/schedule.ts': ['openSchedule'],
 };
 
-/** Shadows the unused classes with constructors that throw, so that tree shaking removes the real ones. */
+/** Shadows the unused names with functions that throw, so that tree shaking removes the real ones. */
 function withoutUnused(root: string): Plugin {
   const unused = new Map(Object.entries(UNUSED).map(([path, names]) => [join(realpathSync(root), path), names]));
   return {
