@@ -136,13 +136,17 @@ def test_a_list_that_fails_in_one_partition_says_what_was_enqueued(client):
 
 def test_a_retry_sets_the_priority(client):
     topic = plain_queue(client)
-    job = client.enqueue(topic, 1, priority=1, backoff_ms=[HOUR]).id
+    client.enqueue_batch(topic, [NewJob("demoted", priority=5), NewJob("a", priority=3), NewJob("b", priority=3)])
+    ran = []
 
-    def handler(_):
-        raise logdrive.Retry(priority=7)
+    def handler(job):
+        ran.append(job.value)
+        if len(ran) == 1:
+            raise logdrive.Retry(after_ms=0, priority=1)
 
-    with working(client, topic, handler):
-        eventually(lambda: client.get_job(topic, "jobs", job)["priority"] == 7)
+    with working(client, topic, handler, concurrency=1):
+        eventually(lambda: len(ran) == 4)
+    assert ran == ["demoted", "a", "b", "demoted"]
 
 
 def test_a_node_of_the_last_release_runs_released_calls_and_refuses_new_options(last_node):
