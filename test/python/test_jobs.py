@@ -171,7 +171,7 @@ def test_a_node_of_the_last_release_runs_released_calls_and_refuses_new_options(
             return job.deliveries
 
         with working(client, topic, handler):
-            assert client.result(topic, "jobs", name="a") == 2
+            assert client.result(topic, "jobs", name="a", timeout_ms=DEADLINE * 1_000) == 2
 
 
 def test_a_held_job_names_its_blocker(either):

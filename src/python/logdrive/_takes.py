@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
-from ._errors import LogError
+from ._errors import LogError, is_unknown_field
 from ._jobs import Reporting
 from ._records import Json, to_json_bytes
 from ._transport import Request, Transport, logger, random, route
@@ -24,6 +24,8 @@ _LOWERED_TIME = 10.0
 _PATIENCE_FRACTION = 0.3
 #: Nodes of 0.4.0 wait for leaderless partitions regardless of the lease.
 _OLD_NODE_PATIENCE = 2.5
+#: A node that cannot name jobs is asked again after this many seconds, because it may have been upgraded.
+_NAMELESS_TIME = 5.0
 
 
 class Lease(NamedTuple):
@@ -44,7 +46,9 @@ class Takes:
         self.confirmed_at = 0.0
         self._transport = transport
         self._reporting = reporting
-        self._path = route("topics", topic, "queues", queue, "take", names=True)
+        self._path = route("topics", topic, "queues", queue, "take")
+        #: Nodes before 0.6.0 refuse the parameter `names`. After a refusal, it is left out until this time.
+        self._nameless_until = 0.0
         name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
         self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
         #: Sent back to the node, because a recreated topic reuses the offsets and grants of this worker's jobs.
@@ -87,7 +91,8 @@ class Takes:
             if self._is_node_current:
                 self._sequence += 1
                 body |= {"partial": not is_last, "resend": True, "sequence": self._sequence}
-            request = Request("POST", self._path, body, idempotent=True, wait_ms=wait_ms, is_canceled=is_canceled)
+            path = self._path if time.monotonic() < self._nameless_until else f"{self._path}?names=true"
+            request = Request("POST", path, body, idempotent=True, wait_ms=wait_ms, is_canceled=is_canceled)
             request.patience = max(self._patience, 2 * self._latency)
             try:
                 response: Json = await self._transport.send(request)
@@ -95,6 +100,9 @@ class Takes:
             except LogError as error:
                 # After a lost response, a refusal is the error's cause.
                 refusal = error.__cause__ if isinstance(error.__cause__, LogError) else error
+                if path != self._path and is_unknown_field(refusal, "names"):
+                    self._nameless_until = time.monotonic() + _NAMELESS_TIME
+                    continue
                 if not refusal.retriable and self._adapt(refusal.code, settle, progress):
                     continue
                 if is_last or not error.retriable:
