@@ -28,6 +28,8 @@ export interface InspectedJob
     Pick<ListedJob, 'state' | 'outcome' | 'finishedMs'>,
     JobOutput {
   readonly waitsFor?: JobWait | undefined;
+  /** The priority that retry() or postpone() has set. */
+  readonly priority?: number | undefined;
 }
 
 /** An exported job whose dead letter is named by its Raft group. */

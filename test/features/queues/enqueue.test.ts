@@ -187,6 +187,14 @@ describe('a name', () => {
     expect(await mails.queue('send').result({ name, key: 'ann' })).toBe('sent');
   });
 
+  test('shows the priority that its handler has set', async () => {
+    const { broker, admin, mails, work } = await setUp();
+    work((job) => job.retry({ priority: 0 }));
+    await mails.enqueue({ name, value, priority: 3 });
+    await broker.idle();
+    expect(await admin.getJob('mails', 'send', { name })).toMatchObject({ state: 'postponed', priority: 0 });
+  });
+
   test.each([false, true])('cancels its job and a running predecessor (streams: %s)', async (streams) => {
     const { admin, mails, work, ran, unfinished } = await setUp({ streams });
     work(() => new Promise(() => {}));

@@ -71,6 +71,12 @@ export type WorkerWait = Omit<Extract<JobWait, { kind: 'worker' }>, 'kind' | 'ah
 
 /** Describes a job in any state, with what it waits for. @param offset Below the tail. */
 export function inspect(view: JobsView, offset: number, waitOf: (offset: number) => WorkerWait): InspectedJob {
+  const job = describeWithWait(view, offset, waitOf);
+  const priority = view.queue.standingOf(offset)?.priority;
+  return priority === undefined ? job : { ...job, priority };
+}
+
+function describeWithWait(view: JobsView, offset: number, waitOf: (offset: number) => WorkerWait): InspectedJob {
   const state = stateOf(view, offset);
   if (state === undefined) return describeFinished(view.queue, offset);
   const { queue } = view;
