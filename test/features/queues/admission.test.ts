@@ -196,6 +196,8 @@ describe('the table of names', () => {
     await add(cluster, namedJobs(7));
     const { taken } = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
     expect([taken, (await leader()).machine.admitted.taken]).toMatchObject([[{ first: 0, last: 6 }], 5]);
+    await cluster.time.advance(TICK_MS);
+    expect(cluster.node(await leaderOf(cluster)).metrics.get('JOB_NAMES_MAX')).toBe(1.25);
     for (const offset of [3, 0, 1, 2, 4, 5, 6])
       await cluster.wait(take(cluster, A, { settle: acked([{ ...taken[0]!, first: offset, last: offset }]), max: 0 }));
     await cluster.time.advance(2_000);
