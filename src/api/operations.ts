@@ -167,13 +167,6 @@ function rulesOf(context: ApiContext): Rules {
         return queues.operations.importJobs!(fields);
       },
     },
-    importParcel: {
-      // A parcel gives records to workers, like an append.
-      handle: (fields, _signal, caller) => {
-        caller.expect('append', namedResources(fields));
-        return queues.operations.importParcel!(fields);
-      },
-    },
 
     syncConsumer: { handle: (fields, signal, caller) => syncConsumer(context, fields, signal, caller) },
     removeConsumer: changesGroup,

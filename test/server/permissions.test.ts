@@ -113,6 +113,7 @@ const OTHERS: { readonly [Name in OperationName]?: object } = {
   setMirror: { topic: 'orders.none' },
   setDemotion: { topic: 'orders.none', topicId: 1, epoch: 1 },
   promoteTopic: { topic: 'orders.none' },
+  importParcel: { topic: 'orders.none', batches: 'AAAA' },
   holdRetention: { holder: 1, leaseMs: 0 },
   createQueue: { queue: 'not a name' },
   setGroup: { group: 'billing.none' },
