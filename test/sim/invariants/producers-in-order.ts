@@ -1,7 +1,7 @@
 /**
  * The batches of an idempotent producer are in the log once, in order and without gaps, and none belongs to a fenced
  * epoch. Checked when an entry is applied for the first time, so records that are trimmed before they are read are
- * checked too.
+ * checked too. A control entry may skip the sequence numbers of jobs whose names were taken.
  */
 import { type Invariant, Violation } from './view.ts';
 
@@ -15,7 +15,7 @@ export function producersInOrder(): Invariant {
   const seen = new Map<number, number>();
   const streams = new Map<string, Stream>();
   return {
-    applied({ id }, { index, producer, recordCount }) {
+    applied({ id }, { index, kind, producer, recordCount }) {
       if (index <= (seen.get(id) ?? 0)) return;
       seen.set(id, index);
       if (producer === undefined) return;
@@ -26,7 +26,8 @@ export function producersInOrder(): Invariant {
       streams.set(key, { epoch, nextSequence: sequence + recordCount });
       const what = `group ${id}: entry ${index} is sequence ${sequence} of epoch ${epoch}`;
       if (before !== undefined && epoch < before.epoch) throw new Violation(`${what}, and ${before.epoch} has begun`);
-      if (sequence !== due) throw new Violation(`${what}, and ${due} was due`);
+      const skips = kind === 'control' && sequence > due;
+      if (sequence !== due && !skips) throw new Violation(`${what}, and ${due} was due`);
     },
   };
 }

@@ -12,6 +12,9 @@ import { type Invariant, Violation } from './view.ts';
 
 /** Encoding the state takes longer than applying an entry. */
 const COMPARED_EVERY = 8;
+/** The changes that may settle a record which was never given out. */
+const SKIPPING: readonly QueueChange['kind'][] = ['trim', 'skip', 'import', 'drop', 'admit', 'readmit'];
+const DEFERRING: readonly QueueChange['kind'][] = ['defer', 'admit', 'readmit'];
 
 /** Replicas of a partition have equal bytes in their queues at equal indexes. */
 export function queuesStayEqual(): Invariant {
@@ -115,8 +118,7 @@ function countProblem(queue: Queue): string | undefined {
 function givenProblem(before: Queue, queue: Queue, change: QueueChange): string | undefined {
   const isKept = before.ahead.runs().every(({ first, last }) => queue.isDispatched(first) && queue.isDispatched(last));
   if (queue.next < before.next || !isKept) return 'what was given out is no more';
-  if (change.kind === 'trim' || change.kind === 'skip' || change.kind === 'import' || change.kind === 'drop')
-    return undefined;
+  if (SKIPPING.includes(change.kind)) return undefined;
   const given = givenCount(queue) - givenCount(before);
   const opened = [...openIn(queue).keys()].filter((offset) => !before.isDispatched(offset)).length;
   return given === opened ? undefined : `${given} records were given out, and ${opened} opened`;
@@ -135,11 +137,12 @@ function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: 
     if (change.kind === 'reopen' && old === undefined && isIn(offset, change.ranges)) continue;
     // A restore or a promotion opens the jobs that were open in another cluster.
     if (change.kind === 'import' && old === undefined && change.jobs.some((job) => job.offset === offset)) continue;
+    if (change.kind === 'import-standings' && change.jobs.some((job) => job.offset === offset)) continue;
     const problem =
       old === undefined
         ? before.isDispatched(offset)
           ? 'is settled, and was given out again'
-          : newRecordProblem(record, change, change.kind === 'defer' ? queue.id : index)
+          : newRecordProblem(record, change, DEFERRING.includes(change.kind) ? queue.id : index)
         : changedRecordProblem(offset, old, record, change, index);
     if (problem !== undefined) return `${offset} ${problem}: ${JSON.stringify(old)} became ${JSON.stringify(record)}`;
   }
@@ -169,6 +172,13 @@ function changedRecordProblem(
     return worker === change.worker && deliveries === old.deliveries + 1 ? undefined : 'was given out wrongly';
   }
   if (grant !== old.grant) return 'has a new grant without a take';
+  // A carried job keeps the time of its record.
+  if (change.kind === 'carry')
+    return worker === old.worker && deliveries === old.deliveries ? undefined : 'was carried wrongly';
+  if (change.kind === 'adjust') {
+    const isOwn = change.grant === grant && isIn(offset, change.ranges);
+    return isOwn && worker === old.worker && deliveries === old.deliveries ? undefined : 'was adjusted wrongly';
+  }
   if (change.kind === 'reopen') {
     // An answer ends the delay of a job.
     const isWoken = old.worker === undefined && worker === undefined && deliveries === old.deliveries;
@@ -180,7 +190,7 @@ function changedRecordProblem(
   return isSettled && worker === undefined ? undefined : 'changed without its holder';
 }
 
-function maySettle(before: Queue, offset: number, { grant, reason }: OpenRecord, change: QueueChange): boolean {
+function maySettle(before: Queue, offset: number, { grant, reason, worker }: OpenRecord, change: QueueChange): boolean {
   switch (change.kind) {
     case 'settle':
       return isAck(change.settlement) && change.grant === grant && isIn(offset, change.ranges);
@@ -194,6 +204,14 @@ function maySettle(before: Queue, offset: number, { grant, reason }: OpenRecord,
       return isIn(offset, change.ranges);
     case 'trim':
       return offset < change.logStart && reason === undefined;
+    case 'admit':
+      return (
+        change.jobs.some((job) => job.offset > offset && job.claim === 'replace') && (worker ?? reason) === undefined
+      );
+    case 'uncarry':
+      return offset < change.before && reason === undefined;
+    case 'carry':
+      return change.replaces.length > 0 && reason === undefined && change.jobs.every((job) => job.offset !== offset);
     default:
       return false;
   }
