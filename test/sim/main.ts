@@ -8,7 +8,8 @@ import { parseArgs } from 'node:util';
 import { onStopSignal } from '../../bin/cli/signals.ts';
 import { addTally, appendToLedger, NO_TALLY, type Tally, tallyOf } from './ledger.ts';
 import { LOSS_KINDS } from './losses/plan.ts';
-import { KINDS } from './plan.ts';
+import { FEATURE_CLIENTS, KINDS } from './plan.ts';
+import { APPLICATIONS } from './regions/applications/all.ts';
 import { REGION_KINDS } from './regions/plan.ts';
 import { EXIT_CODES, type FailureKind, type Outcome, planOf, replayCommand, runSeed } from './run-seed.ts';
 import { shrink } from './shrink.ts';
@@ -58,6 +59,7 @@ function settings(): Settings {
       worker: { type: 'boolean', default: false },
       ledger: { type: 'boolean', default: false },
       shrink: { type: 'boolean', default: true },
+      alone: { type: 'boolean', default: false },
       regions: { type: 'boolean', default: false },
       losses: { type: 'boolean', default: false },
       nodes: { type: 'string' },
@@ -68,8 +70,10 @@ function settings(): Settings {
     allowNegative: true,
   });
   const { regions, losses, nodes, 'chaos-ms': chaosMs } = values;
-  const without = values.without?.split(',');
   const needed = values.with?.split(',') ?? [];
+  const others = (regions ? Object.keys(APPLICATIONS) : FEATURE_CLIENTS).filter((name) => !needed.includes(name));
+  const omitted = [...(values.without?.split(',') ?? []), ...(values.alone && !losses ? others : [])];
+  const without = omitted.length > 0 ? omitted : undefined;
   const kinds = losses ? LOSS_KINDS : regions ? REGION_KINDS : KINDS;
   const unknown = [...needed, ...(without ?? [])].filter((name) => !kinds.includes(name));
   if (unknown.length > 0) {

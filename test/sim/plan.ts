@@ -65,8 +65,11 @@ export const KINDS: readonly string[] = [
 /** Beside a workload, the basic clients are this much slower, so that such a seed costs about as much as any other. */
 const WORKLOAD_SLOWDOWN = 3;
 
+/** The kinds that add the clients of one feature. */
+export const FEATURE_CLIENTS: readonly string[] = [...WORKLOADS.map(({ name }) => name), ...COORDINATED];
+
 /** A run on slow disks lasts for minutes. It omits these clients, so that it costs about as much as any other. */
-const BUSY_CLIENTS = [...WORKLOADS.map(({ name }) => name), ...COORDINATED, 'scrub', 'compaction'];
+const BUSY_CLIENTS = [...FEATURE_CLIENTS, 'scrub', 'compaction'];
 
 /** The random stream of a seed that has this name. */
 export function namedStream(seed: number, name: string): Prng {

@@ -88,6 +88,8 @@ export interface Invariant {
   applied?(group: GroupView, header: EntryHeader, state: PartitionState): void;
   coordinated?(group: GroupView, step: CoordinatorStep): void;
   syncing?(...request: Parameters<ObserverEvents['syncing']>): void;
+  dispatching?(...dispatch: Parameters<ObserverEvents['dispatching']>): void;
+  jobsUnread?(offsets: readonly number[]): void;
   timeRead?(node: string, nowMs: number): void;
   queued?(group: GroupView, step: QueueStep): void;
   /** A snapshot replaced the log; `replica` is in the state before. */
@@ -122,6 +124,8 @@ function rulesOf(invariants: readonly Invariant[]): Rules {
     applied: all('applied'),
     coordinated: all('coordinated'),
     syncing: all('syncing'),
+    dispatching: all('dispatching'),
+    jobsUnread: all('jobsUnread'),
     timeRead: all('timeRead'),
     queued: all('queued'),
     installed: all('installed'),
@@ -371,6 +375,14 @@ export class View implements ObserverEvents {
 
   syncing(...request: Parameters<ObserverEvents['syncing']>): void {
     this.#check(this.#rules.syncing, ...request);
+  }
+
+  dispatching(...dispatch: Parameters<ObserverEvents['dispatching']>): void {
+    for (const rule of this.#rules.dispatching) rule(...dispatch);
+  }
+
+  jobsUnread(offsets: readonly number[]): void {
+    for (const rule of this.#rules.jobsUnread) rule(offsets);
   }
 
   timeRead(node: string, nowMs: number): void {

@@ -18,14 +18,14 @@ const SAFE_SHARE = 0.9;
 
 export class PlainWorker {
   readonly #it: SimClient;
-  readonly #oracle: LeaseOracle;
+  readonly #oracle: Pick<LeaseOracle, 'started'>;
   readonly #where: Pick<TakeBody, 'topic' | 'partition' | 'queue'>;
   #running: JobRange[] = [];
   #finished: JobRange[] = [];
   /** When its lease ends, by the scheduler's time. */
   #untilMs = 0;
 
-  constructor(it: SimClient, oracle: LeaseOracle, topic: string, queue: string) {
+  constructor(it: SimClient, oracle: Pick<LeaseOracle, 'started'>, topic: string, queue: string) {
     this.#it = it;
     this.#oracle = oracle;
     this.#where = { topic: { name: topic }, partition: 0, queue };

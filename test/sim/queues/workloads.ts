@@ -1,4 +1,5 @@
 import { NAMED_JOBS } from '../names/workload.ts';
+import { JOB_OPTIONS } from '../options/workload.ts';
 import { SCHEDULES } from '../schedules/workload.ts';
 import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
@@ -34,4 +35,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   HISTORY,
   HELD_JOBS,
   CROWDED_QUEUE,
+  JOB_OPTIONS,
 ];

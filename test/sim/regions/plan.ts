@@ -6,9 +6,11 @@ import { NETWORK_FAULTS } from '../faults/network-faults.ts';
 import { PROCESS_FAULTS } from '../faults/process-faults.ts';
 import { JOURNAL_KINDS, planJournal } from '../journal-plan.ts';
 import { EARLIER_LEVELS } from '../levels/plan.ts';
+import { CARRY_SOON } from '../options/draws.ts';
 import { namedStream, type PlanOptions } from '../plan.ts';
 import type { ClusterSettings } from '../world/cluster.ts';
 import { APPLICATIONS } from './applications/all.ts';
+import { CAMPAIGNS_TOPIC } from './applications/campaigns.ts';
 
 /** The ways in which the applications move to the other cluster. */
 const MOVES = ['restore', 'promote', 'switch'] as const;
@@ -44,6 +46,8 @@ const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter((
 
 /** Every seed has one of the first applications. Their number is fixed, so that new ones keep that choice. */
 const FIRST_APPLICATIONS = 7;
+/** Costly applications run in fewer seeds. */
+const APPLICATION_CHANCES: Readonly<Record<string, number>> = { 'job-options': 0.15 };
 
 export const REGION_KINDS: readonly string[] = [
   ...MOVES,
@@ -77,7 +81,7 @@ export class RegionsPlan {
       ...moves,
       ...journal.kinds,
       random.pick(applications.slice(0, FIRST_APPLICATIONS)),
-      ...some(applications, 0.35),
+      ...applications.flatMap((name) => some([name], APPLICATION_CHANCES[name] ?? 0.35)),
       ...some([...HABITS, ...MIRROR_FAULTS], 0.35),
       ...some(
         FAULTS.map(({ name }) => name),
@@ -102,6 +106,9 @@ export class RegionsPlan {
         clockHoldMs: 5_000,
         compactionMapBytes: 64 * 1024,
         ...(this.has('streams') && { eraseMs: 400 }),
+        // A mirror stores a parcel in one record.
+        ...(this.has('job-options') && { batchBytesMax: 128 * 1024 }),
+        queueLimits: new Map([[CAMPAIGNS_TOPIC, CARRY_SOON]]),
         compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 },
       },
       latencyMs: random.pick([0.3, 1, 5]),

@@ -10,6 +10,9 @@ import { ClusterClock } from '../../../src/cluster/index.ts';
 import { Groups } from '../../../src/features/groups/groups.ts';
 import { Coordinator } from '../../../src/features/groups/machine/coordinator.ts';
 import type { GroupConsumer, GroupPartition } from '../../../src/features/groups/machine/types.ts';
+import { Dispatcher } from '../../../src/features/queues/leader/dispatcher.ts';
+import { RangeReader } from '../../../src/features/queues/leader/range-reader.ts';
+import { offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
 import type { Queue } from '../../../src/features/queues/machine/queue.ts';
 import { Queues } from '../../../src/features/queues/machine/queues.ts';
 import { Compactor } from '../../../src/partition/compactor.ts';
@@ -73,6 +76,13 @@ export interface ObserverEvents {
   syncing(side: 'client' | 'node', fields: FieldsOf<'syncConsumer'>): void;
   /** A replica has applied a command of its work queues, or a trim. */
   queued(group: number, applied: QueueStep): void;
+  /**
+   * The leader of a queue begins to choose jobs for a worker.
+   * @param onEnd Registers a function that gets the grant of their lease, unless the process ends before.
+   */
+  dispatching(dispatch: BegunDispatch, onEnd: (ended: (grant: number | undefined) => void) => void): void;
+  /** The leader of a queue could not read these jobs, although its response had room. */
+  jobsUnread(offsets: readonly number[]): void;
   /** A node has read its wall clock, as corrected by those of its peers. */
   timeRead(node: string, nowMs: number): void;
   /** A partition was opened in this process. */
@@ -91,6 +101,13 @@ export interface ObserverEvents {
   packing(): void;
   /** A snapshot is about to be offered to a follower, with its membership. */
   offering(replica: Observed, message: InstallSnapshot): void;
+}
+
+export interface BegunDispatch {
+  /** Identifies the leader of one queue in one partition. */
+  readonly dispatcher: object;
+  readonly queue: string;
+  readonly worker: string;
 }
 
 export interface AnsweredAppend {
@@ -120,6 +137,8 @@ export interface QueueStep {
   readonly at: number;
   /** The offset after the last record that precedes the entry. */
   readonly tail: number;
+  /** The append time of the entry. */
+  readonly timeMs: number;
   readonly change: Uint8Array | { readonly logStart: number };
   readonly machine: Queues;
   /** By name. */
@@ -157,7 +176,7 @@ class Watch {
   /** The log whose Raft core is being created: termRuns() is called just before. */
   making: Log | undefined;
   /** The group whose entry is being applied, and how many of its commands are. */
-  applying = { group: 0, index: 0, tail: 0, commands: 0 };
+  applying = { group: 0, index: 0, tail: 0, timeMs: 0, commands: 0 };
   /** The replica whose core ran last. Its messages are sent in the same tick, before any other core runs. */
   driven: Observed | undefined;
 
@@ -195,6 +214,7 @@ function wrapAll(): void {
   wrapCompaction();
   wrapRequests();
   wrapConsumers();
+  wrapDispatcher();
   wrapClock();
 }
 
@@ -416,8 +436,8 @@ function wrapPartition(): void {
     'apply',
     (apply) =>
       function (this: PartitionState, header, payload) {
-        if (watch !== undefined)
-          watch.applying = { group: header.groupId, index: header.index, tail: header.baseOffset, commands: 0 };
+        const { groupId: group, index, baseOffset: tail, appendTimeMs: timeMs } = header;
+        if (watch !== undefined) watch.applying = { group, index, tail, timeMs, commands: 0 };
         const result = apply.call(this, header, payload);
         watch?.events.applied(watch.currentNode(), header.groupId, header, this);
         return result;
@@ -430,7 +450,8 @@ function reportQueues<T>(machine: Queues, change: QueueStep['change'], apply: ()
   const before = new Map([...machine.all()].map((queue) => [queue.name, queue.copy()]));
   const outcome = apply();
   const { applying } = watch;
-  const step = { index: applying.index, tail: applying.tail, at: applying.commands, change, machine, before };
+  const { index, tail, timeMs, commands: at } = applying;
+  const step = { index, tail, timeMs, at, change, machine, before };
   applying.commands += 1;
   watch.events.queued(applying.group, step);
   return outcome;
@@ -544,6 +565,46 @@ function wrapConsumers(): void {
       function (this: Groups, fields, ...others) {
         watch?.events.syncing('node', fields);
         return sync.call(this, fields, ...others);
+      },
+  );
+}
+
+function wrapDispatcher(): void {
+  wrap(
+    Dispatcher.prototype,
+    'dispatch',
+    (dispatch) =>
+      function (this: Dispatcher, worker, capacity, settings, proposedTail) {
+        const listeners: ((grant: number | undefined) => void)[] = [];
+        const begun = { dispatcher: this, queue: settings.name, worker: worker.id };
+        watch?.events.dispatching(begun, (ended) => listeners.push(ended));
+        const dispatched = dispatch.call(this, worker, capacity, settings, proposedTail);
+        for (const ended of listeners) {
+          dispatched.then(
+            ({ taken }) => ended(taken[0]?.grant),
+            () => ended(undefined),
+          );
+        }
+        return dispatched;
+      },
+  );
+  wrap(
+    RangeReader.prototype,
+    'read',
+    (read) =>
+      function (this: RangeReader, wanted, bytesMax) {
+        const mine = watch;
+        const reading = read.call(this, wanted, bytesMax);
+        reading.then(
+          ({ ranges, isFull, unavailable }) => {
+            const isRead = (offset: number): boolean =>
+              ranges.some(({ first, last }) => first <= offset && offset <= last);
+            const unread = isFull ? unavailable : offsetsOf(wanted).filter((offset) => !isRead(offset));
+            if (unread.length > 0) mine?.events.jobsUnread(unread);
+          },
+          () => undefined,
+        );
+        return reading;
       },
   );
 }

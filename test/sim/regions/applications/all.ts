@@ -1,6 +1,7 @@
 import { Accounts } from './accounts.ts';
 import type { Application, ApplicationContext } from './application.ts';
 import { Billing } from './billing.ts';
+import { Campaigns } from './campaigns.ts';
 import { Chats } from './chats.ts';
 import { Feeds } from './feeds.ts';
 import { Mails } from './mails.ts';
@@ -24,4 +25,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   settled: (context) => new Sales(context),
   'job-history': (context) => new Refunds(context),
   cursors: (context) => new Feeds(context),
+  'job-options': (context) => new Campaigns(context),
 };

@@ -1,0 +1,152 @@
+/** What the oracles of job options know about each job: its request, its record, and its state in each queue. */
+import type { JobOptions } from '../../../src/protocol/index.ts';
+
+/** A job as its producer sends it. The value is unique in the run. */
+export interface JobRequest extends JobOptions {
+  readonly value: string;
+  readonly key?: string | undefined;
+}
+
+export interface QueueRules {
+  readonly name: string;
+  readonly maxDeliveries: number;
+  readonly backoffMs: readonly number[];
+  readonly retries?: 'job' | 'step' | undefined;
+  readonly maxCrashes?: number | undefined;
+  readonly order?: 'key' | undefined;
+  readonly perKey?: number | undefined;
+}
+
+export interface StoryWorld {
+  /** The time that a correct wall clock shows. */
+  nowMs(): number;
+  /** Whether every clock has shown that time so far. */
+  areClocksTrue(): boolean;
+  /** The latest time that a leader of the topic has read. */
+  leaderMs(): number;
+  report(kind: string, text: string): void;
+}
+
+/** A point in the history of a partition. */
+export interface Moment {
+  /** Orders the events of a run. */
+  readonly event: number;
+  /** The append time of the log entry. */
+  readonly logMs: number;
+}
+
+export interface Call {
+  readonly request: JobRequest;
+  /** Whether it replaces the job that has its name, which an outbox may do unasked. */
+  readonly replaces: boolean;
+  readonly isPrepared: boolean;
+  /** Whether its name is the record's key, and so stays taken while the record is retained. */
+  readonly isNameKey: boolean;
+  readonly beganMs: number;
+  readonly beganAt: number;
+}
+
+/** A committed record. */
+export interface Job extends Call {
+  readonly partition: number;
+  readonly offset: number;
+  readonly appended: Moment;
+  readonly runs: readonly Run[];
+  /** Absent until a named job is admitted. */
+  verdict?: 'accepted' | 'duplicate' | 'replaced';
+  isCarried?: boolean;
+}
+
+/** A job in one queue. */
+export interface Run {
+  readonly job: Job;
+  readonly queue: QueueRules;
+  state: 'waiting' | 'leased' | 'rejected' | 'settled';
+  /** The state before its latest move. */
+  previous?: Run['state'];
+  /** The grant of its latest lease, or 0. */
+  grant: number;
+  /** The due time that the queue has stored, or 0. */
+  dueMs: number;
+  changedMs: number;
+  /** When it was rejected or settled, whichever came first. */
+  decided?: Moment;
+  settled?: Moment;
+  /** What the handlers have done, by grant. */
+  readonly attempts: Map<number, Attempt>;
+}
+
+export interface Attempt {
+  /** `begun`: a step has run, and its result may be stored. */
+  newStep?: 'begun' | 'stored';
+  /** A step has failed, which postpones the job if the cause lasts. */
+  mayBePostponed?: boolean;
+  end?: AttemptEnd;
+}
+
+/** The settlement that a handler has asked for. It may never be applied. */
+export interface AttemptEnd {
+  readonly how: 'ack' | 'retry' | 'postpone' | 'reject';
+  readonly atMs: number;
+  readonly priority?: number | undefined;
+}
+
+/**
+ * What a log entry does to a run.
+ *
+ * - `lost`: its lease has expired, or its worker has given it up.
+ * - `lost-unstarted`: likewise, but the job was only prefetched.
+ * - `left`: a rejected job has become a dead letter. `removed`: it was settled without a worker.
+ * - `woken`: an operator has ended its delay.
+ */
+export type MoveKind =
+  | 'deferred'
+  | 'woken'
+  | 'leased'
+  | 'returned'
+  | 'postponed'
+  | 'failed'
+  | 'lost'
+  | 'lost-unstarted'
+  | 'rejected'
+  | 'left'
+  | 'completed'
+  | 'removed';
+
+/** The delivery of a job to a worker, as that worker sees it. */
+export interface Start {
+  readonly run: Run;
+  readonly grant: number;
+  /** Whether the worker is still at work on the job, and trusts its lease. */
+  isRunning(): boolean;
+}
+
+/** One oracle. Its methods are called after the story was updated. */
+export interface Oracle {
+  /** @param storedDueMs The due time in the record. */
+  appended?(job: Job, storedDueMs: number): void;
+  moved?(run: Run, kind: MoveKind): void;
+  started?(start: Start): void;
+}
+
+export function isUnfinished({ state }: Run): boolean {
+  return state === 'waiting' || state === 'leased';
+}
+
+/** The runs in the same queue of the other jobs with the same key. */
+export function othersOfKey({ job, queue }: Run, jobs: readonly Job[]): readonly Run[] {
+  const key = recordKeyOf(job);
+  const others = key === undefined ? [] : jobs.filter((other) => other !== job && recordKeyOf(other) === key);
+  return others.flatMap(({ runs }) => runs.filter((run) => run.queue === queue));
+}
+
+/** The key of the job's record. */
+export function recordKeyOf({ request, isNameKey }: Call): string | undefined {
+  return isNameKey ? request.name : request.key;
+}
+
+export function shown(subject: Job | Run): string {
+  if ('job' in subject) return `${shown(subject.job)} in queue ${subject.queue.name}`;
+  const { value: _, ...options } = subject.request;
+  return `job ${subject.partition}/${subject.offset} ${JSON.stringify(options)}`;
+}
