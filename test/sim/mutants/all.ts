@@ -17,6 +17,7 @@ import { LOG_END_MUTANTS, TESTED_LOG_END_MUTANTS } from './list/log-end.ts';
 import { MEMBERSHIP_MUTANTS } from './list/membership.ts';
 import { NAME_MUTANTS, TESTED_NAME_MUTANTS } from './list/names.ts';
 import { OPEN_JOB_MUTANTS } from './list/open-jobs.ts';
+import { OPTION_MUTANTS } from './list/options.ts';
 import { PARTITION_MUTANTS } from './list/partition.ts';
 import { PROVEN_LOSS_MUTANTS, TESTED_PROVEN_LOSS_MUTANTS } from './list/proven-loss.ts';
 import { QUEUE_MUTANTS, TESTED_QUEUE_MUTANTS } from './list/queues.ts';
@@ -75,6 +76,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...JOB_MUTANTS,
   ...OPEN_JOB_MUTANTS,
   ...NAME_MUTANTS,
+  ...OPTION_MUTANTS,
   ...ATTEMPT_MUTANTS,
   ...WAIT_MUTANTS,
   ...RECLAIMING_MUTANTS,
