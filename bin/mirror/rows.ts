@@ -3,7 +3,7 @@
  * cluster, the kind of the row, a topic, and whatever tells the rows of that topic apart.
  */
 import type { Client } from '../../src/client/index.ts';
-import { decodeRecords } from '../../src/protocol/index.ts';
+import { BATCH_OVERHEAD_BYTES, decodeRecords } from '../../src/protocol/index.ts';
 import { isRefusal } from '../copy/refusal.ts';
 import { type LockHolder, type RowRecord, RowWriter } from './row-writer.ts';
 
@@ -23,6 +23,8 @@ export interface Row {
 
 const BATCH_ROWS_MAX = 500;
 const BATCH_BYTES_MAX = 2 * 1024 * 1024;
+/** The most that a record takes besides its key and value. */
+const ROW_OVERHEAD_BYTES = 32;
 const NO_BYTES = new Uint8Array(0);
 
 function bytesOf(key: RowKey): Buffer {
@@ -33,6 +35,7 @@ export class Rows {
   readonly #client: Client;
   readonly #retain: (key: RowKey, value: Uint8Array) => Uint8Array;
   readonly #writer: RowWriter | undefined;
+  #batchBytesMax = BATCH_BYTES_MAX;
   #reading: Promise<unknown> = Promise.resolve();
   /** The read that starts when the current one has ended. All calls until then share it. */
   #queued: Promise<void> | undefined;
@@ -58,6 +61,11 @@ export class Rows {
       return undefined;
     };
     this.#writer = new RowWriter({ ...holder, client, topic: STATE_TOPIC, claimKey: bytesOf(key), readClaim });
+  }
+
+  /** The size limit of a value. It falls once the cluster has refused a batch, and named its own limit. */
+  get valueBytesMax(): number {
+    return Math.floor(this.#batchBytesMax / 4);
   }
 
   topics(): readonly string[] {
@@ -102,18 +110,32 @@ export class Rows {
 
   /** Applies the changes in order. A failure leaves a prefix of them. @returns the offset of the last one. */
   async write(changes: readonly RowChange[]): Promise<number | undefined> {
-    if (changes.length === 0) return undefined;
-    let batch: RowRecord[] = [];
-    let bytes = 0;
-    for (const [key, value = NO_BYTES] of changes) {
-      if (batch.length === BATCH_ROWS_MAX || (batch.length > 0 && bytes + value.length > BATCH_BYTES_MAX)) {
-        await this.#append(batch);
-        [batch, bytes] = [[], 0];
+    let last: number | undefined;
+    for (let at = 0; at < changes.length; ) {
+      const [batch, bytesMax] = [this.#batchFrom(changes, at), this.#batchBytesMax];
+      try {
+        last = await this.#append(batch);
+        at += batch.length;
+      } catch (error) {
+        const { limitBytes = bytesMax } = isRefusal(error, 'TOO_LARGE') ? error.details : {};
+        if (limitBytes >= bytesMax) throw error;
+        this.#batchBytesMax = limitBytes;
       }
-      batch.push({ key: bytesOf(key), value });
-      bytes += value.length;
     }
-    return await this.#append(batch);
+    return last;
+  }
+
+  /** The changes from an index on that fit into a batch, and at least one. */
+  #batchFrom(changes: readonly RowChange[], from: number): readonly RowRecord[] {
+    const batch: RowRecord[] = [];
+    let bytes = BATCH_OVERHEAD_BYTES;
+    for (const [words, value = NO_BYTES] of changes.slice(from, from + BATCH_ROWS_MAX)) {
+      const key = bytesOf(words);
+      bytes += key.length + value.length + ROW_OVERHEAD_BYTES;
+      if (batch.length > 0 && bytes > this.#batchBytesMax) break;
+      batch.push({ key, value });
+    }
+    return batch;
   }
 
   async #append(batch: readonly RowRecord[]): Promise<number | undefined> {

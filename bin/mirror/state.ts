@@ -78,8 +78,6 @@ export interface OvertakingTrim {
 /** The kind of the rows in which version 0.3.0 stored delayed records. */
 export const LEGACY_DELAYED = 'later';
 
-/** An item may be larger than a record. */
-const PART_BYTES = 512 * 1024;
 const NEWLINE = 0x0a;
 const PRESENT = Buffer.from('1');
 const NO_BYTES = new Uint8Array(0);
@@ -157,12 +155,14 @@ export class MirrorState {
    * item with the value null is never imported: it stands for state that the copy has from an earlier time.
    */
   async store(items: readonly StateItem[]): Promise<void> {
+    // An item may be larger than a record. If the cluster refuses parts of this size, the next call has smaller ones.
+    const partBytes = this.rows.valueBytesMax;
     const changes = items.flatMap((item): readonly RowChange[] => {
       const bytes = json(item.value);
       const hash = hashOf(bytes);
       if (this.#headOf(item)?.hash === hash) return [];
-      const parts = Math.ceil(bytes.length / PART_BYTES) - 1;
-      const part = (at: number): Buffer => bytes.subarray(at * PART_BYTES, (at + 1) * PART_BYTES);
+      const parts = Math.ceil(bytes.length / partBytes) - 1;
+      const part = (at: number): Buffer => bytes.subarray(at * partBytes, (at + 1) * partBytes);
       return [
         ...this.#partKeys(item, hash, parts).map((key, at): RowChange => [key, part(at + 1)]),
         [this.#keyOf('item', item), Buffer.concat([Buffer.from(`${hash} ${parts}\n`), part(0)])],

@@ -419,6 +419,24 @@ describe('a mirror', () => {
     expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([`kept ${id}`]);
   });
 
+  test('splits a parcel for a target with a low limit on batches', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client);
+    const value = 'x'.repeat(40_000);
+    const { id } = await mailsOf(eu.client).enqueue({ ...REMINDER, value });
+    await carry(eu.broker, eu.client);
+    const details = { limitBytes: 16_384 };
+    const target = (client: Client): Client =>
+      intercepted(client, (method, [, batch], call) => {
+        const isTooLarge = method === 'append' && (batch as Uint8Array).length > details.limitBytes;
+        return isTooLarge ? Promise.reject(new LogError('TOO_LARGE', 'The batch is too large.', { details })) : call();
+      });
+    await copy(eu, us, ['mails'], { target, stateMs: 100 });
+    await us.promote();
+    expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([`${value} ${id}`]);
+  });
+
   test('fails back the names and jobs of the promoted topic', async () => {
     await using eu = await Region.start();
     await using us = await Region.start();
