@@ -251,7 +251,7 @@ export function optionsIn(
   topicName: string,
   crc32c: Crc32c = crc32cPortable,
 ): StoredOptions | undefined {
-  const header = record.headers?.findLast(({ key }) => key === OPTIONS_HEADER);
+  const header = record.headers?.filter(({ key }) => key === OPTIONS_HEADER).at(-1);
   if (header === undefined || header.value.length > HEADER_BYTES_MAX) return undefined;
   try {
     const given = JSON.parse(DECODER.decode(header.value)) as Readonly<Record<string, unknown>> | null;

@@ -9,7 +9,6 @@ import type { TimerHandle, Timers } from '../../base/env.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
 import type { Requests } from '../connection/requests.ts';
 import type { Ending } from '../ending.ts';
-import type { Outcome } from './attempt.ts';
 
 interface QueueName {
   readonly topic: string;
@@ -76,10 +75,11 @@ export class AwaitedResults {
   /**
    * Whether drain() has ended a call of this handler. The job's signal tells that even if the handler has caught the
    * error, and would complete its job without the child.
+   * @param thrown What the handler has thrown, if anything.
    */
-  hasInterrupted(job: { readonly signal: AbortSignal }, outcome: Outcome): boolean {
+  hasInterrupted(job: { readonly signal: AbortSignal }, thrown: unknown): boolean {
     if (this.#givenUp.size === 0) return false;
-    let error = outcome.kind === 'failed' ? outcome.error : undefined;
+    let error = thrown;
     for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth++, error = error.cause) {
       if (this.#givenUp.has(error)) return true;
     }

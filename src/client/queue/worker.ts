@@ -295,7 +295,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     // A job that was interrupted, or is another worker's by now, has not failed.
     const isInterrupted =
       (outcome.kind === 'failed' && (this.#jobs.isStopped || job.isLost)) ||
-      this.#host.results.hasInterrupted(job, outcome);
+      this.#host.results.hasInterrupted(job, outcome.kind === 'failed' ? outcome.error : undefined);
     if (outcome.kind === 'failed' && !isInterrupted) {
       void continueTrace(job, () => this.#report(job, asError(outcome.error)), this.#host.settings);
     }
