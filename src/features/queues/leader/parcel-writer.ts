@@ -9,7 +9,7 @@ import type { QueueContext } from '../context.ts';
 import { encodeQueueCommand, type Parcel } from '../machine/index.ts';
 import { keyedRecordsOf } from './record-keys.ts';
 
-/** A parcel is read whole for each job that is due alone, so it is small. One batch may exceed this size. */
+/** A parcel is read whole for each job that is due alone, so it is small. One record may exceed this size. */
 const PARCEL_BYTES = 64 * 1024;
 export const PARCEL_JOBS = 1_000;
 
@@ -44,7 +44,7 @@ export class ParcelWriter {
     this.#parts = parts;
   }
 
-  /** Reads the records at ascending offsets from the log, one piece for each batch. */
+  /** Reads the records at ascending offsets from the log. A piece has records of only one batch. */
   async *fromLog(offsets: readonly number[]): AsyncGenerator<Piece> {
     let at = 0;
     const takeBelow = (end: number): readonly number[] => {
@@ -67,9 +67,10 @@ export class ParcelWriter {
         const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
         const inside = takeBelow(baseOffset + lastOffsetDelta + 1);
         if (inside.length === 0) continue;
-        const batches = new Batches([batch]).select(inside);
-        await this.#parts.admit(batches, inside.at(-1)! + 1);
-        yield { offsets: inside, batches, appendTimeMs: outcome.appendTimes[number] };
+        for (const piece of piecesOf(new Batches([batch]), inside)) {
+          await this.#parts.admit(piece.batches, piece.offsets.at(-1)! + 1);
+          yield { ...piece, appendTimeMs: outcome.appendTimes[number] };
+        }
       }
       yield { offsets: takeBelow(outcome.nextOffset), batches: [] };
     }
@@ -142,6 +143,16 @@ export class ParcelWriter {
 
 export function bytesOf(batches: readonly Uint8Array[]): number {
   return batches.reduce((sum, { length }) => sum + length, 0);
+}
+
+/** Divides records until each piece fits into a parcel. A backup or mirror gets a whole parcel in one message. */
+function* piecesOf(source: Batches, offsets: readonly number[]): Generator<Piece> {
+  const batches = source.select(offsets);
+  const bytes = bytesOf(batches);
+  // Neither a single record nor a malformed batch can be divided.
+  if (bytes <= PARCEL_BYTES || bytesOf(source.select(offsets.slice(0, 1))) === bytes) return yield { offsets, batches };
+  const size = Math.ceil(offsets.length / Math.ceil(bytes / PARCEL_BYTES));
+  for (let at = 0; at < offsets.length; at += size) yield* piecesOf(source, offsets.slice(at, at + size));
 }
 
 /** The keys in a batch, by offset. As in the stream index, a batch that cannot be decoded has none. */
