@@ -42,7 +42,7 @@ const GAIN_MIN = 2;
 const ROW_BYTES = 24;
 /** How long a repacking that did not pay is not considered again, unless it would free more. */
 const RECONSIDER_MS = 60_000;
-/** The fraction of `maxBytes` that parcels may take. With more, they would push each other out of the log forever. */
+/** The fraction of `maxBytes` that needed copies may take. With more, they would be repacked forever. */
 const SIZE_SHARE = 1 / 2;
 /** A size limit asks once a second. After this many failures in a row, it removes the jobs that it cannot carry. */
 const SIZE_FAILURES_MAX = 30;
@@ -100,15 +100,18 @@ export class Carrier {
     if (this.#parcelsBelow(before).length === 0 && machine.firstUncarried >= before) return undefined;
     const { logger } = this.#context.env;
     return this.#changes.run(async () => {
+      // If no record follows `before`, the new parcels may lie below it too.
+      const old = this.#parcelsBelow(before);
       try {
-        await this.#writer.write(this.#within(topic, before));
+        await this.#writer.write(this.#within(topic, before, old));
       } catch (error) {
         this.#sizeFailures += 1;
         if (!LogError.is(error) || (error.code !== 'STORAGE_FULL' && this.#sizeFailures < SIZE_FAILURES_MAX))
           throw error;
         logger.warn({ err: error, topic: topic.name }, 'a size limit removes waiting jobs that cannot be carried');
       }
-      for (const parcel of this.#parcelsBelow(before)) await this.#uncarry(parcel);
+      const lastId = old.at(-1)?.id ?? 0;
+      for (const parcel of machine.carried.parcels.filter(({ id }) => id <= lastId)) await this.#uncarry(parcel);
       this.#sizeFailures = 0;
     });
   }
@@ -268,7 +271,7 @@ export class Carrier {
 
   /** Moves the parcels below `end`, if that pays or they have kept expired records for long. */
   async #repack(topic: CatalogTopic, end: number, needed: (parcel: Parcel) => readonly number[]): Promise<void> {
-    const { env, removalClock, nextTick } = this.#context;
+    const { env, removalClock } = this.#context;
     const parcels = this.#parcelsBelow(end);
     if (parcels.length === 0) return;
     const { position, timeMs } = parcels[0]!;
@@ -276,11 +279,7 @@ export class Carrier {
     if (!keepsRecords || timeMs + limitsOf(this.#context, topic.name).repackAfterMs > removalClock.nowMs()) {
       const gain = this.#segmentsBelow(end).reduce((sum, { bytes }) => sum + bytes, 0);
       if (this.#declined?.gain === gain && env.clock.monotonicMs() < this.#declined.untilMs) return;
-      let cost = 0;
-      for (const parcel of parcels) {
-        await nextTick();
-        cost += needed(parcel).length * (parcel.bytes / parcel.offsets.length + ROW_BYTES);
-      }
+      const cost = await this.#bytesOf(parcels, needed);
       this.#declined = { gain, untilMs: env.clock.monotonicMs() + RECONSIDER_MS };
       if (gain < GAIN_MIN * cost) return;
     }
@@ -288,18 +287,30 @@ export class Carrier {
     await this.#writer.write(this.#writer.fromParcels(parcels, needed));
   }
 
-  /** The carried and postponed jobs below an offset, oldest first, until they exceed their share of `maxBytes`. */
-  async *#within(topic: CatalogTopic, before: number): AsyncGenerator<Piece> {
+  /** Estimates what the needed jobs of some parcels would take in new ones. */
+  async #bytesOf(parcels: readonly Parcel[], needed: (parcel: Parcel) => readonly number[]): Promise<number> {
+    let bytes = 0;
+    for (const parcel of parcels) {
+      await this.#context.nextTick();
+      bytes += needed(parcel).length * (parcel.bytes / parcel.offsets.length + ROW_BYTES);
+    }
+    return bytes;
+  }
+
+  /**
+   * The carried and postponed jobs below an offset, oldest first, until they exceed their share of `maxBytes`.
+   * @param old The parcels below that offset.
+   */
+  async *#within(topic: CatalogTopic, before: number, old: readonly Parcel[]): AsyncGenerator<Piece> {
     const { machine } = this.#parts;
-    const old = this.#parcelsBelow(before);
-    let room = (topic.retention.maxBytes ?? 0) * SIZE_SHARE;
-    for (const { bytes, offsets } of machine.carried.parcels.slice(old.length))
-      room -= bytes + ROW_BYTES * offsets.length;
+    const needed = (parcel: Parcel): readonly number[] => this.#neededIn(parcel);
+    const used = await this.#bytesOf(machine.carried.parcels.slice(old.length), needed);
+    let room = (topic.retention.maxBytes ?? 0) * SIZE_SHARE - used;
     const fits = ({ batches, offsets }: Piece): boolean => {
       room -= bytesOf(batches) + ROW_BYTES * offsets.length;
       return room >= 0;
     };
-    for await (const piece of this.#writer.fromParcels(old, (parcel) => this.#neededIn(parcel))) {
+    for await (const piece of this.#writer.fromParcels(old, needed)) {
       if (!fits(piece)) return;
       yield piece;
     }
