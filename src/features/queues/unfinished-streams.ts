@@ -25,6 +25,8 @@ export class UnfinishedStreams implements StreamHolder {
   /** A stream stays if its offsets cannot be read, or a queue has not been opened yet. */
   async isNeeded({ topic, stream, partition, last }: IdleStream): Promise<boolean> {
     const machine = this.#machineOf(partition.groupId);
+    // Each search visits all carried jobs, and many streams are checked at once.
+    if (machine?.keepIndex !== undefined) await this.#context.nextTick();
     const queues = (this.#context.host.catalog.topic(topic)?.queues ?? []).map(({ name }) => machine?.get(name));
     const carried = machine?.carried.offsetsOfKey(keyHashOf(Buffer.from(stream))) ?? [];
     if (carried.some((offset) => machine?.isUnsettled(offset))) return true;

@@ -26,6 +26,8 @@ export function applyCarry(
   const lost = uncarried.filter((offset) => offset < logStart).sort((a, b) => a - b);
   for (const queue of queues) queue.loseRecords(lost);
   carried.trimmed(logStart);
+  // Fills the cache of each table bit by bit. Otherwise the next trim would look up a million jobs in one tick.
+  if (command.kind === 'carry') uncarriedOf(queues, carried, { from: 0, before: Number.POSITIVE_INFINITY, max: 1 });
   return lost;
 }
 

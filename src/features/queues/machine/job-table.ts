@@ -178,6 +178,7 @@ export class JobTable {
   }
 
   #withCopies(chunk: Chunk, carried: CarriedJobs | undefined): Chunk {
+    if (carried !== undefined && chunk.carriedIn === carried.epoch) return chunk;
     const { values, rows, earliestMs } = chunk;
     const starts: number[] = [];
     for (let start = 0; start < rows * COLUMNS; start += COLUMNS) {
