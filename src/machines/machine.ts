@@ -40,6 +40,8 @@ export interface StateMachine {
   readonly keepFrom?: number | undefined;
   /** The first entry that must stay stored wherever the log starts, because the machine needs its copies of records. */
   readonly keepIndex?: number | undefined;
+  /** Whether an entry in [first, last] has such copies. */
+  needsEntryIn?(first: number, last: number): boolean;
   /** Captures the current state. Empty bytes stand for the state before the first command. */
   freeze(): FrozenState;
   /** Decodes a state in chunks. The returned function replaces the machine's state with it in one step. */

@@ -88,7 +88,7 @@ export async function openReplayed(
       groupId,
       dependencies,
       events: repairEvents,
-      logStart: () => state.logStart,
+      state,
       mayCut: () => isReplaying,
       onRestored,
     });

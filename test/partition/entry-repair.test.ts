@@ -116,7 +116,7 @@ function bench(...damage: Damage[]): Bench {
           },
         },
       },
-      logStart: () => 0,
+      state: { logStart: 0, needsEntryIn: () => false },
       mayCut: () => made.mayCut,
       onRestored: () => undefined,
       events: {

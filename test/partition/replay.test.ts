@@ -182,7 +182,7 @@ describe('replay', () => {
             },
             metrics: { add: () => undefined },
           },
-          logStart: () => 0,
+          state: { logStart: 0, needsEntryIn: () => false },
           mayCut: () => true,
           onRestored: () => undefined,
           events: { onError: () => undefined, onLostEntry: () => undefined },

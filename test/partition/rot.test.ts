@@ -86,7 +86,7 @@ async function start(disk: ModelDisk, peer: Log): Promise<'lost' | readonly stri
         metrics: { add: () => undefined, set: () => undefined, observe: () => undefined },
       },
       events: { onError: (what, error) => troubles.push(`${what}: ${String(error)}`), onLostEntry: () => undefined },
-      logStart: () => 0,
+      state: { logStart: 0, needsEntryIn: () => false },
       mayCut: () => true,
       onRestored: () => undefined,
     });

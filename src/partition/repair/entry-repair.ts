@@ -20,11 +20,11 @@ import {
   type Log,
   type LogEntry,
   type LogIndex,
-  type Offset,
   StorageError,
   sameChain,
 } from '../../../storage/index.ts';
 import type { PartitionDependencies, PartitionEvents } from '../options.ts';
+import type { PartitionState } from '../state/partition-state.ts';
 import { isTermKnown, type Supply, type Unsupplied, wantedEntry } from './entry-supply.ts';
 import { LostEntries } from './lost-entries.ts';
 
@@ -38,8 +38,7 @@ export interface EntryRepairParts {
   readonly groupId: number;
   readonly dependencies: Pick<PartitionDependencies, 'fetchEntry' | 'metrics'>;
   readonly events: Pick<PartitionEvents, 'onError' | 'onLostEntry'>;
-  /** The first readable offset. */
-  logStart(): Offset;
+  readonly state: Pick<PartitionState, 'logStart' | 'needsEntryIn'>;
   /** Whether the log may be truncated here. Once the Raft core exists, only the core truncates. */
   mayCut(): boolean;
   /** An entry was repaired with the bytes of a peer, which may hold records that were compacted away here. */
@@ -194,11 +193,11 @@ export class EntryRepair {
     this.#report(index, what, undefined);
   }
 
-  /** Whether neither readers nor a restart need the entries. A trim finds such damage when it rebuilds a snapshot. */
-  #isExpired({ lastIndex }: Damage): boolean {
-    const { log, logStart } = this.#parts;
-    if (lastIndex > (log.latestSnapshot?.index ?? 0)) return false;
-    return log.segments().some((segment) => segment.lastIndex >= lastIndex && segment.nextOffset <= logStart());
+  /** Whether no reader, job or restart needs the entries. A trim finds such damage when it rebuilds a snapshot. */
+  #isExpired({ firstIndex, lastIndex }: Damage): boolean {
+    const { log, state } = this.#parts;
+    if (lastIndex > (log.latestSnapshot?.index ?? 0) || state.needsEntryIn(firstIndex, lastIndex)) return false;
+    return log.segments().some((segment) => segment.lastIndex >= lastIndex && segment.nextOffset <= state.logStart);
   }
 
   #cut(found: Damage): true {

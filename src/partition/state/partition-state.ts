@@ -129,6 +129,11 @@ export class PartitionState {
     return this.#machine?.keepIndex ?? Number.POSITIVE_INFINITY;
   }
 
+  /** See StateMachine.needsEntryIn(). */
+  needsEntryIn(first: LogIndex, last: LogIndex): boolean {
+    return this.#machine?.needsEntryIn?.(first, last) === true;
+  }
+
   /** The last marker with which `node` rejoined. */
   rejoinOf(node: string): string | undefined {
     return this.#rejoins.get(node);

@@ -5,6 +5,7 @@ import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch, type FieldsOf, type OperationName } from '../../../src/protocol/index.ts';
 import { readWhole } from '../../../storage/disk/small-file.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
+import { damageFile, fileBytes, segmentsOf } from '../../broker/support/files.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { A, acked, leaderOf, take } from './workers.ts';
 
@@ -22,7 +23,7 @@ async function mailer(retention: FieldsOf<'createTopic'>['retention'], streams =
   const run = <Name extends OperationName>(name: Name, fields: FieldsOf<Name>) =>
     cluster.wait(cluster.broker('n1').run(name, fields));
   await run('createTopic', { name: 'mails', retention, streams });
-  await run('createQueue', { topic: 'mails', queue: 'send' });
+  await run('createQueue', { topic: 'mails', queue: 'send', maxDeliveries: 1_000 });
   /** Appends a job, and postpones it for a day if it has a key. @returns its offset. */
   const add = async (value: string, key?: string): Promise<number> => {
     const record = { value: Buffer.from(value), ...(key && { key: Buffer.from(key) }) };
@@ -51,7 +52,15 @@ async function mailer(retention: FieldsOf<'createTopic'>['retention'], streams =
     await cluster.wait(take(cluster, A, { settle: acked(taken), max: 0 }));
     return values.map((value) => value.trim());
   };
-  return { cluster, run, add, expire, wake };
+  /** Runs the first postponed job, which fails and is postponed again. */
+  const repeat = async (error: string): Promise<void> => {
+    const { jobs } = await run('listJobs', { topic: 'mails', queue: 'send', state: 'postponed' });
+    await run('runJob', { topic: 'mails', queue: 'send', job: jobs[0]!.job });
+    const { taken } = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
+    const settle = taken.map((range) => ({ ...range, how: 'retry', delayMs: 86_400_000, error }) as const);
+    await cluster.wait(take(cluster, A, { settle, max: 0 }));
+  };
+  return { cluster, run, add, expire, wake, repeat };
 }
 
 /** The nodes that have a text in any file. */
@@ -114,4 +123,60 @@ test('a size limit carries the oldest jobs as far as they fit into half of it, a
   for (const key of ['a', 'b', 'c', 'd']) await it.add(key.padEnd(20 * KIB), key);
   for (let round = 0; round < 3; round += 1) await it.expire();
   expect(await it.wake()).toEqual(['a', 'b']);
+});
+
+test('the copies of finished jobs do not count toward the share of a size limit', async () => {
+  const it = await mailer({ maxBytes: 200 * KIB });
+  await it.add('sleeper', 'a');
+  await it.expire();
+  const canceled: number[] = [];
+  for (const key of ['b', 'c', 'd', 'e']) canceled.push(await it.add(key.padEnd(20 * KIB), key));
+  for (const key of ['x', 'y', 'z']) await it.add(key.padEnd(20 * KIB));
+  for (const key of ['f', 'g']) await it.add(key.padEnd(20 * KIB), key);
+  const earliest = async () => (await it.cluster.wait(it.cluster.broker('n1').tail({ name: 'mails' }, 0))).earliest;
+  while ((await earliest()) <= canceled.at(-1)!) {
+    await it.add('x'.repeat(10 * KIB));
+    await it.cluster.time.advance(1_500);
+  }
+  const { jobs } = await it.run('listJobs', { topic: 'mails', queue: 'send', state: 'postponed' });
+  for (const { job, offset } of jobs) {
+    if (canceled.includes(offset)) await it.run('dropJobs', { topic: 'mails', queue: 'send', job });
+  }
+  await it.expire();
+  expect(await it.wake()).toEqual(['sleeper', 'f', 'g']);
+});
+
+test('a size limit that removes all records keeps the parcels that it has just written', async () => {
+  const it = await mailer({});
+  const keys = ['a', 'b', 'c', 'd', 'e'];
+  for (const key of keys) await it.add(key.padEnd(20 * KIB), key);
+  // Jobs that run and are postponed again fill the log with commands.
+  for (let round = 0; round < 350; round += 1) await it.repeat(round.toString().padEnd(1_000, '.'));
+  await it.run('setRetention', { topic: 'mails', maxBytes: 256 * KIB });
+  await it.cluster.time.advance(5_000);
+  expect(await it.cluster.wait(it.cluster.broker('n1').tail({ name: 'mails' }, 0))).toMatchObject({ earliest: 5 });
+  expect(await it.wake()).toEqual(keys);
+});
+
+test('a parcel that is damaged on every replica is reported, although its segment has no readable record', async () => {
+  const it = await mailer({ maxAgeMs: 2_000 });
+  const { cluster } = it;
+  // The parcels of these jobs fill several segments.
+  for (const key of 'abcdefghij') await it.add(`reminder ${key}`.padEnd(20 * KIB), key);
+  await cluster.time.advance(10_000);
+  expect(await cluster.wait(cluster.broker('n1').tail({ name: 'mails' }, 0))).toMatchObject({ earliest: 10 });
+  for (const id of THREE) await cluster.stop(id);
+  for (const id of THREE) {
+    for (const { name } of await cluster.wait(cluster.node(id).disk.list('/data/logs'))) {
+      for (const path of await cluster.wait(segmentsOf(cluster, id, `/data/logs/${name}`))) {
+        const position = Buffer.from(await cluster.wait(fileBytes(cluster, id, path))).indexOf('reminder a');
+        if (position >= 0) await cluster.wait(damageFile(cluster, id, path, position));
+      }
+    }
+  }
+  await cluster.startAll();
+  await cluster.time.advance(5_000);
+  await it.wake().catch(() => undefined);
+  await cluster.time.advance(20_000);
+  expect(THREE.map((id) => cluster.damageOn(id)).join()).toContain('damaged or missing on every replica');
 });

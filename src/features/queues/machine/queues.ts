@@ -83,6 +83,12 @@ export class Queues implements StateMachine {
     return this.#carried.parcels[0]?.id;
   }
 
+  needsEntryIn(first: number, last: number): boolean {
+    return this.#carried.parcels.some(
+      ({ id, offsets }) => first <= id && id <= last && offsets.some((offset) => this.isUnsettled(offset)),
+    );
+  }
+
   /** The first unsettled job of any queue that needs its record in the log, or Infinity. */
   get firstUncarried(): number {
     return Math.min(...this.#retaining.map((queue) => queue.keepFrom(this.#carriedIfAny)));
