@@ -5,7 +5,7 @@ import { utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { DAY_MS, Scene } from './support/scene.ts';
 
-test('a full list of carried jobs is restored, and each runs once although all are due in a scattered order', async () => {
+test('a full list of carried jobs is restored, and they come due in a scattered order', async () => {
   await using scene = await Scene.start();
   const { source, target } = scene;
   await source.admin.createTopic({ name: 'mails', retention: { maxAgeMs: DAY_MS } });
