@@ -82,16 +82,34 @@ describe('docs/work-queues.md', () => {
     await eventually(async () => (await letters.tail()).offset === 1, { what: 'the dead letter' });
   });
 
+  test('shows a queue that repeats only crashed jobs', async () => {
+    const client = broker.client();
+    await runExample(EXAMPLES[3]!.code, { client });
+    expect(await client.admin.describeQueue('orders', 'exports')).toMatchObject({ maxDeliveries: 1, maxCrashes: 3 });
+  });
+
   test('shows a loop of your own', async () => {
     const end = new AbortController();
     const acked = async (): Promise<boolean> => {
       const { partitions } = await broker.client().admin.describeQueue('orders', 'mails');
       return partitions.every(({ held, lag }) => held + lag === 0);
     };
-    const running = example(3, { signal: end.signal, isBusy: () => false }, []);
+    const running = example(4, { signal: end.signal, isBusy: () => false }, []);
     await eventually(acked, { what: 'the end of all jobs' });
     end.abort();
     await running;
+  });
+
+  test('shows a job that overtakes another', async () => {
+    const client = broker.client();
+    await client.admin.createTopic({ name: 'single' });
+    await client.admin.ensureQueue({ topic: 'single', name: 'mails' });
+    const single = client.topic('single', json<Order>());
+    await single.append({ value: { id: 0 } });
+    await runExample(EXAMPLES[5]!.code, { orders: single, order: { id: 1 } });
+    single.queue('mails').work(({ value }) => void handled.push(value.id), { concurrency: 1 });
+    await eventually(() => handled.length === 2, { what: 'both jobs' });
+    expect(handled).toEqual([1, 0]);
   });
 
   test('shows one worker for two priorities', async () => {
@@ -104,7 +122,7 @@ describe('docs/work-queues.md', () => {
       await topics[name].append({ value: { id } });
     }
     const handler = ({ value }: { readonly value: Order }): void => void handled.push(value.id);
-    await example(4, { client, handler, ...topics }, [0, 1]);
+    await example(6, { client, handler, ...topics }, [0, 1]);
   });
 
   test('shows how to have the effect of a record once', async () => {
@@ -116,7 +134,7 @@ describe('docs/work-queues.md', () => {
       return true;
     };
     const database = { transaction: (work: () => void) => work(), insert, insertIfAbsent };
-    await example(5, { database }, []);
+    await example(7, { database }, []);
     await eventually(() => tables.mails!.length === 6, { what: 'all mails' });
   });
 
@@ -131,11 +149,11 @@ describe('docs/work-queues.md', () => {
     };
     const webhook = (options: WebhookOptions) =>
       webhookIn({ ...nodePlatform, network, breakers: new Breakers(nodePlatform) }, options);
-    await example(6, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
+    await example(8, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
     await eventually(() => dialled.has('crm.example'), { what: 'a request' });
   });
 
   test('has no other examples', () => {
-    expect(EXAMPLES).toHaveLength(7);
+    expect(EXAMPLES).toHaveLength(9);
   });
 });
