@@ -25,7 +25,7 @@ import {
 } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 import { jobIdAt } from './job-ids.ts';
-import { findJobNamed, withoutNamedJob } from './job-names.ts';
+import { findJobNamed, nameTaken, withoutNamedJob } from './job-names.ts';
 
 export type Append = (request: AppendRequest) => Promise<AppendResult>;
 
@@ -123,8 +123,4 @@ function enqueuedJobs(topic: CatalogTopic, result: AppendResult): NonNullable<Ap
     const id = offset === undefined ? undefined : jobIdAt(topic, result.partition, offset);
     return { id, isNew: !duplicates.has(at) };
   });
-}
-
-function nameTaken(name: string, id: string): LogError {
-  return new LogError('VERSION_CONFLICT', `Job ${id} has the name ${JSON.stringify(name)}.`, { details: { job: id } });
 }

@@ -103,6 +103,12 @@ export async function jobIdIn(
   return name === undefined ? fields.job : await jobNamed(context, topic, name);
 }
 
+/** The refusal of a single job. @param outcome `unknown` if the request has used its producer's sequence number. */
+export function nameTaken(name: string, id: string, outcome: LogError['outcome'] = 'none'): LogError {
+  const what = `Job ${id} has the name ${JSON.stringify(name)}.`;
+  return new LogError('VERSION_CONFLICT', what, { outcome, details: { job: id } });
+}
+
 /** The error for a name whose stream has only ordinary records. */
 export function withoutNamedJob(topic: CatalogTopic, name: string): LogError {
   const what = `Stream ${JSON.stringify(name)} exists, but has no named job. Choose another name, or use replace.`;

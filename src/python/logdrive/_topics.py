@@ -147,8 +147,14 @@ class Topics:
             return scope, Request("POST", path, {"records": [job.record]}), 1
 
         layout = self._cached_layout(topic)
-        result = await self._try_cached_layout(*routed(layout)) if layout else None
-        result = result or await self._send_jobs(*routed(await self.load_layout(topic)))
+        try:
+            result = await self._try_cached_layout(*routed(layout)) if layout else None
+            result = result or await self._send_jobs(*routed(await self.load_layout(topic)))
+        except LogError as error:
+            # Another job took the name while this one was being stored.
+            if error.code != "VERSION_CONFLICT" or "job" not in error.details:
+                raise
+            return Enqueued(error.details["job"], False)
         return _enqueued(result["jobs"][0] if "jobs" in result else result)
 
     async def enqueue_batch(self, topic: str, jobs: Sequence[EncodedJob], partition: int | None) -> list[Enqueued]:

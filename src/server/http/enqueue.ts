@@ -89,7 +89,8 @@ async function enqueueOne(
     const { jobId } = await appendBatch(world, { ...target, topic: { name: target.topic }, partition, batch, job });
     return { id: jobId ?? null, isNew: true };
   } catch (error) {
-    if (!LogError.is(error) || error.details.job === undefined) throw error;
+    // `isNew: false` tells a producer that its sequence number is unused.
+    if (!LogError.is(error) || error.details.job === undefined || error.outcome === 'unknown') throw error;
     return { id: error.details.job, isNew: false };
   }
 }

@@ -320,6 +320,26 @@ describe('an outbox', () => {
     expect([enqueued, record!.value, await unfinished()]).toEqual([{ id, isNew: false }, 'first', [id]]);
   });
 
+  test('that takes a name from a single job tells its producer that the sequence number is used', async () => {
+    const { mails, outbox, post } = await setUp({ listen: true });
+    const prepare = (name: string) => outbox.prepare({ topic: mails, name, value });
+    const prepared = [await prepare('a'), await prepare('b'), await prepare('c')];
+    const { append } = Partition.prototype;
+    const spy = vi.spyOn(Partition.prototype, 'append').mockImplementation(async function (this: Partition, ...all) {
+      if (Buffer.from(all[0]).includes('second')) await prepared.shift()?.commit();
+      return await append.apply(this, all);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const records = [{ value: 'second' }];
+    expect(await post('/jobs?name=a', { records })).toEqual({ id: expect.any(String), isNew: false });
+    expect(await mails.enqueue({ name: 'b', value: 'second' })).toMatchObject({ isNew: false });
+    expect(await mails.enqueue({ name: 'd', value })).toMatchObject({ isNew: true });
+    // After `isNew: false`, the producer would send its next job with the same number, and lose it.
+    const refusal = { code: 'VERSION_CONFLICT', outcome: 'unknown', job: expect.any(String) };
+    expect(await post('/jobs?name=c', { records }, 0)).toMatchObject(refusal);
+    expect(await post('/jobs?name=c', { records }, 0)).toMatchObject(refusal);
+  });
+
   test('appends nothing before the log of the partition says that jobs must be admitted', async () => {
     const { mails, outbox, stored } = await setUp();
     const prepared = await outbox.prepare({ topic: mails, value, afterMs: DAY_MS });

@@ -33,6 +33,8 @@ import {
   type StoredOptions,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
+import { jobIdAt } from '../job-ids.ts';
+import { nameTaken } from '../job-names.ts';
 import { type Duplicate, encodeQueueCommand } from '../machine/index.ts';
 import { FenceTimer } from '../name-fence.ts';
 import { withoutLateReplacements } from './late-replacements.ts';
@@ -264,6 +266,12 @@ export class Enqueuer {
       if (duplicate === undefined) next! += 1;
     }
     if (taken.length === 0) return { outcome };
+    if (call.origin === 'job' && call.producer !== undefined && added > 0) {
+      // After the usual refusal, the producer would reuse this sequence number, and its next job would be lost.
+      const topic = this.#topic;
+      const { partition } = topic.partitions.find(({ groupId }) => groupId === this.#leader.groupId)!;
+      throw nameTaken(call.names[0]!.name, jobIdAt(topic, partition, offsets[0]!), 'unknown');
+    }
     return { outcome: { ...outcome, baseOffset: undefined }, offsets, duplicates: taken };
   }
 
