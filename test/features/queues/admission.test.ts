@@ -11,6 +11,7 @@ import { append, THREE } from '../../broker/support/clients.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { simEnv } from '../../broker/support/sim-env.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
+import { enqueue } from './enqueued-jobs.ts';
 import { A, acked, changeLeader, leaderOf, take, withQueue } from './workers.ts';
 
 type Wanted = Partial<StoredOptions>;
@@ -150,6 +151,19 @@ test('a new leader does not read a long backlog without options again', async ()
   await changeLeader(cluster);
   await cluster.wait((await leader()).admission.reach(20));
   expect(Math.min(...reads.mock.calls.map(([offset]) => offset))).toBeGreaterThan(15);
+});
+
+test('the first job with options does not wait for a scan of the records behind a sleeping job', async () => {
+  foundClustersAt(12);
+  const cluster = await withQueue(100, { holdMs: 600_000 });
+  const { taken } = await cluster.wait(take(cluster, A, { max: 1, waitMs: 1_000 }));
+  await cluster.wait(take(cluster, A, { settle: [{ ...taken[0]!, how: 'return', delayMs: HOUR_MS }], max: 0 }));
+  expect(await runAll(cluster)).toHaveLength(99);
+  const reads = vi.spyOn(Reads.prototype, 'read');
+  onTestFinished(() => reads.mockRestore());
+  await enqueue(cluster, [['urgent', { priority: 1 }]]);
+  expect(await runAll(cluster)).toEqual([100]);
+  expect(Math.min(...reads.mock.calls.map(([offset]) => offset))).toBe(100);
 });
 
 test('a later queue that cannot read an old record says so, and holds back no other', async () => {

@@ -151,7 +151,7 @@ export class Admission {
   }
 
   /** The latest admitted job of a name. A name that is the key of its record is looked up without a key. */
-  findName(key: Uint8Array | undefined, name: string): NamedJob | undefined {
+  findName(key: Uint8Array | undefined, name: string | Uint8Array): NamedJob | undefined {
     const { secret } = this.#state;
     return secret && this.#state.find(nameHashOf(secret, key, name), this.#context.env.clock.nowMs());
   }
@@ -349,12 +349,16 @@ export class Admission {
     });
   }
 
-  /** The first scan starts at the first unsettled job, so that the names of the released form enter the table too. */
+  /**
+   * With streams, the first scan starts at the first unsettled job, so that the names of the released form enter the
+   * table too. New jobs wait for that scan, so other topics begin at the first undispatched job.
+   */
   async #start(): Promise<void> {
     const { machine, log } = this.#parts;
     const { earliest } = log.reads;
-    const firstUnsettled = Math.min(...machine.working.map((queue) => queue.firstUnsettled));
-    const start = machine.working.length === 0 ? earliest : Math.max(earliest, firstUnsettled);
+    const hasStreams = (this.#topic?.streams ?? this.#topic?.wasSwitched) === true;
+    const first = Math.min(...machine.working.map((queue) => (hasStreams ? queue.firstUnsettled : queue.next)));
+    const start = machine.working.length === 0 ? earliest : Math.max(earliest, first);
     const { secret = randomSecret(this.#context), isOn, below } = this.#state;
     await this.#propose({ kind: 'admit', secret, before: isOn ? below : start, namesMax: 0, jobs: [] });
     this.#notify();

@@ -255,10 +255,12 @@ export class MarkedJobs {
       }
       const from = withPredecessors ? Math.max(row.first, this.#log.state?.firstUnsettled ?? 0) : offset;
       if (from >= row.last) continue;
+      // A duplicate may be so old that it is no longer among the skipped jobs.
+      const isHolder = admission.findName(undefined, key)?.offset === offset;
       let isNewest = true;
       for await (const other of jobsNamed(this.#context, reads, key, { from })) {
         // The scanner decides on later records, and a duplicate replaces no job.
-        if (other > offset && (other >= admission.below || machine.admitted.skipped.has(other))) continue;
+        if (other > offset && (isHolder || other >= admission.below || machine.admitted.skipped.has(other))) continue;
         if (!isNewest) replaced.add(other);
         isNewest = false;
         // That job has replaced the earlier ones when it was read.

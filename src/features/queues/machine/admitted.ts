@@ -7,7 +7,7 @@
  *
  * A row ends with its job and its name. A queue that is opened later therefore lags: the scanner reads its records
  * again, and `readmit` restores their rows. Only the verdicts on names cannot be derived twice, so `skipped` keeps
- * the offsets of duplicates and replaced jobs until retention removes their records.
+ * the offsets of duplicates and replaced jobs until retention removes their records, or up to SKIPPED_RUNS_MAX.
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
@@ -43,6 +43,8 @@ export interface Lag {
 
 /** How many rows a command of a queue reviews. The leader's sweep takes care of the rest. */
 const REVIEWED_MAX = 4_000;
+/** Bounds `skipped` to 16 MB on a topic without retention. A later queue runs the jobs that it has forgotten. */
+const SKIPPED_RUNS_MAX = 1_000_000;
 const ALL: OffsetRange = { first: 0, last: Number.POSITIVE_INFINITY };
 
 export class Admitted {
@@ -167,6 +169,21 @@ export class Admitted {
       this.#schedule(queue, jobs, nowMs);
     }
     this.#sweep([...replaced, ...jobs.map(({ offset }) => offset)], [], nowMs);
+    this.#forgetSkipped();
+  }
+
+  /** Forgets the oldest runs beyond the limit, as far as every queue has passed them. */
+  #forgetSkipped(): void {
+    const { queues, skipped } = this.#state;
+    const excess = skipped.runCount - SKIPPED_RUNS_MAX;
+    if (excess <= 0 || queues.working.length === 0) return;
+    this.#forgetSkippedBelow(Math.min(skipped.runAt(excess)!.first, ...queues.working.map(({ next }) => next)));
+  }
+
+  #forgetSkippedBelow(offset: number): void {
+    const { skipped } = this.#state;
+    const end = skipped.passFrom(offset);
+    if (end > offset) skipped.add({ first: offset, last: end - 1 });
   }
 
   /** Resolves the name of a job, and stores its row. @param replaced Gets the job that it replaces. */
@@ -316,8 +333,7 @@ export class Admitted {
     if (this.#secret === undefined || logStart <= state.logStart) return;
     this.#markStale({ first: state.logStart, last: logStart - 1 });
     state.logStart = logStart;
-    const end = state.skipped.passFrom(logStart);
-    if (end > logStart) state.skipped.add({ first: logStart, last: end - 1 });
+    this.#forgetSkippedBelow(logStart);
   }
 
   #markStale({ first, last }: OffsetRange): void {

@@ -341,6 +341,24 @@ test.each([1, 2, 3, 4])('names follow a model, and a restored replica stays equa
   expect(log.rows).toEqual([]);
 });
 
+test('without retention, the oldest replaced jobs are forgotten once every queue has passed them', () => {
+  const log = new Log('send', 'slow');
+  const runs = 1_000_010;
+  const before = 2 * runs;
+  log.apply({ kind: 'reset-admitted', secret, before, logStart: 0 });
+  const skipped = Array.from({ length: runs }, (_, at) => ({ first: 2 * at, last: 2 * at }));
+  log.apply({ kind: 'import-admitted', rows: [], skipped });
+  const firstAfterPassing = (queue: string, last: number): number | undefined => {
+    log.apply({ kind: 'skip', queue, ranges: [{ first: 0, last }] });
+    log.apply({ kind: 'admit', secret, before, namesMax: 1, jobs: [] });
+    return log.machine.admitted.skipped.runs(0, 1)[0]?.first;
+  };
+  expect(firstAfterPassing('send', before - 1)).toBe(0);
+  expect(firstAfterPassing('slow', 5)).toBe(6);
+  expect(firstAfterPassing('slow', before - 1)).toBe(20);
+  log.restart();
+});
+
 describe('the table', () => {
   const bytesOf = (encode: ReturnType<OptionTable['freeze']>): Uint8Array => {
     const writer = new ByteWriter();
