@@ -331,6 +331,12 @@ export class PartitionJobs implements JobHolder {
 
   #failed(error: LogError, pending: readonly Pending[]): void {
     const { settings, platform, hub } = this.#host;
+    if (error.code === 'UNSUPPORTED' && this.#end === undefined && pending.some(hasPriority)) {
+      // The feature level could still be raised when the jobs were delivered. The refusal has settled nothing.
+      platform.warn(`logdrive: A job of queue "${this.#queue}" is settled without its new priority. ${error.message}`);
+      this.#pending = [...pending.filter(isCurrent).map(withoutPriority), ...this.#pending];
+      return;
+    }
     const isFinal = !error.retriable || !settings.retries || this.#isHurried;
     if (this.#end !== undefined || isFinal) {
       for (const { reject } of pending) reject?.(error);
@@ -341,7 +347,6 @@ export class PartitionJobs implements JobHolder {
       return;
     }
     // Settling twice is safe.
-    const isCurrent = ({ job, resolve }: Pending): boolean => resolve !== undefined || job.settled === undefined;
     this.#pending = [...pending.filter(isCurrent), ...this.#pending];
     this.#retry?.cancel();
     this.#retry = platform.timers.after(retryDelayMs(this.#backoff, error, settings), () => {
@@ -516,6 +521,19 @@ function reportsOf(held: readonly HeldJob[], settling: readonly Pending[]): read
   for (const job of held) add(job);
   for (const { job } of settling) add(job, job.result);
   return reports.length === 0 ? undefined : reports;
+}
+
+/** The report that a job was given up is outdated once the application has settled that job. */
+function isCurrent({ job, resolve }: Pending): boolean {
+  return resolve !== undefined || job.settled === undefined;
+}
+
+function hasPriority({ settlement }: Pending): boolean {
+  return settlement.priority !== undefined;
+}
+
+function withoutPriority({ settlement: { priority: _, ...settlement }, ...pending }: Pending): Pending {
+  return { ...pending, settlement };
 }
 
 function settlementOf(job: HeldJob, how: Omit<JobSettlement, keyof JobRange>): JobSettlement {

@@ -1,7 +1,7 @@
 /** Retries per job and per step, and the budget for crashes. */
 // @module-tag slow
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { type Job, utf8 } from '../../../src/client/index.ts';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { type Job, nodePlatform, utf8 } from '../../../src/client/index.ts';
 import { LEASE_EXPIRED_REASON, type QueueSettings } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
@@ -191,6 +191,23 @@ describe('with a client', () => {
     const refusals: unknown[] = [];
     await work((job) => job.retry({ priority: 1 }).catch((error: unknown) => void refusals.push(error)));
     expect(refusals).toMatchObject([{ code: 'UNSUPPORTED' }]);
+  });
+
+  test('a priority is left out, and ends no worker, if a node has failed since the job was delivered', async () => {
+    foundClustersAt(11);
+    const warn = vi.spyOn(nodePlatform, 'warn').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    const { broker, admin, mails } = await setUp({}, { nodes: 3 });
+    const { partitions } = await admin.describeTopic('mails');
+    const jobs = mails.queue('send').jobs()[Symbol.asyncIterator]();
+    const first = (await jobs.next()).value!;
+    await broker.kill(partitions[0]!.leader === 'n3' ? 'n2' : 'n3');
+    await first.retry({ priority: 1 });
+    const second = (await jobs.next()).value!;
+    await second.ack();
+    await jobs.return?.();
+    expect([second.deliveries, (await admin.run('cluster', {})).featureLevel]).toEqual([2, 11]);
+    expect(warn).toHaveBeenCalledWith(expect.stringContaining('without its new priority'));
   });
 
   test('the settings are checked, and can be removed', async () => {
