@@ -177,6 +177,17 @@ describe("with order: 'key'", () => {
     const key = [...'abcdefghijklmnopqrstuvwxyz'].find(moves)!;
     const there = { partition: target };
 
+    test('the other jobs of a key do not overtake an urgent one while it claims the key', async () => {
+      const cluster = await withQueue(0, { order: 'key' });
+      for (const partitions of from > 1 ? [from, to] : [to])
+        await cluster.wait(cluster.broker('n1').run('setPartitions', { topic: 'mails', partitions }));
+      await cluster.time.advance(2_000);
+      const stays = [...'abcdefghijklmnopqrstuvwxyz'].find((each) => partitionOfKey(Buffer.from(each), to) === 0)!;
+      await enqueue(cluster, [`${stays} 1`, urgent(`${stays} urgent`)]);
+      await cluster.time.advance(2_000);
+      expect(await order(cluster)).toEqual([`${stays} urgent`, `${stays} 1`]);
+    });
+
     test.each([false, true])('a reminder blocks nothing, and never overlaps (new leaders: %s)', async (isNew) => {
       const cluster = await withQueue(0, { order: 'key', holdMs: 600_000 });
       const run = cluster.broker('n1').run.bind(cluster.broker('n1'));

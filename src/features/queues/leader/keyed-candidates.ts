@@ -434,7 +434,7 @@ export class KeyedCandidates extends Candidates {
     for (const key of this.#takesTurns || this.#mayBeUnreadable ? this.#next() : this.#inLogOrder(queue)) {
       const offset = this.#firstOf(key, queue);
       if (offset === undefined || !this.#mayDispatch(key, queue) || this.#yieldToRetry(key)) continue;
-      if (this.#yieldToLanes(key, 0)) continue;
+      if (this.#yieldToLanes(key, 0) || this.#awaitsClaim(key)) continue;
       if (this.#exceededSize(key, queue) !== undefined) {
         this.#overLimit.add(key);
         continue;
@@ -867,6 +867,12 @@ export class KeyedCandidates extends Candidates {
     // The next tick offers the key again, in case that job is dropped meanwhile.
     if (isClaimed) this.#touched.add(key);
     return isClaimed;
+  }
+
+  /** Whether the due job that gets the key next is claiming it from other partitions. */
+  #awaitsClaim(key: KeyState): boolean {
+    const first = this.lanes.isUnused ? undefined : this.#firstDeferred(key);
+    return first !== undefined && this.#parts.claims?.has(first) === true;
   }
 
   #chooseRetry(offset: number): void {
