@@ -5,6 +5,7 @@ import { type Codec, type Job, LogError, type NewJob, PartlyEnqueued, Reject, ut
 import { partitionOfKey } from '../../src/protocol/index.ts';
 import { testBroker } from '../../src/testing/index.ts';
 import { listOf } from '../support/copies.ts';
+import { foundClustersAt } from '../support/initial-level.ts';
 import { outcomeOf, scene } from './support/setup.ts';
 
 const DAY_MS = 86_400_000;
@@ -181,15 +182,27 @@ describe('a schedule', () => {
     expect(names).toEqual(['report', 'report', 'report']);
   });
 
-  test('adds no job while that of an earlier run is unfinished, and refuses invalid options at once', async () => {
+  test('adds no job while that of an earlier run is unfinished', async () => {
     const { broker, client, count } = await setUp();
     const record = { topic: 'mails', value, name: 'report' };
     await client.schedule('nightly', { everyMs: DAY_MS }, record);
     await broker.advance(3 * DAY_MS, { stepwise: true });
     expect(await count()).toBe(1);
     expect(await listOf(client.schedules())).toMatchObject([{ runs: 3 }]);
-    const invalid = client.schedule('other', { everyMs: DAY_MS }, { ...record, priority: -1 });
-    expect(await outcomeOf(invalid)).toBe('INVALID none');
+  });
+
+  test.each([
+    [12, -1, 'priority is a whole number from 0 to 31'],
+    [11, 1, 'They need feature level 12'],
+  ])('at level %i ignores the priority %i with a warning, as version 0.5.0 did', async (level, priority, cause) => {
+    foundClustersAt(level);
+    const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    onTestFinished(() => warn.mockRestore());
+    const { broker, client, admin, count } = await setUp();
+    await client.schedule('nightly', { everyMs: DAY_MS }, { topic: 'mails', value, name: 'report', priority });
+    await broker.advance(2 * DAY_MS, { stepwise: true });
+    expect([await count(), (await admin.cluster()).featureLevel]).toEqual([2, level]);
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(cause)]]);
   });
 });
 

@@ -24,11 +24,7 @@ test.runIf(hasReleased)('a node of 0.5.0 runs the released calls, and each new o
   const options = [{ name, keepNameMs: 0 }, { at: 1 }, { priority: 1 }, { maxDeliveries: 1 }, { backoffMs: [1] }];
   const outcomes = await Promise.all(
     [
-      ...options.flatMap((one) => [
-        mails.enqueue({ value, ...one }),
-        outbox.prepare({ topic: mails, value, ...one }),
-        client.schedule('hourly', { everyMs: 3_600_000 }, { topic: mails, value, ...one }),
-      ]),
+      ...options.flatMap((one) => [mails.enqueue({ value, ...one }), outbox.prepare({ topic: mails, value, ...one })]),
       mails.enqueue({ name, key, value }),
       mails.enqueue([{ value }]),
       outbox.prepare({ topic: mails, value, name, replace: false }),
@@ -39,6 +35,8 @@ test.runIf(hasReleased)('a node of 0.5.0 runs the released calls, and each new o
     ].map(outcomeOf),
   );
   expect(outcomes).toEqual(outcomes.map(() => 'UNSUPPORTED none'));
+  // Version 0.5.0 ignored such a field with a warning.
+  await (await client.schedule('yearly', { cron: '@yearly' }, { topic: mails, value, priority: 1 })).stop();
   expect(await mails.tail()).toMatchObject({ offset: 1 });
   queue.work((job) => job.name);
   expect(await queue.result({ name })).toBe(name);

@@ -4,15 +4,14 @@ import {
   isStreamCovered,
   JOB_OPTION_NAMES,
   LogError,
-  OPTIONS_LEVEL,
   type Rights,
   readTopicNameProblem,
   shown,
   TOPIC_NAME_BYTES_MAX,
 } from '../../protocol/index.ts';
-import { JOB_OPTIONS_FEATURE, tooOldError } from '../connection/new-fields.ts';
 import { lockNameOf, type RunnerHost, type ScheduleHandler } from './runner.ts';
-import { type AnyScheduledRecord, type EncodedRecord, encodeScheduled } from './scheduled-record.ts';
+import type { AnyScheduledRecord, EncodedRecord } from './scheduled-record.ts';
+import { encodeRun } from './usable-options.ts';
 
 /** Users cannot create a topic whose name begins with a dot. */
 const NO_TOPIC = '.none';
@@ -22,7 +21,7 @@ const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers', ..
 /**
  * A topic that does not exist yet, or has no leader, is accepted.
  * @returns undefined for a schedule with a handler.
- * @throws LogError INVALID, TOO_LARGE, FORBIDDEN, UNSUPPORTED
+ * @throws LogError INVALID, TOO_LARGE, FORBIDDEN
  */
 export async function admit(
   host: RunnerHost,
@@ -55,12 +54,11 @@ async function catchUp({ requests }: RunnerHost): Promise<void> {
 }
 
 async function checkRecord(host: RunnerHost, name: string, record: AnyScheduledRecord): Promise<EncodedRecord> {
-  const encoded = await encodeScheduled(host, record);
+  const encoded = await encodeRun(host, record);
   const problem = readTopicNameProblem(encoded.topic);
   if (problem !== undefined) throw new LogError('INVALID', problem);
-  const welcome = host.pool.limits;
-  if (encoded.isJobList && welcome !== undefined && welcome.featureLevel < OPTIONS_LEVEL) {
-    throw tooOldError(welcome, JOB_OPTIONS_FEATURE);
+  if (encoded.problem !== undefined) {
+    host.platform.warn(`logdrive: Schedule "${name}" ignores the job options of its record. ${encoded.problem}`);
   }
   for (const field of Object.keys(record).filter((key) => !RECORD_FIELDS.includes(key))) {
     host.platform.warn(`logdrive: Schedule "${name}" ignores the field ${shown(field)} of its record.`);

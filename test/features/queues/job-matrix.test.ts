@@ -260,7 +260,6 @@ describe('a refusal names the combination, and enqueues nothing', () => {
     alone: undefined,
     'in a list': ({ mails }, job) => mails.enqueue([{ value: 'valid' }, job as never]),
     'in an outbox': throughOutbox,
-    'in a schedule': throughSchedule,
   };
   describe.each(Object.entries(ways))('%s', (_, add) => {
     test.each(refusals)('%s', async (_, job, message) => {
