@@ -106,8 +106,6 @@ export class RegionsPlan {
         clockHoldMs: 5_000,
         compactionMapBytes: 64 * 1024,
         ...(this.has('streams') && { eraseMs: 400 }),
-        // A mirror stores a parcel in one record.
-        ...(this.has('job-options') && { batchBytesMax: 128 * 1024 }),
         queueLimits: new Map([[CAMPAIGNS_TOPIC, CARRY_SOON]]),
         compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 },
       },

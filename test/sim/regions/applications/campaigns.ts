@@ -17,7 +17,14 @@ import { listOf, none } from '../../queues/settling.ts';
 import { fromRange } from '../../workloads/ranges.ts';
 import type { Committed } from '../committed-records.ts';
 import type { TopicRules } from '../lineage.ts';
-import { type Application, type ApplicationContext, type NewClient, repeat, runMembers } from './application.ts';
+import {
+  type Application,
+  type ApplicationContext,
+  type Fork,
+  type NewClient,
+  repeat,
+  runMembers,
+} from './application.ts';
 
 export const CAMPAIGNS_TOPIC = 'campaigns';
 const TOPIC = CAMPAIGNS_TOPIC;
@@ -40,6 +47,8 @@ export class Campaigns implements Application {
   /** By value. */
   readonly #sent = new Map<string, Sent>();
   readonly #done = new Set<string>();
+  /** The names, or else the values, of the jobs about which a move has left no promise. */
+  readonly #uncertain = new Set<string>();
   #isEnding = false;
 
   constructor(context: ApplicationContext) {
@@ -82,7 +91,31 @@ export class Campaigns implements Application {
     await workers;
   }
 
-  /** Each job that has yet to run must be in the queue, with its options. */
+  /**
+   * A copy may follow a trim that is newer than its state. It then knows nothing of a trimmed job from after the
+   * recovery point, and cannot undo the lost replacement of a trimmed one.
+   */
+  moved({ recoveryMs, lost }: Fork): void {
+    const replaced = lost(TOPIC).filter((record) => storedOptionsOf(record, TOPIC)?.replace === true);
+    const subjects = replaced.map(({ value }) => this.#subjectOf(value));
+    for (const { records, earliest } of this.#context.lineage.partitionsOf(TOPIC)) {
+      for (const { value, offset, atMs, isAbsent } of records) {
+        const subject = this.#subjectOf(value);
+        const isTrimmed = isAbsent === true || offset < earliest;
+        if (isTrimmed && (atMs >= recoveryMs || subjects.includes(subject))) this.#uncertain.add(subject);
+      }
+    }
+  }
+
+  #subjectOf(value: string): string {
+    return slotOf(this.#sent.get(value)!) ?? value;
+  }
+
+  #isCertain(value: string): boolean {
+    return !this.#uncertain.has(this.#subjectOf(value));
+  }
+
+  /** Each job that waits must have its options. */
   async check({ sdk: { admin } }: SimClient): Promise<void> {
     const { anomalies } = this.#context.world;
     const waiting = this.#waiting();
@@ -108,7 +141,9 @@ export class Campaigns implements Application {
     const { accepted, holders } = this.#verdicts();
     const isReplaced = (record: Committed): boolean =>
       (holders.get(slotOf(this.#sent.get(record.value)!)) ?? record) !== record;
-    return accepted.filter((record) => !isReplaced(record) && !this.#done.has(record.value));
+    return accepted.filter(
+      (record) => !isReplaced(record) && !this.#done.has(record.value) && this.#isCertain(record.value),
+    );
   }
 
   /** The surviving jobs that are no duplicates, and the last one of each name. */
@@ -142,6 +177,7 @@ export class Campaigns implements Application {
     const { accepted } = this.#verdicts();
     for (const [at, { id, isNew }] of answers.entries()) {
       const request = requests[at]!;
+      if (!this.#isCertain(request.value)) continue;
       const record = accepted.find(({ partition, offset }) => id.endsWith(`-${partition}-${offset}`));
       const named = record && this.#sent.get(record.value)!;
       if (named === undefined || (isNew ? named.request !== request : slotOf(named) !== slotOf({ request })))
@@ -168,7 +204,8 @@ export class Campaigns implements Application {
     const isSame = lineage.recordsOf(TOPIC).find(isAt)?.value === value;
     if (!isSame || key !== sent?.request.key || name !== sent?.request.name)
       return world.anomalies.add('changed-job', `${job.id} is ${JSON.stringify([key, name, value.slice(0, 8)])}`);
-    if (!this.#verdicts().accepted.some(isAt)) world.anomalies.add('doubled-job', `the duplicate ${job.id} runs`);
+    if (this.#isCertain(value) && !this.#verdicts().accepted.some(isAt))
+      world.anomalies.add('doubled-job', `the duplicate ${job.id} runs`);
     const earlyMs = sent!.dueMs - world.nowMs;
     if (earlyMs > 0) world.anomalies.add('early-job', `${job.id} starts ${earlyMs} ms early`);
     if (offset < lineage.partitionsOf(TOPIC)[partition]!.earliest) own.count('carried job started');
