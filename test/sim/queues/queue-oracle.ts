@@ -152,11 +152,12 @@ export class QueueOracle {
   #queued({ id: group, committedTerms }: GroupView, step: QueueStep): void {
     const queue = step.machine.get(this.#queue);
     const before = step.before.get(this.#queue);
-    if (queue === undefined || !this.#isNew(group, step)) return;
     const partition = this.#partitionOf(group);
+    // A trim may precede the opening of the queue.
+    if ('logStart' in step.change) partition.logStart = Math.max(partition.logStart, step.change.logStart);
+    if (queue === undefined || !this.#isNew(group, step)) return;
     partition.terms = committedTerms;
     const change = changeOf(step);
-    if (change.kind === 'trim') partition.logStart = Math.max(partition.logStart, change.logStart);
     const [open, openBefore] = [openIn(queue), before === undefined ? undefined : openIn(before)];
     for (const [offset, { grant, worker, reason, dueMs }] of open) {
       const story = partition.records.get(offset) ?? { grant, dueMs, freed: new Map(), end: undefined };
