@@ -30,7 +30,7 @@ export type JobOrigin = 'job' | 'list' | 'outbox';
 export type JobForm = 'plain' | 'released' | 'options';
 
 export function formOf(topic: Pick<CatalogTopic, 'streams'>, { record, options }: NewJob, origin: JobOrigin): JobForm {
-  if (!isReleasedForm(topic, { ...options, key: record.key })) return 'options';
+  if (!isReleasedForm(topic, { key: record.key, ...options })) return 'options';
   if (options.name === undefined) return options.afterMs === undefined ? 'plain' : 'released';
   // JOB_HEADER always replaces, unless the append of that one record is conditional.
   return origin === 'list' || (origin === 'outbox' && options.replace === false) ? 'options' : 'released';
@@ -81,7 +81,7 @@ export function jobRecord(topic: CatalogTopic, job: NewJob, origin: JobOrigin, n
   const { name, keepNameMs = 0, afterMs, at = 0, priority = 0, maxDeliveries, backoffMs } = options;
   const askedMs = Math.ceil(nowMs);
   const dueMs = afterMs === undefined ? at : askedMs + afterMs;
-  const isKey = isNameKey(topic, { ...options, key: record.key });
+  const isKey = isNameKey(topic, { key: record.key, ...options });
   const key = isKey ? Buffer.from(name!) : record.key;
   if (form === 'released') return { ...record, key, headers: [...headers, jobHeaderOf({ isNamed: isKey, dueMs })] };
   const named = name !== undefined && {
@@ -91,7 +91,7 @@ export function jobRecord(topic: CatalogTopic, job: NewJob, origin: JobOrigin, n
     askedMs,
   };
   const replace = options.replace ?? (isKey && origin === 'outbox');
-  const stored = { ...named, keepNameMs, replace, dueMs, priority, maxDeliveries, backoffMs };
+  const stored = { keepNameMs, replace, dueMs, priority, maxDeliveries, backoffMs, ...named };
   // The stream index finds the jobs of a name by this mark.
   const marks = isKey ? [jobHeaderOf({ isNamed: true, dueMs: 0 })] : [];
   return { ...record, key, headers: [...headers, ...marks, optionsHeaderOf(stored, topic.name, record.value, crc32c)] };

@@ -80,7 +80,9 @@ export function jobOptionsOf(
     if (shared === undefined || shared === own) return own;
     throw new LogError('INVALID', `${name} has one value in the job, and another in the options of enqueue().`);
   };
-  return checkedJobOptions({ ...job, key, afterMs: merged('afterMs'), replace: merged('replace') }, nowMs);
+  const { name, keepNameMs, at, priority, maxDeliveries, backoffMs } = job;
+  const [afterMs, replace] = [merged('afterMs'), merged('replace')];
+  return checkedJobOptions({ key, name, keepNameMs, replace, afterMs, at, priority, maxDeliveries, backoffMs }, nowMs);
 }
 
 /**

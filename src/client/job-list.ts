@@ -162,7 +162,7 @@ export class JobList<V, K> {
     const { record, options } = jobs[0]!;
     // The request with `job` works on nodes of 0.5.0, and raises no feature level if the topic has streams. The cached
     // metadata cannot tell that, because it may predate them.
-    const isReleased = !this.#isList && isReleasedForm({ streams: true }, { ...options, key: record.key });
+    const isReleased = !this.#isList && isReleasedForm({ streams: true }, { key: record.key, ...options });
     const batch = isReleased ? encodeBatch([record], this.#host) : this.#batchOf(jobs);
     const how = isReleased ? { signal, job: options } : { signal, isJobList: true };
     return async () => {
@@ -219,8 +219,7 @@ function encodeJob<V, K>(
   const scratch = newScratch();
   encodeInto(scratch, content, codec, host);
   const record = ownedCopy(scratch);
-  const given = { name, keepNameMs, replace, afterMs, at, priority, maxDeliveries, backoffMs };
-  const options = jobOptionsOf(given, record.key, host.platform.clock.nowMs(), common);
+  const options = jobOptionsOf(job, record.key, host.platform.clock.nowMs(), common);
   return { index, record, options, target: content.partition ?? routingKeyOf({ key: record.key, name }) };
 }
 

@@ -259,12 +259,22 @@ export function optionsIn(
     // The name comes from the key, so the permission for one stream cannot reach the name of another.
     const isNameKey = given.isNameKey === true;
     const name = isNameKey ? DECODER.decode(record.key) : given.name;
-    const checked = checkedJobOptions({ ...given, name, key: record.key }, TIME_MS_MAX - JOB_DELAY_MS_MAX);
-    const { keepNameMs = 0, replace = false, at: dueMs = 0, priority = 0, maxDeliveries, backoffMs } = checked;
-    const named = { name: checked.name, isNameKey: isNameKey || undefined, keepNameMs, replace };
-    const isChecked = given.isChecked === true || undefined;
-    const askedMs = Number.isSafeInteger(given.askedMs) ? (given.askedMs as number) : undefined;
-    return { ...named, isChecked, askedMs, dueMs, priority, maxDeliveries, backoffMs };
+    // An object that begins with a spread and adds fields would make this function several times as slow.
+    const { keepNameMs, replace, at, priority, maxDeliveries, backoffMs } = given;
+    const fields = { name, key: record.key, keepNameMs, replace, at, priority, maxDeliveries, backoffMs };
+    const checked = checkedJobOptions(fields, TIME_MS_MAX - JOB_DELAY_MS_MAX);
+    return {
+      name: checked.name,
+      isNameKey: isNameKey || undefined,
+      isChecked: given.isChecked === true || undefined,
+      askedMs: Number.isSafeInteger(given.askedMs) ? (given.askedMs as number) : undefined,
+      keepNameMs: checked.keepNameMs ?? 0,
+      replace: checked.replace ?? false,
+      dueMs: checked.at ?? 0,
+      priority: checked.priority ?? 0,
+      maxDeliveries: checked.maxDeliveries,
+      backoffMs: checked.backoffMs,
+    };
   } catch (error) {
     if (error instanceof SyntaxError || LogError.is(error)) return undefined;
     throw error;
@@ -277,7 +287,7 @@ export function releasedOptionsIn({ key, headers = [] }: JobContent): StoredOpti
   if (mark === undefined) return undefined;
   const unnamed = { keepNameMs: 0, replace: false, dueMs: mark.dueMs, priority: 0 };
   if (!mark.isNamed || key === undefined) return unnamed;
-  return { ...unnamed, name: DECODER.decode(key), isNameKey: true, replace: true };
+  return { name: DECODER.decode(key), isNameKey: true, ...unnamed, replace: true };
 }
 
 function bindingOf(topicName: string, value: Uint8Array, crc32c: Crc32c): number {

@@ -94,7 +94,7 @@ function expectShape({ job, isJobList, ifVersion, mirrorEpoch, isAnywhere }: App
 function jobsIn(request: AppendRequest, nowMs: number): readonly NewJob[] {
   return decodeRecords(request.batch, 0, JOBS_PER_LIST_MAX).map((record, at) => {
     if (request.isJobList === true) return forJobAt(at, () => listedJob(record, nowMs));
-    return { record, options: checkedJobOptions({ ...request.job, key: record.key }, nowMs) };
+    return { record, options: checkedJobOptions({ key: record.key, ...request.job }, nowMs) };
   });
 }
 
@@ -108,7 +108,7 @@ function listedJob(record: DecodedRecord, nowMs: number): NewJob {
     JOB_OPTION_NAMES,
     `the header ${ENQUEUE_HEADER}`,
   );
-  const options = checkedJobOptions({ ...given, key: record.key }, nowMs);
+  const options = checkedJobOptions({ key: record.key, ...given }, nowMs);
   return { record: { ...record, headers: record.headers.slice(0, -1) }, options };
 }
 

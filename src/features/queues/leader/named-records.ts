@@ -47,7 +47,7 @@ export function storedOptionsOf(topic: CatalogTopic, record: DecodedRecord): Sto
 export function namedRecordOf(record: DecodedRecord, options: StoredOptions | undefined): NamedRecord | undefined {
   if (options?.name === undefined) return undefined;
   const job = { name: options.name, key: options.isNameKey === true ? undefined : record.key };
-  return { ...job, id: nameIdOf(job), options };
+  return { name: job.name, key: job.key, id: nameIdOf(job), options };
 }
 
 export function nameIdOf({ name, key }: JobName): string {
