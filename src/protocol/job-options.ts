@@ -290,6 +290,10 @@ export function releasedOptionsIn({ key, headers = [] }: JobContent): StoredOpti
   return { name: DECODER.decode(key), isNameKey: true, ...unnamed, replace: true };
 }
 
+/** Encoding the name of the topic for each record would take longer than the checksum. */
+let lastTopic: { readonly name?: string; readonly crc: number } = { crc: 0 };
+
 function bindingOf(topicName: string, value: Uint8Array, crc32c: Crc32c): number {
-  return crc32c(value, crc32c(ENCODER.encode(`${topicName}/`)));
+  if (lastTopic.name !== topicName) lastTopic = { name: topicName, crc: crc32c(ENCODER.encode(`${topicName}/`)) };
+  return crc32c(value, lastTopic.crc);
 }

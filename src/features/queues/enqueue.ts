@@ -54,7 +54,8 @@ export async function enqueue(context: QueueContext, request: AppendRequest, app
     const batch = encodeRecordBatch(records, { nowMs, crc32c, isStored: true });
     let result: AppendResult;
     try {
-      result = await append({ ...request, topic: { id: topic.id }, batch, ifVersion, jobOrigin });
+      // With a leading spread, each request would get a hidden class of its own, and slow down all appends.
+      result = await append(Object.assign({}, request, { topic: { id: topic.id }, batch, ifVersion, jobOrigin }));
     } catch (error) {
       if (ifVersion === undefined || !LogError.is(error) || error.code !== 'VERSION_CONFLICT') throw error;
       const id = await findJobNamed(context, topic, { name: name! });
@@ -62,10 +63,10 @@ export async function enqueue(context: QueueContext, request: AppendRequest, app
       throw nameTaken(name!, id);
     }
     const enqueued = enqueuedJobs(topic, result);
-    if (origin === 'list') return { ...result, jobs: enqueued };
+    if (origin === 'list') return { jobs: enqueued, ...result };
     const { id, isNew } = enqueued[0]!;
     if (!isNew) throw nameTaken(name!, id!);
-    return { ...result, jobId: id };
+    return { jobId: id, ...result };
   }
   throw withoutNamedJob(topic, name!);
 }

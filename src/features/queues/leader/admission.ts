@@ -37,12 +37,15 @@ import {
   importPagesCommands,
 } from './admitted-export.ts';
 import { limitsOf, QUEUE_LIMITS, reserveOf } from './limits.ts';
-import { hasReleasedNames, jobsIn, mayHaveOptions } from './scanned-jobs.ts';
+import { RoundAdmission } from './round-admission.ts';
+import { hasReleasedNames, jobsIn, jobsInRound, mayHaveOptions } from './scanned-jobs.ts';
 
 export interface AdmissionParts {
   readonly groupId: number;
   readonly machine: Queues;
   readonly log: TopicLog;
+  /** The same log, whose commands never wait for others. */
+  readonly unbatched: TopicLog;
 }
 
 /** What the scanner tells the leader of a queue. */
@@ -70,6 +73,8 @@ export class Admission {
   readonly #context: QueueContext;
   readonly #parts: AdmissionParts;
   readonly #sweep: AdmissionSweep;
+  readonly #rounds: RoundAdmission;
+  #unwatchRounds: (() => void) | undefined;
   readonly #listeners = new Map<string, AdmissionListener>();
   /** The callers of until(): the function that ends each wait, and its condition. */
   readonly #waiters = new Map<() => void, () => boolean>();
@@ -99,6 +104,15 @@ export class Admission {
       propose: (command) => this.#propose(command),
       namesMax: () => this.namesMax,
       isEnded: () => this.#isEnded,
+    });
+    this.#rounds = new RoundAdmission({
+      logger: context.env.logger,
+      below: () => this.below,
+      jobsOf: (records) => this.#jobsOfRound(records),
+      admit: async (jobs, before) => {
+        await this.#propose({ kind: 'admit', ...this.#part(jobs, before) }, parts.unbatched);
+        this.#notify();
+      },
     });
     parts.machine.admitted.observer = {
       dropping: (queue, ranges) => this.#listeners.get(queue)?.dropping(ranges),
@@ -179,6 +193,7 @@ export class Admission {
   end(): void {
     this.#isEnded = true;
     this.#state.observer = undefined;
+    this.#unwatchRounds?.();
     this.#watch?.cancel();
     for (const wake of this.#waiters.keys()) wake();
   }
@@ -306,6 +321,7 @@ export class Admission {
   #scan(): void {
     if (this.#isScanning || !this.#mayScan) return;
     this.#isScanning = true;
+    this.#unwatchRounds ??= this.#parts.unbatched.watchRounds((records) => this.#rounds.join(records));
     void this.#scanAll().catch(onLogError((error) => this.#onFailed(error)));
   }
 
@@ -364,8 +380,20 @@ export class Admission {
     this.#notify();
   }
 
+  #jobsOfRound({ first, tail, batches }: ProposedRecords): readonly AdmittedJob[] | undefined {
+    const topic = this.#topic;
+    if (topic === undefined || !this.#mayScan || !this.#isStarted || tail - first > this.#jobsPerCommand) return;
+    const nowMs = this.#context.env.clock.nowMs();
+    return jobsInRound({ topic, groupId: this.#parts.groupId, admitted: this.#state }, batches, nowMs);
+  }
+
+  get #jobsPerCommand(): number {
+    return Math.min(JOBS_MAX, Math.ceil(CHANGES_MAX / this.#parts.machine.working.length));
+  }
+
   async #scanNew(): Promise<void> {
     const { reads } = this.#parts.log;
+    if (this.#rounds.pending !== undefined) await this.#rounds.pending;
     const { parts, before, bytes } = await this.#read(this.#startOfNew, Number.POSITIVE_INFINITY);
     for (const part of parts) await this.#propose({ kind: 'admit', ...part });
     const hasAdvanced = parts.length > 0 || before > this.below;
@@ -388,7 +416,7 @@ export class Admission {
 
   /** Reads some records in [from, end). @returns their jobs, divided into commands, and where the next read begins. */
   async #read(from: number, end: number): Promise<{ parts: readonly ScannedJobs[]; before: number; bytes: number }> {
-    const { groupId, machine, log } = this.#parts;
+    const { groupId, log } = this.#parts;
     const nothing = { parts: [], before: from, bytes: 0 };
     const outcome = from < Math.min(end, log.reads.tail) ? await log.reads.read(from, READ_BYTES) : undefined;
     if (outcome === undefined || outcome.kind === 'trimmed') return nothing;
@@ -402,7 +430,7 @@ export class Admission {
     const before = Math.min(end, outcome.nextOffset);
     const scan = { topic, groupId, admitted: this.#state, from, before, markersFrom: log.reads.markersFrom };
     const jobs = await jobsIn(this.#context, scan, outcome);
-    const size = Math.min(JOBS_MAX, Math.ceil(CHANGES_MAX / machine.working.length));
+    const size = this.#jobsPerCommand;
     const parts = Array.from({ length: Math.ceil(jobs.length / size) }, (_, at) =>
       this.#part(jobs.slice(at * size, (at + 1) * size), jobs[(at + 1) * size]?.offset ?? before),
     );
@@ -420,9 +448,9 @@ export class Admission {
     for (const listener of this.#listeners.values()) listener.advanced();
   }
 
-  async #propose(command: AdmissionCommand): Promise<void> {
+  async #propose(command: AdmissionCommand, log: TopicLog = this.#parts.log): Promise<void> {
     if (this.#isEnded) throw new LogError('NOT_LEADER');
-    expectAppended(await this.#parts.log.propose(encodeQueueCommand(command)));
+    expectAppended(await log.propose(encodeQueueCommand(command)));
   }
 
   #warnOfOverflow(): void {

@@ -88,7 +88,7 @@ export class Enqueuer {
       if (mirrorOf(this.#topic) !== undefined) return { outcome: { kind: 'not-leader' } };
       await withoutEffect(admission.switchOn());
     }
-    const call = { ...append, partition, records, names: records.map((one, at) => namedRecordOf(one, options[at])) };
+    const call = { partition, records, names: records.map((one, at) => namedRecordOf(one, options[at])), ...append };
     if (call.names.some((name) => name !== undefined)) return await this.#inTurn(call);
     const appended = await this.#appendAll(partition, append);
     return call.origin === 'delivery' ? appended : await this.#admitted(call, [], appended.outcome);

@@ -76,7 +76,7 @@ export class PartitionLeader implements Leader {
     this.groupId = groupId;
     this.machine = machine;
     this.log = batchingLog(log, env.timers);
-    this.admission = new Admission(context, { groupId, machine, log: this.log });
+    this.admission = new Admission(context, { groupId, machine, log: this.log, unbatched: log });
     this.carrier = new Carrier(context, {
       groupId,
       machine,

@@ -18,11 +18,15 @@ import { keyHashOf, nameHashOf } from '../key-hash.ts';
 import type { Admitted, AdmittedJob, NameClaim } from '../machine/index.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 
-/** The records in [from, before) of a partition whose admission is on. */
-export interface Scan {
+/** A partition whose admission is on. */
+interface Source {
   readonly topic: CatalogTopic;
   readonly groupId: number;
   readonly admitted: Admitted;
+}
+
+/** Its records in [from, before). */
+export interface Scan extends Source {
   readonly from: number;
   readonly before: number;
   /** See Reads.markersFrom. */
@@ -85,13 +89,33 @@ export async function jobsIn(
   return jobs;
 }
 
+/** Like jobsIn(), for batches that are about to be replicated. Undefined on a topic with streams, which needs reads. */
+export function jobsInRound(
+  scan: Source,
+  batches: readonly Uint8Array[],
+  nowMs: number,
+): readonly AdmittedJob[] | undefined {
+  const { topic } = scan;
+  if ((topic.streams ?? topic.wasSwitched) === true) return undefined;
+  const records = batches.flatMap((batch) => (mayHaveOptions(batch, false) ? recordsOfJobs(batch).records : []));
+  return records.flatMap((record) => {
+    const options = optionsIn(record, topic.name, crc32c);
+    return options === undefined ? [] : [jobOf(scan, record, options, nowMs)];
+  });
+}
+
 /** Of the released form, only the name is admitted. Its delay remains the task of MarkedJobs. */
 function releasedName(record: DecodedRecord, hasStreams: boolean): StoredOptions | undefined {
   const options = hasStreams ? releasedOptionsIn(record) : undefined;
   return options?.name === undefined ? undefined : { ...options, dueMs: 0 };
 }
 
-function jobOf(scan: Scan, { offset, key }: DecodedRecord, options: StoredOptions, appendTimeMs: number): AdmittedJob {
+function jobOf(
+  scan: Source,
+  { offset, key }: DecodedRecord,
+  options: StoredOptions,
+  appendTimeMs: number,
+): AdmittedJob {
   const { name, isNameKey = false, isChecked = false, keepNameMs, dueMs, priority, maxDeliveries, backoffMs } = options;
   const secret = scan.admitted.secret!;
   // Two keys that are no valid text may be decoded as the same name.
@@ -124,7 +148,7 @@ function releaseOf({ admitted }: Scan, marker: DecodedRecord, scanned: Map<strin
  * The imported state of a copy may be older than its records, and so call a job unfinished whose name was free at the
  * source. The job that reused the name must not be lost.
  */
-function claimOf({ topic, groupId }: Scan, offset: number, { replace, isChecked }: StoredOptions): NameClaim {
+function claimOf({ topic, groupId }: Source, offset: number, { replace, isChecked }: StoredOptions): NameClaim {
   if (replace) return 'replace';
   if (isChecked !== true || topic.timelines === undefined) return 'unique';
   const { partition } = topic.partitions.find((placed) => placed.groupId === groupId)!;
