@@ -21,7 +21,7 @@ async function setUp() {
     await broker.idle();
     return ran;
   };
-  return { mails, runAll };
+  return { broker, admin: client.admin, mails, runAll };
 }
 
 test('a released name that waits since before the first option collides with the new form', async () => {
@@ -52,4 +52,22 @@ test('a job with a delay or a priority does not start after its stream is delete
   ]);
   await mails.stream('gone').delete();
   expect(await runAll()).toEqual(['kept']);
+});
+
+test('a redrive drops a dead job with a released name after its replacement has completed', async () => {
+  const { broker, admin, mails } = await setUp();
+  const ran: string[] = [];
+  mails.queue('send').work(
+    ({ value }) => {
+      if (ran.push(value) === 1) throw new Error('no such mailbox');
+    },
+    { onFailed: () => undefined },
+  );
+  await mails.enqueue({ name, value: 'old', maxDeliveries: 1 });
+  await broker.idle();
+  await mails.enqueue({ name, value: 'new', replace: true });
+  await broker.idle();
+  await admin.redriveQueue('mails', 'send');
+  await broker.idle();
+  expect(ran).toEqual(['old', 'new']);
 });

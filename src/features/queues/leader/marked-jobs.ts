@@ -7,13 +7,16 @@
  * cannot commit without it.
  */
 import type { CatalogTopic } from '../../../machines/index.ts';
+import { crc32c } from '../../../partition/index.ts';
 import {
+  type DecodedRecord,
   JOB_HEADER,
   type JobMark,
   jobMarkIn,
   LATER_MS_MAX,
   LogError,
   markerOf,
+  optionsIn,
   readBatchHeader,
   recordsOfJobs,
 } from '../../../protocol/index.ts';
@@ -256,11 +259,12 @@ export class MarkedJobs {
       const from = withPredecessors ? Math.max(row.first, this.#log.state?.firstUnsettled ?? 0) : offset;
       if (from >= row.last) continue;
       // A duplicate may be so old that it is no longer among the skipped jobs.
-      const isHolder = admission.findName(undefined, key)?.offset === offset;
+      const isWanted = (other: DecodedRecord): boolean =>
+        other.offset <= offset || optionsIn(other, this.#queue.topic, crc32c)?.replace !== false;
       let isNewest = true;
-      for await (const other of jobsNamed(this.#context, reads, key, { from })) {
+      for await (const other of jobsNamed(this.#context, reads, key, { from, isWanted })) {
         // The scanner decides on later records, and a duplicate replaces no job.
-        if (other > offset && (isHolder || other >= admission.below || machine.admitted.skipped.has(other))) continue;
+        if (other > offset && (other >= admission.below || machine.admitted.skipped.has(other))) continue;
         if (!isNewest) replaced.add(other);
         isNewest = false;
         // That job has replaced the earlier ones when it was read.

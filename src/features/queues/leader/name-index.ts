@@ -1,7 +1,7 @@
 /** Reads the jobs of a name from the stream index of a partition that this node leads. */
 import { notIndexed } from '../../../broker/produce.ts';
 import type { Reads } from '../../../partition/index.ts';
-import { jobMarkIn, LogError, markerOf } from '../../../protocol/index.ts';
+import { type DecodedRecord, jobMarkIn, LogError, markerOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import type { Queues } from '../machine/index.ts';
 
@@ -18,19 +18,27 @@ export function indexedReads({ host }: QueueContext, groupId: number): Reads {
   return reads;
 }
 
+interface JobSearch {
+  readonly from?: number;
+  readonly recordsMax?: number;
+  /** Leaves out the jobs for which it is false. */
+  readonly isWanted?: (record: DecodedRecord) => boolean;
+}
+
 /** Yields the offsets of the committed jobs with a name, from the newest back to the offset `from`. */
 export async function* jobsNamed(
   { nextTick }: QueueContext,
   reads: Reads,
   name: Uint8Array,
-  { from = 0, recordsMax = Number.POSITIVE_INFINITY }: { readonly from?: number; readonly recordsMax?: number },
+  { from = 0, recordsMax = Number.POSITIVE_INFINITY, isWanted }: JobSearch,
 ): AsyncGenerator<number> {
   const row = reads.streamRow(name);
   if (row === undefined) return;
   const committed = { ...row, last: reads.tail - 1 };
   let records = 0;
   for await (const { record } of reads.streamBackwards(name, committed, Math.max(from, reads.earliestOf(name)))) {
-    if (markerOf(record) === undefined && jobMarkIn(record.headers)?.isNamed === true) yield record.offset;
+    const isNamed = markerOf(record) === undefined && jobMarkIn(record.headers)?.isNamed === true;
+    if (isNamed && isWanted?.(record) !== false) yield record.offset;
     records += 1;
     if (records === recordsMax) {
       throw new LogError('INVALID', `The last ${recordsMax} records of this stream are not named jobs.`);
