@@ -1,7 +1,8 @@
 /** A waiting job pins nothing: retention passes it, and it stays the same job. */
 // @module-tag slow
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, type RetentionSpec, utf8 } from '../../../src/client/index.ts';
+import { Reads } from '../../../src/partition/reads.ts';
 import type { QueueSettings } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
@@ -9,6 +10,9 @@ import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 
 const DAY = 86_400_000;
+/** A name with more than 90 days of delay has options. */
+const RELEASED_DELAY = 80 * DAY;
+const SCAN_BYTES = 256 * 1024;
 const WEEK: RetentionSpec = { maxAgeMs: 7 * DAY };
 
 interface Setup {
@@ -30,7 +34,7 @@ async function mailer({ retention = WEEK, queue: settings, nodes, streams }: Set
   const done: Job<string, string>[] = [];
   const state = { steps: 0, isFixed: false };
   const handler = async (job: Job<string, string>): Promise<void> => {
-    if (job.value === 'plain') return;
+    if (job.value.startsWith('plain')) return;
     await job.step('render', () => (state.steps += 1));
     if (job.value.startsWith('sleep')) await job.sleep('grace', 200 * DAY);
     if (job.value === 'ask') await job.waitFor('approval');
@@ -169,7 +173,7 @@ test('a stream does not expire while it has a carried job', async () => {
 test('a carried job keeps its name, whatever else its stream gets, until the stream is deleted', async () => {
   const it = await mailer({ streams: true });
   const enqueue = (name: string, value: string, replace = false) =>
-    it.mails.enqueue({ name, value }, { afterMs: 100 * DAY, replace });
+    it.mails.enqueue({ name, value }, { afterMs: RELEASED_DELAY, replace });
   const { id } = await enqueue('kept', 'first');
   await enqueue('replaced', 'old');
   await enqueue('deleted', 'old');
@@ -184,9 +188,65 @@ test('a carried job keeps its name, whatever else its stream gets, until the str
   expect((await it.wake()).toSorted()).toEqual(['again', 'first', 'new']);
 });
 
+/** Keeps the scanner from reading these offsets, which no queue reads any more. */
+function stallScan(isStalled: (offset: number) => boolean) {
+  const { read } = Reads.prototype;
+  const stalls = { count: 0 };
+  const spy = vi.spyOn(Reads.prototype, 'read').mockImplementation(function (this: Reads, offset, bytesMax) {
+    if (!this.hasStreams || !isStalled(offset) || bytesMax !== SCAN_BYTES) return read.call(this, offset, bytesMax);
+    stalls.count += 1;
+    return Promise.resolve({ kind: 'busy', file: undefined, position: undefined });
+  });
+  onTestFinished(() => spy.mockRestore());
+  return { began: () => eventually(() => stalls.count > 0, { what: 'the scan' }), end: () => spy.mockRestore() };
+}
+
+test('the scan before the first carried name holds back no job and no call', async () => {
+  const it = await mailer({ streams: true });
+  const enqueue = (name: string, value: string, replace = false) =>
+    it.mails.enqueue({ name, value }, { afterMs: RELEASED_DELAY, replace });
+  const kept = await enqueue('kept', 'first');
+  await enqueue('replaced', 'old');
+  await it.add('plain');
+  for (let at = 0; at < 2; at += 1) await it.add('plain'.padEnd(SCAN_BYTES));
+  const scan = stallScan((offset) => offset > 1 && offset <= 4);
+  await it.pass(16);
+  await scan.began();
+
+  await it.add('fresh');
+  expect(it.done.map(({ value }) => value)).toEqual(['fresh']);
+  expect(await enqueue('kept', 'second')).toEqual({ id: kept.id, isNew: false });
+  const { id } = await enqueue('replaced', 'new', true);
+  expect(await it.admin.getJob('mails', 'send', { name: 'replaced' })).toMatchObject({ job: id });
+  expect((await it.mails.tail(0)).earliest).toBe(0);
+
+  scan.end();
+  await it.expire();
+  expect(await enqueue('kept', 'third')).toEqual({ id: kept.id, isNew: false });
+  expect(await enqueue('replaced', 'newer')).toEqual({ id, isNew: false });
+  expect((await it.wake()).toSorted()).toEqual(['first', 'fresh', 'new']);
+});
+
+test('a size limit carries a named job without waiting for the end of that scan', async () => {
+  const it = await mailer({ streams: true });
+  const enqueue = (value: string) => it.mails.enqueue({ name: 'kept', value }, { afterMs: RELEASED_DELAY });
+  const { id } = await enqueue('first');
+  for (let at = 0; at < 2; at += 1) await it.add('plain'.padEnd(SCAN_BYTES));
+  const scan = stallScan((offset) => offset > 0 && offset <= 2);
+  await it.pass(16);
+  await scan.began();
+  await it.add('plain'.padEnd(SCAN_BYTES));
+  await it.admin.setRetention('mails', { maxBytes: 100_000 });
+  await it.broker.advance(10_000);
+  await eventually(async () => (await it.mails.tail(0)).earliest > 0, { what: 'the trim' });
+  scan.end();
+  expect(await enqueue('second')).toEqual({ id, isNew: false });
+  expect(await it.wake()).toEqual(['first']);
+});
+
 test('a job whose stream was deleted is canceled instead of carried, and frees its name', async () => {
   const it = await mailer({ streams: true });
-  const enqueue = (name: string, value: string) => it.mails.enqueue({ name, value }, { afterMs: 100 * DAY });
+  const enqueue = (name: string, value: string) => it.mails.enqueue({ name, value }, { afterMs: RELEASED_DELAY });
   await enqueue('kept', 'first');
   await enqueue('deleted', 'old');
   await it.broker.idle();

@@ -4,6 +4,10 @@
  *
  * Records without options need no command, so `below` is partly this leader's memory. A checkpoint bounds what the next
  * leader reads again. That leader learns from the log, not from its catalog, that admission is on. See admitted.ts.
+ *
+ * Carrying a named job switches admission on without any record that has options. The first scan is then a *warm-up*:
+ * until it reaches the tail, jobs and names are handled as if admission were off, and no named job is carried. Only the
+ * leader that began it knows that no record has options, so the next one holds back new jobs for the rest of the scan.
  */
 import { onLogError } from '../../../base/background.ts';
 import { expectCurrentCatalog } from '../../../broker/catalog-sync.ts';
@@ -90,6 +94,7 @@ export class Admission {
   /** Whether a caller needs the scanner, which otherwise starts only for a queue that runs. */
   #isWanted = false;
   #isScanning = false;
+  #warmUp: 'running' | 'over' | undefined;
   /** Why reads have failed, unless it was for load, by the offset at which each began. */
   readonly #problems = new Map<number, string>();
   /** The queues whose lag could not be read. They wait for the next tick, so that they slow down no other. */
@@ -138,12 +143,16 @@ export class Admission {
 
   /** Whether records may have options, by the log or by the catalog. */
   get isOn(): boolean {
-    return this.#state.isOn || this.#topic?.hasJobOptions === true;
+    return (this.#state.isOn && this.#warmUp !== 'running') || this.#topic?.hasJobOptions === true;
   }
 
   /** The records below this offset are admitted. It may exceed the tail. */
   get below(): number {
-    return this.isOn ? Math.max(this.#state.below, this.#passedBelow) : Number.POSITIVE_INFINITY;
+    return this.isOn ? this.#scannedBelow : Number.POSITIVE_INFINITY;
+  }
+
+  get #scannedBelow(): number {
+    return Math.max(this.#state.below, this.#passedBelow);
   }
 
   /** Like `below`, for a queue that may have been opened over admitted records. */
@@ -165,9 +174,10 @@ export class Admission {
   }
 
   /** The latest admitted job of a name. A name that is the key of its record is looked up without a key. */
-  findName(key: Uint8Array | undefined, name: string | Uint8Array): NamedJob | undefined {
+  findName(key: Uint8Array | undefined, name: string): NamedJob | undefined {
     const { secret } = this.#state;
-    return secret && this.#state.find(nameHashOf(secret, key, name), this.#context.env.clock.nowMs());
+    if (secret === undefined || !this.isOn) return undefined;
+    return this.#state.find(nameHashOf(secret, key, name), this.#context.env.clock.nowMs());
   }
 
   /** The job that held the name, if a recent `admit` has found the record to be a duplicate. */
@@ -184,7 +194,7 @@ export class Admission {
   }
 
   tick(): void {
-    if (!this.isOn || this.#isCopy) return;
+    if (!(this.isOn || this.#state.isOn) || this.#isCopy) return;
     this.#stuck.clear();
     this.#scan();
     this.#sweep.tick();
@@ -202,7 +212,12 @@ export class Admission {
    * Resolves when the log says that admission is on. It does nothing in a mirror copy, which imports that.
    * @throws LogError UNSUPPORTED below the feature level of job options, or NOT_LEADER.
    */
-  async switchOn(): Promise<void> {
+  switchOn(): Promise<void> {
+    this.#warmUp = 'over';
+    return this.#ensureStarted();
+  }
+
+  async #ensureStarted(): Promise<void> {
     if (this.#state.isOn || this.#isCopy) return;
     await this.#expectLevel();
     await this.#start();
@@ -224,10 +239,22 @@ export class Admission {
     throw new LogError('NOT_YET', `Topic "${this.#topic?.name}" is not ready: ${what}. Retry.`);
   }
 
-  /** Resolves when the table has the names in these records, so that they outlive the stream index. */
-  async keepNames(batches: readonly Uint8Array[], end: number): Promise<void> {
-    if (!this.#state.isOn && this.#topic?.streams === true && batches.some(hasReleasedNames)) await this.switchOn();
+  /**
+   * Resolves when the table has the names in these records, so that they outlive the stream index.
+   * @param isUrgent Whether to hold back new jobs rather than wait for a warm-up.
+   * @throws LogError NOT_LEADER or NOT_YET
+   */
+  async keepNames(batches: readonly Uint8Array[], end: number, isUrgent: boolean): Promise<void> {
+    if (!this.isOn && this.#topic?.streams === true && batches.some(hasReleasedNames))
+      await (isUrgent ? this.switchOn() : this.#awaitWarmUp());
     await this.reach(end);
+  }
+
+  async #awaitWarmUp(): Promise<void> {
+    this.#warmUp ??= 'running';
+    await this.#ensureStarted();
+    if (await this.until(() => this.isOn, REACH_MS)) return;
+    throw new LogError('NOT_YET', `The names of the jobs from offset ${this.#scannedBelow} on have not been read yet.`);
   }
 
   /** Whether the scanner works for this queue. @param isForced Makes it do so even if the queue may be importing. */
@@ -266,7 +293,7 @@ export class Admission {
     const { reads } = this.#parts.log;
     if (this.#mayScan) await this.reach(reads.tail);
     const { secret } = this.#state;
-    return secret && exportHead(secret, Math.min(this.below, reads.tail));
+    return secret && exportHead(secret, Math.min(this.#scannedBelow, reads.tail));
   }
 
   exportPages(from: number): AdmittedPages {
@@ -279,6 +306,7 @@ export class Admission {
     await this.#propose(importHeadCommand(head, this.#parts.log.reads));
     this.#passedBelow = 0;
     this.#isWanted = false;
+    this.#warmUp = 'over';
   }
 
   /** @throws LogError INVALID or NOT_LEADER */
@@ -307,7 +335,7 @@ export class Admission {
 
   get #mayScan(): boolean {
     const topic = this.#topic;
-    if (this.#isEnded || topic === undefined || !this.isOn || this.#isCopy) return false;
+    if (this.#isEnded || topic === undefined || !(this.isOn || this.#state.isOn) || this.#isCopy) return false;
     return this.#isStarted || this.#isWanted || topic.queues?.some((queue) => !mayImport(topic, queue)) === true;
   }
 
@@ -331,7 +359,7 @@ export class Admission {
   }
 
   get #startOfNew(): number {
-    return Math.max(this.below, this.#parts.log.reads.earliest);
+    return Math.max(this.#scannedBelow, this.#parts.log.reads.earliest);
   }
 
   #startOfLag({ next }: Queue, { from }: Lag): number {
@@ -351,7 +379,7 @@ export class Admission {
         await this.#scanNew();
         for (const queue of lagging())
           await this.#scanLag(queue).catch(onLogError((error) => this.#onFailed(error, queue)));
-        if (this.below >= log.reads.tail && lagging().length === 0) break;
+        if (this.#scannedBelow >= log.reads.tail && lagging().length === 0) break;
         await this.#context.nextTick();
       }
       if (this.#stuck.size === 0) this.#problems.clear();
@@ -367,7 +395,7 @@ export class Admission {
 
   /**
    * With streams, the first scan starts at the first unsettled job, so that the names of the released form enter the
-   * table too. New jobs wait for that scan, so other topics begin at the first undispatched job.
+   * table too. New jobs may wait for that scan, so other topics begin at the first undispatched job.
    */
   async #start(): Promise<void> {
     const { machine, log } = this.#parts;
@@ -394,15 +422,19 @@ export class Admission {
   async #scanNew(): Promise<void> {
     const { reads } = this.#parts.log;
     if (this.#rounds.pending !== undefined) await this.#rounds.pending;
+    // The tail of a busy partition moves on while the commands are committed.
+    const { tail } = reads;
     const { parts, before, bytes } = await this.#read(this.#startOfNew, Number.POSITIVE_INFINITY);
     for (const part of parts) await this.#propose({ kind: 'admit', ...part });
-    const hasAdvanced = parts.length > 0 || before > this.below;
+    const isWarm = this.#warmUp === 'running' && before >= tail;
+    if (isWarm) this.#warmUp = 'over';
+    const hasAdvanced = isWarm || parts.length > 0 || before > this.#scannedBelow;
     this.#passedBelow = Math.max(this.#passedBelow, before);
     this.#passedBytes = parts.length > 0 ? 0 : this.#passedBytes + bytes;
     if (hasAdvanced) this.#notify();
     if (this.#passedBytes < CHECKPOINT_BYTES) return;
     this.#passedBytes = 0;
-    await this.#propose({ kind: 'admit', ...this.#part([], Math.min(this.below, reads.tail)) });
+    await this.#propose({ kind: 'admit', ...this.#part([], Math.min(this.#scannedBelow, reads.tail)) });
   }
 
   async #scanLag(queue: Queue): Promise<void> {

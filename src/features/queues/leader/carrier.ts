@@ -244,7 +244,7 @@ export class Carrier {
       for (let page = machine.uncarried(from, nextOffset, PARCEL_JOBS); page.length > 0; ) {
         const isOld = lastAppendTimeMs + carryAfterMs <= this.#context.removalClock.nowMs();
         // Jobs that are due wait only for a worker, and a backlog of them must not be copied.
-        if (!isOld || !mayCarry(topic) || page.some((offset) => this.#isDue(offset))) return passed;
+        if (!isOld || page.some((offset) => this.#isDue(offset))) return passed;
         await this.#writer.write(this.#writer.fromLog(page));
         page = machine.uncarried(page.at(-1)! + 1, nextOffset, PARCEL_JOBS);
       }
@@ -314,11 +314,11 @@ export class Carrier {
       if (!fits(piece)) return;
       yield piece;
     }
-    if (!mayCarry(topic)) return;
     await this.#parts.applyDelays();
     for (let page = machine.uncarried(0, before, PARCEL_JOBS); page.length > 0; ) {
       await this.#context.nextTick();
-      for await (const piece of this.#writer.fromLog(page.filter((offset) => !this.#isDue(offset)))) {
+      const waiting = page.filter((offset) => !this.#isDue(offset));
+      for await (const piece of this.#writer.fromLog(waiting, true)) {
         if (!fits(piece)) return;
         yield piece;
       }
@@ -329,9 +329,4 @@ export class Carrier {
   async #uncarry({ id }: Parcel, before: number = NUMBER_MAX): Promise<void> {
     expectAppended(await this.#parts.log.propose(encodeQueueCommand({ kind: 'uncarry', parcel: id, before })));
   }
-}
-
-/** Compaction removes a job whose key has a newer record, and would not find its copy. */
-function mayCarry({ compaction }: CatalogTopic): boolean {
-  return compaction === undefined;
 }

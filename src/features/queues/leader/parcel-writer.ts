@@ -30,7 +30,7 @@ export interface ParcelWriterParts {
   /** @throws LogError NOT_LEADER once the term has ended. */
   partition(): Partition;
   /** Resolves when the state has the names and options in these records, which precede `end`. */
-  admit(batches: readonly Uint8Array[], end: number): Promise<void>;
+  admit(batches: readonly Uint8Array[], end: number, isUrgent: boolean): Promise<void>;
   /** Cancels the jobs at these ascending offsets, whose records are deleted, unless they have a dead letter. */
   dropErased(offsets: readonly number[]): Promise<unknown>;
 }
@@ -44,8 +44,11 @@ export class ParcelWriter {
     this.#parts = parts;
   }
 
-  /** Reads the records at ascending offsets from the log. A piece has records of only one batch. */
-  async *fromLog(offsets: readonly number[]): AsyncGenerator<Piece> {
+  /**
+   * Reads the records at ascending offsets from the log. A piece has records of only one batch.
+   * @param isUrgent Whether a size limit is waiting. See Admission.keepNames().
+   */
+  async *fromLog(offsets: readonly number[], isUrgent = false): AsyncGenerator<Piece> {
     let at = 0;
     const takeBelow = (end: number): readonly number[] => {
       const first = at;
@@ -68,7 +71,7 @@ export class ParcelWriter {
         const inside = takeBelow(baseOffset + lastOffsetDelta + 1);
         if (inside.length === 0) continue;
         for (const piece of piecesOf(new Batches([batch]), inside)) {
-          await this.#parts.admit(piece.batches, piece.offsets.at(-1)! + 1);
+          await this.#parts.admit(piece.batches, piece.offsets.at(-1)! + 1, isUrgent);
           yield { ...piece, appendTimeMs: outcome.appendTimes[number] };
         }
       }

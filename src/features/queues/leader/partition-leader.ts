@@ -82,7 +82,7 @@ export class PartitionLeader implements Leader {
       machine,
       log: this.log,
       applyDelays: () => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.gate.catchUp())),
-      admit: (batches, end) => this.admission.keepNames(batches, end),
+      admit: (batches, end, isUrgent) => this.admission.keepNames(batches, end, isUrgent),
       dropErased: (offsets) =>
         Promise.all([...this.#queues].map(([name, queue]) => dropErased(queue, machine.get(name), offsets))),
     });
