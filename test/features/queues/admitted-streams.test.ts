@@ -54,6 +54,21 @@ test('a job with a delay or a priority does not start after its stream is delete
   expect(await runAll()).toEqual(['kept']);
 });
 
+test.each([
+  ['a delay', { afterMs: DAY_MS }],
+  ['no delay', {}],
+])('deleting the stream of a key frees the name of its job with %s for the next job', async (_, options) => {
+  const { mails, runAll } = await setUp();
+  const enqueue = (key: string, value: string) => mails.enqueue({ key, name, value, ...options });
+  for (const key of ['ada', 'bob', 'eve']) await enqueue(key, `old ${key}`);
+  for (const key of ['ada', 'bob']) await mails.stream(key).delete();
+  await mails.append({ key: 'bob', value: 'plain' });
+  const results = [];
+  for (const key of ['ada', 'bob', 'eve', 'ada']) results.push((await enqueue(key, `new ${key}`)).isNew);
+  expect(results).toEqual([true, true, false, false]);
+  expect((await runAll()).toSorted()).toEqual(['new ada', 'new bob', 'old eve', 'plain']);
+});
+
 test('a redrive drops a dead job with a released name after its replacement has completed', async () => {
   const { broker, admin, mails } = await setUp();
   const ran: string[] = [];

@@ -143,6 +143,7 @@ export class Enqueuer {
     const batch =
       origin === 'delivery' ? await withoutLateReplacements(this.#context, this.#leader, this.#topic, call) : undefined;
     if (origin !== 'delivery') await this.#check.catchUp();
+    if (this.#topic.streams === true) await withoutEffect(this.#check.dropRemovedHolders(names));
     for (;;) {
       const refusal = this.#refusal(call);
       if (refusal !== undefined) return { outcome: await refusal };

@@ -34,6 +34,23 @@ export class NameCheck {
   }
 
   /**
+   * Cancels the holders of these names whose keys are streams that were deleted or trimmed since. A queue notices that
+   * only when such a job is due, and until then its name would turn away the job that is meant to run instead.
+   */
+  async dropRemovedHolders(names: Names): Promise<void> {
+    const { admission, groupId } = this.#leader;
+    const removed = new Set<number>();
+    for (const job of names) {
+      if (job?.key === undefined || job.options.replace) continue;
+      const holder = admission.findName(job.key, job.name);
+      if (holder?.isTaken !== true) continue;
+      const reads = indexedReads(this.#context, groupId);
+      if (await reads.isRemoved(job.key, holder.offset, reads.tail)) removed.add(holder.offset);
+    }
+    if (removed.size > 0) await this.#leader.dropIdle([...removed].sort((a, b) => a - b));
+  }
+
+  /**
    * Returns the duplicates, which hold until the next await, or else a promise after which to check again.
    * @param withStreams Whether a name that is the key of its record is also taken while its stream exists.
    * The promise rejects with INVALID or OVERLOADED if the request is refused.

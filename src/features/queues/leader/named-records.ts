@@ -24,6 +24,8 @@ export interface NamesLeader {
   readonly admission: Admission;
   readonly carrier: Pick<Carrier, 'read'>;
   readonly isEnded: boolean;
+  /** Cancels the jobs at these ascending offsets in each queue in which they neither run nor have a dead letter. */
+  dropIdle(offsets: readonly number[]): Promise<void>;
 }
 
 export interface NamedRecord extends JobName {

@@ -18,6 +18,7 @@ import { summaryOf } from '../job-records.ts';
 import {
   ARCHIVE_PREFIX,
   encodeQueueCommand,
+  isFree,
   type OffsetRange,
   type Queue,
   type QueueCommand,
@@ -122,6 +123,15 @@ export class PartitionLeader implements Leader {
       queue.tick();
       if (jobsLevel.isReached && this.machine.get(name)?.hasAdopted === false) this.#adoptInBackground(name);
     }
+  }
+
+  /** See NamesLeader. */
+  async dropIdle(offsets: readonly number[]): Promise<void> {
+    const dropping = [...this.#queues].map(async ([name, leader]) => {
+      const idle = offsets.filter((offset) => isIdle(this.machine.get(name), offset));
+      if (idle.length > 0) await leader.drop(rangesOf(idle));
+    });
+    await Promise.all(dropping);
   }
 
   /** @throws LogError NOT_LEADER until the queue has started here, which makes the caller retry. */
@@ -561,6 +571,11 @@ export class PartitionLeader implements Leader {
 async function dropErased(leader: QueueLeader, queue: Queue | undefined, offsets: readonly number[]): Promise<void> {
   const lost = offsets.filter((offset) => queue?.postponed.has(offset) && queue.find(offset)?.copy === undefined);
   if (lost.length > 0) await leader.drop(rangesOf(lost));
+}
+
+function isIdle(queue: Queue | undefined, offset: number): boolean {
+  const job = queue?.find(offset);
+  return job === undefined ? queue?.isDispatched(offset) === false : isFree(job) && job.copy === undefined;
 }
 
 function describeAny(view: JobsView, offset: number): InspectedJob {
