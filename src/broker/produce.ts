@@ -401,7 +401,8 @@ export function answerOf(
       const { partition, at } = outcome;
       const [first] = streamsIn(batch, at);
       const which = at.length === 1 ? '' : `, the first of ${at.length},`;
-      const what = `A record with the key ${first}${which} belongs to partition ${partition}, where its stream is.`;
+      const [record, home] = first === undefined ? ['A job', 'name'] : [`A record with the key ${first}`, 'stream'];
+      const what = `${record}${which} belongs to partition ${partition}, where its ${home} is.`;
       const advice = 'Send it there, or let the key choose the partition.';
       throw new LogError('INVALID', `${what} ${advice}`, refusedRecords(outcome, { partition }));
     }
