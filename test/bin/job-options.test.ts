@@ -196,6 +196,25 @@ describe('a backup', () => {
     expect(await run(scene.us, scene.target)).toEqual([`first ${ids[0]}`, `second ${ids[1]}`]);
   });
 
+  test('runs a job of an outbox that has reused a name after the export, but not its duplicates', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    await using outbox = scene.source.outbox('orders', { check: () => 'rollback' });
+    const commit = async (...values: string[]) =>
+      await (await outbox.prepare(values.map((value) => ({ topic: 'mails', value, name: 'sync' })))).commit();
+    await commit('first');
+    const client = actingBefore(scene.source, 'exportParcels', async () => {
+      await run(scene.eu, scene.source);
+      await commit('second', 'duplicate');
+      await commit('duplicate');
+    });
+    await scene.save('backup', { client });
+    await scene.restore();
+    const valuesOf = (ran: readonly string[]) => ran.map((line) => line.split(' ')[0]);
+    expect(valuesOf(await run(scene.eu, scene.source))).toEqual(['second']);
+    expect(valuesOf(await run(scene.us, scene.target))).toEqual(['first', 'second']);
+  });
+
   test('exports again if a job is carried past it', async () => {
     await using scene = await Scene.start();
     await create(scene.source);

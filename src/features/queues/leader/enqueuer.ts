@@ -40,6 +40,7 @@ import { FenceTimer } from '../name-fence.ts';
 import { withoutLateReplacements } from './late-replacements.ts';
 import { NameCheck } from './name-check.ts';
 import { type NamedRecord, type NamesLeader, namedRecordOf } from './named-records.ts';
+import { withReusedNames } from './reused-names.ts';
 
 /** How many records are examined between two yields. */
 const RECORDS_AT_ONCE = 1_000;
@@ -140,18 +141,23 @@ export class Enqueuer {
       const confirmed = partition.checkProducer(producer!);
       return { outcome: confirmed.kind === 'gap' ? confirmed : { kind: 'not-leader' } };
     }
-    const batch =
-      origin === 'delivery' ? await withoutLateReplacements(this.#context, this.#leader, this.#topic, call) : undefined;
     if (origin !== 'delivery') await this.#check.catchUp();
     if (this.#topic.streams === true) await withoutEffect(this.#check.dropRemovedHolders(names));
+    const delivered = origin === 'delivery' ? await this.#revised(call) : undefined;
     for (;;) {
       const refusal = this.#refusal(call);
       if (refusal !== undefined) return { outcome: await refusal };
-      if (origin === 'delivery') return { outcome: await this.#tracked(this.#appendBatch(call, batch ?? call.batch)) };
+      if (delivered !== undefined) return { outcome: await this.#tracked(this.#appendBatch(call, delivered)) };
       const checked = this.#check.check(this.#topic, names, call.demands.ifVersion === undefined);
       if (Array.isArray(checked)) return await this.#appendNew(call, checked);
       await checked;
     }
+  }
+
+  /** Returns the batch of an outbox, with what this leader knows of its names. */
+  async #revised(call: Call): Promise<Uint8Array> {
+    const batch = (await withoutLateReplacements(this.#context, this.#leader, this.#topic, call)) ?? call.batch;
+    return await withReusedNames(this.#context, this.#leader, this.#topic, batch, call.names);
   }
 
   /** Returns why this partition takes none of these names now, if there is a reason. */

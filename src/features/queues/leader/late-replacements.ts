@@ -4,9 +4,9 @@
  */
 import type { CatalogTopic } from '../../../machines/index.ts';
 import { crc32c } from '../../../partition/index.ts';
-import { type DecodedRecord, encodeRecordBatch, OPTIONS_HEADER, optionsHeaderOf } from '../../../protocol/index.ts';
+import { type DecodedRecord, encodeRecordBatch } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import { type NamedRecord, type NamesLeader, readJobRecord, storedOptionsOf } from './named-records.ts';
+import { type NamedRecord, type NamesLeader, readJobRecord, storedOptionsOf, withOptions } from './named-records.ts';
 
 /** Jobs that were asked for within this time keep the order of their commits, because the clocks of nodes differ. */
 const SKEW_MS = 1_000;
@@ -42,10 +42,7 @@ export async function withoutLateReplacements(
       newestMs.set(job.id, askedMs);
       continue;
     }
-    const record = records[index]!;
-    const header = optionsHeaderOf({ ...job.options, replace: false }, topic.name, record.value, crc32c);
-    const headers = record.headers.map((one) => (one.key === OPTIONS_HEADER ? (header as typeof one) : one));
-    revised[index] = { ...record, headers };
+    revised[index] = withOptions(topic, records[index]!, { ...job.options, replace: false });
   }
   if (revised.every((record, index) => record === records[index])) return undefined;
   return encodeRecordBatch(revised, { nowMs: 0, crc32c, isStored: true });

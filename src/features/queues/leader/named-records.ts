@@ -6,6 +6,8 @@ import { crc32c } from '../../../partition/index.ts';
 import {
   type DecodedRecord,
   decodeRecords,
+  OPTIONS_HEADER,
+  optionsHeaderOf,
   optionsIn,
   releasedOptionsIn,
   type StoredOptions,
@@ -44,6 +46,13 @@ export async function readJobRecord({ log, carrier }: NamesLeader, offset: numbe
 
 export function storedOptionsOf(topic: CatalogTopic, record: DecodedRecord): StoredOptions | undefined {
   return optionsIn(record, topic.name, crc32c) ?? (topic.streams === true ? releasedOptionsIn(record) : undefined);
+}
+
+/** Returns a record that has OPTIONS_HEADER, with these options in it. */
+export function withOptions(topic: CatalogTopic, record: DecodedRecord, options: StoredOptions): DecodedRecord {
+  const header = optionsHeaderOf(options, topic.name, record.value, crc32c);
+  const headers = record.headers.map((one) => (one.key === OPTIONS_HEADER ? (header as typeof one) : one));
+  return { ...record, headers };
 }
 
 export function namedRecordOf(record: DecodedRecord, options: StoredOptions | undefined): NamedRecord | undefined {
