@@ -1,8 +1,11 @@
 // @module-tag slow
 /** Names of the released form, and jobs whose keys are streams, in a partition that admits options. */
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
+import { encodeQueueCommand } from '../../../src/features/queues/machine/index.ts';
+import { Partition } from '../../../src/partition/partition.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
 
 const DAY_MS = 86_400_000;
 const name = 'order-7';
@@ -21,7 +24,20 @@ async function setUp() {
     await broker.idle();
     return ran;
   };
-  return { broker, admin: client.admin, mails, runAll };
+  return { broker, client, admin: client.admin, mails, ran, runAll };
+}
+
+/** Keeps the scanner from admitting jobs. @returns the function that ends this. */
+function stallAdmission(): () => void {
+  const [tag] = encodeQueueCommand({ kind: 'admit', secret: [0, 0, 0, 0], before: 0, namesMax: 0, jobs: [] });
+  const { proposeCommand } = Partition.prototype;
+  const spy = vi.spyOn(Partition.prototype, 'proposeCommand');
+  spy.mockImplementation(function (this: Partition, command, isFreeing) {
+    const isAdmit = command instanceof Uint8Array && command[0] === tag;
+    return isAdmit ? Promise.resolve({ kind: 'overloaded' }) : proposeCommand.call(this, command, isFreeing);
+  });
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mockRestore();
 }
 
 test('a released name that waits since before the first option collides with the new form', async () => {
@@ -85,4 +101,39 @@ test('a redrive drops a dead job with a released name after its replacement has 
   await admin.redriveQueue('mails', 'send');
   await broker.idle();
   expect(ran).toEqual(['old', 'new']);
+});
+
+test('a duplicate from an outbox replaces no job while it waits for its admission', async () => {
+  const { broker, client, admin, mails, runAll } = await setUp();
+  await mails.enqueue({ name, value: 'first', afterMs: DAY_MS, priority: 1 });
+  const outbox = client.outbox('orders', { check: () => 'rollback' });
+  const prepared = await outbox.prepare({ topic: mails, name, value: 'duplicate', replace: false });
+  const resume = stallAdmission();
+  await prepared.commit();
+  expect((await mails.tail(0)).offset).toBe(2);
+  await Promise.all([admin.describeQueue('mails', 'send'), broker.advance(1_000)]);
+  resume();
+  expect(await runAll()).toEqual(['first']);
+});
+
+test.each([
+  ['in the log', false],
+  ['carried', true],
+])('a job that is %s does not start after a released replacement is acknowledged', async (_, isCarried) => {
+  const { broker, admin, mails, ran, runAll } = await setUp();
+  await mails.enqueue({ name, value: 'old', afterMs: 30 * DAY_MS, priority: 1 });
+  if (isCarried) {
+    await admin.setRetention('mails', { maxAgeMs: 7 * DAY_MS });
+    for (let left = 2; left > 0; left -= 1) await broker.advance(8 * DAY_MS);
+    await eventually(async () => (await mails.tail(0)).earliest > 0, { what: 'the trim' });
+  }
+  await runAll();
+  const resume = stallAdmission();
+  await mails.enqueue({ name, value: 'new', replace: true });
+  await broker.advance(30 * DAY_MS);
+  await broker.advance(1_000);
+  resume();
+  await broker.advance(1_000);
+  await broker.idle();
+  expect(ran).toEqual(['new']);
 });

@@ -16,6 +16,7 @@ import {
   LATER_MS_MAX,
   LogError,
   markerOf,
+  OPTIONS_HEADER,
   optionsIn,
   readBatchHeader,
   recordsOfJobs,
@@ -33,6 +34,8 @@ import { mayHaveOptions } from './scanned-jobs.ts';
 export interface MarkedJob extends JobMark {
   readonly offset: number;
   readonly key: Uint8Array | undefined;
+  /** The scanner decides whether such a job replaces earlier ones, or is a duplicate. */
+  readonly hasOptions: boolean;
 }
 
 export interface MarkedJobsParts {
@@ -240,31 +243,35 @@ export class MarkedJobs {
   async #findReplaced(jobs: readonly MarkedJob[], withPredecessors: boolean): Promise<ReadonlySet<number>> {
     const groupId = this.#topic?.partitions[this.#queue.partition]?.groupId;
     if (groupId === undefined) throw new LogError('NOT_LEADER');
-    const { admission, machine } = this.#queue;
+    const { machine } = this.#queue;
     const replaced = new Set<number>();
-    for (const { offset, key, isNamed } of jobs) {
+    for (const { offset, key, isNamed, hasOptions } of jobs) {
       if (!isNamed || key === undefined || replaced.has(offset)) continue;
       const reads = indexedReads(this.#context, groupId);
       const row = reads.streamRow(key);
       if (row === undefined) continue;
+      // The record tells whether a later job replaces, because a released call does not wait for the scanner.
+      const isWanted = (other: DecodedRecord): boolean =>
+        other.offset <= offset || optionsIn(other, this.#queue.topic, crc32c)?.replace !== false;
+      const isRedriven = (): boolean => this.#log.state?.find(offset)?.copy !== undefined;
       // The stream index has forgotten a carried job, so the row may describe only later records.
       const isCarried = offset < reads.earliest && machine.carried.has(offset);
-      if (isCarried && !(await reads.isRemoved(key, offset, reads.tail))) continue;
+      if (isCarried && !(await reads.isRemoved(key, offset, reads.tail))) {
+        const later = await jobsNamed(this.#context, reads, key, { from: offset + 1, isWanted }).next();
+        if (later.done !== true && !isRedriven()) replaced.add(offset);
+        continue;
+      }
       // A job that was deleted or trimmed from its stream has lost its name too.
       if (row.isDeleted || offset < Math.max(row.first, reads.earliestOf(key))) {
         // A dead job does not keep its stream from expiring, and a redrive must still run it.
-        if (this.#log.state?.find(offset)?.copy === undefined) replaced.add(offset);
+        if (!isRedriven()) replaced.add(offset);
         continue;
       }
-      const from = withPredecessors ? Math.max(row.first, this.#log.state?.firstUnsettled ?? 0) : offset;
+      const firstUnsettled = this.#log.state?.firstUnsettled ?? 0;
+      const from = withPredecessors && !hasOptions ? Math.max(row.first, firstUnsettled) : offset;
       if (from >= row.last) continue;
-      // A duplicate may be so old that it is no longer among the skipped jobs.
-      const isWanted = (other: DecodedRecord): boolean =>
-        other.offset <= offset || optionsIn(other, this.#queue.topic, crc32c)?.replace !== false;
       let isNewest = true;
       for await (const other of jobsNamed(this.#context, reads, key, { from, isWanted })) {
-        // The scanner decides on later records, and a duplicate replaces no job.
-        if (other > offset && (other >= admission.below || machine.admitted.skipped.has(other))) continue;
         if (!isNewest) replaced.add(other);
         isNewest = false;
         // That job has replaced the earlier ones when it was read.
@@ -306,6 +313,8 @@ export function markedIn(batches: readonly Uint8Array[]): readonly MarkedJob[] {
     .flatMap((batch) => recordsOfJobs(batch).records)
     .flatMap((record) => {
       const mark = markerOf(record) === undefined ? jobMarkIn(record.headers) : undefined;
-      return mark === undefined ? [] : [{ ...mark, offset: record.offset, key: record.key }];
+      if (mark === undefined) return [];
+      const hasOptions = record.headers.some(({ key }) => key === OPTIONS_HEADER);
+      return [{ ...mark, offset: record.offset, key: record.key, hasOptions }];
     });
 }
