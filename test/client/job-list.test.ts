@@ -204,6 +204,19 @@ describe('a schedule', () => {
     expect([await count(), (await admin.cluster()).featureLevel]).toEqual([2, level]);
     expect(warn.mock.calls).toEqual([[expect.stringContaining(cause)]]);
   });
+
+  test.each([true, false])('ignores job options on a compacted topic (created first: %s)', async (isFirst) => {
+    const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    onTestFinished(() => warn.mockRestore());
+    const { broker, client, admin } = await setUp();
+    const create = () => admin.createTopic({ name: 'states', compaction: {} });
+    if (isFirst) await create();
+    await client.schedule('often', { everyMs: 60_000 }, { topic: 'states', key: 'k', value, name: 'report' });
+    if (!isFirst) await create();
+    await broker.advance(120_000, { stepwise: true });
+    expect(await client.topic('states').tail()).toMatchObject({ offset: 2 });
+    expect(warn.mock.calls).toEqual(isFirst ? [[expect.stringContaining('is compacted')]] : []);
+  });
 });
 
 test('a test broker waits for prioritized jobs, and stops at a delay of years and at each own backoff', async () => {

@@ -34,6 +34,11 @@ export async function encodeRun(
   }
   if (!record.isJobList) return record;
   const { featureLevel = 0 } = await host.requests.run('cluster', {});
-  if (featureLevel >= OPTIONS_LEVEL) return record;
-  return await withoutOptions(`They need feature level ${OPTIONS_LEVEL}: run \`logdrive cluster upgrade\`.`);
+  if (featureLevel < OPTIONS_LEVEL) {
+    return await withoutOptions(`They need feature level ${OPTIONS_LEVEL}: run \`logdrive cluster upgrade\`.`);
+  }
+  // A schedule may precede its topic. A run looks the topic up again, and reports the failure.
+  const topic = await host.directory.refresh(record.topic).catch(() => undefined);
+  if (topic?.compaction === undefined) return record;
+  return await withoutOptions(`Topic "${record.topic}" is compacted, so it has no queues.`);
 }
