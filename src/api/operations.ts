@@ -151,6 +151,14 @@ function rulesOf(context: ApiContext): Rules {
         return job;
       },
     },
+    exportParcels: {
+      handle: async (fields, _signal, { quota }) => {
+        if (fields.batches === true) quota?.use('readBytesPerSecond', 0);
+        const result = await queues.operations.exportParcels!(fields);
+        quota?.useAnyway('readBytesPerSecond', Buffer.byteLength(result.parcels[0]?.batches ?? '', 'base64'));
+        return result;
+      },
+    },
     jobResult: {
       resources: ({ topic, name }) => namedResources({ topic, stream: name }),
       permission: ({ topic, name }, { work }) => (name === undefined || isCovered(work, topic) ? 'work' : 'read'),
