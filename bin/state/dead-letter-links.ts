@@ -5,6 +5,7 @@
  * - A job whose letter was not copied is rejected again, which gives it a new letter.
  * - A job may have died after the export, and retention may have removed its record since. Its letter is searched for.
  * - Without the dead-letter topic, a job needs its record. If that is gone, a later redrive scans for letters.
+ * - An open job whose record is in a parcel needs no letter. One that names it may be from an earlier queue.
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import {
@@ -25,6 +26,7 @@ import {
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
 import { ignoring } from '../copy/refusal.ts';
 import type { ImportContext } from './feature-state.ts';
+import { carriedOffsets } from './parcels.ts';
 import type { ExportedQueue } from './queue-items.ts';
 
 /** What one partition of a queue imports. */
@@ -70,13 +72,20 @@ export async function linkDeadLetters(
     const dispatched = spans.map(({ first, last }) => ({ first, last: Math.min(last, tail - 1) }));
     const jobs = new Map(all.filter(({ offset }) => offset < tail).map((job) => [job.offset, job]));
     let unscannedBelow = exact?.unscannedBelow;
+    let carried: ReadonlySet<number> | undefined;
+    const isCarried = async (offset: number): Promise<boolean> => {
+      if (jobs.get(offset)?.state !== 'open') return false;
+      carried ??= await carriedOffsets(client, topic.name, partition);
+      return carried.has(offset);
+    };
     for (const { letter, ...job } of jobs.values()) {
       if (letter === undefined) continue;
       const name = letter.topic ?? String(deadLetters);
       const shared = sharedIn.get(name);
       if (letter.offset < (shared?.[letter.partition]?.end ?? 0)) continue;
       const isDead = job.state === 'dead';
-      if (shared === undefined && (job.offset < earliest || (isDead && removesSettled))) {
+      const needsLetter = shared === undefined && (job.offset < earliest || (isDead && removesSettled));
+      if (needsLetter && !(await isCarried(job.offset))) {
         jobs.delete(job.offset);
         if (name === deadLetters) unscannedBelow = Math.max(unscannedBelow ?? 0, job.offset + 1);
         unlinked.set(name, (unlinked.get(name) ?? 0) + 1);
@@ -91,7 +100,7 @@ export async function linkDeadLetters(
     if (sharedIn.size > 0 && [...gapStarts, ...jobs.keys()].some(isLost)) {
       letters ??= findLetters(client, topic, queue.settings.name, sharedIn);
       const found = (await letters).filter((letter) => letter.partition === partition && isLost(letter.job.offset));
-      for (const { job } of found) jobs.set(job.offset, job);
+      for (const { job } of found) if (!(await isCarried(job.offset))) jobs.set(job.offset, job);
     }
     partitions.push({ partition, jobs: [...jobs.values()], dispatched, unscannedBelow });
   }

@@ -6,6 +6,7 @@
  * which the export reaches later. They are imported before the jobs, because a job without a record is left out.
  */
 import type { Client } from '../../src/client/index.ts';
+import { OPTIONS_LEVEL, recordsOfJobs, splitBatches } from '../../src/protocol/index.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { prepareForJobs } from '../copy/job-options.ts';
 import type { ExportContext, FeatureState } from './feature-state.ts';
@@ -45,6 +46,20 @@ export function isParcel({ feature }: Pick<ItemId, 'feature'>): boolean {
 
 export async function hasParcels({ admin }: Client, topic: string, partition: number): Promise<boolean> {
   return (await admin.run('exportParcels', { topic, partition })).parcels.length > 0;
+}
+
+/** The offsets of the records in the parcels of a partition. It downloads all of them. */
+export async function carriedOffsets({ admin }: Client, topic: string, partition: number): Promise<Set<number>> {
+  const offsets = new Set<number>();
+  if (((await admin.cluster()).featureLevel ?? 0) < OPTIONS_LEVEL) return offsets;
+  for (let from = 0; ; ) {
+    const [parcel] = (await admin.run('exportParcels', { topic, partition, from, batches: true })).parcels;
+    if (parcel === undefined) return offsets;
+    for (const batch of splitBatches(Buffer.from(parcel.batches ?? '', 'base64'))) {
+      for (const { offset } of recordsOfJobs(batch).records) offsets.add(offset);
+    }
+    from = parcel.id + 1;
+  }
 }
 
 export async function exportParcels(

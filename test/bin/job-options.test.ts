@@ -4,7 +4,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { MirrorState, stateRows } from '../../bin/mirror/state.ts';
 import { isParcel } from '../../bin/state/index.ts';
-import { type Client, LogError, utf8 } from '../../src/client/index.ts';
+import { type Client, type Job, LogError, utf8 } from '../../src/client/index.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { DAY_MS, Scene } from './backup/support/scene.ts';
@@ -147,6 +147,48 @@ describe('a backup', () => {
     await scene.save();
     await scene.restore();
     expect(await run(scene.us, scene.target, 11 * DAY_MS)).toEqual([`${value} ${id}`]);
+  });
+
+  test.each(['recreated queue', 'redrive'])('keeps a carried job waiting that died before a %s', async (revival) => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    const { admin } = scene.source;
+    const settle = async (act: (job: Job<string, string>) => Promise<void>): Promise<void> => {
+      for await (const job of mailsOf(scene.source).queue('send').jobs()) return await act(job);
+    };
+    const { id } = await mailsOf(scene.source).enqueue({ value: 'a' });
+    await settle((job) => job.reject('no'));
+    await scene.eu.idle();
+    if (revival === 'redrive') await admin.redriveQueue('mails', 'send');
+    else {
+      await admin.deleteQueue('mails', 'send');
+      await admin.ensureQueue({ topic: 'mails', name: 'send', from: 'earliest' });
+    }
+    await settle((job) => job.postpone({ afterMs: 10 * DAY_MS }));
+    await carry(scene.eu, scene.source);
+    // The redriven job must do without its dead letter.
+    await scene.save('backup', revival === 'redrive' ? { topics: ['mails'] } : {});
+    await scene.restore();
+    expect(await run(scene.us, scene.target, 11 * DAY_MS)).toEqual([`a ${id}`]);
+  });
+
+  test('needs `read` on the whole topic for parcels, and waits for its read quota', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    await mailsOf(scene.source).enqueue({ ...REMINDER, value: 'x'.repeat(900_000) });
+    await carry(scene.eu, scene.source);
+    const { admin } = scene.source;
+    const exportAs = async (name: string) => {
+      const { token } = await admin.createToken(name);
+      const client = scene.eu.client({ auth: { token } });
+      return await client.admin.run('exportParcels', { topic: 'mails', partition: 0, batches: true });
+    };
+    await admin.setUser({ name: 'ann', read: ['mails/ann'] });
+    await expect(exportAs('ann')).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    await admin.setUser({ name: 'backup', read: ['mails'], quota: { readBytesPerSecond: 150_000 } });
+    const startMs = Date.now();
+    expect(await exportAs('backup')).toEqual(await exportAs('backup'));
+    expect(Date.now() - startMs).toBeGreaterThan(1_500);
   });
 
   test('keeps the names and delays of a topic without a queue', async () => {
