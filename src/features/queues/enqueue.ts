@@ -49,7 +49,8 @@ export async function enqueue(context: QueueContext, request: AppendRequest, app
   const { name, replace } = jobs[0]!.options;
   const isChecked = forms.includes('options');
   const ifVersion = isChecked || name === undefined || replace === true ? undefined : 'new';
-  const jobOrigin = isChecked || ifVersion !== undefined ? origin : undefined;
+  const mayReplaceOptions = name !== undefined && topic.hasJobOptions === true;
+  const jobOrigin = isChecked || ifVersion !== undefined || mayReplaceOptions ? origin : undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const batch = encodeRecordBatch(records, { nowMs, crc32c, isStored: true });
     let result: AppendResult;

@@ -96,11 +96,13 @@ test('a redrive drops a dead job with a released name after its replacement has 
   );
   await mails.enqueue({ name, value: 'old', maxDeliveries: 1 });
   await broker.idle();
-  await mails.enqueue({ name, value: 'new', replace: true });
+  const { id } = await mails.enqueue({ name, value: 'new', replace: true });
   await broker.idle();
   await admin.redriveQueue('mails', 'send');
   await broker.idle();
   expect(ran).toEqual(['old', 'new']);
+  expect(await admin.getJob('mails', 'send', { name })).toMatchObject({ job: id });
+  expect(await mails.enqueue({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
 });
 
 test('a duplicate from an outbox replaces no job while it waits for its admission', async () => {
@@ -136,4 +138,42 @@ test.each([
   await broker.advance(1_000);
   await broker.idle();
   expect(ran).toEqual(['new']);
+});
+
+test('a released call does not replace a job of the new form after a stream of that name is deleted', async () => {
+  const { mails, runAll } = await setUp();
+  await mails.append({ key: name, value: 'deleted' });
+  const { id } = await mails.enqueue({ name, value: 'first', keepNameMs: 0, afterMs: DAY_MS });
+  await mails.stream(name).delete();
+  expect(await mails.enqueue({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
+  expect(await runAll()).toEqual(['first']);
+});
+
+test('a released call does not replace a job that was redriven after its stream was deleted', async () => {
+  const { broker, admin, mails, runAll } = await setUp();
+  const worker = mails.queue('send').work(() => Promise.reject(new Error('no such mailbox')), {
+    onFailed: () => undefined,
+  });
+  const { id } = await mails.enqueue({ name, value: 'old', maxDeliveries: 1 });
+  await broker.idle();
+  await worker.drain();
+  await mails.stream(name).delete();
+  await broker.advance(1_000);
+  await admin.redriveQueue('mails', 'send');
+  const answer = await mails.enqueue({ name, value: 'new' });
+  expect([answer, await runAll()]).toEqual([{ id, isNew: false }, ['old']]);
+});
+
+test('a released replacement of a job with keepNameMs is acknowledged only after its admission', async () => {
+  const { broker, mails, runAll } = await setUp();
+  await mails.enqueue({ name, value: 'old', keepNameMs: 0, afterMs: DAY_MS });
+  const resume = stallAdmission();
+  const onAcknowledged = vi.fn();
+  const replacing = mails.enqueue({ name, value: 'new', replace: true }).then(onAcknowledged);
+  await eventually(async () => (await mails.tail(0)).offset === 2, { what: 'the append' });
+  await broker.advance(1_000);
+  expect(onAcknowledged).not.toHaveBeenCalled();
+  resume();
+  await Promise.all([replacing, broker.advance(1_000)]);
+  expect(await runAll()).toEqual(['new']);
 });

@@ -81,7 +81,7 @@ export class Enqueuer {
       options.push(isReleased ? releasedOptionsIn(record) : optionsIn(record, known.name, crc32c));
     }
     if (!isReleased) {
-      if (options.every((one) => one === undefined)) return await this.#appendAll(partition, append);
+      if (options.every((one) => one === undefined)) return await this.#appendUnchecked(partition, append, records[0]!);
       if (known.hasJobOptions !== true) await expectCurrentCatalog(this.#context);
       // An application has copied the header into a delayed record.
       if (this.#topic.hasJobOptions !== true) return await this.#appendAll(partition, append);
@@ -115,6 +115,19 @@ export class Enqueuer {
     const topic = this.#context.host.catalog.topicOfGroup(this.#leader.groupId);
     if (topic === undefined) throw new LogError('NOT_LEADER');
     return topic;
+  }
+
+  /** A released replacement waits for the scanner only if the earlier job is outside the stream of its name. */
+  async #appendUnchecked(partition: Partition, append: JobAppend, first: DecodedRecord): Promise<JobAppendOutcome> {
+    const { admission, log } = this.#leader;
+    const appended = await this.#appendAll(partition, append);
+    const name = append.origin === 'job' ? releasedOptionsIn(first)?.name : undefined;
+    if (name === undefined || appended.outcome.kind !== 'appended') return appended;
+    const holder = admission.findName(undefined, name);
+    if (holder?.isTaken === true && holder.isNameKey !== true) {
+      await admission.reach((appended.outcome.baseOffset ?? log.reads.tail - 1) + 1).catch(failAsUnknown);
+    }
+    return appended;
   }
 
   /** A repeat must see what became of the first request, and the sequence must not move during a check. */

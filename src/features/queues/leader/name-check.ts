@@ -122,10 +122,16 @@ export class NameCheck {
     this.#knownBelow = Math.max(this.#knownBelow, offset + count);
   }
 
-  /** Deleting a stream frees its name at once, although the queues drop its job only later. */
+  /**
+   * Deleting a stream frees its name at once, although the queues drop its job only later. A job that the deletion does
+   * not end must count, or the scanner would let a released call replace it.
+   */
   #latestOf({ key, name, options }: NamedRecord): NamedJob | undefined {
-    const latest = this.#leader.admission.findName(key, name);
-    if (latest === undefined || options.isNameKey !== true) return latest;
+    const { admission, machine } = this.#leader;
+    const latest = admission.findName(key, name);
+    if (latest?.isNameKey !== true || options.isNameKey !== true) return latest;
+    const isRedriven = machine.working.some((queue) => queue.find(latest.offset)?.copy !== undefined);
+    if (isRedriven) return latest;
     const row = indexedReads(this.#context, this.#leader.groupId).streamRow(Buffer.from(name));
     return row?.isDeleted === true && row.last > latest.offset ? undefined : latest;
   }

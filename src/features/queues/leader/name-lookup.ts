@@ -18,10 +18,11 @@ export async function findName(
   // A deposed leader would name a job that has been replaced.
   await expectLeading(log);
   await admission.reach(log.reads.tail);
-  // The stream forgets a job whose record retention has removed.
-  const offset =
-    admission.findName(job.key, name)?.offset ??
-    (isInTableOnly === true ? undefined : await findInStream(context, leader, name));
+  // The stream forgets a carried job. In the table, a redriven job takes the name back from a later one that has ended.
+  const holder = admission.findName(job.key, name);
+  const mayBeInStream = isInTableOnly !== true && (holder === undefined || holder.isNameKey === true);
+  const inStream = mayBeInStream ? await findInStream(context, leader, name) : undefined;
+  const offset = holder === undefined ? inStream : Math.max(holder.offset, inStream ?? 0);
   if (offset === undefined || runningIn === undefined) return { offset };
   return { offset, running: await findPredecessors(context, leader, runningIn, job, offset) };
 }

@@ -33,6 +33,8 @@ export interface AdmissionObserver {
 export interface NamedJob {
   readonly offset: number;
   readonly isTaken: boolean;
+  /** See OptionRow. */
+  readonly isNameKey?: true | undefined;
 }
 
 /** The offsets in [from, before) that a queue has yet to admit. */
@@ -105,7 +107,9 @@ export class Admitted {
   /** The latest job of a name. */
   find(name: NameHash, nowMs: number): NamedJob | undefined {
     const holder = this.#state.table.holderOf(name);
-    return holder && { offset: holder.offset, isTaken: isTaken(this.#state, holder, nowMs) };
+    if (holder === undefined) return undefined;
+    const { offset, isNameKey } = holder;
+    return { offset, isTaken: isTaken(this.#state, holder, nowMs), isNameKey: isNameKey || undefined };
   }
 
   lagOf(queue: string): Lag | undefined {
