@@ -3,6 +3,7 @@
  * a handler, which a feature brings. The rules here are for those whose checks or result depend on the caller.
  */
 import assert from 'node:assert/strict';
+import { fromBase64 } from '../base/json.ts';
 import { catchUp, catchUpIfReachable, expectCurrentCatalog, UNCONFIRMED } from '../broker/catalog-sync.ts';
 import { expectDemotionLevel } from '../broker/demotion.ts';
 import type { OperationHandlers } from '../broker/feature.ts';
@@ -25,7 +26,7 @@ import {
   stepsTopicOf,
 } from '../protocol/index.ts';
 import { OwnLocks } from './access/own-locks.ts';
-import { type Permissions, type Resources, streamsIn } from './access/permissions.ts';
+import { type Permissions, type Resources, streamsIn, streamsOf } from './access/permissions.ts';
 import { deferredStateError } from './access/schedule-states.ts';
 import { isHidden, VISIBLE } from './access/visible-results.ts';
 import type { ApiContext } from './context.ts';
@@ -160,7 +161,7 @@ function rulesOf(context: ApiContext): Rules {
       },
     },
     jobResult: {
-      resources: ({ topic, name }) => namedResources({ topic, stream: name }),
+      resources: streamOfJob,
       permission: ({ topic, name }, { work }) => (name === undefined || isCovered(work, topic) ? 'work' : 'read'),
     },
     findJobs: { hiddenTopic },
@@ -255,6 +256,13 @@ function namedResources({ topic, stream, topics = [], positions = [], group, loc
     ...(stream !== undefined && { streams: () => [stream] }),
     name: group ?? lock ?? outbox,
   };
+}
+
+/** A job belongs to the stream of its key. Its name counts only if it has no key, because any key can use any name. */
+function streamOfJob({ topic, name, key, keyBase64 }: FieldsOf<'jobResult'>): Resources {
+  if (name === undefined) return namedResources({ topic });
+  if (keyBase64 === undefined) return namedResources({ topic, stream: key ?? name });
+  return { ...namedResources({ topic }), streams: () => streamsOf([fromBase64(keyBase64, 'keyBase64')]) };
 }
 
 function someStreams(fields: NamingFields): Resources {

@@ -184,6 +184,25 @@ describe('result()', () => {
     for (const job of [id, { name: 'u43~export' }]) expect(await codeOf(browser.result(job))).toBe('FORBIDDEN');
   });
 
+  test('shows a job with a key only to a reader of the stream of that key', async () => {
+    const { mails, work, userWith } = await setUp();
+    const browser = await userWith('u42', { read: ['mails/u42~*'] });
+    const own = { key: 'u42~a', name: 'export' };
+    const foreign = { key: 'u43~a', name: 'u42~export' };
+    for (const job of [own, foreign]) await mails.enqueue({ ...job, value: job.key });
+    work(({ value }) => value);
+    const byBytes = browser.topic('mails', utf8).queue('send');
+    const byText = (job: object) => browser.admin.run('jobResult', { topic: 'mails', queue: 'send', ...job });
+    const refused = [
+      byBytes.result(foreign),
+      byText(foreign),
+      byText({ ...foreign, key: undefined, keyBase64: '/w==' }),
+    ];
+    expect(await Promise.all(refused.map(codeOf))).toEqual(['FORBIDDEN', 'FORBIDDEN', 'FORBIDDEN']);
+    expect(await byBytes.result(own)).toBe('u42~a');
+    expect(await byText(own)).toMatchObject({ result: 'u42~a' });
+  });
+
   test('works over HTTP, for the worker and for the waiter', async () => {
     const { broker, append } = await setUp({ history: true }, { listen: true });
     const id = await append();
