@@ -205,6 +205,13 @@ describe('the table of names', () => {
     expect(machine.admitted.table.counts).toMatchObject({ taken: 0, kept: 0, free: 5_001 });
   });
 
+  test('keeps its limit if appended headers claim that their names were checked', async () => {
+    const { cluster, leader } = await setUp({}, { names: 4 });
+    const jobs = namedJobs(20).map((job): Wanted => ({ ...job, isChecked: true, keepNameMs: HOUR_MS }));
+    await add(cluster, jobs);
+    expect([(await runAll(cluster)).length, (await leader()).machine.admitted.taken]).toEqual([20, 5]);
+  });
+
   test('loses no appended job when it is full, and gives up the names that were freed first', async () => {
     const { cluster, leader } = await setUp({}, { names: 4 });
     await add(cluster, namedJobs(7));

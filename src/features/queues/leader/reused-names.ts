@@ -23,7 +23,7 @@ export async function withReusedNames(
   names: readonly (NamedRecord | undefined)[],
 ): Promise<Uint8Array> {
   const isFreed = ({ key, name }: NamedRecord): boolean => admission.findName(key, name)?.isTaken === false;
-  // A marked job gets its name even if the table is full.
+  // A marked job may get its name even if the table is full.
   let room = Math.min(
     admission.namesMax - machine.admitted.taken,
     (context.options.batchBytesMax - batch.length) / MARK_BYTES,

@@ -130,7 +130,8 @@ function jobOf(
     isNameKey,
     keepNameMs,
     claim: claimOf(scan, offset, options),
-    isExempt: isNameKey || isChecked,
+    // Any appender can write these flags, so they exempt no name that outlasts its job.
+    isExempt: (isNameKey || isChecked) && keepNameMs === 0,
   };
 }
 
