@@ -6,7 +6,13 @@ import { Topics } from '../../../src/broker/topics.ts';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { Admission } from '../../../src/features/queues/leader/admission.ts';
 import { Partition } from '../../../src/partition/index.ts';
-import { LogError, OPTIONS_HEADER, partitionOfKey, type QueueSettings } from '../../../src/protocol/index.ts';
+import {
+  LogError,
+  OPTIONS_HEADER,
+  optionsHeaderOf,
+  partitionOfKey,
+  type QueueSettings,
+} from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -303,6 +309,20 @@ test('a released name finds the result of a job that has outlived its record', a
   await mails.queue('send').result(id);
   await broker.advance(10_000);
   expect(await mails.queue('send').result({ name })).toBe('sent');
+});
+
+test('a delayed record whose header makes a name of a binary key blocks no other', async () => {
+  const { broker, client, mails, stored } = await setUp({ partitions: 3 });
+  await mails.enqueue({ value, priority: 1 });
+  const bytes = Buffer.from(value);
+  const options = { isNameKey: true, keepNameMs: 0, replace: false, dueMs: 0, priority: 0 } as const;
+  const headers = { [OPTIONS_HEADER]: optionsHeaderOf(options, 'mails', bytes).value };
+  const keys = Array.from({ length: 128 }, (_, at) => Buffer.of(128 + at));
+  const key = keys.find((one) => partitionOfKey(one, 3) !== partitionOfKey(Buffer.from(one.toString()), 3))!;
+  await client.topic('mails').appendLater({ key, value: bytes, headers }, { afterMs: 1_000 });
+  await mails.appendLater({ value, partition: partitionOfKey(key, 3) }, { afterMs: 2_000 });
+  await broker.advance(60_000);
+  expect(await stored()).toBe(3);
 });
 
 describe('an outbox', () => {

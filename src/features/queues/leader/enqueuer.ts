@@ -174,7 +174,7 @@ export class Enqueuer {
   }
 
   /** Returns why this partition takes none of these names now, if there is a reason. */
-  #refusal({ names }: Call): Promise<AppendOutcome> | undefined {
+  #refusal({ names, records }: Call): Promise<AppendOutcome> | undefined {
     const { groupId, machine, log } = this.#leader;
     const topic = this.#topic;
     const { partitions, growthEpoch = 0 } = topic;
@@ -184,7 +184,9 @@ export class Enqueuer {
     }
     if (growthEpoch < machine.enqueues.openEpoch) return this.#waitForGrowth(topic, machine.enqueues.openEpoch - 1);
     if (partitions.length === 1) return undefined;
-    const wanted = names.map((name) => name && partitions[partitionOfKey(routingKeyOf(name)!, partitions.length)]!);
+    // The key decides, as it does for delayed records. A name that was decoded from it may have other bytes.
+    const keys = names.map((name, index) => name && (records[index]!.key ?? routingKeyOf(name)));
+    const wanted = keys.map((key) => key && partitions[partitionOfKey(key, partitions.length)]!);
     const at = wanted.flatMap((placed, index) => (placed === undefined || placed.groupId === groupId ? [] : [index]));
     if (at.length === 0) return undefined;
     // The caller sends them elsewhere, which would double the jobs that a successor of this leader has accepted.
