@@ -160,6 +160,14 @@ function rulesOf(context: ApiContext): Rules {
         return result;
       },
     },
+    importParcel: {
+      handle: (fields, _signal, caller) => {
+        // Workers get these records like appended ones.
+        if (fields.batches !== '') caller.expect('append', namedResources(fields));
+        caller.quota?.use('appendBytesPerSecond', base64BytesIn([{ batch: fields.batches }]));
+        return queues.operations.importParcel!(fields);
+      },
+    },
     jobResult: {
       resources: streamOfJob,
       permission: ({ topic, name }, { work }) => (name === undefined || isCovered(work, topic) ? 'work' : 'read'),

@@ -113,7 +113,7 @@ const OTHERS: { readonly [Name in OperationName]?: object } = {
   setMirror: { topic: 'orders.none' },
   setDemotion: { topic: 'orders.none', topicId: 1, epoch: 1 },
   promoteTopic: { topic: 'orders.none' },
-  importParcel: { topic: 'orders.none', batches: 'AAAA' },
+  importParcel: { topic: 'orders.none', batches: '' },
   holdRetention: { holder: 1, leaseMs: 0 },
   createQueue: { queue: 'not a name' },
   setGroup: { group: 'billing.none' },
@@ -323,6 +323,19 @@ test('records of several streams need a right on all of them, and records withou
   expect(await appendAs('own', ['own~1', undefined])).toBe('FORBIDDEN');
   // Another stream than "own~1", although most programs show the same.
   expect(await appendAs('own', ['\ufeffown~1'])).toBe('FORBIDDEN');
+});
+
+test('importing the records of carried jobs needs `append`', async () => {
+  const api = node.broker!;
+  const timelines = [{ clusterId: 'eu', number: 1, firstOffsets: [0] }];
+  await api.run('createTopic', { name: 'orders.copy', mirror: FIELDS.mirror, timelines });
+  const parcel = encodeRecordBatch([{ value: Buffer.from('v') }], { nowMs: 1, crc32c: crc32cPortable });
+  const fields = { topic: 'orders.copy', partition: 0, batches: Buffer.from(parcel).toString('base64') };
+  const body = { kind: 'operation', name: 'importParcel', fields, isLegacy: false } as const;
+  await api.run('setUser', { user: 'copier', append: ['orders*'], manage: ['orders*'] });
+  tokens.set('copier', (await api.run('createToken', { user: 'copier' })).token);
+  expect([await request('manage', body), await request('copier', body)]).toEqual(['FORBIDDEN', 'done']);
+  await api.run('deleteTopic', { topic: 'orders.copy' });
 });
 
 test('a list has only the streams that the caller may read', async () => {
