@@ -1,6 +1,6 @@
 /** The appends that the leader of a partition checks against the names of its jobs. */
 import type { AppendOutcome, Partition } from '../partition/index.ts';
-import { type BatchHeader, OPTIONS_HEADER, type ProducerTuple } from '../protocol/index.ts';
+import { type BatchHeader, JOB_HEADER, OPTIONS_HEADER, type ProducerTuple } from '../protocol/index.ts';
 
 export interface JobAppend {
   /** One enqueued job, a list of them, or delayed and outbox records that are due. */
@@ -28,8 +28,14 @@ export interface JobGate {
 }
 
 const HEADER_BYTES = Buffer.from(OPTIONS_HEADER);
+const MARK_BYTES = Buffer.from(JOB_HEADER);
 
 /** False if no record of the batch has OPTIONS_HEADER. It decodes nothing. */
 export function mayHaveOptions(batch: Uint8Array): boolean {
   return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(HEADER_BYTES);
+}
+
+/** Like mayHaveOptions(), for JOB_HEADER. */
+export function mayHaveMarks(batch: Uint8Array): boolean {
+  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MARK_BYTES);
 }

@@ -25,7 +25,7 @@ import {
 import type { Admission } from './admission.ts';
 import type { AppendRequest, AppendResult, Caller } from './api.ts';
 import { isClusterProducer } from './cluster-producers.ts';
-import { type JobAppend, type JobGate, mayHaveOptions } from './job-appends.ts';
+import { type JobAppend, type JobGate, mayHaveMarks, mayHaveOptions } from './job-appends.ts';
 import { asUnknown, failAsUnknown } from './leader-requests.ts';
 import { expectAppender } from './mirrored-topic.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
@@ -159,7 +159,7 @@ export class Produce {
     if (topic !== undefined && layout === undefined) expectAppender(topic, head);
     const { producer } = head;
     const demands = { ...conditionsOf(head), layout };
-    const origin = jobOriginOf(head, bytes);
+    const origin = jobOriginOf(head, bytes, topic);
     if (origin !== undefined)
       return await this.#appendJobs(partition, { origin, batch: bytes, header, producer, demands });
     return answerOf(await partition.append(bytes, header, producer, demands), producer, bytes);
@@ -266,7 +266,7 @@ export class Produce {
     attempt.isFrozen = true;
     const demands = conditionsOf(attempt);
     const { header, producer } = attempt;
-    const origin = jobOriginOf(attempt, batch);
+    const origin = jobOriginOf(attempt, batch, attempt.route.topic);
     if (origin !== undefined) return await this.#appendJobs(partition, { origin, batch, header, producer, demands });
     return answerOf(await partition.append(batch, header, producer, demands), producer, batch);
   }
@@ -327,9 +327,12 @@ function conditionsOf({
 function jobOriginOf(
   { jobOrigin, producer, isFence }: Attempt | CallOf<'append'>,
   batch: Uint8Array,
+  topic: CatalogTopic | undefined,
 ): JobAppend['origin'] | undefined {
   if (jobOrigin !== undefined) return jobOrigin === 'list' ? 'list' : 'job';
-  return isFence !== true && isClusterProducer(producer) && mayHaveOptions(batch) ? 'delivery' : undefined;
+  if (isFence === true || !isClusterProducer(producer)) return undefined;
+  // A name of the released form may replace a job that has options.
+  return mayHaveOptions(batch) || (topic?.hasJobOptions === true && mayHaveMarks(batch)) ? 'delivery' : undefined;
 }
 
 export function withoutStreams(name: string): LogError {

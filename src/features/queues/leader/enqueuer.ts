@@ -70,7 +70,7 @@ export class Enqueuer {
   }
 
   async append(partition: Partition, append: JobAppend): Promise<JobAppendOutcome> {
-    const { admission } = this.#leader;
+    const { admission, log } = this.#leader;
     const isReleased = append.demands.ifVersion !== undefined;
     if (isReleased && !admission.isOn) return await this.#appendAll(partition, append);
     const records = decodeRecords(append.batch);
@@ -80,9 +80,29 @@ export class Enqueuer {
       if (options.length > 0 && options.length % RECORDS_AT_ONCE === 0) await this.#context.nextTick();
       options.push(isReleased ? releasedOptionsIn(record) : optionsIn(record, known.name, crc32c));
     }
-    if (!isReleased) {
+    const appended = await this.#appendDecoded(partition, append, records, options);
+    if (append.origin !== 'delivery' || appended.outcome.kind !== 'appended') return appended;
+    // An outbox reports the delivery to its caller, so a job that it replaces must not start afterward.
+    if (records.some((record, at) => (options[at] ?? releasedOptionsIn(record))?.replace === true)) {
+      const { baseOffset } = appended.outcome;
+      await admission
+        .reach(baseOffset === undefined ? log.reads.tail : baseOffset + records.length)
+        .catch(failAsUnknown);
+    }
+    return appended;
+  }
+
+  /** @param options One element for each record. */
+  async #appendDecoded(
+    partition: Partition,
+    append: JobAppend,
+    records: readonly DecodedRecord[],
+    options: readonly (StoredOptions | undefined)[],
+  ): Promise<JobAppendOutcome> {
+    const { admission } = this.#leader;
+    if (append.demands.ifVersion === undefined) {
       if (options.every((one) => one === undefined)) return await this.#appendUnchecked(partition, append, records[0]!);
-      if (known.hasJobOptions !== true) await expectCurrentCatalog(this.#context);
+      if (this.#topic.hasJobOptions !== true) await expectCurrentCatalog(this.#context);
       // An application has copied the header into a delayed record.
       if (this.#topic.hasJobOptions !== true) return await this.#appendAll(partition, append);
       // A copy does not switch admission on. The sender knows of a promotion that this node has yet to apply.
