@@ -177,3 +177,49 @@ test('a released replacement of a job with keepNameMs is acknowledged only after
   await Promise.all([replacing, broker.advance(1_000)]);
   expect(await runAll()).toEqual(['new']);
 });
+
+test.each([
+  ['the new form', { keepNameMs: 0 }],
+  ['the released form', {}],
+])('a replacement from an outbox in %s is delivered only after its admission', async (_, options) => {
+  const { broker, client, mails, runAll } = await setUp();
+  await mails.enqueue({ name, value: 'old', keepNameMs: 0, afterMs: DAY_MS });
+  const outbox = client.outbox('orders', { check: () => 'rollback' });
+  const prepared = await outbox.prepare({ topic: mails, name, value: 'new', replace: true, ...options });
+  const resume = stallAdmission();
+  const committing = prepared.commit();
+  await eventually(async () => (await mails.tail(0)).offset === 2, { what: 'the append' });
+  // The sender times out, and repeats the append.
+  for (let left = 4; left > 0; left -= 1) await broker.advance(5_000);
+  expect(await committing).toBe('pending');
+  const next = await outbox.prepare({ topic: mails, value: 'next' });
+  resume();
+  await Promise.all([next.commit(), broker.advance(20_000)]);
+  expect(await runAll()).toEqual(['new', 'next']);
+});
+
+test('a job that died before the first option keeps its name when it is redriven and carried', async () => {
+  const { broker, admin, mails } = await setUp();
+  await admin.setQueue('mails', 'send', { maxDeliveries: 1 });
+  let attempts = 0;
+  mails.queue('send').work(
+    async (job) => {
+      attempts += 1;
+      if (attempts === 1) throw new Error('no such mailbox');
+      await job.postpone({ afterMs: 60 * DAY_MS });
+    },
+    { onFailed: () => undefined },
+  );
+  const { id } = await mails.enqueue({ name, value: 'old' });
+  await broker.idle();
+  await mails.enqueue({ value: 'other', priority: 1, afterMs: 300 * DAY_MS });
+  await admin.redriveQueue('mails', 'send');
+  await broker.idle();
+  await admin.setRetention('mails', { maxAgeMs: 7 * DAY_MS });
+  for (let left = 2; left > 0; left -= 1) await broker.advance(8 * DAY_MS);
+  await eventually(async () => (await mails.tail(0)).earliest > 0, { what: 'the trim' });
+  expect(await mails.enqueue({ name, value: 'duplicate' })).toEqual({ id, isNew: false });
+  expect(await admin.getJob('mails', 'send', { name })).toMatchObject({ job: id, state: 'postponed' });
+  await mails.enqueue({ name, value: 'new', replace: true, afterMs: DAY_MS, priority: 1 });
+  expect(await admin.getJob('mails', 'send', id).catch(() => undefined)).not.toMatchObject({ state: 'postponed' });
+});

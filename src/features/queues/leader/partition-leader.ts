@@ -42,6 +42,7 @@ import type { KeyRules } from './keyed-candidates.ts';
 import { importOptionState, withOptionState } from './option-export.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand, levelCommand } from './queue-log.ts';
+import { keepRedrivenNames } from './redriven-names.ts';
 
 /** How long the creation of a queue waits here for its start, before the caller retries. */
 const START_MS = 100;
@@ -83,7 +84,8 @@ export class PartitionLeader implements Leader {
       machine,
       log: this.log,
       applyDelays: () => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.gate.catchUp())),
-      admit: (batches, end, isUrgent) => this.admission.keepNames(batches, end, isUrgent),
+      admit: (batches, end, isUrgent) =>
+        this.admission.keepNames(batches, end, isUrgent).then(() => keepRedrivenNames(context, this, batches)),
       dropErased: (offsets) =>
         Promise.all([...this.#queues].map(([name, queue]) => dropErased(queue, machine.get(name), offsets))),
     });

@@ -104,6 +104,19 @@ export function jobsInRound(
   });
 }
 
+/** The jobs with a released name at the wanted offsets of some batches. */
+export function releasedJobsIn(
+  scan: Source,
+  batches: readonly Uint8Array[],
+  isWanted: (offset: number) => boolean,
+): readonly AdmittedJob[] {
+  const records = batches.flatMap((batch) => (mayHaveOptions(batch, true) ? recordsOfJobs(batch).records : []));
+  return records.flatMap((record) => {
+    const options = isWanted(record.offset) ? releasedName(record, true) : undefined;
+    return options === undefined ? [] : [jobOf(scan, record, options, 0)];
+  });
+}
+
 /** Of the released form, only the name is admitted. Its delay remains the task of MarkedJobs. */
 function releasedName(record: DecodedRecord, hasStreams: boolean): StoredOptions | undefined {
   const options = hasStreams ? releasedOptionsIn(record) : undefined;

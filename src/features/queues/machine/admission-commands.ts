@@ -41,7 +41,10 @@ export interface AdmittedPage {
 export type AdmissionCommand =
   /** Admits jobs to all queues. The first one switches admission on at the offset `before`, and has no jobs. */
   | ({ readonly kind: 'admit' } & ScannedJobs)
-  /** Admits jobs to the queue with this id, which was opened after their first admission. */
+  /**
+   * Admits jobs to the queue with this id, which was opened after their first admission. Its redriven jobs with
+   * released names get a row if they have none.
+   */
   | ({ readonly kind: 'readmit'; readonly queueId: number } & ScannedJobs)
   /** Brings the stages of rows up to date, and ends free names early to make room. */
   | { readonly kind: 'review'; readonly offsets: readonly number[]; readonly evicted: readonly number[] }

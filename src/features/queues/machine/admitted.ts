@@ -257,9 +257,11 @@ export class Admitted {
 
   #readmit({ before, namesMax, jobs: scanned }: ScannedJobs, queueId: number, nowMs: number): void {
     const state = this.#state;
-    const queue = state.queues.working.find(({ id, name }) => id === queueId && this.#lags.has(name));
+    const queue = state.queues.working.find(({ id }) => id === queueId);
     if (queue === undefined) return;
-    const lag = this.#lags.get(queue.name)!;
+    for (const job of scanned) if (job.isNameKey) this.#restoreRedriven(queue, job, nowMs);
+    const lag = this.#lags.get(queue.name);
+    if (lag === undefined) return;
     const jobs = scanned.filter(({ offset }) => lag.from <= offset && offset < lag.before && !queue.isDecided(offset));
     for (const job of jobs) {
       if (job.claim === 'release') this.#enter(job, namesMax, [], nowMs);
@@ -272,6 +274,13 @@ export class Admitted {
     this.#schedule(queue, jobs, nowMs);
     if (before >= lag.before) this.#lags.delete(queue.name);
     else this.#lags.set(queue.name, { ...lag, from: Math.max(lag.from, before) });
+  }
+
+  /** A job that was dead when admission began has no row. Like any redriven job, it gets its name if that is free. */
+  #restoreRedriven(queue: Queue, { offset, priority, policy, name, keepNameMs }: AdmittedJob, nowMs: number): void {
+    if (queue.find(offset)?.copy === undefined || this.#state.table.get(offset) !== undefined) return;
+    const row: OptionRow = { offset, priority, policy, name, isNameKey: true, keepNameMs, stage: 'dead', untilMs: 0 };
+    this.#store(offset, reviewed(this.#state, row, nowMs));
   }
 
   #sweep(offsets: readonly number[], evicted: readonly number[], nowMs: number): void {
