@@ -223,3 +223,38 @@ test('a job that died before the first option keeps its name when it is redriven
   await mails.enqueue({ name, value: 'new', replace: true, afterMs: DAY_MS, priority: 1 });
   expect(await admin.getJob('mails', 'send', id).catch(() => undefined)).not.toMatchObject({ state: 'postponed' });
 });
+
+test('a released replacement waits for an earlier job with keepNameMs that is not admitted yet', async () => {
+  const { broker, client, mails, runAll } = await setUp();
+  await mails.enqueue({ value: 'other', priority: 1 });
+  const outbox = client.outbox('orders', { check: () => 'rollback' });
+  const prepared = await outbox.prepare({ topic: mails, name, value: 'old', keepNameMs: 0 });
+  const resume = stallAdmission();
+  expect(await prepared.commit()).toBe('delivered');
+  const onAcknowledged = vi.fn();
+  const replacing = mails.enqueue({ name, value: 'new', replace: true }).then(onAcknowledged);
+  await eventually(async () => (await mails.tail(0)).offset === 3, { what: 'the append' });
+  await broker.advance(1_000);
+  expect(onAcknowledged).not.toHaveBeenCalled();
+  resume();
+  await Promise.all([replacing, broker.advance(1_000)]);
+  expect(await runAll()).toEqual(['other', 'new']);
+});
+
+test.each([
+  ['turns away', false, 'old'],
+  ['is replaced by', true, 'new'],
+])('a redriven job that died before the first option %s a job with keepNameMs', async (_, replace, expected) => {
+  const { broker, admin, mails, runAll } = await setUp();
+  await admin.setQueue('mails', 'send', { maxDeliveries: 1 });
+  const worker = mails.queue('send').work(() => Promise.reject(new Error('no such mailbox')), {
+    onFailed: () => undefined,
+  });
+  await mails.enqueue({ name, value: 'old' });
+  await broker.idle();
+  await worker.drain();
+  await mails.enqueue({ value: 'other', priority: 1, afterMs: 300 * DAY_MS });
+  await admin.redriveQueue('mails', 'send');
+  const { isNew } = await mails.enqueue({ name, value: 'new', keepNameMs: 0, replace });
+  expect([isNew, await runAll()]).toEqual([replace, [expected]]);
+});

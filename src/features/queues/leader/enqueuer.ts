@@ -40,6 +40,7 @@ import { FenceTimer } from '../name-fence.ts';
 import { withoutLateReplacements } from './late-replacements.ts';
 import { NameCheck } from './name-check.ts';
 import { type NamedRecord, type NamesLeader, namedRecordOf } from './named-records.ts';
+import { restoreRedrivenHolders } from './redriven-names.ts';
 import { withReusedNames } from './reused-names.ts';
 
 /** How many records are examined between two yields. */
@@ -137,16 +138,17 @@ export class Enqueuer {
     return topic;
   }
 
-  /** A released replacement waits for the scanner only if the earlier job is outside the stream of its name. */
+  /** A released replacement waits for its own admission only if the earlier job is outside the stream of its name. */
   async #appendUnchecked(partition: Partition, append: JobAppend, first: DecodedRecord): Promise<JobAppendOutcome> {
-    const { admission, log } = this.#leader;
+    const { admission, log, machine } = this.#leader;
     const appended = await this.#appendAll(partition, append);
     const name = append.origin === 'job' ? releasedOptionsIn(first)?.name : undefined;
-    if (name === undefined || appended.outcome.kind !== 'appended') return appended;
+    if (name === undefined || appended.outcome.kind !== 'appended' || !machine.admitted.isOn) return appended;
+    const offset = appended.outcome.baseOffset ?? log.reads.tail - 1;
+    // The earlier job may not be in the table yet.
+    await admission.reach(offset).catch(failAsUnknown);
     const holder = admission.findName(undefined, name);
-    if (holder?.isTaken === true && holder.isNameKey !== true) {
-      await admission.reach((appended.outcome.baseOffset ?? log.reads.tail - 1) + 1).catch(failAsUnknown);
-    }
+    if (holder?.isTaken === true && holder.isNameKey !== true) await admission.reach(offset + 1).catch(failAsUnknown);
     return appended;
   }
 
@@ -175,7 +177,10 @@ export class Enqueuer {
       return { outcome: confirmed.kind === 'gap' ? confirmed : { kind: 'not-leader' } };
     }
     if (origin !== 'delivery') await this.#check.catchUp();
-    if (this.#topic.streams === true) await withoutEffect(this.#check.dropRemovedHolders(names));
+    if (this.#topic.streams === true) {
+      await withoutEffect(this.#check.dropRemovedHolders(names));
+      await withoutEffect(restoreRedrivenHolders(this.#context, this.#leader, names));
+    }
     const delivered = origin === 'delivery' ? await this.#revised(call) : undefined;
     for (;;) {
       const refusal = this.#refusal(call);
