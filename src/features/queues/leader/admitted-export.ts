@@ -6,7 +6,7 @@
  * pages may be newer than the head.
  */
 import { encode, type Layout, readWhole, UnsupportedEntry, union, varint } from '../../../machines/index.ts';
-import { LogError } from '../../../protocol/index.ts';
+import { checkedJobOptions, JOB_DELAY_MS_MAX, LogError, TIME_MS_MAX } from '../../../protocol/index.ts';
 import {
   type AdmissionCommand,
   type Admitted,
@@ -95,9 +95,21 @@ function decoded<Kind extends Exported['kind']>(bytes: Uint8Array, kind: Kind): 
   const problem = `The exported options of jobs have no valid ${kind}: they are damaged, or from a newer version.`;
   try {
     const exported = readWhole(bytes, 'exported job options', EXPORTED.read);
-    if (exported.kind === kind) return exported as Extract<Exported, { kind: Kind }>;
+    const isValid = exported.kind === 'head' || exported.rows.every(isWithinLimits);
+    if (exported.kind === kind && isValid) return exported as Extract<Exported, { kind: Kind }>;
   } catch (error) {
     if (!(error instanceof UnsupportedEntry)) throw error;
   }
   throw new LogError('INVALID', problem);
+}
+
+/** The state adds durations to times, and no replica could encode a sum beyond the safe integers. */
+function isWithinLimits({ offset, policy, keepNameMs, untilMs }: AdmittedPage['rows'][number]): boolean {
+  try {
+    if (policy !== undefined) checkedJobOptions(policy, 0);
+  } catch (error) {
+    if (!LogError.is(error)) throw error;
+    return false;
+  }
+  return Number.isSafeInteger(offset) && keepNameMs <= JOB_DELAY_MS_MAX && untilMs <= TIME_MS_MAX;
 }

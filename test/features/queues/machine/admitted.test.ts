@@ -280,6 +280,17 @@ test('an export carries names, options and verdicts, and the import waits for th
   expect(() => [...importPagesCommands([exportHead(secret, 0)], 1)]).toThrow(/damaged/);
 });
 
+test.each<Wanted>([
+  { name: 'x', keepNameMs: Number.MAX_SAFE_INTEGER },
+  { policy: { backoffMs: [Number.MAX_SAFE_INTEGER] } },
+  { policy: { maxDeliveries: 0 } },
+])('an import refuses options that enqueue() would refuse: %j', (job) => {
+  const source = new Log('a');
+  source.admit(job);
+  const bytes = exportPages(source.machine.admitted, 0).pages.map((page) => page.bytes);
+  expect(() => [...importPagesCommands(bytes, 1)]).toThrow(/damaged/);
+});
+
 test.each([1, 2, 3, 4])('names follow a model, and a restored replica stays equal (seed %i)', (seed) => {
   const random = new Prng(seed);
   const queues = ['a', 'b'];
