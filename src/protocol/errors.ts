@@ -245,7 +245,10 @@ export function shown(value: unknown): string {
   if (typeof value === 'bigint') return `${value}n`;
   if (typeof value === 'function') return 'a function';
   if (typeof value !== 'object' || value === null) return String(value);
-  return Array.isArray(value) ? 'a list' : `an object (${value.constructor?.name ?? 'without a class'})`;
+  if (Array.isArray(value)) return 'a list';
+  // In parsed JSON, `constructor` may be any value, even one whose conversion to text throws.
+  const name: unknown = value.constructor?.name;
+  return `an object (${typeof name === 'string' ? name : 'without a class'})`;
 }
 
 /**

@@ -6,6 +6,7 @@ import { Topics } from '../../../src/broker/topics.ts';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { Admission } from '../../../src/features/queues/leader/admission.ts';
 import { Partition } from '../../../src/partition/index.ts';
+import { Reads } from '../../../src/partition/reads.ts';
 import {
   LogError,
   OPTIONS_HEADER,
@@ -323,6 +324,65 @@ test('a delayed record whose header makes a name of a binary key blocks no other
   await mails.appendLater({ value, partition: partitionOfKey(key, 3) }, { afterMs: 2_000 });
   await broker.advance(60_000);
   expect(await stored()).toBe(3);
+});
+
+describe('a header that a caller has written', () => {
+  const bytes = Buffer.from(value);
+  const headerFor = (topic: string, fields: object): string => {
+    const header = optionsHeaderOf({ keepNameMs: 0, replace: false, dueMs: 0, priority: 0 }, topic, bytes);
+    return JSON.stringify({ ...JSON.parse(Buffer.from(header.value).toString()), ...fields });
+  };
+
+  test('is ignored if it has a value that cannot be converted to text', async () => {
+    const { broker, mails, work, ran } = await setUp();
+    await mails.enqueue({ value, priority: 1 });
+    const header = headerFor('mails', { priority: { constructor: { name: { toString: 0 } } } });
+    await mails.append({ value, headers: { [OPTIONS_HEADER]: header } });
+    work();
+    await broker.advance(10_000);
+    expect(ran).toEqual([value, value]);
+  });
+
+  test('does not reach the names of the dead-letter topic', async () => {
+    const { broker, client, admin, mails, work } = await setUp();
+    await admin.ensureQueue({ topic: 'mails.dead', name: 'check' });
+    const { id } = await client.topic('mails.dead', utf8).enqueue({ value, name, afterMs: DAY_MS });
+    await mails.append({ value, headers: { [OPTIONS_HEADER]: headerFor('mails.dead', { name, replace }) } });
+    work(() => Promise.reject(new Reject('invalid')));
+    await broker.advance(10_000);
+    expect(await listOf(admin.listJobs('mails', 'send', { state: 'dead' }))).toHaveLength(1);
+    expect(await admin.getJob('mails.dead', 'check', { name })).toMatchObject({ job: id, state: 'postponed' });
+  });
+
+  test('does not make the leader read its stream once for each record', async () => {
+    const { broker, mails, work, ran } = await setUp({ streams: true });
+    await mails.enqueue({ value, priority: 1 });
+    const spy = vi.spyOn(Reads.prototype, 'streamBackwards');
+    onTestFinished(() => spy.mockRestore());
+    const headers = { [OPTIONS_HEADER]: headerFor('mails', { isNameKey: true }) };
+    await mails.appendBatch(Array.from({ length: 200 }, () => ({ key: name, value, headers })));
+    work();
+    await broker.advance(10_000);
+    expect(ran).toHaveLength(2);
+    expect(spy.mock.calls.length).toBeLessThan(10);
+  });
+
+  test('is not multiplied when a delayed record is revised', async () => {
+    const { broker, mails, work, ran } = await setUp();
+    const long = '\u0001'.repeat(512);
+    await mails.enqueue({ value, name: long });
+    const last = { key: OPTIONS_HEADER, value: headerFor('mails', { name: long, replace, askedMs: 0 }) };
+    const headers = [...Array.from({ length: 60 }, () => ({ key: OPTIONS_HEADER, value: '' })), last];
+    const records = Array.from({ length: 150 }, () => ({ value, headers }));
+    await mails.appendLater(records, { afterMs: 1_000 });
+    await mails.appendLater({ value: 'next' }, { afterMs: 2_000 });
+    await broker.advance(10_000);
+    work();
+    await broker.advance(10_000);
+    expect(ran).toEqual([value, 'next']);
+    const stored = await mails.read({ partition: 0, from: { offset: 1 }, maxRecords: 1 });
+    expect(stored.records[0]!.headers.filter((header) => header.value.length > 0)).toHaveLength(1);
+  });
 });
 
 describe('an outbox', () => {

@@ -1,6 +1,7 @@
 /** Converts records to dead letters and back. The key, value, timestamp and headers of the application are kept. */
 import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
 import type { TopicLog } from '../../../node/index.ts';
+import { crc32c } from '../../../partition/index.ts';
 import {
   DEAD_LETTER_HEADER,
   type DeadLetter,
@@ -9,6 +10,7 @@ import {
   MARKER_HEADER,
   type NewRecord,
   ORIGIN_HEADER,
+  optionsIn,
   producerHeaders,
   QUEUE_HEADER,
   readBatchHeader,
@@ -69,7 +71,9 @@ export function deadLetter(found: Found, about: DeadLetter): NewRecord {
     return { value: NO_BYTES, headers: [headerOf(DEAD_LETTER_HEADER, JSON.stringify({ ...about, missing: found }))] };
   }
   const header = headerOf(DEAD_LETTER_HEADER, JSON.stringify(about));
-  return { ...found, headers: [...headersOfCopy(found.headers), header] };
+  // Options that do not count in the job's topic may be bound to the dead-letter topic, and would count there.
+  const hasOptions = optionsIn(found, about.topic, crc32c) !== undefined;
+  return { ...found, headers: [...(hasOptions ? headersOfCopy : producerHeaders)(found.headers), header] };
 }
 
 /** Parses the header of a dead letter. Undefined: the record is not a dead letter. */

@@ -48,10 +48,20 @@ export function storedOptionsOf(topic: CatalogTopic, record: DecodedRecord): Sto
   return optionsIn(record, topic.name, crc32c) ?? (topic.streams === true ? releasedOptionsIn(record) : undefined);
 }
 
-/** Returns a record that has OPTIONS_HEADER, with these options in it. */
-export function withOptions(topic: CatalogTopic, record: DecodedRecord, options: StoredOptions): DecodedRecord {
+/**
+ * Returns a record that has OPTIONS_HEADER, with these options in it. A header that a caller has written may be shorter
+ * than its encoding here. If it would grow by more than `growthBytesMax`, it stays, so that its batch remains readable.
+ */
+export function withOptions(
+  topic: CatalogTopic,
+  record: DecodedRecord,
+  options: StoredOptions,
+  growthBytesMax = 0,
+): DecodedRecord {
   const header = optionsHeaderOf(options, topic.name, record.value, crc32c);
-  const headers = record.headers.map((one) => (one.key === OPTIONS_HEADER ? (header as typeof one) : one));
+  const last = record.headers.findLastIndex(({ key }) => key === OPTIONS_HEADER);
+  if (header.value.length > record.headers[last]!.value.length + growthBytesMax) return record;
+  const headers = record.headers.map((one, at) => (at === last ? (header as typeof one) : one));
   return { ...record, headers };
 }
 

@@ -11,6 +11,8 @@ import { type NamedRecord, type NamesLeader, withOptions } from './named-records
 
 /** How many records are examined between two yields. */
 const RECORDS_AT_ONCE = 1_000;
+/** What a mark adds to a header. */
+const MARK_FIELD_BYTES = '"isChecked":true,'.length;
 /** The most that a mark adds to a batch. */
 const MARK_BYTES = 24;
 
@@ -42,7 +44,7 @@ export async function withReusedNames(
       records = [...decodeRecords(batch)];
       if (!isFreed(job)) continue;
     }
-    records[index] = withOptions(topic, records[index]!, { ...job.options, isChecked: true });
+    records[index] = withOptions(topic, records[index]!, { ...job.options, isChecked: true }, MARK_FIELD_BYTES);
     room -= 1;
   }
   return records === undefined ? batch : encodeRecordBatch(records, { nowMs: 0, crc32c, isStored: true });

@@ -68,6 +68,7 @@ export async function jobsIn(
   const jobs: AdmittedJob[] = [];
   /** The last of these jobs for each name that is a key, by its hash. */
   const inStreams = new Map<string, number>();
+  const oldest = new Map<string, number>();
   let examined = 0;
   for (const [at, batch] of batches.entries()) {
     for (const record of mayHaveOptions(batch, hasStreams) ? recordsOfJobs(batch).records : []) {
@@ -81,7 +82,7 @@ export async function jobsIn(
         : options && jobOf(scan, record, options, appendTimes[at]!);
       if (job === undefined) continue;
       const mayRepeat = job.isNameKey && job.claim === 'unique' && options?.isChecked !== true;
-      const isRepeated = mayRepeat && (await hasPredecessor(context, scan, record));
+      const isRepeated = mayRepeat && (await hasPredecessor(context, scan, record, oldest));
       jobs.push(isRepeated ? { ...job, claim: 'duplicate' } : job);
       if (job.isNameKey && !isRepeated) inStreams.set(`${job.name}`, job.offset);
     }
@@ -169,12 +170,26 @@ function claimOf({ topic, groupId }: Source, offset: number, { replace, isChecke
   return offset < (topic.timelines.at(-1)!.firstOffsets[partition] ?? 0) ? 'succeed' : 'unique';
 }
 
-/** A name that is the key of its record is taken as long as its stream has a job, finished or not. */
-async function hasPredecessor(context: QueueContext, scan: Scan, { offset, key }: DecodedRecord): Promise<boolean> {
+/**
+ * A name that is the key of its record is taken as long as its stream has a job, finished or not.
+ * @param oldest The oldest job that this scan has found in each stream. Its offsets ascend, so one search is enough.
+ */
+async function hasPredecessor(
+  context: QueueContext,
+  scan: Scan,
+  { offset, key }: DecodedRecord,
+  oldest: Map<string, number>,
+): Promise<boolean> {
   const { topic, groupId, admitted } = scan;
   if (topic.streams !== true || key === undefined || offset < admitted.below) return false;
-  for await (const other of jobsNamed(context, indexedReads(context, groupId), key, {})) {
-    if (other < offset && !admitted.skipped.has(other)) return true;
+  const stream = Buffer.from(key).toString('base64');
+  if (!oldest.has(stream)) {
+    let found = Number.POSITIVE_INFINITY;
+    for await (const other of jobsNamed(context, indexedReads(context, groupId), key, {})) {
+      if (!admitted.skipped.has(other)) found = other;
+      if (found < offset) break;
+    }
+    oldest.set(stream, found);
   }
-  return false;
+  return oldest.get(stream)! < offset;
 }
