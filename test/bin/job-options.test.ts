@@ -5,6 +5,8 @@ import { describe, expect, test } from 'vitest';
 import { MirrorState, stateRows } from '../../bin/mirror/state.ts';
 import { isParcel } from '../../bin/state/index.ts';
 import { type Client, type Job, LogError, utf8 } from '../../src/client/index.ts';
+import { crc32cPortable, encodeRecordBatch } from '../../src/protocol/index.ts';
+import { writeBatchHeader } from '../../src/protocol/record-batch.ts';
 import type { TestBroker } from '../../src/testing/index.ts';
 import { foundClustersAt } from '../support/initial-level.ts';
 import { DAY_MS, Scene } from './backup/support/scene.ts';
@@ -548,4 +550,19 @@ test('only a copy imports names and parcels, and only valid ones', async () => {
   for (const call of [...imports('!'), ...imports('/////w==')]) {
     await expect(call()).rejects.toMatchObject({ code: expect.stringMatching(/INVALID|CORRUPT/) });
   }
+});
+
+test('an imported parcel has no more jobs and batches than an exported one can', async () => {
+  await using eu = await Region.start();
+  await eu.admin.run('createTopic', { name: 'mails', firstOffsets: [1_000_000] });
+  await eu.admin.setMirror('mails', { source: 'us', clusterId: 'us', topicId: 1, epoch: 1 });
+  const send = (batches: readonly Uint8Array[]) =>
+    eu.admin.run('importParcel', { topic: 'mails', partition: 0, batches: Buffer.concat(batches).toString('base64') });
+  const valid = encodeRecordBatch([{ value: Buffer.from('hello') }], { nowMs: 0, crc32c: crc32cPortable });
+  // Each offset of a malformed batch counts as a job.
+  const malformed = new Uint8Array(valid);
+  writeBatchHeader(malformed, { recordCount: 100_000, baseTimestampMs: 0, maxTimestampMs: 0 }, crc32cPortable);
+  await expect(send([malformed, malformed, malformed])).rejects.toThrow('A parcel has at most');
+  await expect(send(Array(1_001).fill(valid))).rejects.toThrow('A parcel has at most');
+  await send(Array(1_000).fill(valid));
 });

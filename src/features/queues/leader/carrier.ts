@@ -18,7 +18,7 @@ import { expectAppended, expectLeading } from '../../../broker/leader-requests.t
 import { type CatalogTopic, isReadOnly, isRetentionHeld } from '../../../machines/index.ts';
 import { SegmentTimes, type TopicLog, trimTarget } from '../../../node/index.ts';
 import { crc32c, type Partition } from '../../../partition/index.ts';
-import { LogError, NUMBER_MAX, OPTIONS_LEVEL, verifyBatch } from '../../../protocol/index.ts';
+import { BATCH_RECORDS_MAX, LogError, NUMBER_MAX, OPTIONS_LEVEL, verifyBatch } from '../../../protocol/index.ts';
 import type { CarriedQuery } from '../calls.ts';
 import { CarriedRecords } from '../carried-records.ts';
 import type { QueueContext } from '../context.ts';
@@ -46,8 +46,8 @@ const RECONSIDER_MS = 60_000;
 const SIZE_SHARE = 1 / 2;
 /** A size limit asks once a second. After this many failures in a row, it removes the jobs that it cannot carry. */
 const SIZE_FAILURES_MAX = 30;
-/** Bounds the index of an imported batch. No real batch spans as many offsets. */
-const BATCH_OFFSETS_MAX = 2 ** 22;
+/** The records of an imported parcel. Each offset of a malformed batch counts, and such a batch is exported whole. */
+const IMPORTED_RECORDS_MAX = PARCEL_JOBS + BATCH_RECORDS_MAX;
 /** The limits of one answer of read(). It has at least one record. */
 const READ_RECORDS_MAX = 1_000;
 const READ_BYTES_MAX = 256 * 1024;
@@ -164,12 +164,18 @@ export class Carrier {
 
   /** Stores exported records. The topic must be read-only until their jobs are imported, or they count as finished. */
   async importParcel(batches: readonly Uint8Array[]): Promise<void> {
+    if (batches.length > PARCEL_JOBS) throw new LogError('INVALID', `A parcel has at most ${PARCEL_JOBS} batches.`);
+    const found: number[] = [];
     for (const batch of batches) {
-      const { lastOffsetDelta } = verifyBatch(batch, crc32c);
-      if (lastOffsetDelta < BATCH_OFFSETS_MAX) continue;
-      throw new LogError('INVALID', `A batch of carried jobs spans at most ${BATCH_OFFSETS_MAX} offsets.`);
+      if (verifyBatch(batch, crc32c).lastOffsetDelta >= BATCH_RECORDS_MAX) {
+        throw new LogError('INVALID', `A batch of carried jobs spans at most ${BATCH_RECORDS_MAX} offsets.`);
+      }
+      for (const { offset } of keyedRecordsOf(batch)) found.push(offset);
+      if (found.length > IMPORTED_RECORDS_MAX) {
+        throw new LogError('INVALID', `A parcel has at most ${IMPORTED_RECORDS_MAX} records.`);
+      }
     }
-    const offsets = [...new Set(batches.flatMap(keyedRecordsOf).map(({ offset }) => offset))].sort((a, b) => a - b);
+    const offsets = [...new Set(found)].sort((a, b) => a - b);
     await this.#changes.run(() => this.#writer.write([{ offsets, batches }]));
   }
 
