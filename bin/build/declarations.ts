@@ -3,6 +3,8 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 
 const IMPORT = /((?:from |import\()['"]\.[^'"]+\.)[jt]s(['"])/g;
+/** A comment above the imports describes the source file, and no editor shows it to users. */
+const FILE_COMMENT = /^\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n(?=import )/;
 
 export interface DeclarationCopy {
   readonly from: string;
@@ -14,7 +16,7 @@ export interface DeclarationCopy {
 export async function copyDeclarations({ from, to, entries }: DeclarationCopy): Promise<void> {
   const found = new Set(entries.map((path) => join(from, path)));
   for (const path of found) {
-    const text = withTabs(await readFile(`${path}.d.ts`, 'utf8'));
+    const text = withTabs(await readFile(`${path}.d.ts`, 'utf8')).replace(FILE_COMMENT, '');
     for (const [specifier] of text.matchAll(IMPORT)) {
       const imported = specifier.slice(specifier.search(/['"]/) + 1, -'.ts"'.length);
       found.add(resolve(dirname(path), imported));
