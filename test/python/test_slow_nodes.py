@@ -33,7 +33,7 @@ class SlowNode(BlockingRuntime):
         self.now += min(duration, attempt.read_timeout)
         if duration > attempt.read_timeout:
             raise no_response("node", TimeoutError(), is_timeout=True, was_sent=True)
-        body = {"holdMs": 1_000, "unavailable": []} if attempt.path.endswith("take") else {"partitions": [], "seen": 1}
+        body = {"holdMs": 1_000, "unavailable": []} if "/take" in attempt.path else {"partitions": [], "seen": 1}
         return Response(200, "application/json", json.dumps(body).encode())
 
 
