@@ -1,5 +1,6 @@
 /** A million named reminders with keys: what they cost each node, and how long they delay a new leader. */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Client } from '../../src/client/index.ts';
 import { JOBS_PER_LIST_MAX } from '../../src/protocol/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { connectTo } from '../load.ts';
@@ -8,6 +9,9 @@ import { defineScenario, type Scenario } from '../scenario.ts';
 
 const NODES = 3;
 const TOPIC = 'reminders';
+const CONTROL_TOPIC = 'records';
+/** About the size of a reminder with its key and options. */
+const CONTROL_BYTES = 256;
 const LISTS_IN_FLIGHT = 4;
 const AFTER_MS = 30 * 86_400_000;
 const MEMORY_TARGET_MB = 300;
@@ -35,7 +39,10 @@ export const reminders: Scenario = defineScenario({
     const residentMb = async (): Promise<readonly number[]> =>
       (await cluster.look()).nodes.map(({ sample }) => sample.rssBytes / 1e6);
     await runOne();
-    const emptyMb = await residentMb();
+    const idleMb = await residentMb();
+    await cluster.createTopic(CONTROL_TOPIC);
+    await appendRecords(client, jobs);
+    const busyMb = await residentMb();
 
     let next = 0;
     const nextJob = () => ({ value, key: keyOf(next), name: `reminder-${next++}`, afterMs: AFTER_MS });
@@ -47,8 +54,9 @@ export const reminders: Scenario = defineScenario({
     await Promise.all(Array.from({ length: LISTS_IN_FLIGHT }, enqueueAll));
     const perSecond = (jobs * 1_000) / (performance.now() - begunMs);
     await delay(SETTLE_MS);
-    const addedMb = (await residentMb()).map((mb, node) => mb - emptyMb[node]!);
-    context.log(`enqueued ${Math.round(perSecond)} jobs/s; the nodes grew by ${addedMb.map(Math.round).join(', ')} MB`);
+    const fullMb = await residentMb();
+    const addedTo = (before: readonly number[]): number => Math.max(...fullMb.map((mb, node) => mb - before[node]!));
+    context.log(`enqueued ${Math.round(perSecond)} jobs/s; the nodes take ${fullMb.map(Math.round).join(', ')} MB`);
 
     const starts: number[] = [];
     for (let kill = 1; kill <= kills; kill++) {
@@ -65,7 +73,7 @@ export const reminders: Scenario = defineScenario({
     }
     await worker.drain();
     const memory = {
-      name: 'added memory, largest node',
+      name: 'memory beyond a busy node',
       unit: 'MB',
       better: 'lower',
       target: MEMORY_TARGET_MB,
@@ -74,12 +82,20 @@ export const reminders: Scenario = defineScenario({
       durability: durabilityOf(NODES, context.machine.fileSystem),
       figures: [
         figureOf({ name: 'enqueued', unit: 'records/s', better: 'higher' }, [perSecond]),
-        figureOf(memory, [Math.max(...addedMb)]),
+        figureOf(memory, [addedTo(busyMb)]),
+        figureOf({ name: 'memory beyond an idle node', unit: 'MB', better: 'lower' }, [addedTo(idleMb)]),
         figureOf({ name: 'kill to first job', unit: 'ms', better: 'lower', target: START_TARGET_MS }, starts),
       ],
     };
   },
 });
+
+/** Any traffic fills a node's caches and buffers, so they are filled before the reminders are measured. */
+async function appendRecords(client: Client, count: number): Promise<void> {
+  const [producer, value] = [client.topic(CONTROL_TOPIC).producer(), new Uint8Array(CONTROL_BYTES)];
+  for (let n = 0; n < count; n++) if (!producer.enqueue({ value })) await producer.drained();
+  await producer.close();
+}
 
 function keyOf(customer: number): Uint8Array {
   return new TextEncoder().encode(`customer-${customer}`);
