@@ -17,7 +17,7 @@ public class Mails {
     for (String name : new String[] {TOPIC, TOPIC + ".dead"}) {
       new TopicsApi().createTopic(new CreateTopicRequest().name(name).retention(retention));
     }
-    queues.createQueue(TOPIC, new CreateQueueRequest().queue(QUEUE).holdMs(3000L));
+    queues.createQueue(TOPIC, new CreateQueueRequest().queue(QUEUE).holdMs(3000L), null);
 
     Appended first = append("welcome", null);
     append("reminder", 1000L);
@@ -69,7 +69,7 @@ public class Mails {
   }
 
   static TakeResponse take(long count, TakeRequest request) throws ApiException {
-    return queues.takeJobs(TOPIC, QUEUE, request.worker(WORKER).max(count));
+    return queues.takeJobs(TOPIC, QUEUE, request.worker(WORKER).max(count), null);
   }
 
   static Appended append(String text, Long delayMs) throws ApiException {
