@@ -13,7 +13,7 @@ export interface JobAppend {
 
 /** What became of the jobs of a batch, if that differs from a plain append. */
 export interface PlacedJobs {
-  /** For each job, the offset of its record or of the job that has its name. */
+  /** The offset of each job's record, or of the job that has its name. */
   readonly offsets?: readonly number[] | undefined;
   /** The indexes of the jobs whose names were taken. */
   readonly duplicates?: readonly number[] | undefined;

@@ -7,7 +7,7 @@ const SECRET = [0x6b657973, 0x74616b65] as const;
 const HIGH_BITS = (1 << 21) - 1;
 const HASH: KeyHash = { a: 0, b: 0 };
 
-/** It has 53 bits, so that JSON and varints can carry it. @returns 0 for a record without a key. */
+/** The hash has 53 bits, so that JSON and varints can carry it. @returns 0 for a record without a key. */
 export function keyHashOf(key: Uint8Array | undefined): number {
   if (key === undefined) return 0;
   hashKey(SECRET, key, HASH);

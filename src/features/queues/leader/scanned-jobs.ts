@@ -118,7 +118,7 @@ export function releasedJobsIn(
   });
 }
 
-/** Of the released form, only the name is admitted. Its delay remains the task of MarkedJobs. */
+/** The scanner admits only the name of a job in the released form. MarkedJobs applies its delay. */
 function releasedName(record: DecodedRecord, hasStreams: boolean): StoredOptions | undefined {
   const options = hasStreams ? releasedOptionsIn(record) : undefined;
   return options?.name === undefined ? undefined : { ...options, dueMs: 0 };

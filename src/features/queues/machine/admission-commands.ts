@@ -26,7 +26,7 @@ export interface ScannedJobs {
   /** The key of the name hashes. A command with another key than the state's is ignored. */
   readonly secret: NameHash;
   readonly before: number;
-  /** With this many names taken, a job that is not exempt runs without its name. */
+  /** The number of taken names from which a job that is not exempt runs without its name. */
   readonly namesMax: number;
   readonly jobs: readonly AdmittedJob[];
 }
