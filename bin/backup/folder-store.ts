@@ -1,0 +1,130 @@
+/**
+ * A store in a folder. An object is written to `NAME.RANDOM.partial`, flushed, and then linked under its name, which
+ * fails if that is taken. So after a crash at any point a name has a whole object or none, and at most a partial file
+ * is left over. The folder is flushed before a commit or a removal returns, so they reach the disk in order.
+ */
+import { randomBytes } from 'node:crypto';
+import { link, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { type ObjectWriter, type PartialObject, type Store, type StoredObject, StoreError } from './store.ts';
+
+const PARTIAL = /^(.+)\.[0-9a-f]{16}\.partial$/;
+const REFUSALS: readonly unknown[] = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EISDIR', 'ENOTSUP'];
+
+export class FolderStore implements Store {
+  readonly location: string;
+
+  constructor(folder: string) {
+    this.location = folder.endsWith('/') ? folder : `${folder}/`;
+  }
+
+  async create(name: string): Promise<ObjectWriter> {
+    const path = join(this.location, name);
+    const partial = `${path}.${randomBytes(8).toString('hex')}.partial`;
+    const file = await translated(async () => {
+      await this.#makeFolder();
+      return await open(partial, 'wx', 0o600);
+    });
+    const discard = async (): Promise<void> => {
+      await file.close();
+      await rm(partial, { force: true });
+    };
+    return {
+      write: (bytes) => translated(() => file.writeFile(bytes)),
+      commit: () =>
+        translated(async () => {
+          await file.sync();
+          await link(partial, path);
+          await discard();
+          await syncFolder(this.location);
+        }),
+      abort: () => translated(discard),
+    };
+  }
+
+  read(name: string, position: number, bytes: number): Promise<Buffer> {
+    const path = join(this.location, name);
+    return translated(async () => {
+      const file = await open(path, 'r').catch(unlessMissing);
+      if (file === undefined) throw new StoreError('missing', `${path} is missing`);
+      try {
+        const into = Buffer.allocUnsafe(bytes);
+        let [filled, bytesRead] = [0, 0];
+        do {
+          ({ bytesRead } = await file.read(into, filled, bytes - filled, position + filled));
+          filled += bytesRead;
+        } while (bytesRead > 0 && filled < bytes);
+        return into.subarray(0, filled);
+      } finally {
+        await file.close();
+      }
+    });
+  }
+
+  async *list(after = ''): AsyncGenerator<StoredObject> {
+    for (const name of await this.#names()) {
+      if (name <= after || PARTIAL.test(name)) continue;
+      const stats = await translated(() => stat(join(this.location, name)).catch(unlessMissing));
+      if (stats?.isFile() === true) yield { name, bytes: stats.size };
+    }
+  }
+
+  async *listPartial(): AsyncGenerator<PartialObject> {
+    for (const partial of await this.#names()) {
+      const name = PARTIAL.exec(partial)?.[1];
+      if (name !== undefined) yield { name, remove: () => this.remove(partial) };
+    }
+  }
+
+  remove(name: string): Promise<void> {
+    return translated(async () => {
+      await rm(join(this.location, name), { force: true });
+      await syncFolder(this.location);
+    });
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  async #names(): Promise<readonly string[]> {
+    return (await translated(() => readdir(this.location).catch(unlessMissing)))?.sort() ?? [];
+  }
+
+  async #makeFolder(): Promise<void> {
+    const first = await mkdir(this.location, { recursive: true, mode: 0o700 });
+    if (first === undefined) return;
+    const existing = dirname(resolve(first));
+    for (let folder = resolve(this.location); folder !== existing; folder = dirname(folder)) {
+      await syncFolder(dirname(folder));
+    }
+  }
+}
+
+async function syncFolder(path: string): Promise<void> {
+  const folder = await open(path, 'r');
+  try {
+    await folder.sync();
+  } finally {
+    await folder.close();
+  }
+}
+
+function unlessMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== 'ENOENT') throw error;
+  return undefined;
+}
+
+/** Turns the errors of the file system, whose messages name the path, into those of a store. */
+async function translated<T>(action: () => Promise<T>): Promise<T> {
+  try {
+    return await action();
+  } catch (cause) {
+    const { code, syscall, message } = cause as NodeJS.ErrnoException;
+    if (syscall === undefined) throw cause;
+    if (syscall === 'link' && code === 'EEXIST') throw new StoreError('exists', message, { cause });
+    const hint = syscall === 'link' && REFUSALS.includes(code) ? '. A repository needs a file system with links' : '';
+    const isRefused = code === 'EEXIST' || REFUSALS.includes(code);
+    throw new StoreError(isRefused ? 'refused' : 'unavailable', `${message}${hint}`, { cause });
+  }
+}

@@ -1,0 +1,25 @@
+/** Tells a repository from a backup file, and picks the store for its location. */
+import { stat } from 'node:fs/promises';
+import type { Flags, Invocation } from '../cli/command.ts';
+import { UsageError } from '../cli/exit.ts';
+import { FolderStore } from './folder-store.ts';
+import type { Store } from './store.ts';
+
+const URL_SCHEME = /^([a-z][a-z0-9+.-]*):\/\//i;
+
+/** The flags that say how to reach a store. All `snapshot` commands have them. */
+export const STORE_FLAGS: Flags = {};
+
+/** Whether a location is a URL, ends with a slash, or is an existing folder. */
+export async function isRepository(location: string): Promise<boolean> {
+  if (URL_SCHEME.test(location) || location.endsWith('/')) return true;
+  // Any other error is reported when the location is opened as a file.
+  return (await stat(location).catch(() => undefined))?.isDirectory() === true;
+}
+
+/** Sends no request, so it also succeeds while the store is away. @throws UsageError */
+export async function openStore(location: string, _invocation: Invocation): Promise<Store> {
+  const scheme = URL_SCHEME.exec(location)?.[1];
+  if (scheme !== undefined) throw new UsageError(`a repository cannot be at a URL that begins with ${scheme}://`);
+  return new FolderStore(location);
+}
