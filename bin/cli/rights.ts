@@ -8,6 +8,7 @@ const MEANINGS = {
   append: 'Allow appending to these topics or streams (chats/u42~*).',
   read: 'Allow reading these topics or streams.',
   work: 'Allow processing the jobs of these topics.',
+  jobs: 'Allow waiting for, answering and canceling single jobs of these topics.',
   manage: 'Allow creating, changing and deleting these topics and their queues.',
   names: 'Allow using these consumer groups and locks.',
 } as const;
@@ -46,26 +47,39 @@ export function changedRights(invocation: Invocation): Rights {
   };
 }
 
-export const WORKER_FLAG: Flag = {
-  kind: 'list',
-  description: 'Add all permissions that a worker of these topics needs, including those for steps.',
-  placeholder: 'TOPICS',
+export const ROLE_FLAGS: Flags = {
+  worker: {
+    kind: 'list',
+    description: 'Add all permissions that a worker of these topics needs, including those for steps.',
+    placeholder: 'TOPICS',
+  },
+  producer: {
+    kind: 'list',
+    description: 'Add the permissions to enqueue jobs on these topics, and to wait for, answer and cancel them.',
+    placeholder: 'TOPICS',
+  },
 };
 
-/** Returns the topics of `--worker`. No pattern could cover their steps topics without covering them too. */
-export function workerTopicsOf(invocation: Invocation): readonly string[] {
-  const topics = invocation.list('worker').flatMap((text) => itemsOf(text));
+/** Returns the permissions that ROLE_FLAGS add. A worker may delete the streams of a steps topic, but not the topic. */
+export function roleRightsOf(invocation: Invocation): readonly Rights[] {
+  const workers = topicsOf(invocation, 'worker').map((topic) => {
+    const steps = stepsTopicOf(topic);
+    return { work: [topic], append: [steps], read: [steps], manage: [`${steps}/*`] };
+  });
+  return [...workers, ...topicsOf(invocation, 'producer').map((topic) => ({ append: [topic], jobs: [topic] }))];
+}
+
+/** A role takes no patterns, because a pattern would also cover the topics of steps and dead letters. */
+function topicsOf(invocation: Invocation, role: string): readonly string[] {
+  const topics = invocation.list(role).flatMap((text) => itemsOf(text));
   const wrong = topics.find((topic) => topicNameProblem(topic) !== undefined);
-  if (wrong !== undefined) throw new UsageError(`--worker takes topic names without patterns, not '${wrong}'`);
+  if (wrong !== undefined) throw new UsageError(`--${role} takes topic names without patterns, not '${wrong}'`);
   return topics;
 }
 
-/** Adds the permissions of a worker. It may delete the streams of a steps topic, but not the topic. */
-export function withWorkerRights<Given extends Rights>(rights: Given, topics: readonly string[]): Given {
-  if (topics.length === 0) return rights;
-  const steps = topics.map(stepsTopicOf);
-  const added = { work: topics, append: steps, read: steps, manage: steps.map((topic) => `${topic}/*`) };
-  const lists = TOPIC_RIGHTS.map((right) => [right, [...new Set([...(rights[right] ?? []), ...added[right]])]]);
+export function withAddedRights<Given extends Rights>(rights: Given, added: readonly Rights[]): Given {
+  const changed = TOPIC_RIGHTS.filter((right) => added.some((each) => each[right] !== undefined));
+  const lists = changed.map((right) => [right, [...new Set([rights, ...added].flatMap((each) => each[right] ?? []))]]);
   return { ...rights, ...Object.fromEntries(lists) };
 }
 

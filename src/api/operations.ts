@@ -170,8 +170,10 @@ function rulesOf(context: ApiContext): Rules {
     },
     jobResult: {
       resources: streamOfJob,
-      permission: ({ topic, name }, { work }) => (name === undefined || isCovered(work, topic) ? 'work' : 'read'),
+      permission: ({ topic, name }, { work, jobs }) =>
+        name === undefined || isCovered(work, topic) || isCovered(jobs, topic) ? 'jobs' : 'read',
     },
+    dropJobs: { permission: ({ job, name }) => ((job ?? name) === undefined ? 'work' : 'jobs') },
     findJobs: { hiddenTopic },
     importJobs: {
       // The queue may have another dead-letter topic than this node knows.

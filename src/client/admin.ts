@@ -975,7 +975,7 @@ export class ClientAdmin implements Admin {
     // The spread leaves out the version of a listed user that was edited in place.
     const { name, version, ...user } = { ...spec };
     checkSpec('setUser', user);
-    return await this.#runIf(version, 'setUser', { user: name, ...user }, options);
+    return await requiringNewFields(['jobs'], this.#runIf(version, 'setUser', { user: name, ...user }, options));
   }
 
   async *listUsers(options: { readonly uses?: boolean } & AdminCallOptions = {}): AsyncGenerator<UserInfo & Replaced> {
@@ -1005,14 +1005,14 @@ export class ClientAdmin implements Admin {
 
   async importUser({ name, version, ...user }: ExportedUser & Replaced, options?: AdminCallOptions): Promise<UserInfo> {
     checkSpec('importUser', user);
-    return await this.#runIf(version, 'importUser', { user: name, ...user }, options);
+    return await requiringNewFields(['jobs'], this.#runIf(version, 'importUser', { user: name, ...user }, options));
   }
 
   async setIssuer(spec: IssuerSpec, options?: AdminCallOptions): Promise<IssuerSettings> {
     // The spread leaves out the version of a listed issuer that is passed as it is.
     const { name, version, ...issuer } = { ...spec };
     checkSpec('setIssuer', issuer);
-    return await this.#runIf(version, 'setIssuer', { issuer: name, ...issuer }, options);
+    return await requiringNewFields(['jobs'], this.#runIf(version, 'setIssuer', { issuer: name, ...issuer }, options));
   }
 
   async *listIssuers(options?: AdminCallOptions): AsyncGenerator<IssuerSettings & Replaced> {

@@ -12,7 +12,7 @@ import { Action, Alert, Facts, Heading, Table } from './ui.tsx';
 const AGAIN_MS = 10_000;
 const AUDIT_TOPIC = '.audit';
 const EVENTS_MAX = 50;
-const NAMES = ['append', 'read', 'work', 'manage', 'names'] as const;
+const NAMES = ['append', 'read', 'work', 'jobs', 'manage', 'names'] as const;
 
 export function Access({ client, caller }: Session): JSX.Element {
   return (

@@ -4,7 +4,7 @@ import { ACCESS_NAMES_MAX } from './limits.ts';
 import { nameProblem } from './names.ts';
 
 /** The permissions on topics, by the names of their fields. */
-export const TOPIC_RIGHTS = ['append', 'read', 'work', 'manage'] as const;
+export const TOPIC_RIGHTS = ['append', 'read', 'work', 'jobs', 'manage'] as const;
 export type TopicRight = (typeof TOPIC_RIGHTS)[number];
 /** The permissions that can be limited to streams of a topic. */
 const STREAM_RIGHTS = ['append', 'read', 'manage'] as const;
@@ -21,6 +21,8 @@ export interface Rights {
   readonly read?: readonly string[] | undefined;
   /** The topics whose jobs the caller may take and settle. */
   readonly work?: readonly string[] | undefined;
+  /** The topics whose jobs the caller may wait for, answer and cancel, one at a time. `work` includes this. */
+  readonly jobs?: readonly string[] | undefined;
   /** The topics that the caller may create, change and delete, including their work queues. */
   readonly manage?: readonly string[] | undefined;
   /** The consumer groups and locks that the caller may use. */

@@ -106,6 +106,7 @@ export const PERMISSIONS: Readonly<Record<Permission, string>> = {
   append: '`append` on the topic, or on the streams that the request names',
   read: '`read` on the topic, or on the stream that the request names',
   work: '`work` on the topic',
+  jobs: '`jobs` or `work` on the topic; `work` to drop jobs without an id or name',
   redrive: '`work` or `manage` on the topic; `manage` for `to`, `offset` and `partition`',
   manage: '`manage` on the topic, or on the stream that the request names; and on the chosen topic for dead letters',
   use: '`names` on the group or lock, and `read` on its topics',

@@ -29,6 +29,7 @@ export type Permission =
   | 'append'
   | 'read'
   | 'work'
+  | 'jobs'
   | 'redrive'
   | 'manage'
   | 'use'
@@ -670,7 +671,7 @@ export const QUEUE_OPERATIONS = {
     http: 'GET /v1/topics/:topic/queues/:queue/result',
     status: 200,
     effect: 'none',
-    permission: 'work',
+    permission: 'jobs',
     fields: {
       topic: 'text',
       queue: 'text',
@@ -708,7 +709,7 @@ export const QUEUE_OPERATIONS = {
     http: 'POST /v1/topics/:topic/queues/:queue/drop',
     status: 200,
     effect: 'once',
-    permission: 'work',
+    permission: 'jobs',
     fields: {
       topic: 'text',
       queue: 'text',
@@ -732,7 +733,7 @@ export const QUEUE_OPERATIONS = {
     http: 'POST /v1/topics/:topic/queues/:queue/answers',
     status: 200,
     effect: 'idempotent',
-    permission: 'work',
+    permission: 'jobs',
     fields: {
       topic: 'text',
       queue: 'text',
@@ -1008,6 +1009,7 @@ export const ACCESS_OPERATIONS = {
       append: 'texts?',
       read: 'texts?',
       work: 'texts?',
+      jobs: 'texts?',
       manage: 'texts?',
       names: 'texts?',
       monitor: 'flag?',
@@ -1073,6 +1075,7 @@ export const ACCESS_OPERATIONS = {
       append: 'texts?',
       read: 'texts?',
       work: 'texts?',
+      jobs: 'texts?',
       manage: 'texts?',
       names: 'texts?',
       monitor: 'flag?',

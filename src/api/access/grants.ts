@@ -44,7 +44,11 @@ export function commonPermissions(some: Rights, others: Rights): Rights {
   if (some.admin === true) return others;
   if (others.admin === true) return some;
   return {
-    ...listsOf((right) => commonNames(some[right] ?? [], others[right] ?? [])),
+    ...listsOf((right) => [
+      ...commonNames(some[right], others[right]),
+      // `work` includes `jobs`.
+      ...(right === 'jobs' ? [...commonNames(some.jobs, others.work), ...commonNames(some.work, others.jobs)] : []),
+    ]),
     ...(some.monitor === true && others.monitor === true && { monitor: true }),
   };
 }
@@ -57,7 +61,7 @@ function listsOf(namesOf: (right: (typeof LISTS)[number]) => readonly string[]):
 }
 
 /** Returns the intersection of two lists of patterns. If two patterns overlap, one of them covers the other. */
-function commonNames(some: readonly string[], others: readonly string[]): readonly string[] {
+function commonNames(some: readonly string[] = [], others: readonly string[] = []): readonly string[] {
   return some.flatMap((one) =>
     others.flatMap((other) => (includesPattern(one, other) ? [other] : includesPattern(other, one) ? [one] : [])),
   );

@@ -59,7 +59,7 @@ interface PermissionsContext {
 /** How many topics are cached for each permission. */
 const COVERED_MAX = 1_000;
 /** The permissions that change a topic. */
-const CHANGES: readonly Permission[] = ['append', 'work', 'redrive', 'manage'];
+const CHANGES: readonly Permission[] = ['append', 'work', 'jobs', 'redrive', 'manage'];
 const KEY_TEXT = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export class Permissions {
@@ -72,6 +72,7 @@ export class Permissions {
     append: new Map(),
     read: new Map(),
     work: new Map(),
+    jobs: new Map(),
     manage: new Map(),
   };
 
@@ -108,6 +109,11 @@ export class Permissions {
           this.#expectOnTopic(permission, topic, rights, resources);
           if (CHANGES.includes(permission))
             this.#expectOnHistory(topic, () => resources.streams?.().find(isHistoryStream));
+        }
+        break;
+      case 'jobs':
+        for (const topic of topics) {
+          if (!isCovered(rights.work, this.#nameOf(topic, rights))) this.#expectOnTopic('jobs', topic, rights);
         }
         break;
       case 'redrive':

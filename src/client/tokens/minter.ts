@@ -41,6 +41,7 @@ const OPTIONS = {
   append: true,
   read: true,
   work: true,
+  jobs: true,
   manage: true,
   names: true,
   monitor: true,

@@ -661,6 +661,9 @@ export function isInternalName(name: string): boolean {
   return name.startsWith('.') && topicNameProblem(name.slice(1)) === undefined;
 }
 
+/** An older node would ignore the permission `jobs`, and refuse what the others allow. */
+const JOBS_RIGHT_LEVEL = 12;
+
 /** The feature level that the cluster has to have before a command is proposed. */
 export function levelNeededBy(command: CatalogCommand): number {
   const settings = 'retention' in command ? settingsIn(command.retention) : [];
@@ -681,6 +684,7 @@ function levelWithoutRetention(command: CatalogCommand): number {
   }
   const rights =
     command.kind === 'set-user' ? [command.rights] : command.kind === 'set-issuer' ? command.issuer.grants : [];
+  if (rights.some(({ jobs }) => jobs !== undefined)) return JOBS_RIGHT_LEVEL;
   return rights.some(hasStreamRights) ? 6 : (COMMAND_TRAITS[command.kind].level ?? 0);
 }
 

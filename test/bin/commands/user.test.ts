@@ -139,6 +139,13 @@ test.each([
   expect(refusal).not.toContain('"se');
 });
 
+test('--producer adds the permissions to enqueue jobs and to follow them', async () => {
+  expect((await run(['user', 'add', 'site', '--producer', 'orders'])).code).toBe(0);
+  const [user] = await resultOf(['user', 'set', 'site', '--producer', 'mails']);
+  expect(user).toMatchObject({ append: ['orders', 'mails'], jobs: ['orders', 'mails'], work: null, read: null });
+  expect(await refusalOf('user', 'set', 'site', '--producer', 'orders*')).toContain('without patterns');
+});
+
 test('--worker adds the permissions for jobs and steps to the others', async () => {
   expect((await run(['user', 'add', 'packer', '--worker', 'orders', '--read', 'prices'])).code).toBe(0);
   expect(await resultOf(['user', 'set', 'packer', '--worker', 'orders,mails'])).toMatchObject([

@@ -1,0 +1,85 @@
+/** The permission `jobs`: a web server follows single jobs, and cannot act as a worker. */
+// @module-tag slow
+import { expect, onTestFinished, test } from 'vitest';
+import { commonPermissions } from '../../../src/api/access/grants.ts';
+import { json } from '../../../src/client/index.ts';
+import { levelNeededBy } from '../../../src/machines/catalog/catalog.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+
+async function setUp() {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const owner = broker.client();
+  for (const topic of ['mails', 'others']) {
+    await owner.admin.createTopic({ name: topic });
+    await owner.admin.ensureQueue({ topic, name: 'send', history: true, steps: true });
+  }
+  await owner.admin.setUser({ name: 'web', append: ['mails', 'others'], jobs: ['mails'] });
+  const web = broker.client({ auth: { token: (await owner.admin.createToken('web')).token } });
+  return { owner, web, mails: web.topic('mails', json()) };
+}
+
+test('it allows answering a job and waiting for its result, by id and by name', async () => {
+  const { owner, mails } = await setUp();
+  const queue = mails.queue('send');
+  const worker = owner
+    .topic('mails', json())
+    .queue('send')
+    .work((job) => job.waitFor('approval'));
+  const { id } = await mails.enqueue({ value: 1 });
+  await mails.enqueue({ value: 2, name: 'second' });
+  await queue.answer(id, 'approval', 'yes');
+  await queue.answer({ name: 'second' }, 'approval', 'no');
+  expect([await queue.result(id), await queue.result({ name: 'second' })]).toEqual(['yes', 'no']);
+  await worker.drain();
+});
+
+test('it allows canceling one job, by id and by name', async () => {
+  const { owner, web, mails } = await setUp();
+  const [first] = await mails.enqueue([{ value: 1 }, { value: 2, name: 'second' }, { value: 3 }]);
+  expect(await web.admin.dropJobs('mails', 'send', { job: first!.id })).toBe(1);
+  expect(await web.admin.dropJobs('mails', 'send', { name: 'second', state: 'waiting' })).toBe(1);
+  expect(await owner.admin.dropJobs('mails', 'send', { state: 'waiting' })).toBe(1);
+});
+
+test('it allows nothing else, and nothing on another topic', async () => {
+  const { web, mails } = await setUp();
+  const { admin } = web;
+  const { id } = await mails.enqueue({ value: 1, key: 'k' });
+  const other = await web.topic('others', json()).enqueue({ value: 1 });
+  const first = (rows: AsyncIterable<unknown>) => rows[Symbol.asyncIterator]().next();
+  const refused = [
+    ['work', () => admin.dropJobs('mails', 'send', { state: 'waiting' })],
+    ['work', () => admin.dropJobs('mails', 'send', { state: 'waiting', count: 1 })],
+    ['work', () => admin.getJob('mails', 'send', id)],
+    ['work', () => admin.runJob('mails', 'send', id)],
+    ['work', () => admin.redriveQueue('mails', 'send', { job: id })],
+    ['work', () => first(admin.listJobs('mails', 'send'))],
+    ['work', () => first(admin.findJobs('mails', 'send', 'k'))],
+    ['work', () => first(mails.queue('send').jobs())],
+    ['read', () => first(mails.subscribe())],
+    ['jobs', () => admin.dropJobs('others', 'send', { job: other.id })],
+    ['jobs', () => web.topic('others').queue('send').result(other.id)],
+    ['jobs', () => web.topic('others').queue('send').answer(other.id, 'approval', 1)],
+  ] as const;
+  for (const [needed, call] of refused) {
+    await expect(call(), String(call)).rejects.toMatchObject({
+      code: 'FORBIDDEN',
+      message: expect.stringContaining(`\`${needed}\``),
+    });
+  }
+});
+
+test('a token can claim it of an issuer that grants `work`, and gains no `work` from it', () => {
+  expect(commonPermissions({ work: ['mails*'] }, { jobs: ['mails', 'others'] })).toEqual({ jobs: ['mails'] });
+  expect(commonPermissions({ jobs: ['mails'] }, { work: ['mails'] })).toEqual({ jobs: ['mails'] });
+  expect(commonPermissions({ work: ['mails'] }, { work: ['mails'] })).toEqual({ work: ['mails'] });
+});
+
+test('granting it needs feature level 12', () => {
+  const user = { kind: 'set-user', name: 'web', quota: {} } as const;
+  const issuer = { name: 'web', iss: 'web', keys: [], grants: [{ jobs: ['mails'] }] };
+  expect(levelNeededBy({ ...user, rights: { jobs: ['mails'] } })).toBe(12);
+  expect(levelNeededBy({ kind: 'set-issuer', issuer })).toBe(12);
+  expect(levelNeededBy({ ...user, rights: { work: ['mails'] } })).toBe(4);
+});
