@@ -58,7 +58,7 @@ test('set changes what its flags name, and leaves the rest', async () => {
   await run(['user', 'add', 'ann', '--read', 'a', '--read', 'b', '--monitor', '--connections-max', '5', '--admin']);
   const set = (...flags: string[]) => resultOf(['user', 'set', 'ann', ...flags]);
   const quota = { connectionsMax: 5, appendBytesPerSecond: null, readBytesPerSecond: null, requestsPerSecond: null };
-  const rights = { append: null, read: ['a', 'b'], work: null, manage: null, names: null, monitor: true, admin: true };
+  const rights = { append: null, read: ['a', 'b'], work: null, jobs: null, manage: null, names: null, monitor: true, admin: true };
   const kept = { name: 'ann', ...rights, quota, tokens: [expect.objectContaining({ expiresAtMs: null })] };
   expect(await set('--append', 'c')).toEqual([{ ...kept, append: ['c'] }]);
   const fewer = await set(
@@ -123,6 +123,18 @@ test('export and import copy users with their tokens, and leave those that exist
   const { clusterId } = JSON.parse(await readFile(file, 'utf8'));
   const answer = await fetch(`${other.httpUrl}/v1/access/issuers`);
   expect(await answer.json()).toMatchObject({ issuers: [{ name: 'web', ...issuer, aud: clusterId }] });
+});
+
+test('a dash is stdout for export, stdin for import, and a plain word elsewhere', async () => {
+  const other = await openNode();
+  await run(['user', 'add', 'piped', '--admin']);
+  const { stdout } = await run(['access', 'export', '-']);
+  const imported = await logdrive(['access', 'import', '-', '-s', other.httpUrl!], { stdin: stdout });
+  expect([imported.code, imported.stderr]).toEqual([0, '']);
+  expect(await resultOf(['user', 'ls'], other)).toEqual(await resultOf(['user', 'ls']));
+  expect(await refusalOf('user', 'set', '-', '--admin')).toContain('no user "-"');
+  expect(await refusalOf('user', 'ls', '--token-file', '-')).toContain('--token-file takes "-" as a path');
+  expect(await refusalOf('-')).toContain("unknown command '-'");
 });
 
 test.each([
