@@ -60,13 +60,16 @@ export const ROLE_FLAGS: Flags = {
   },
 };
 
-/** Returns the permissions that ROLE_FLAGS add. A worker may delete the streams of a steps topic, but not the topic. */
+/** Returns the permissions that ROLE_FLAGS add. */
 export function roleRightsOf(invocation: Invocation): readonly Rights[] {
-  const workers = topicsOf(invocation, 'worker').map((topic) => {
-    const steps = stepsTopicOf(topic);
-    return { work: [topic], append: [steps], read: [steps], manage: [`${steps}/*`] };
-  });
-  return [...workers, ...topicsOf(invocation, 'producer').map((topic) => ({ append: [topic], jobs: [topic] }))];
+  const producers = topicsOf(invocation, 'producer').map((topic) => ({ append: [topic], jobs: [topic] }));
+  return [...topicsOf(invocation, 'worker').map(workerRightsOn), ...producers];
+}
+
+/** A worker may delete the streams of the steps topic, but not that topic. */
+export function workerRightsOn(topic: string): Rights {
+  const steps = stepsTopicOf(topic);
+  return { work: [topic], append: [steps], read: [steps], manage: [`${steps}/*`] };
 }
 
 /** A role takes no patterns, because a pattern would also cover the topics of steps and dead letters. */

@@ -28,6 +28,7 @@ const USERS: Readonly<Record<string, Rights>> = {
   append: { append: ['orders*'] },
   read: { read: ['orders*'] },
   work: { work: ['orders*'] },
+  jobs: { jobs: ['orders*'] },
   manage: { manage: ['orders*'] },
   names: { names: ['billing*'] },
   own: {
@@ -45,11 +46,12 @@ const USERS: Readonly<Record<string, Rights>> = {
 const ALLOWED: Readonly<Record<Permission, readonly string[]>> = {
   anyone: Object.keys(USERS),
   listed: Object.keys(USERS),
-  find: ['append', 'read', 'work', 'manage', 'member', 'monitor', 'own'],
-  describe: ['append', 'read', 'work', 'manage', 'member', 'monitor'],
+  find: ['append', 'read', 'work', 'jobs', 'manage', 'member', 'monitor', 'own'],
+  describe: ['append', 'read', 'work', 'jobs', 'manage', 'member', 'monitor'],
   append: ['append'],
   read: ['read', 'member'],
   work: ['work'],
+  jobs: ['work', 'jobs'],
   redrive: ['work', 'manage'],
   manage: ['manage'],
   use: ['member'],
@@ -109,6 +111,7 @@ const FIELDS = {
 /** Where those would change what the other operations need, or wait. */
 const OTHERS: { readonly [Name in OperationName]?: object } = {
   createTopic: { name: 'orders.new', partitions: 1_000_000 },
+  dropJobs: { job: FIELDS.job },
   deleteTopic: { topic: 'orders.none' },
   setMirror: { topic: 'orders.none' },
   setDemotion: { topic: 'orders.none', topicId: 1, epoch: 1 },

@@ -1,12 +1,12 @@
 /** Workers that lack a permission on the steps topic. */
 // @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
-import { withWorkerRights } from '../../../bin/cli/rights.ts';
+import { workerRightsOn } from '../../../bin/cli/rights.ts';
 import { type QueueSpec, utf8 } from '../../../src/client/index.ts';
 import type { Rights } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
-const WORKER = withWorkerRights<Rights>({}, ['orders']);
+const WORKER = workerRightsOn('orders');
 
 async function scene(rights: Rights, settings: Partial<QueueSpec> = {}) {
   const broker = await testBroker();
