@@ -3,12 +3,14 @@ import { stat } from 'node:fs/promises';
 import type { Flags, Invocation } from '../cli/command.ts';
 import { UsageError } from '../cli/exit.ts';
 import { FolderStore } from './folder-store.ts';
+import { S3_FLAGS, s3SettingsOf } from './s3/settings.ts';
+import { S3Store } from './s3/store.ts';
 import type { Store } from './store.ts';
 
 const URL_SCHEME = /^([a-z][a-z0-9+.-]*):\/\//i;
 
 /** The flags that say how to reach a store. All `snapshot` commands have them. */
-export const STORE_FLAGS: Flags = {};
+export const STORE_FLAGS: Flags = S3_FLAGS;
 
 /** Whether a location is a URL, ends with a slash, or is an existing folder. */
 export async function isRepository(location: string): Promise<boolean> {
@@ -18,8 +20,11 @@ export async function isRepository(location: string): Promise<boolean> {
 }
 
 /** Sends no request, so it also succeeds while the store is away. @throws UsageError */
-export async function openStore(location: string, _invocation: Invocation): Promise<Store> {
+export async function openStore(location: string, invocation: Invocation): Promise<Store> {
   const scheme = URL_SCHEME.exec(location)?.[1];
-  if (scheme !== undefined) throw new UsageError(`a repository cannot be at a URL that begins with ${scheme}://`);
+  if (scheme?.toLowerCase() === 's3') {
+    return new S3Store(s3SettingsOf(location, invocation), (line) => invocation.terminal.warn(line));
+  }
+  if (scheme !== undefined) throw new UsageError(`a repository is a folder or s3://BUCKET/FOLDER/, not ${scheme}://`);
   return new FolderStore(location);
 }

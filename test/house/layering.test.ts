@@ -195,7 +195,14 @@ const MODULES: readonly Module[] = [
     packages: ['node:crypto'],
   },
   { name: 'state', at: 'bin/state/', modules: ['copy', ...BELOW_BIN], packages: ['node:*'] },
-  { name: 'backup', at: 'bin/backup/', isOpen: true, modules: ['copy', 'state', ...BELOW_BIN], packages: ['node:*'] },
+  {
+    name: 'backup',
+    at: 'bin/backup/',
+    isOpen: true,
+    modules: ['copy', 'state', 'text-file', ...BELOW_BIN],
+    packages: ['node:*'],
+    homes: { 's3/requests.ts': ['aws4fetch'], 's3/xml.ts': ['@rgrove/parse-xml'] },
+  },
   { name: 'mirror', at: 'bin/mirror/', isOpen: true, modules: ['copy', 'state', ...BELOW_BIN], packages: ['node:*'] },
   // The command line shows errors and limits from the protocol's tables.
   {

@@ -1,0 +1,112 @@
+/** A store in an S3-compatible bucket. */
+import { type ObjectWriter, type PartialObject, type Store, type StoredObject, StoreError } from '../store.ts';
+import { S3_TIMING, type S3Request, S3Requests, type S3Timing } from './requests.ts';
+import type { S3Settings } from './settings.ts';
+import { abortUpload, S3Upload, unlessMissing } from './upload.ts';
+import { childrenOf, type Element, textOf } from './xml.ts';
+
+type Query = Readonly<Record<string, string>>;
+
+export class S3Store implements Store {
+  readonly location: string;
+  readonly #prefix: string;
+  readonly #requests: S3Requests;
+  readonly #warn: (line: string) => void;
+  #isChecked = false;
+
+  constructor(settings: S3Settings, warn: (line: string) => void, timing: S3Timing = S3_TIMING) {
+    this.#requests = new S3Requests(settings, timing);
+    this.location = this.#requests.location;
+    this.#prefix = settings.prefix;
+    this.#warn = warn;
+  }
+
+  create(name: string): Promise<ObjectWriter> {
+    return Promise.resolve(new S3Upload(this.#requests, name, (put) => this.#checkConditions(put)));
+  }
+
+  async read(name: string, position: number, bytes: number): Promise<Buffer> {
+    const headers = { range: `bytes=${position}-${position + bytes - 1}` };
+    const request = { method: 'GET', name, headers, bytesMax: bytes } as const;
+    const { status, body } = await this.#requests.send(request);
+    if (status === 206 || position === 0) return body;
+    throw this.#requests.errorOf(request, 'refused', 'the store ignores the header Range');
+  }
+
+  async *list(after = ''): AsyncGenerator<StoredObject> {
+    const query = { 'list-type': '2', ...(after !== '' && { 'start-after': this.#prefix + after }) };
+    const nextOf = (page: Element): Query => ({ 'continuation-token': textOf(page, 'NextContinuationToken') });
+    for await (const page of this.#pages('ListBucketResult', query, nextOf)) {
+      for (const object of childrenOf(page, 'Contents')) {
+        const name = this.#nameOf(page, object);
+        if (name !== undefined) yield { name, bytes: Number(textOf(object, 'Size')) };
+      }
+    }
+  }
+
+  async *listPartial(): AsyncGenerator<PartialObject> {
+    const nextOf = (page: Element): Query => ({
+      'key-marker': decoded(page, textOf(page, 'NextKeyMarker')),
+      'upload-id-marker': textOf(page, 'NextUploadIdMarker'),
+    });
+    for await (const page of this.#pages('ListMultipartUploadsResult', { uploads: '' }, nextOf)) {
+      for (const upload of childrenOf(page, 'Upload')) {
+        const name = this.#nameOf(page, upload);
+        const uploadId = textOf(upload, 'UploadId');
+        if (name !== undefined) yield { name, remove: () => abortUpload(this.#requests, name, uploadId) };
+      }
+    }
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#requests.send({ method: 'DELETE', name }).catch(unlessMissing);
+  }
+
+  close(): Promise<void> {
+    this.#requests.close();
+    return Promise.resolve();
+  }
+
+  /** A page may be short or empty although others follow. Keys are encoded, because XML cannot hold all characters. */
+  async *#pages(document: string, first: Query, nextOf: (page: Element) => Query): AsyncGenerator<Element> {
+    for (let next: Query = {}; ; ) {
+      const query = { prefix: this.#prefix, delimiter: '/', 'encoding-type': 'url', ...first, ...next };
+      const request = { method: 'GET', query, document } as const;
+      const page = (await this.#requests.send(request)).root!;
+      yield page;
+      if (textOf(page, 'IsTruncated') !== 'true') return;
+      const previous = next;
+      next = nextOf(page);
+      if (Object.entries(next).every(([field, value]) => value === (previous[field] ?? ''))) {
+        throw this.#requests.errorOf(request, 'refused', 'the list is incomplete, but names no next page');
+      }
+    }
+  }
+
+  /** Returns undefined for a key that is not directly below the prefix, which some stores list as well. */
+  #nameOf(page: Element, entry: Element): string | undefined {
+    const key = decoded(page, textOf(entry, 'Key'));
+    const name = key.slice(this.#prefix.length);
+    return key.startsWith(this.#prefix) && name !== '' && !name.includes('/') ? name : undefined;
+  }
+
+  /** Some stores ignore If-None-Match. Repeating a request that has succeeded shows that, and changes nothing. */
+  async #checkConditions(put: S3Request): Promise<void> {
+    if (this.#isChecked) return;
+    try {
+      await this.#requests.send(put);
+      this.#warn(`${this.location} ignores conditional writes. Never let two commands write to it at the same time.`);
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      // The object is stored, so the next commit can repeat a check that has failed.
+      if (error.kind !== 'exists') return;
+    }
+    this.#isChecked = true;
+  }
+}
+
+function decoded(page: Element, key: string): string {
+  return textOf(page, 'EncodingType') === 'url'
+    ? new URLSearchParams(`key=${key.replaceAll('&', '%26')}`).get('key')!
+    : key;
+}
