@@ -2,12 +2,18 @@
 import type { JSX } from 'preact';
 import type { JobDetails } from '../client/browser.ts';
 import { isFinished } from './job-state.ts';
+import { Limiter } from './limiter.ts';
+import { usePolled } from './polled.ts';
 import { may, mayRetry } from './rights.ts';
 import type { Session } from './session.ts';
 import { Action, type Entered } from './ui.tsx';
 
 /** How far a sleeping job's due time may be from its deadline, because workers postpone by a relative delay. */
 const SLEEP_SLACK_MS = 10_000;
+
+/** How often a row's details are read while the row itself stays the same. */
+const DETAILS_AGAIN_MS = 300_000;
+const DETAILS_LIMITER = new Limiter(2);
 
 export interface JobRef {
   readonly topic: string;
@@ -16,9 +22,19 @@ export interface JobRef {
 }
 
 interface JobActionsProps extends Session, Omit<JobRef, 'id'> {
-  /** A row of a list has no `waitsFor` or `steps`, so it gets neither Answer nor Run now. */
   readonly job: JobDetails;
   readonly onChanged: () => void;
+}
+
+/** The actions for a row of the postponed jobs, which does not say what its job waits for. */
+export function PostponedActions(props: JobActionsProps): JSX.Element {
+  const { client, topic, queue, job } = props;
+  const { value } = usePolled(
+    (signal) => DETAILS_LIMITER.run(() => client.admin.getJob(topic, queue, job.job, { signal })),
+    DETAILS_AGAIN_MS,
+    [client, job.job, job.dueMs, job.error],
+  );
+  return <JobActions {...props} job={value?.job === job.job ? { ...value, state: job.state } : job} />;
 }
 
 export function JobActions({ client, caller, topic, queue, job, onChanged }: JobActionsProps): JSX.Element {

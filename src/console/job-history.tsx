@@ -63,7 +63,9 @@ export function Timeline({ job, topic }: { job: JobDetails; topic: string }): JS
           </li>
         ))}
       </ol>
-      {job.areResultsHidden && <p class="quiet">Results require the “read” permission on {topic}.steps.</p>}
+      {job.areResultsHidden && (
+        <p class="quiet">The values of steps and answers require the “read” permission on {topic}.steps.</p>
+      )}
       {job.state === 'completed' && job.outcome == null && (
         <p class="quiet">Only a queue with “history” keeps the steps and result of a completed job.</p>
       )}
@@ -75,7 +77,7 @@ const OUTCOME_TONES = { completed: 'good', dropped: 'fair', rejected: 'bad' } as
 
 function eventsOf(job: JobDetails): readonly TimelineEvent[] {
   const { record, steps = [], attempts = [], deadSinceMs, outcome, finishedMs } = job;
-  const events = steps.map(eventOf);
+  const events = steps.map((step, at) => eventOf(step, steps.slice(0, at)));
   // The steps keep their stored order, because their times may come from the clocks of different leaders.
   for (const { timeMs, delivery, error } of attempts) {
     const failure = { timeMs, text: `Attempt ${delivery} failed`, tone: 'bad', detail: summarizeError(error) } as const;
@@ -88,12 +90,15 @@ function eventsOf(job: JobDetails): readonly TimelineEvent[] {
   return events;
 }
 
-function eventOf({ kind, timeMs, name, delivery, untilMs, end, result, isCut }: JobStep): TimelineEvent {
+function eventOf(
+  { kind, timeMs, name, delivery, untilMs, end, result, isCut }: JobStep,
+  earlier: readonly JobStep[],
+): TimelineEvent {
   const detail = isCut ? `${result}… (truncated)` : result;
   const until = untilMs == null ? '' : ` until ${dateTime(untilMs)}`;
   switch (kind) {
     case 'attempt':
-      return { timeMs, text: `Attempt ${delivery} started` };
+      return { timeMs, text: `Attempt ${delivery} ${beginningOf(delivery!, earlier)}` };
     case 'step':
       return { timeMs, text: `Step “${name}” completed`, tone: 'good', detail };
     case 'answer':
@@ -109,4 +114,12 @@ function eventOf({ kind, timeMs, name, delivery, untilMs, end, result, isCut }: 
         text: end === 'timed-out' ? `Wait for “${name}” timed out` : `Resumed with the answer to “${name}”`,
       };
   }
+}
+
+/** A sleep or a wait uses up no attempt, and a retry of a dead job counts from 1 again. */
+function beginningOf(delivery: number, earlier: readonly JobStep[]): string {
+  const previous = earlier.findLast(({ kind }) => kind === 'attempt')?.delivery ?? 0;
+  if (delivery > previous) return 'started';
+  const wait = earlier.findLast(({ kind }) => kind === 'sleep' || kind === 'wait');
+  return delivery === previous && wait !== undefined && wait.end == null ? 'resumed' : 'started again';
 }

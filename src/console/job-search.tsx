@@ -20,7 +20,7 @@ const RETRY_MS = 5_000;
 export function JobFinder({ topic, queue }: QueueRef): JSX.Element {
   const [text, setText] = useState('');
   const isId = JOB_ID.test(text.trim());
-  const find = (): void => goTo(['queues', topic, queue], { name: text.trim() });
+  const find = (): void => goTo(['queues', topic, queue], { name: text });
   return (
     <form
       class="controls"

@@ -1,5 +1,5 @@
 /** Tells finished jobs from those that are still in their queue. */
-import type { ListedJob } from '../client/browser.ts';
+import type { JobDetails, ListedJob } from '../client/browser.ts';
 
 /** Whether a job in this state has left its queue. */
 export function isFinished(state: string): boolean {
@@ -9,4 +9,9 @@ export function isFinished(state: string): boolean {
 /** Only its history remembers how many attempts a finished job took. */
 export function hasAttemptCount({ state, outcome }: ListedJob): boolean {
   return !isFinished(state) || outcome != null;
+}
+
+/** Returns the key of a job, unless it is its name, as it can be in a topic with streams. */
+export function ownKeyOf({ key, name }: Pick<JobDetails, 'key' | 'name'>): string | undefined {
+  return key === name ? undefined : key;
 }

@@ -6,7 +6,7 @@ import { count, counted, dateTime, duration, size } from './format.ts';
 import { JobActions, type JobRef } from './job-actions.tsx';
 import { Failures, Timeline } from './job-history.tsx';
 import { Progress, Result } from './job-output.tsx';
-import { hasAttemptCount, isFinished } from './job-state.ts';
+import { hasAttemptCount, isFinished, ownKeyOf } from './job-state.ts';
 import { usePolled } from './polled.ts';
 import { bestView, shownAs } from './record-text.ts';
 import { may } from './rights.ts';
@@ -43,7 +43,12 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
       <Heading title={`Job ${id}`}>
         {job && <State name={job.outcome ?? job.state} />}
         <p class="quiet">
-          {job?.key != null && (
+          {job?.name != null && (
+            <>
+              name <strong>{job.name}</strong>,{' '}
+            </>
+          )}
+          {job && ownKeyOf(job) != null && (
             <>
               key <strong>{job.key}</strong>,{' '}
             </>
@@ -64,7 +69,9 @@ export function Job({ topic, queue, id, ...now }: Session & JobRef): JSX.Element
             <JobActions {...now} topic={topic} queue={queue} job={job} onChanged={refresh} />
             <Copy label="Copy link" text={() => link} />
             {job.record?.encoding === 'utf8' && job.record.key && (
-              <a href={linkTo(['queues', topic, queue], { key: job.record.key })}>All jobs with this key</a>
+              <a href={linkTo(['queues', topic, queue], { key: job.record.key })}>
+                All jobs with this {ownKeyOf(job) == null ? 'name' : 'key'}
+              </a>
             )}
           </div>
           {job.missing?.map(({ part, reason }) => (
@@ -114,7 +121,7 @@ function summaryOf({ state, waitsFor, worker, deadSinceMs, deliveries, outcome, 
 }
 
 function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayRead: boolean }): JSX.Element {
-  const { key, isKeyUnknown, state, deliveries, worker, partition, offset, record } = job;
+  const { isKeyUnknown, state, deliveries, worker, partition, offset, record } = job;
   const { name, priority, maxDeliveries, backoffMs } = job;
   const position = `partition ${partition}, offset ${count(offset)}`;
   const href = linkTo(['topics', topic, 'records'], { partition: String(partition), from: String(offset) });
@@ -127,7 +134,7 @@ function Details({ job, topic, mayRead }: { job: JobDetails; topic: string; mayR
       <Facts
         rows={[
           ...(name == null ? [] : [['Name', name] as const]),
-          ['Key', isKeyUnknown ? 'unknown' : (key ?? '–')],
+          ['Key', isKeyUnknown ? 'unknown' : (ownKeyOf(job) ?? '–')],
           ['Created', <Time key="created" ms={record?.timestampMs} />],
           ...(hasAttemptCount(job) ? [['Attempts used', count(deliveries)] as const] : []),
           ...(maxDeliveries == null ? [] : [['Attempts allowed', count(maxDeliveries)] as const]),

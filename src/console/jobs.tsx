@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import type { JobInfo, JobState, ListedJob } from '../client/browser.ts';
 import { count, counted, duration } from './format.ts';
-import { JobActions } from './job-actions.tsx';
+import { JobActions, PostponedActions } from './job-actions.tsx';
 import { hasAttemptCount } from './job-state.ts';
 import { useRows } from './polled.ts';
 import { may, mayRetry } from './rights.ts';
@@ -29,6 +29,7 @@ export function Jobs({ topic, name, state, total, onChanged, ...now }: JobsProps
     [admin, topic, name, state],
   );
   const isDead = state === 'dead';
+  const Actions = state === 'postponed' ? PostponedActions : JobActions;
   const reason = route.value.query.get('reason') ?? '';
   const jobs = reason === '' ? value : value?.filter(({ error }) => error?.includes(reason));
 
@@ -87,7 +88,7 @@ export function Jobs({ topic, name, state, total, onChanged, ...now }: JobsProps
             title: 'Actions',
             cell: (job) => (
               <span class="buttons">
-                <JobActions {...now} topic={topic} queue={name} job={job} onChanged={done} />
+                <Actions {...now} topic={topic} queue={name} job={job} onChanged={done} />
               </span>
             ),
           },

@@ -242,10 +242,13 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     const hasFailed = async () => (await jobsOf('refunds', 'postponed')).length === 1;
     await eventually(hasFailed, { what: 'the failure', timeoutMs: STEP_MS });
     const page = await open('queues/refunds/work');
+    const list = await open('queues/refunds/work?state=postponed');
+    await list.getByRole('row').getByRole('button', { name: 'Run now' }).click();
+    await list.getByRole('row').getByRole('button', { name: 'Answer' }).waitFor();
+    await page.bringToFront();
     await page.getByLabel('Job ID, name or key').fill((await jobsOf('refunds', 'postponed'))[0]!);
     await page.keyboard.press('Enter');
     await page.getByRole('listitem').getByText('{"reservation":"R-77"}').waitFor();
-    await page.getByRole('button', { name: 'Run now' }).click();
     await page.getByText('Waits for an answer to “approval”.').waitFor();
 
     await page.getByRole('button', { name: 'Answer' }).click();
@@ -259,6 +262,12 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await page.getByText('Sleeping in “cool-off” until').waitFor();
     await page.getByText('Due at').waitFor();
     expect(answer).toEqual({ ok: true });
+    expect((await page.locator('.timeline').textContent())!.match(/Attempt \d \w+?ed/g)).toEqual([
+      'Attempt 1 started',
+      'Attempt 1 failed',
+      'Attempt 2 started',
+      'Attempt 2 resumed',
+    ]);
     expect(await page.getByRole('button', { name: 'Run now' }).count()).toBe(0);
   });
 
@@ -266,7 +275,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await client.admin.createTopic({ name: 'exports', streams: true });
     await client.admin.ensureQueue({ topic: 'exports', name: 'work', history: true });
     const exports = client.topic('exports', utf8);
-    const name = forDocs ? 'orders-may' : `a/b?${MARKUP}`;
+    const name = forDocs ? 'orders-may' : ` a/b?${MARKUP} `;
     await exports.enqueue({ name, value: '{}' }, { afterMs: 3_600_000 });
     const { id } = await exports.enqueue({ name, value: '{"month":"May"}' }, { replace: true });
     const page = await open('queues/exports/work', { width: 1100, height: 640 });
@@ -295,7 +304,7 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     // The redirect from the name has left no entry in the browser's history.
     await page.goBack();
     await page.getByRole('region', { name: 'Jobs: finished' }).getByRole('link', { name: id }).click();
-    await page.getByRole('link', { name: 'All jobs with this key' }).click();
+    await page.getByRole('link', { name: 'All jobs with this name' }).click();
     await page.getByText('Found 2 jobs').waitFor();
     await page.getByLabel('Job ID, name or key').fill('nobody');
     await page.keyboard.press('Enter');
