@@ -20,12 +20,15 @@ export { appendedSince } from '../broker/start-time.ts';
 export { ONLY_DUPLICATES } from '../broker/stream-producer.ts';
 export type { TopicUsage } from '../broker/topic-usage.ts';
 export {
+  answeringNode,
   decodeHead,
+  isRenewalOf,
   isUsedUp,
   type PeerDescription,
   type PeerHandler,
   type PeerMethod,
   type Peers,
+  wrongNodeOf,
 } from '../cluster/index.ts';
 export type { GroupLag } from '../features/groups/index.ts';
 export { mergeStalls, type QueueUse, STALL_REASONS, type Stall } from '../features/queues/index.ts';
@@ -34,7 +37,7 @@ export type { BrokerDependencies, BrokerOptions, FetchKeySet, HealthCheck, Measu
 export type { Credential, Principal } from './access/principal.ts';
 export { requestRateOf } from './access/quotas.ts';
 export { textWithoutSecrets } from './access/secrets.ts';
-export { hashOf, randomToken } from './access/tokens.ts';
+export { hashOf, randomToken, tokenId } from './access/tokens.ts';
 export { Broker } from './assemble.ts';
 export type { BrokerApi } from './broker-api.ts';
 export { callerFields } from './operation-log.ts';

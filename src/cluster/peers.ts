@@ -3,6 +3,7 @@
  * Implemented by src/server/peers/link.ts and by the simulated network of the tests.
  */
 import type { Transport } from '../partition/index.ts';
+import { nodeIdProblem } from '../protocol/index.ts';
 import type { CallSender, PeerMethod } from './call-table.ts';
 
 /** Where clients reach a node, `ws://host:port/v1/ws`. It may accept connections with TLS, without, or both. */
@@ -86,6 +87,24 @@ export function removalOf(node: string): string {
 /** The refusal for a node whose id the cluster knows with another disk. Nodes of all versions look for this text. */
 export function newDiskOf(node: string): string {
   return `node ${node} has a new disk`;
+}
+
+/** The refusal of a hello that was meant for another node. Nodes of all versions send this text. */
+export function wrongNodeOf(expected: string, actual: string): string {
+  return `meant for node ${expected}, this is ${actual}: check the addresses in peers`;
+}
+
+/** The node that has answered at the address of `expected`, if `refusal` is that of wrongNodeOf(). */
+export function answeringNode(expected: string, refusal: string): string | undefined {
+  const actual = /, this is (\S+): /.exec(refusal)?.[1];
+  const isValid = actual !== undefined && nodeIdProblem(actual) === undefined;
+  return isValid && refusal.endsWith(wrongNodeOf(expected, actual)) ? actual : undefined;
+}
+
+/** Whether `later` is an id that `node` takes after losing its disk (nodeIdRenew), as `n1.3` is for `n1` and `n1.2`. */
+export function isRenewalOf(node: string, later: string): boolean {
+  const [, base, count] = /^(.+)\.([1-9]\d*)$/.exec(later) ?? [];
+  return base === node || (node.startsWith(`${base}.`) && Number(node.slice(`${base}.`.length)) < Number(count));
 }
 
 /** A member has refused this node because its id is taken by a lost disk or a removed node, which never changes. */

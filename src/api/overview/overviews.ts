@@ -89,7 +89,7 @@ export class Overviews {
 
   async overview({ points = 0 }: FieldsOf<'overview'>): Promise<Overview> {
     if (points > SERIES_POINTS_MAX) throw new LogError('INVALID', `points is at most ${SERIES_POINTS_MAX}`);
-    const { nodeId, host, leaders } = this.#parts;
+    const { nodeId, env, host, leaders, peers } = this.#parts;
     const cluster = this.#parts.cluster();
     const [placement, ...reports] = await Promise.all([
       this.#placementProblems.get(),
@@ -104,7 +104,15 @@ export class Overviews {
     });
     const queues = mergeQueues(reports);
     return {
-      problems: problemsOf({ cluster, reports, queues, leaderless, placement, nowMs: this.#parts.env.clock.nowMs() }),
+      problems: problemsOf({
+        cluster,
+        peers: peers.list,
+        reports,
+        queues,
+        leaderless,
+        placement,
+        nowMs: env.clock.nowMs(),
+      }),
       nodes: reports.map((report) => publicFields(report)),
       topics: await this.#topics(reports.flatMap((report) => report.topics)),
       queues: queues.map(({ stalls: _, ...queue }) => queue),

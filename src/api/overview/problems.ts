@@ -1,10 +1,13 @@
 /** Derives the problems of a cluster from the reports of its nodes, as sentences for operators. */
+import type { PeerDescription } from '../../cluster/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
 import type { ClusterInfo, Problem } from '../../protocol/index.ts';
+import { downReason } from './down-reason.ts';
 import type { NodeReport } from './node-report.ts';
 
 interface Facts {
   readonly cluster: ClusterInfo;
+  readonly peers: readonly PeerDescription[];
   readonly reports: readonly NodeReport[];
   readonly queues: readonly QueueUse[];
   readonly leaderless: readonly { readonly topic: string; readonly partition: number }[];
@@ -42,11 +45,14 @@ function bySeverity(a: Problem, b: Problem): number {
   return ORDER[a.severity] - ORDER[b.severity];
 }
 
-function memberProblems({ cluster: { nodes, catalogLeader }, reports }: Facts): readonly Problem[] {
+function memberProblems({ cluster, peers, reports }: Facts): readonly Problem[] {
+  const { nodes, catalogLeader } = cluster;
   const problems: Problem[] = [];
   const down = nodes.filter(({ isUp }) => !isUp);
-  for (const { id } of down)
-    problems.push({ severity: 'error', kind: 'node-down', text: `Node ${id} is down.`, node: id });
+  for (const node of down) {
+    const reason = downReason(node, cluster, peers.find(({ id }) => id === node.id)?.lastError);
+    problems.push({ severity: 'error', kind: 'node-down', text: `Node ${node.id} is down.${reason}`, node: node.id });
+  }
   if (catalogLeader === undefined) {
     const text = 'The catalog has no leader, because too few nodes are connected: start the others.';
     problems.push({ severity: 'error', kind: 'no-majority', text });

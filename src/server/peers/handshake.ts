@@ -13,7 +13,7 @@
  * link has HANDSHAKE_MS from connect to ready. An old process of the same node that still holds sockets is replaced:
  * the newest link wins, because only a living process can make one.
  */
-import type { PeerHandler } from '../../api/index.ts';
+import { type PeerHandler, wrongNodeOf } from '../../api/index.ts';
 import type { Lane } from '../../partition/index.ts';
 
 export const PEER_VERSION = 1;
@@ -115,8 +115,7 @@ export function checkHello(hello: PeerHello, handler: PeerHandler): true | strin
   if (hello.versionMin > PEER_VERSION || hello.versionMax < PEER_VERSION) {
     return `speaks peer protocol ${hello.versionMin} to ${hello.versionMax}, this node speaks ${PEER_VERSION}`;
   }
-  if (hello.to !== self.nodeId)
-    return `meant for node ${hello.to}, this is ${self.nodeId}: check the addresses in peers`;
+  if (hello.to !== self.nodeId) return wrongNodeOf(hello.to, self.nodeId);
   if (hello.clusterId !== undefined && self.clusterId !== undefined && hello.clusterId !== self.clusterId) {
     return `belongs to cluster ${hello.clusterId}, this node to ${self.clusterId}`;
   }

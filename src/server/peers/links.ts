@@ -13,7 +13,14 @@
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { createSecureContext, type SecureContext, connect as tlsConnect } from 'node:tls';
-import type { PeerDescription, PeerHandler, PeerMethod, Peers } from '../../api/index.ts';
+import {
+  answeringNode,
+  isRenewalOf,
+  type PeerDescription,
+  type PeerHandler,
+  type PeerMethod,
+  type Peers,
+} from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { isLoopback, parseAddress } from '../../config/config.ts';
@@ -430,6 +437,7 @@ export class PeerLinks implements Peers {
     for (const socket of candidate.sockets.values()) socket.destroy(reason);
     const peer = this.#peers.get(candidate.peer);
     if (peer === undefined || this.#isClosed) return;
+    if (this.#followRenewal(peer, reason)) return;
     const hasNoTls = candidate.isTlsOpen && reason === HUNG_UP;
     if (hasNoTls && this.#options.tls?.acceptsPlain === true) {
       this.#dial(peer, false);
@@ -443,6 +451,21 @@ export class PeerLinks implements Peers {
       this.#env.logger.warn(facts, 'cannot connect to a node; retrying');
     }
     this.#dialLater(peer);
+  }
+
+  /**
+   * A peer that lost its disk answers under a new id, which --peers does not list. A member finds that id in its
+   * catalog. A new node has none yet, and would refuse the member that adds it, so it takes the id from the refusal.
+   * The address stays the configured one, and the next handshake checks the certificate against it.
+   */
+  #followRenewal({ id, address }: PeerState, refusal: string): boolean {
+    const renewed = answeringNode(id, refusal);
+    if (renewed === undefined || !isRenewalOf(id, renewed)) return false;
+    const { nodeId, clusterId } = (this.#handler as PeerHandler).identity();
+    if (clusterId !== undefined || renewed === nodeId || this.#peers.has(renewed)) return false;
+    this.forget(id);
+    this.learn(renewed, address);
+    return true;
   }
 
   #complete(candidate: Candidate): void {
