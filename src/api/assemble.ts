@@ -68,6 +68,7 @@ import { Access } from './access/access.ts';
 import { Audit } from './access/audit.ts';
 import { Authenticator } from './access/authenticator.ts';
 import { FailedLogins } from './access/failed-logins.ts';
+import { FirstUser } from './access/first-user.ts';
 import { IssuerKeys } from './access/issuer-keys.ts';
 import { IssuerTokens } from './access/issuer-tokens.ts';
 import { OwnerSessions } from './access/owner-sessions.ts';
@@ -128,6 +129,7 @@ export class Broker {
   readonly #readiness: Readiness;
   readonly #topicUsages: TopicUsages;
   readonly #audit: Audit;
+  readonly #firstUser: FirstUser;
   readonly #shedding: Shedding;
   readonly #authenticator: Authenticator;
   readonly #incomingCalls: IncomingCalls;
@@ -153,7 +155,10 @@ export class Broker {
     broker.#host.forgottenTopics.found(await broker.#replicaCreation.look());
     if (dependencies.directory.clusterId !== undefined) void broker.#join();
     else if (!options.bootstrap) {
-      dependencies.env.logger.warn({}, 'this node belongs to no cluster: add it to one, or start it with --bootstrap');
+      dependencies.env.logger.warn(
+        {},
+        'this node belongs to no cluster: add it to one, or start it with --bootstrap (LOGDRIVE_BOOTSTRAP=true)',
+      );
     }
     broker.#ticker.start();
     return broker;
@@ -359,7 +364,15 @@ export class Broker {
     });
     const { anonymous = 'no', ownerTokenHash } = options;
     const ownerSessions = new OwnerSessions(env);
-    this.#authenticator = new Authenticator({ ...node, issuerTokens, anonymous, ownerTokenHash, ownerSessions });
+    this.#authenticator = new Authenticator({
+      ...node,
+      issuerTokens,
+      anonymous,
+      ownerTokenHash,
+      ownerSessions,
+      clusterId,
+    });
+    this.#firstUser = new FirstUser(context, options.firstToken);
     this.#audit = new Audit(context);
     const access = new Access({ ...context, ownerSessions, overviews });
     const api: ApiContext = {
@@ -482,6 +495,7 @@ export class Broker {
     this.#gossip.tick();
     this.#rejoins.tick();
     this.#authenticator.tick();
+    this.#firstUser.tick();
     this.#audit.tick();
     this.#shedding.tick();
   }

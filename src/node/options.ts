@@ -45,6 +45,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly anonymous?: 'yes' | 'no' | 'local' | 'until-users';
   /** SHA-256, base64url, of a token with all permissions on this node alone. Absent: there is none. */
   readonly ownerTokenHash?: string;
+  /** The token of the user `admin`, which is created if the cluster never had users. */
+  readonly firstToken?: string | undefined;
   readonly tickMs: number;
   readonly timing: RaftTiming;
   /** Leases for reads. Absent: this node takes none, and makes no promises for those of others. */

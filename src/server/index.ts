@@ -1,4 +1,5 @@
 /** What other modules use of src/server: starting a node. */
+export { tokenId } from '../api/index.ts';
 export { type Config, ConfigError, type ConfigInput, configOf } from '../config/config.ts';
 export type { AdminFileContent } from './admin-file.ts';
 export { createLogger, type LoggerOptions } from './logger.ts';

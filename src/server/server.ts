@@ -73,6 +73,8 @@ export interface ServerOptions {
   /** Ends the process after a failed flush, since what the disk holds is unknown then. Called once, after the reason
    *  was logged. */
   readonly exit?: (code: number) => void;
+  /** See BrokerOptions. It is no key of the configuration, because each key is also a flag, which others can see. */
+  readonly firstToken?: string | undefined;
   /** What a cluster within one process replaces. */
   readonly simulated?: SimulatedParts;
 }
@@ -502,6 +504,7 @@ export class NodeServer {
       ...this.#clientUrls(),
       anonymous: anonymousOf(this.#config),
       ownerTokenHash: hashOf(this.#ownerToken),
+      firstToken: this.#options.firstToken,
       peerAddress: peers[nodeId] ?? this.#config.peerListen,
       tickMs: raft.tickMs,
       timing: {

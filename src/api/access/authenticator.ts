@@ -18,6 +18,7 @@ export interface AuthenticatorParts extends Pick<NodeContext, 'nodeId' | 'env' |
   readonly anonymous: NonNullable<BrokerOptions['anonymous']>;
   readonly ownerTokenHash: BrokerOptions['ownerTokenHash'];
   readonly ownerSessions: OwnerSessions;
+  clusterId(): string | undefined;
 }
 
 interface Watcher {
@@ -94,7 +95,11 @@ export class Authenticator implements AccessSource {
   refusal({ kind }: Holder): LogError {
     if (!this.#isCurrent()) {
       const details = { retryAfterMs: LEARNING_MS };
-      return new LogError('NO_LEADER', 'This node is still learning which users there are.', { details });
+      const why =
+        this.#parts.clusterId() === undefined
+          ? 'This node belongs to no cluster yet, so it has no users: add it to one, or start it with --bootstrap.'
+          : 'This node is still learning which users there are.';
+      return new LogError('NO_LEADER', why, { details });
     }
     const what =
       kind === 'anonymous'

@@ -51,9 +51,12 @@ export function makeToken(
   expiresInMs: number | undefined,
 ): MadeToken {
   const token = randomToken(random);
-  const id = tokenId(token)!;
+  return { token, stored: storedFormOf(user, token, clock.nowMs(), expiresInMs) };
+}
+
+/** What the catalog keeps of a user's token. */
+export function storedFormOf(user: string, token: string, createdAtMs: number, expiresInMs?: number): StoredToken {
   const salt = saltOf(user);
-  const createdAtMs = clock.nowMs();
   const scram = {
     salt: salt.toString('base64'),
     iterations: SCRAM_ITERATIONS,
@@ -61,7 +64,7 @@ export function makeToken(
     sha512: scramVerifier('sha512', token, salt),
   };
   const expiry = expiresInMs === undefined ? {} : { expiresAtMs: Math.min(createdAtMs + expiresInMs, TIME_MS_MAX) };
-  return { token, stored: { id, createdAtMs, ...expiry, hash: hashOf(token), scram } };
+  return { id: tokenId(token)!, createdAtMs, ...expiry, hash: hashOf(token), scram };
 }
 
 /** Creates a browser session. It expires no later than the token from which it is created. */
