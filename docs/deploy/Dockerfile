@@ -27,6 +27,6 @@ VOLUME /data
 EXPOSE 4437 4438
 STOPSIGNAL SIGTERM
 # A node that opens many logs is no failure.
-HEALTHCHECK --interval=10s --timeout=10s --start-period=10m CMD ["logdrive", "check", "live"]
+HEALTHCHECK --interval=10s --timeout=10s --start-period=10m CMD ["logdrive", "check", "health"]
 ENTRYPOINT ["logdrive"]
 CMD ["serve"]
