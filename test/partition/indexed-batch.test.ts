@@ -21,3 +21,15 @@ test('arbitrary ranges of records are copied, even from a compacted batch', () =
     expect(decodeRecords(copy).map(({ offset }) => offset)).toEqual([1, 2, 5]);
   }
 });
+
+test('the index of a batch is as small as its records, however many offsets it spans', () => {
+  const sparse = encodeRecordBatch([{ value: Buffer.from('v') }], { nowMs: 1, crc32c: crc32cPortable });
+  const LAST_OFFSET_DELTA_AT = 23;
+  Buffer.from(sparse.buffer, sparse.byteOffset).writeInt32BE(99_999, LAST_OFFSET_DELTA_AT);
+  const before = process.memoryUsage().arrayBuffers;
+  const batches = Array.from({ length: 1_000 }, () => new IndexedBatch(sparse));
+  expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(1_000_000);
+  const [batch] = batches;
+  expect([batch!.last, batch!.has(0), batch!.has(1), batch!.has(99_999)]).toEqual([99_999, true, false, false]);
+  expect(decodeRecords(batch!.records([{ first: 0, last: 0 }], crc32cPortable))).toHaveLength(1);
+});
