@@ -156,6 +156,8 @@ export class Partition implements Replica {
       sendEntries: (peer, from, bytesMax) => replicator.sendEntries(peer, from, bytesMax),
       sendSnapshot: (peer) => replicator.sendSnapshot(peer),
       install: (message) => this.#install(message),
+      nextSnapshotIndex: () => this.snapshots.nextIndex,
+      onSnapshotIndex: () => this.snapshots.capture(),
       onApplied: () => this.#applied(),
       onTruncated: (from) => this.snapshots.truncated(from),
       onStatus: (status) => this.#statusChanged(status),

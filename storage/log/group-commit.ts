@@ -97,6 +97,8 @@ export class GroupCommit implements JournalMember {
   #cutDuringFlush: LogIndex | undefined;
   /** The point after which everything on disk must be removed, once the flush in flight is done. */
   #pendingCut: LogPoint | undefined;
+  /** The last entry of a full segment, until its seal is reported. */
+  #sealing: LogIndex | undefined;
   #steps: Step[] = [];
   #isPumping = false;
   /** Ends the wait for a hard state, if there is one. */
@@ -140,6 +142,21 @@ export class GroupCommit implements JournalMember {
 
   get waitingBytes(): ByteCount {
     return this.#waitingBytes;
+  }
+
+  /**
+   * The entry at which the active segment will probably be sealed, once a later entry that does not fit is accepted.
+   * The headers of frames that are not written yet may end the segment earlier.
+   */
+  get expectedSeal(): LogIndex | undefined {
+    const { active } = this.#segments;
+    let space = this.#options.segmentBytes - active.dataEnd;
+    if (this.#sealing !== undefined || this.#waitingBytes <= space || !this.#events.mayRoll()) return this.#sealing;
+    for (const entry of this.#waiting) {
+      space -= entryBytes(entry);
+      if (space < 0) return entry.header.index - 1;
+    }
+    return undefined;
   }
 
   /**
@@ -388,8 +405,13 @@ export class GroupCommit implements JournalMember {
     const firstBytes = entryBytes(this.#waiting[0]!);
     if (!active.isEmpty && firstBytes > segmentSpace) {
       if (this.#journaled.all.length > 0) return this.#writeJournaled();
-      const last = await this.#segments.roll(this.storableHint);
-      this.#events.onSealed({ term: last.term, index: last.index });
+      this.#sealing = active.last.index;
+      try {
+        const last = await this.#segments.roll(this.storableHint);
+        this.#events.onSealed({ term: last.term, index: last.index });
+      } finally {
+        this.#sealing = undefined;
+      }
       return;
     }
     const bytesMax = Math.min(this.#options.flushBytesMax, Math.max(segmentSpace, firstBytes));

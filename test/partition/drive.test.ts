@@ -101,6 +101,7 @@ function bench(): Bench {
       },
       state,
       pending,
+      nextSnapshotIndex: () => undefined,
       streams: { appended: () => undefined, cut: () => undefined },
       cache: { append: () => done.push('cached'), truncateSuffix: (from: number) => done.push(`cache cut ${from}`) },
       sendMessage: ({ kind }: Message) => done.push(`send ${kind}`),

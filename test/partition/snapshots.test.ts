@@ -1,10 +1,12 @@
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { Queues } from '../../src/features/queues/machine/index.ts';
 import { Snapshots } from '../../src/partition/snapshots/snapshots.ts';
 import { SPACING_BYTES_MIN, surplusSnapshots } from '../../src/partition/snapshots/surplus.ts';
 import { encodeControl } from '../../src/partition/state/control.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
 import { ROWS_PER_CHUNK } from '../../src/partition/state/producer-table.ts';
-import { type Log, type LogEntry, MemoryDisk, StorageError } from '../../storage/index.ts';
+import { type LogEntry, MemoryDisk, StorageError } from '../../storage/index.ts';
+import { Log } from '../../storage/log/log.ts';
 import { snapshotName } from '../../storage/log/snapshot.ts';
 import { type EntryFields, entriesAfter, follow } from './support/entries.ts';
 import { openLog } from './support/open-log.ts';
@@ -113,6 +115,21 @@ describe('the snapshot at the end of a sealed segment', () => {
     await snapshots.settled();
     expect(log.latestSnapshot).toMatchObject({ index: 3, nextOffset: 3 });
     expect(Buffer.compare(log.latestSnapshot!.state, stateAfter(list, 3))).toBe(0);
+  });
+
+  test('needs no second state if one commit passes its end before it is sealed', async () => {
+    const createMachine = vi.fn(() => new Queues());
+    const replica = await Replica.open({ segmentBytes: 8 * 1024, createMachine });
+    closers.push(() => replica.close());
+    const list = entriesAfter(follow(undefined), ...[0, 1].map((at) => ({ values: [`${at}`.repeat(3_000)] })));
+    const machines = createMachine.mock.calls.length;
+    const save = vi.spyOn(Log.prototype, 'saveSnapshot');
+    closers.push(async () => save.mockRestore());
+    replica.feed(list, { commit: list.length });
+    await replica.settle(100);
+    const [{ index, state }] = save.mock.calls[0]!;
+    expect([index, createMachine.mock.calls.length]).toEqual([1, machines]);
+    expect(Buffer.compare(state, stateAfter(list, index))).toBe(0);
   });
 
   test('is rebuilt from the previous snapshot', async () => {

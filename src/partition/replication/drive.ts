@@ -42,6 +42,10 @@ export interface DriveParts {
   sendSnapshot(peer: string): void;
   /** Replaces the log; calls raft.installed() and run() when it is done. */
   install(message: InstallSnapshot): void;
+  /** @returns the index at which a snapshot needs the state, if one is expected. */
+  nextSnapshotIndex(): LogIndex | undefined;
+  /** The state is at that index, and the next entry is about to be applied. */
+  onSnapshotIndex(): void;
   /** Entries up to `index` are applied. */
   onApplied(index: LogIndex): void;
   /** Entries from this index on were removed. */
@@ -274,7 +278,9 @@ export class Drive {
   #apply(commit: LogIndex): void {
     const { log, state, pending } = this.#parts;
     const answers: (() => void)[] = [];
+    const snapshotIndex = this.#parts.nextSnapshotIndex();
     while (state.appliedIndex < commit) {
+      if (state.appliedIndex === snapshotIndex) this.#parts.onSnapshotIndex();
       const { header, payload, waiters } = pending.shift();
       const result = state.apply(header, payload);
       for (const waiter of waiters ?? []) answers.push(() => waiter.applied(header, result));

@@ -3,9 +3,10 @@
  *
  * A snapshot is the state at the last entry of a sealed segment. So the segment can be removed later, and a follower
  * that needs its entries gets exactly the state below the first stored entry. A snapshot is written once everything up
- * to that entry is applied. If the state is further by then, it is rebuilt from the previous snapshot by applying the
- * entries in between again, which gives the same result. Large states are encoded and decoded over many event-loop
- * ticks; meanwhile entries are applied and peers are answered.
+ * to that entry is applied. The state is captured as it passes that entry, even if the segment is not sealed yet. If
+ * the segment ends elsewhere than expected, the state is rebuilt from the previous snapshot by applying the entries in
+ * between again, which gives the same result but needs its memory twice. Large states are encoded and decoded over many
+ * event-loop ticks; meanwhile entries are applied and peers are answered.
  *
  * Few snapshots stay (surplus.ts). Whole segments below the log start are removed after the snapshot at their end was
  * written and read back, so a trim often has to rebuild it.
@@ -46,7 +47,8 @@ interface Due {
   readonly onGone: (() => void)[];
 }
 
-const READ_BYTES = 1024 * 1024;
+/** How much of the log a rebuild applies in one event-loop tick. */
+const READ_BYTES = 256 * 1024;
 
 export type SnapshotOutcome =
   /** `snapshot` is undefined if the log is empty. */
@@ -63,6 +65,8 @@ export class Snapshots {
   readonly #parts: SnapshotParts;
   /** The segments that wait for their snapshot, in ascending order. */
   #due: Due[] = [];
+  /** The state at the expected end of a segment, until the next snapshot is due. */
+  #captured: { readonly index: LogIndex; readonly frozen: FrozenState } | undefined;
   /** The latest task. Tasks run one at a time. */
   #work: Promise<void> = Promise.resolve();
   /** The log start and the first entry that the machine needed at the last trim. */
@@ -86,6 +90,17 @@ export class Snapshots {
     this.applied();
   }
 
+  /** The entry after which capture() is to be called, if a segment ends there or is about to. */
+  get nextIndex(): LogIndex | undefined {
+    return this.#due[0]?.last.index ?? this.#parts.log.expectedSeal;
+  }
+
+  /** Keeps the current state for its snapshot, before a later entry is applied. */
+  capture(): void {
+    const { state } = this.#parts;
+    this.#captured = { index: state.appliedIndex, frozen: state.freeze() };
+  }
+
   /** The applied index or the log start moved. Called for every commit, so it looks at segments only after a change. */
   applied(): void {
     const { state } = this.#parts;
@@ -100,6 +115,7 @@ export class Snapshots {
 
   /** Snapshots after a truncation point will never be due, since their segments are gone. */
   truncated(from: LogIndex): void {
+    if (this.#captured !== undefined && this.#captured.index >= from) this.#captured = undefined;
     this.#drop(this.#due.filter(({ last }) => last.index >= from));
   }
 
@@ -170,12 +186,14 @@ export class Snapshots {
     const ready = this.#due.filter(({ last }) => last.index <= state.appliedIndex);
     for (const { last } of ready) {
       // The state is frozen at once if it is exactly at that entry, so that it need not be rebuilt later.
-      const frozen = state.appliedIndex === last.index ? state.freeze() : undefined;
+      const captured = this.#captured?.index === last.index ? this.#captured.frozen : undefined;
+      const frozen = captured ?? (state.appliedIndex === last.index ? state.freeze() : undefined);
       this.#enqueue(async () => {
         await this.#save(last, frozen);
         await this.#dropSurplus();
       });
     }
+    this.#captured = undefined;
     this.#drop(ready);
   }
 
