@@ -4,6 +4,7 @@
  * received the bytes turns into a refusal. No DataView is used: creating one costs more than decoding a small message.
  */
 import assert from 'node:assert';
+import type { Chunked } from './chunks.ts';
 
 export class MalformedBytes extends Error {
   constructor(what: string) {
@@ -79,6 +80,18 @@ export class ByteWriter {
   blob(bytes: Uint8Array): void {
     this.u32(bytes.length);
     this.raw(bytes);
+  }
+
+  /** Like blob(), for the bytes that `write` adds to this writer. They are not copied. */
+  *blobOf(write: (writer: ByteWriter) => Chunked<void>): Chunked<void> {
+    const start = this.#at;
+    this.u32(0);
+    const first = this.#at;
+    yield* write(this);
+    const end = this.#at;
+    this.#at = start;
+    this.u32(end - first);
+    this.#at = end;
   }
 
   text(value: string): void {

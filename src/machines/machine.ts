@@ -4,7 +4,7 @@
  * its decision; applying only computes with what is in the entry, so that the leader's rules may change between
  * releases while replicas stay equal.
  */
-import { ByteReader, MalformedBytes } from '../base/byte-fields.ts';
+import { ByteReader, type ByteWriter, MalformedBytes } from '../base/byte-fields.ts';
 import type { Chunked } from '../base/chunks.ts';
 
 /** The position of a command in the log. */
@@ -18,6 +18,15 @@ export interface AppliedAt {
 export interface FrozenState {
   /** Produces the same bytes on every replica, however many chunks that takes. */
   encode(): Chunked<Uint8Array>;
+  /** Set if the state is large. A snapshot then uses this instead of encode(), which would need a buffer of its own. */
+  readonly large?: LargeState | undefined;
+}
+
+interface LargeState {
+  /** A generous estimate of its size. Pages of a large buffer that are never written take no memory. */
+  readonly bytes: number;
+  /** Writes what encode() returns, which is not empty. */
+  write(writer: ByteWriter): Chunked<void>;
 }
 
 export interface StateMachine {

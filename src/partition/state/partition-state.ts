@@ -223,8 +223,10 @@ export class PartitionState {
     const isKnownToAll = this.#machine?.isOfFirstRelease === true;
     return {
       *encode(): Chunked<Uint8Array> {
-        const machine = frozen === undefined ? NO_BYTES : yield* frozen.encode();
-        const isNews = machine.length > 0 && !isKnownToAll;
+        const large = frozen?.large;
+        const machine = frozen === undefined || large !== undefined ? NO_BYTES : yield* frozen.encode();
+        const machineBytes = large?.bytes ?? machine.length;
+        const isNews = machineBytes > 0 && !isKnownToAll;
         const withoutStreams = isNews ? WITH_MACHINE : compactedByAll > 0 ? COMPACTED : FIRST;
         const beforeSwitch = keyCheckAtMs === undefined ? withoutStreams : KEYS_CHECKED;
         const version = streamsFrom === undefined ? beforeSwitch : SWITCHED;
@@ -236,11 +238,12 @@ export class PartitionState {
         if (keyCheckAtMs !== undefined) head.u53(keyCheckAtMs);
         head.text(membership === undefined ? '' : JSON.stringify(membership));
         const start = head.finish();
-        // The writer gets the exact size, since a writer that grows copies megabytes at once.
-        const writer = new ByteWriter(start.length + producers.bytes + BLOB_LENGTH_BYTES + machine.length);
+        // The writer gets its final size, since a writer that grows copies megabytes at once.
+        const writer = new ByteWriter(start.length + producers.bytes + BLOB_LENGTH_BYTES + machineBytes);
         writer.raw(start);
         yield* producers.encode(writer);
-        writer.blob(machine);
+        if (large === undefined) writer.blob(machine);
+        else yield* writer.blobOf(large.write);
         return writer.finish();
       },
     };

@@ -84,7 +84,7 @@ export class Admitted {
     return this.#isImported;
   }
 
-  get table(): Pick<OptionTable, 'counts' | 'rowsIn' | 'firstEnding'> {
+  get table(): Pick<OptionTable, 'size' | 'counts' | 'rowsIn' | 'firstEnding'> {
     return this.#state.table;
   }
 

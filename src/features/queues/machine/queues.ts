@@ -12,7 +12,7 @@ import { decodeQueueCommand } from './commands.ts';
 import { type EnqueueCommand, Enqueues } from './enqueues.ts';
 import { type OffsetRange, rangesOf } from './offset-set.ts';
 import { Queue, REDRIVE } from './queue.ts';
-import { decodeState, encodeState } from './state.ts';
+import { decodeState, encodeState, writeState } from './state.ts';
 import type { CarryCommand, QueueCommand, QueueOutcome } from './types.ts';
 
 /** The feature level of postponed and dead jobs, and of their commands. */
@@ -34,6 +34,12 @@ export const LETTER_TOPIC_LEVEL = 11;
 export const ARCHIVE_PREFIX = '.archive.';
 
 type CommandOfQueue = Exclude<QueueCommand, { kind: 'open' } | AdmissionCommand | CarryCommand | EnqueueCommand>;
+
+/** From this number of rows on, a snapshot reserves its memory at once. */
+const LARGE_ROWS = 10_000;
+/** The room for a row of a job or of its options, and for a carried job. Few need more than two thirds of it. */
+const ROW_BYTES = 40;
+const CARRIED_BYTES = 16;
 
 const DONE: QueueOutcome = { kind: 'done' };
 
@@ -288,9 +294,20 @@ export class Queues implements StateMachine {
 
   freeze(): FrozenState {
     const queues = [...this.#queues.values()].map((queue) => queue.copy());
-    const [carried, admitted] = [this.#carriedIfAny?.freeze(), this.#admitted.freeze()];
-    const enqueues = this.#enqueues.freeze();
-    return { encode: () => encodeState(queues, carried, admitted, enqueues) };
+    const shared = {
+      carried: this.#carriedIfAny?.freeze(),
+      admitted: this.#admitted.freeze(),
+      enqueues: this.#enqueues.freeze(),
+    };
+    const encode = (): Chunked<Uint8Array> => encodeState(queues, shared);
+    const rows = queues.reduce(
+      (sum, { postponed, dead }) => sum + postponed.size + dead.size,
+      this.#admitted.table.size,
+    );
+    if (rows < LARGE_ROWS) return { encode };
+    const carried = this.#carried.parcels.reduce((sum, { offsets }) => sum + offsets.length, 0);
+    const bytes = rows * ROW_BYTES + carried * CARRIED_BYTES;
+    return { encode, large: { bytes, write: (writer) => writeState(writer, queues, shared) } };
   }
 
   *decode(bytes: Uint8Array): Chunked<() => void> {

@@ -47,16 +47,27 @@ interface Run {
   readonly record: OpenRecord;
 }
 
-export function* encodeState(
+/** The captured state that the queues of a partition share. A part that is not in use is undefined. */
+export interface SharedState {
+  readonly carried?: ReturnType<Carried['freeze']> | undefined;
+  readonly admitted?: ReturnType<Admitted['freeze']>;
+  readonly enqueues?: ReturnType<Enqueues['freeze']>;
+}
+
+export function* encodeState(queues: readonly Queue[], shared: SharedState = {}): Chunked<Uint8Array> {
+  const writer = new ByteWriter();
+  yield* writeState(writer, queues, shared);
+  return writer.finish();
+}
+
+export function* writeState(
+  writer: ByteWriter,
   queues: readonly Queue[],
-  carried?: ReturnType<Carried['freeze']>,
-  admitted?: ReturnType<Admitted['freeze']>,
-  enqueues?: ReturnType<Enqueues['freeze']>,
-): Chunked<Uint8Array> {
+  { carried, admitted, enqueues }: SharedState,
+): Chunked<void> {
   const hasSharedState = (carried ?? admitted ?? enqueues) !== undefined;
   // The state before the first command.
-  if (queues.length === 0 && !hasSharedState) return new Uint8Array(0);
-  const writer = new ByteWriter();
+  if (queues.length === 0 && !hasSharedState) return;
   const version = hasSharedState ? VERSION_WITH_LEVEL : Math.max(...queues.map(versionOf));
   writer.u8(version);
   if (admitted !== undefined) {
@@ -93,7 +104,6 @@ export function* encodeState(
     writer.text(CARRIED);
     yield* carried(writer);
   }
-  return writer.finish();
 }
 
 function versionOf(queue: Queue): number {

@@ -187,7 +187,7 @@ test('a snapshot of a million postponed jobs shares them', { tags: 'slow' }, () 
   const before = process.memoryUsage().arrayBuffers;
   const copy = rows.copy();
   rows.delete(500_000);
-  // The rows take 64 MB.
+  // The rows take 8 MB.
   expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(1_000_000);
   expect([copy.size, copy.get(500_000)?.timeMs, rows.size]).toEqual([1_000_000, 1_700_000_500_000, 999_999]);
 });
