@@ -69,7 +69,7 @@ public class Mails {
   }
 
   static TakeResponse take(long count, TakeRequest request) throws ApiException {
-    return queues.takeJobs(TOPIC, QUEUE, request.worker(WORKER).max(count), null);
+    return queues.takeJobs(TOPIC, QUEUE, request.worker(WORKER).max(count), null, null);
   }
 
   static Appended append(String text, Long delayMs) throws ApiException {

@@ -165,9 +165,9 @@ function jobsIn({ partitions }: QueueInfo, state: JobState): number {
   return counts.reduce((sum, row) => sum + row[state], 0);
 }
 
-/** Shows why partitions deliver nothing, cannot write dead letters, or did not respond. */
+/** Shows why partitions deliver nothing, cannot write dead letters, have stuck handlers, or did not respond. */
 function Stalls({ queue: { partitions, missing = [] } }: { queue: QueueInfo }): JSX.Element {
-  const stalls = partitions.flatMap(({ stopped, blocked }) => stopped ?? blocked ?? []);
+  const stalls = partitions.flatMap(({ stopped, blocked, stuck }) => [stopped ?? blocked ?? [], stuck ?? []].flat());
   return (
     <>
       {[...new Set([...stalls, ...missing.map(({ reason }) => reason)])].map((text) => (

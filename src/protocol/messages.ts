@@ -373,6 +373,7 @@ export const PARTS = {
     reports: [16, 'JobReport[]?'],
     // nothing awaits these acknowledgments, so on an empty queue they may wait for the next job or request
     mayDefer: [17, 'flag?'],
+    stuck: [18, 'JobRange[]?'], // up to 10 jobs, even lost ones, whose handler runs a minute after it was told to stop
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],
@@ -394,6 +395,7 @@ export const PARTS = {
     nowMs: [6, 'u64?'], // cluster time, sent with jobs for the deadlines of their steps
     hasHistory: [7, 'flag?', 'history'], // the queue stores results, and workers must not delete steps
     mayPrioritize: [8, 'flag?'], // sent with jobs if the cluster is at feature level 12, or can be raised to it
+    stalled: [9, 'JobRange[]?'], // the taken jobs whose previous delivery ended with a lost lease
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {

@@ -139,6 +139,8 @@ export interface QueuePartitionInfo {
   readonly firstOpen: number;
   /** Why no new jobs are delivered, if the partition is blocked. */
   readonly blocked?: string | undefined;
+  /** Names a handler that still runs a minute after its job has timed out or was lost. Only describeQueue() sets it. */
+  readonly stuck?: string | undefined;
 }
 
 export const JOB_STATES = ['waiting', 'running', 'postponed', 'dead'] as const;

@@ -115,7 +115,7 @@ export class Overviews {
       }),
       nodes: reports.map((report) => publicFields(report)),
       topics: await this.#topics(reports.flatMap((report) => report.topics)),
-      queues: queues.map(({ stalls: _, ...queue }) => queue),
+      queues: queues.map(({ stalls: _, stuck: _stuck, ...queue }) => queue),
     };
   }
 
@@ -266,6 +266,7 @@ function mergeQueues(reports: readonly NodeReport[]): readonly QueueUse[] {
       donePerSecond: sum('donePerSecond'),
       oldestSeconds: Math.max(oldestSeconds, known?.oldestSeconds ?? 0),
       stalls: known === undefined ? row.stalls : mergeStalls(known.stalls, row.stalls),
+      stuck: known?.stuck ?? row.stuck,
     });
   }
   return mostJobs([...merged.values()]);
@@ -273,5 +274,7 @@ function mergeQueues(reports: readonly NodeReport[]): readonly QueueUse[] {
 
 function mostJobs(queues: readonly QueueUse[]): readonly QueueUse[] {
   const jobsIn = ({ waiting, running, postponed, dead }: QueueUse): number => waiting + running + postponed + dead;
-  return [...queues].sort((a, b) => jobsIn(b) - jobsIn(a)).slice(0, QUEUES_MAX);
+  // A queue with a stuck handler must reach the list of problems, however few jobs it has.
+  const isStuck = ({ stuck }: QueueUse): number => Number(stuck !== undefined);
+  return [...queues].sort((a, b) => isStuck(b) - isStuck(a) || jobsIn(b) - jobsIn(a)).slice(0, QUEUES_MAX);
 }

@@ -137,7 +137,11 @@ function consumerProblems({ reports, queues }: Facts): readonly Problem[] {
 
 /** The queues with the most jobs come first. */
 function stallProblems({ queues }: Facts): readonly Problem[] {
-  const problems = queues.flatMap(({ topic, queue, stalls }): readonly Problem[] => {
+  const problems = queues.flatMap(({ topic, queue, stalls, stuck }): readonly Problem[] => {
+    if (stuck !== undefined) {
+      const text = `In queue ${queue} of ${topic}, ${stuck}.`;
+      return [{ severity: 'warning', kind: 'queue-stuck', text, topic, queue }];
+    }
     const reason =
       stalls &&
       STALL_REASONS.find((one) => Math.min(stalls[one].seconds, stalls[one].healthyAgeSeconds) >= STALL_SECONDS);

@@ -237,14 +237,21 @@ const ROWS = {
   take: {
     form: 'take',
     fields: { groupId: 'count', queue: 'text', take: 'take', catalogIndex: 'count?' },
-    answer: { taken: 'takenRange[]', notHeld: 'jobRange[]', holdMs: 'count', hasHistory: 'flag?' },
+    answer: {
+      taken: 'takenRange[]',
+      notHeld: 'jobRange[]',
+      holdMs: 'count',
+      hasHistory: 'flag?',
+      stalled: 'jobRange[]?',
+    },
     isRepeatable: false,
   },
   // With `changedBy`, a catalog index, the leader answers once it follows the settings of that index. 0.3.0 ignores it.
   // With `mayBeStale`, the leader does not confirm its leadership. A leader of 0.3.0 never does.
+  // A node before 0.6.0 sends no `withStuck`. It would pass `stuck` on to HTTP clients that refuse new fields.
   'describe-queue': {
     method: 'take',
-    fields: { groupId: 'count', queue: 'text', changedBy: 'count?', mayBeStale: 'flag?' },
+    fields: { groupId: 'count', queue: 'text', changedBy: 'count?', mayBeStale: 'flag?', withStuck: 'flag?' },
     answer: {
       held: 'count',
       waiting: 'count',
@@ -253,6 +260,7 @@ const ROWS = {
       firstOpen: 'count',
       blocked: 'text?',
       stopped: 'text?',
+      stuck: 'text?',
       workers: 'text[]',
       due: 'count?', // how many of `waiting` are due
       dead: 'count?',

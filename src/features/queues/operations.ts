@@ -2,6 +2,7 @@
 import { askAll, failAsUnknown, REQUEST_MS } from '../../broker/leader-requests.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
 import { expectTopicId, topicNotFound } from '../../broker/topics.ts';
+import type { CallOf } from '../../cluster/index.ts';
 import {
   areFirstOffsets,
   CATALOG_GROUP,
@@ -23,6 +24,7 @@ import {
   type ResultOf,
   topicNameProblem,
 } from '../../protocol/index.ts';
+import type { QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { resultDespiteCrowd } from './history/crowded-result.ts';
 import { ensureStepsTopic } from './history/steps-topic.ts';
@@ -107,12 +109,12 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   /** A leader answers only after it has started the queue, so this also waits for a new queue to become ready. */
   describeQueue(fields: FieldsOf<'describeQueue'>): Promise<QueueInfo> {
-    return this.#describe(fields);
+    return this.#describe(fields, { withStuck: true });
   }
 
   async #describe(
     fields: FieldsOf<'describeQueue'>,
-    freshness: { readonly changedBy?: number | undefined; readonly mayBeStale?: boolean } = {},
+    how: Omit<CallOf<'describe-queue', QueueCalls>, 'groupId' | 'queue'>,
   ): Promise<QueueInfo> {
     const { topic: name, queue, partial = false } = fields;
     const { routes, env, ask } = this.#context;
@@ -123,7 +125,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       env,
       partial,
       async ({ groupId, partition }, deadlineMs, options) => {
-        const { head } = await ask(groupId, 'describe-queue', { groupId, queue, ...freshness }, deadlineMs, options);
+        const { head } = await ask(groupId, 'describe-queue', { groupId, queue, ...how }, deadlineMs, options);
         return { partition, ...head };
       },
     );

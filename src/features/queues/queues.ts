@@ -294,6 +294,7 @@ export class Queues implements Feature {
         const { stalls } = leader.stallTimer;
         const total = totals.get(key) ?? { topic, queue, stalls, ...NO_JOBS };
         total.stalls = mergeStalls(total.stalls, stalls);
+        total.stuck ??= leader.stuck;
         const info = leader.info();
         const { held: running, waiting: postponed, leaving: rejected, dead = 0, lag } = info;
         total.jobs = sumOfCounts([jobCountsOf(info, info.due), total.jobs ?? NO_JOBS]);

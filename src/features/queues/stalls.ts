@@ -27,6 +27,8 @@ export type Stalls = Readonly<Record<StallReason, Stall>>;
 export interface QueueUse extends QueueOverview {
   /** Absent if a leader runs 0.4.0 or earlier. */
   readonly stalls?: Stalls | undefined;
+  /** See QueuePartitionInfo. */
+  readonly stuck?: string | undefined;
 }
 
 /** Combines the stalls of two sets of partitions. The result is unknown if either is. */

@@ -8,6 +8,7 @@ import {
   LogError,
   type OperationName,
   type Overview,
+  type QueueInfo,
   type QueueSettings,
   type TopicInfo,
 } from '../../protocol/index.ts';
@@ -59,7 +60,14 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
   })),
   createQueue: [RETRY_SETTINGS],
   setQueue: [RETRY_SETTINGS],
-  describeQueue: [RETRY_SETTINGS],
+  describeQueue: [
+    RETRY_SETTINGS,
+    {
+      parameter: 'stuck',
+      description: 'Adds `stuck` to each partition with a handler that does not end.',
+      omit: (queue) => ({ ...queue, partitions: (queue as QueueInfo).partitions.map(({ stuck: _, ...row }) => row) }),
+    },
+  ],
   listQueues: [
     {
       ...RETRY_SETTINGS,

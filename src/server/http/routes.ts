@@ -125,11 +125,15 @@ export class Routes {
         query: 'own',
         run: async (request, reply, broker) => {
           const { method, headers, params, query, body } = request;
-          checkNames(query, ['names'], 'parameter');
+          checkNames(query, ['names', 'stalled'], 'parameter');
           expectNoVersion(method, headers);
           const dependencies = { ...this.#readDependencies(broker), latencies: this.#takeLatencies };
           const names = params as { readonly topic: string; readonly queue: string };
-          const wanted = { ...names, showsNames: isOptedIn(request, 'names') };
+          const wanted = {
+            ...names,
+            showsNames: isOptedIn(request, 'names'),
+            showsStalled: isOptedIn(request, 'stalled'),
+          };
           const answer = await takeJobs(dependencies, wanted, body, this.#world.signalOf(reply));
           this.#warnings.add(reply, this.#world.env.logger, numberWarning(reply.request));
           return reply.type(JSON_TYPE).send(answer);

@@ -90,6 +90,8 @@ interface TakeFields {
   readonly partition: number | undefined;
   readonly held: readonly ReportedJob[];
   readonly settle: readonly Settlement[];
+  /** The jobs whose handlers do not end. They may be lost. */
+  readonly stuck: readonly JobRef[];
   readonly max: number;
   readonly waitMs: number;
   /** The worker repeats its settlements for unavailable partitions, so these need not fail the request. */
@@ -102,6 +104,7 @@ interface TakeFields {
 
 interface TakenJob extends JobRef {
   readonly deliveries: number;
+  readonly stalled?: true;
 }
 
 type ShownJob = TakenJob & ShownRecord & { readonly id: string; readonly eventId: string; readonly name?: string };
@@ -113,7 +116,8 @@ export async function takeJobs(
     topic,
     queue,
     showsNames = false,
-  }: { readonly topic: string; readonly queue: string; readonly showsNames?: boolean },
+    showsStalled = false,
+  }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNames' | 'showsStalled'>>,
   body: unknown,
   signal: AbortSignal,
 ): Promise<string> {
@@ -130,7 +134,7 @@ export async function takeJobs(
   }
   // Each request starts at a random partition, so that all are served while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
-  const names = { clusterId, topic, topicId, queue, showsNames };
+  const names = { clusterId, topic, topicId, queue, showsNames, showsStalled };
   const holdMs = queues?.find(({ name }) => name === queue)?.holdMs ?? Number.POSITIVE_INFINITY;
   const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)], holdMs);
   await taking.settle();
@@ -148,6 +152,8 @@ interface QueueNames {
   readonly topic: string;
   /** Whether the answer has the names of the jobs. */
   readonly showsNames: boolean;
+  /** Whether the answer marks the jobs that have come back after a lost lease. */
+  readonly showsStalled: boolean;
   readonly clusterId: string;
   readonly topicId: number;
   readonly queue: string;
@@ -175,6 +181,7 @@ class Taking {
    */
   readonly #held: Map<string, ReportedJob>;
   #unsettled: Settlement[];
+  readonly #stuck: readonly JobRef[];
   /**
    * Partitions that have not confirmed their settlements and renewals. They get no further call, because it would not
    * list the settled jobs, and the leader would send those again.
@@ -197,7 +204,7 @@ class Taking {
   constructor(
     { broker, env, latencies }: TakeDependencies,
     names: QueueNames,
-    { worker, workerName, held, settle, max, waitMs, partial, mayResend, sequence }: TakeFields,
+    { worker, workerName, held, settle, stuck, max, waitMs, partial, mayResend, sequence }: TakeFields,
     partitions: readonly number[],
     holdMs: number,
   ) {
@@ -214,6 +221,7 @@ class Taking {
     this.#latencies = latencies;
     this.#isPartial = partial && partitions.length > 1;
     this.#unsettled = [...settle];
+    this.#stuck = stuck;
     const settled = new Set(settle.map(keyOf));
     this.#held = new Map(held.map((job) => [keyOf(job), job] as const).filter(([key]) => !settled.has(key)));
     this.#max = Math.min(max, WORKER_JOBS_MAX - this.#held.size);
@@ -225,7 +233,9 @@ class Taking {
 
   /** Settles jobs and renews the leases of the others. The first partition hands out work in the same call. */
   async settle(): Promise<void> {
-    const named = new Set([...this.#held.values(), ...this.#unsettled].map(({ partition }) => partition));
+    const named = new Set(
+      [...this.#held.values(), ...this.#unsettled, ...this.#stuck].map(({ partition }) => partition),
+    );
     const [first] = this.#partitions;
     const room = this.#max - this.#taken.size;
     // The response needs `holdMs`, also when there is nothing to keep or to take.
@@ -380,15 +390,17 @@ class Taking {
       .filter((job) => isHere(job) && (job.progress ?? job.result) !== undefined)
       .map(({ offset, grant, progress, result }) => ({ offset, grant, progress, result }));
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
-    const { topicId, queue } = this.#names;
+    const stuck = this.#stuck.filter(isHere).map(rangeOf);
+    const { topicId, queue, showsStalled } = this.#names;
     const startMs = this.#env.clock.monotonicMs();
-    const { taken, notHeld, holdMs, batches, timelines, hasHistory } = await this.#broker.take({
+    const { taken, notHeld, holdMs, batches, timelines, hasHistory, stalled } = await this.#broker.take({
       topic: { id: topicId },
       partition,
       queue,
       ...this.#worker,
       settle,
       ...(reports.length > 0 && { reports }),
+      ...(stuck.length > 0 && { stuck }),
       waitMs,
       isLeaving: false,
       held: [...this.#held.values()].filter(isHere).map(rangeOf),
@@ -402,11 +414,12 @@ class Taking {
     if (hasHistory === true) this.#hasHistory = true;
     this.#holdMs = Math.min(holdMs, this.#holdMs ?? holdMs);
     for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(deliveryOf(job), job);
+    const marked = new Set(showsStalled && stalled ? jobsIn(partition, stalled).map(deliveryOf) : []);
     for (const { deliveries, ...range } of taken) {
       for (const job of jobsIn(partition, [range])) {
         if (this.#returned.has(deliveryOf(job))) continue;
         this.#held.set(keyOf(job), job);
-        this.#taken.set(keyOf(job), { ...job, deliveries });
+        this.#taken.set(keyOf(job), { ...job, deliveries, ...(marked.has(deliveryOf(job)) && { stalled: true }) });
       }
     }
     for (const batch of batches) {
@@ -445,6 +458,7 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     'partial',
     'resend',
     'sequence',
+    'stuck',
   ];
   const given = objectOf(parseJson(bytes), allowed, 'the body');
   const { worker, topicId, partition, held, settle, max, waitMs, partial, resend, sequence } = given;
@@ -457,6 +471,7 @@ async function fieldsOf(body: unknown, timers: Timers): Promise<TakeFields> {
     partition: partition === undefined ? undefined : integerOf(partition, 'partition', 0),
     held: listOf(held, 'held').map((job) => jobRefOf(objectOf(job, HELD, 'each of held'), 'held')),
     settle: await settlementsOf(omitInexactResults(settled, bytes), timers),
+    stuck: listOf(given.stuck, 'stuck').map((job) => jobRefOf(objectOf(job, JOB_FIELDS, 'each of stuck'), 'stuck')),
     max: max === undefined ? 1 : integerOf(max, 'max', 0),
     waitMs: waitMs === undefined ? 0 : Math.min(integerOf(waitMs, 'waitMs', 0), WAIT_MS_MAX),
     partial: partial !== undefined && FIELD_CHECKS.flag(partial, 'partial'),

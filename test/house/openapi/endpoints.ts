@@ -217,7 +217,12 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
       summary: 'Take jobs, renew their leases, and settle them.',
       remark: EFFECTS.idempotent,
       permission: 'work',
-      parameters: [path('topic'), path('queue'), query('names', FLAG, 'Adds `name` to each job that has one.')],
+      parameters: [
+        path('topic'),
+        path('queue'),
+        query('names', FLAG, 'Adds `name` to each job that has one.'),
+        query('stalled', FLAG, 'Adds `stalled` to each job that has come back after a lost lease.'),
+      ],
       body: json(requests.take),
       responses: { 200: json(responses.taken) },
     },

@@ -206,6 +206,8 @@ interface TakeRequest {
   resend?: boolean;
   /** A positive number that increases with each request of the worker. */
   sequence?: number;
+  /** Jobs, even lost ones, whose handler still runs a minute after it was told to stop. Operators see them. */
+  stuck?: JobLease[];
 }
 
 interface TakenJob extends JobLease, Content {
@@ -214,6 +216,8 @@ interface TakenJob extends JobLease, Content {
   eventId: string;
   /** Present with `?names=true`, if the job has a name. */
   name?: string;
+  /** Present with `?stalled=true`, if the previous delivery ended with a lost lease. */
+  stalled?: boolean;
   deliveries: number;
   timestamp: number;
 }

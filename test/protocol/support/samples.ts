@@ -688,6 +688,42 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       },
     },
   },
+  {
+    name: 'take with a stuck handler',
+    message: {
+      kind: 'request',
+      requestId: 28,
+      body: {
+        kind: 'take',
+        topic: { id: 7 },
+        partition: 0,
+        queue: 'mails',
+        worker: producer.id,
+        held: [],
+        settle: [],
+        recordsMax: 0,
+        bytesMax: 1,
+        waitMs: 0,
+        isLeaving: false,
+        stuck: [{ first: 3, last: 3, grant: 9 }],
+      },
+    },
+  },
+  {
+    name: 'taken after a lost lease',
+    message: {
+      kind: 'response',
+      requestId: 28,
+      body: {
+        kind: 'taken',
+        taken: [{ first: 3, last: 4, grant: 12, deliveries: 2 }],
+        notHeld: [],
+        holdMs: 1_000,
+        topicId: 7,
+        stalled: [{ first: 3, last: 3, grant: 12 }],
+      },
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

@@ -2,7 +2,7 @@
 import { groupBy } from '../../../base/group-by.ts';
 import { isSilent } from '../../../broker/running-time.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
-import { firstChars, type TakenRange } from '../../../protocol/index.ts';
+import { firstChars, STUCK_JOBS_MAX, type TakenRange } from '../../../protocol/index.ts';
 import { expiredAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
@@ -23,6 +23,7 @@ import { limitsOf, type QueueLimits } from './limits.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { isIn, RemovedLeases } from './removed-leases.ts';
 import { isAtMostOnce, policyOf, type RetryPolicy } from './retry-policy.ts';
+import { StalledJobs } from './stalled-jobs.ts';
 import type { Leased, Resend } from './unlisted-jobs.ts';
 import { Worker } from './worker.ts';
 
@@ -41,6 +42,7 @@ export interface Renewal {
 }
 
 export class Leases {
+  readonly stalled: StalledJobs;
   readonly #context: QueueContext;
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
@@ -71,6 +73,7 @@ export class Leases {
     this.#limits = limitsOf(context, queue.topic);
     this.#dispatcher = dispatcher;
     this.#onAttemptsExpired = onAttemptsExpired;
+    this.stalled = new StalledJobs(log.state);
     const storedMs = log.state?.leaseMs ?? 0;
     this.#unknownUntilMs = context.time.nowMs + storedMs;
     this.#durations = new LeaseDurations({
@@ -109,6 +112,7 @@ export class Leases {
     const worker = this.#workers.get(id) ?? this.#add(id, settings.holdMs);
     worker.untilMs = Math.max(worker.untilMs, nowMs + settings.holdMs);
     worker.sequence = sequence;
+    worker.stuck = request.isLeaving ? undefined : request.stuck?.slice(0, STUCK_JOBS_MAX);
     // A slice of a long name would keep all of it in memory.
     if (worker.name !== workerName) worker.name = [...firstChars(workerName, WORKER_NAME_CHARS_MAX)].join('');
     worker.prunePrefetched(state, nowMs);
@@ -156,6 +160,7 @@ export class Leases {
       }
     }
     this.#removed.expire(leaseMs, nowMs);
+    this.stalled.tick(state);
     const stopped = state.removed.all.filter((job) => !this.#running.has(deliveryKey(job)));
     if (stopped.length > 0 && !this.#isStoringStopped) this.#log.inBackground(this.#storeStopped(stopped));
   }
@@ -245,6 +250,7 @@ export class Leases {
   ): Promise<void> {
     const { env, attempts } = this.#context;
     const expired = expiredAttempts(jobs, notStarted, { worker: name || id, timeMs: env.clock.nowMs() });
+    for (const { offset } of expired) this.stalled.add(offset, jobs.get(offset)!.grant);
     // The crashes go first. The command then ends the leases that they have left.
     const crashes = this.#log.settings?.maxCrashes === undefined ? [] : this.#crashesOf(jobs, notStarted);
     await Promise.all([...crashes, command].map((each) => this.#log.propose(each)));

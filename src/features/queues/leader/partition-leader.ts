@@ -175,7 +175,18 @@ export class PartitionLeader implements Leader {
     const { donePerSecond, firstRemoved } = queue;
     const { tail } = this.log.reads;
     const workers = [...queue.workerIds];
-    return { ...queue.info(), oldestSeconds, donePerSecond, stopped, workers, tail, usedAtMs, firstRemoved };
+    const stuck = request.withStuck === true ? queue.stuck : undefined;
+    return {
+      ...queue.info(),
+      ...(stuck && { stuck }),
+      oldestSeconds,
+      donePerSecond,
+      stopped,
+      workers,
+      tail,
+      usedAtMs,
+      firstRemoved,
+    };
   }
 
   async unfinishedKeys(

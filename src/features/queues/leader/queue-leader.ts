@@ -20,7 +20,7 @@ import { reportedAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { decodeSettlement, type Intent } from '../intents.ts';
-import { answeredIdsAt } from '../job-ids.ts';
+import { answeredIdsAt, jobIdAt } from '../job-ids.ts';
 import {
   countOf,
   isAck,
@@ -57,6 +57,8 @@ export interface TakeAnswer extends Dispatched {
   /** The duration of the lease. */
   readonly holdMs: number;
   readonly hasHistory?: boolean | undefined;
+  /** The taken jobs whose previous delivery ended with a lost lease. */
+  readonly stalled?: readonly JobRange[] | undefined;
 }
 
 /** How long an operator's request waits for dead letters to be written. */
@@ -163,6 +165,19 @@ export class QueueLeader {
     return this.#leases.firstRemoved;
   }
 
+  /** Describes the handlers that workers have reported as stuck. Undefined if there are none. */
+  get stuck(): string | undefined {
+    const jobs = [...this.#leases.workers.values()].flatMap(({ stuck = [], name, id }) =>
+      stuck.map(({ first }) => ({ offset: first, worker: name || id })),
+    );
+    const topic = this.#context.host.catalog.topicById(this.#queue.topicId);
+    if (jobs.length === 0 || topic === undefined) return undefined;
+    const { offset, worker } = jobs[0]!;
+    const handler = `handler of job ${jobIdAt(topic, this.#queue.partition, offset)} on worker ${worker}`;
+    const others = jobs.length === 1 ? '' : ` (and at least ${jobs.length - 1} more)`;
+    return `the ${handler}${others} was told to stop over a minute ago, and still runs: restart that worker`;
+  }
+
   get donePerSecond(): number {
     return this.#completed.perSecond(this.#context.env.clock.monotonicMs());
   }
@@ -255,12 +270,15 @@ export class QueueLeader {
     const revokedByNow = worker.request === request ? revokedJobs(this.#log.state, request) : revoked;
     const listing = this.#leases.storeListed(request);
     if (listing !== undefined) await listing;
+    const taken = [...resent.taken, ...dispatched.taken];
+    const stalled = this.#leases.stalled.among(taken);
     return {
-      taken: [...resent.taken, ...dispatched.taken],
+      taken,
       batches: [...resent.batches, ...dispatched.batches],
       notHeld: [...fenced, ...revokedByNow],
       holdMs,
       ...(this.#log.hasHistory && { hasHistory: true }),
+      ...(stalled && { stalled }),
     };
   }
 
@@ -456,6 +474,7 @@ export class QueueLeader {
     const complete = this.#log.hasHistory ? this.reports.completer(reports) : undefined;
     const settled = named.flatMap((jobs) => {
       if (jobs.intent.kind === 'surplus') this.#dispatcher.refund(jobs);
+      this.#leases.stalled.onSettling(this.#log.state, jobs);
       const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
       const adjust = adjustCommand(jobs, settings);
       const adjusted = adjust === undefined ? [] : [this.#log.propose(adjust).then((): readonly JobRange[] => [])];

@@ -17,6 +17,8 @@ export class Worker {
   request: TakeRequest | undefined;
   /** The sequence number of its last request. */
   sequence = 0;
+  /** The jobs of its handlers that do not end, as its last request has listed them. */
+  stuck: readonly JobRange[] | undefined;
   readonly unlisted: UnlistedJobs = new UnlistedJobs();
   /** Ends its long poll. Undefined if none is in progress. */
   endPoll: (() => void) | undefined;
