@@ -15,6 +15,7 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/consumer/group-subscription.ts': ['ConsumerSubscription'],
   'src/client/job-list.ts': ['JobList'],
   'src/client/outbox.ts': ['ClientOutbox'],
+  'src/client/queue/ensure.ts': ['ensureQueue'],
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],
   'src/client/schedule/schedule.ts': ['openSchedule'],

@@ -28,10 +28,11 @@ import { LeaderlessPartitions } from './producer/leaderless.ts';
 import { OneShotAppends } from './producer/one-shot.ts';
 import type { OpenProducer } from './producer/topic-producer.ts';
 import { AwaitedResults } from './queue/awaited-results.ts';
+import { ensureQueue, type QueueOptions } from './queue/ensure.ts';
 import type { Job } from './queue/job.ts';
-import { ClientQueue, type PriorityOptions, type WorkQueue } from './queue/work-queue.ts';
+import { ClientQueue, NO_TIME_LIMIT, type PriorityOptions, type WorkQueue } from './queue/work-queue.ts';
 import type { Worker } from './queue/worker.ts';
-import { bytes, type Codec } from './records/codec.ts';
+import { bytes, type Codec, json } from './records/codec.ts';
 import {
   type AnyScheduledRecord,
   listSchedules,
@@ -62,13 +63,24 @@ export interface Client extends AsyncDisposable {
   topic(name: string): Topic<Uint8Array, Uint8Array>;
   /** A codec encodes and decodes the keys and values. */
   topic<V, K = Uint8Array, In = V>(name: string, codec: Codec<V, K, In>): Topic<V, K, In>;
+  /** Like the form below, with a codec such as `json(schema)` for the keys and values. */
+  queue<V, K = string, In = V>(
+    name: string,
+    options: QueueOptions & { readonly codec: Codec<V, K, In> },
+  ): Promise<WorkQueue<V, K, In>>;
+  /**
+   * Returns the work queue with this name, for JSON values and string keys. If it is missing, the call creates it and
+   * its topic, with steps, history and bounded retention. Only that needs the permission `manage`.
+   * @throws LogError QUEUE_EXISTS or TOPIC_EXISTS if a given setting differs from the existing one, without `update`.
+   */
+  queue<V = unknown>(name: string, options?: QueueOptions): Promise<WorkQueue<V, string>>;
   /**
    * Like `queue.work()`, for several queues with one concurrency limit. Earlier queues have priority. Unless `strict`
    * is set, a queue still gets one job for every nine from the queues before it.
    * @throws LogError INVALID
    */
   work<V, K>(
-    queues: readonly WorkQueue<V, K>[],
+    queues: readonly WorkQueue<V, K, never>[],
     handler: (job: Job<V, K>) => unknown,
     options?: PriorityOptions<V, K>,
   ): Worker;
@@ -184,6 +196,7 @@ class PooledClient implements Client {
     const oneShots = new OneShotAppends(sending);
     this.admin = new ClientAdmin(requests, directory, pool);
     this.#core = {
+      admin: this.admin,
       platform,
       settings,
       pool,
@@ -242,13 +255,23 @@ class PooledClient implements Client {
     return new ClientTopic(this.#core, name, codec);
   }
 
+  async queue<V, K = string, In = V>(
+    name: string,
+    options: QueueOptions & { readonly codec?: Codec<V, K, In> } = {},
+  ): Promise<WorkQueue<V, K, In>> {
+    this.#checkOpen();
+    await ensureQueue(this.admin, name, options);
+    const { codec = json() as unknown as Codec<V, K, In> } = options;
+    return new ClientQueue(this.#core, this.topic(name, codec), codec, name, NO_TIME_LIMIT);
+  }
+
   events(options: { readonly signal?: AbortSignal | undefined } = {}): AsyncIterable<ClientEvent> {
     checkOptions('events()', options, { signal: true });
     return this.#hub.listen(options.signal);
   }
 
   work<V, K>(
-    queues: readonly WorkQueue<V, K>[],
+    queues: readonly WorkQueue<V, K, never>[],
     handler: (job: Job<V, K>) => unknown,
     options: PriorityOptions<V, K> = {},
   ): Worker {

@@ -85,6 +85,11 @@ export function jobOptionsOf(
   return checkedJobOptions({ key, name, keepNameMs, replace, afterMs, at, priority, maxDeliveries, backoffMs }, nowMs);
 }
 
+/** On a topic with streams, a name without `keepNameMs` would be a stream, and stay taken after its job has ended. */
+export function withNameRule<Job extends NewJobOptions>(job: Job): Job {
+  return job?.name === undefined || job.keepNameMs !== undefined ? job : { ...job, keepNameMs: 0 };
+}
+
 /**
  * The fields of a request for the job with this name.
  * @param codec Encodes the key. Without one, the key is text or bytes.
@@ -101,15 +106,23 @@ export function nameFieldsOf<K>(
 
 /** @throws LogError INVALID */
 export function keyFieldsOf<K>(given: K | undefined, codec?: Pick<Encoder<never, K>, 'encodeKey'>): KeyFields {
-  if (given === undefined || given === null) return {};
-  let key: unknown;
-  try {
-    key = codec?.encodeKey?.(given) ?? given;
-  } catch (cause) {
-    throw new LogError('INVALID', 'The codec could not encode the key of a job.', { cause });
-  }
+  const key: unknown = encodedKeyOf(given, codec);
+  if (key === undefined) return {};
   if (isBytes(key)) return { keyBase64: base64Of(key) };
   const problem = typeof key === 'string' ? textProblem(key) : `is ${typeNameOf(key)}`;
   if (problem === undefined) return { key: key as string };
   throw new LogError('INVALID', `The key of a job is text or bytes; this one ${problem}.`);
+}
+
+/** Returns the key as it is if the codec has no encoder for keys. @throws LogError INVALID */
+export function encodedKeyOf<K>(
+  given: K | undefined,
+  codec?: Pick<Encoder<never, K>, 'encodeKey'>,
+): Uint8Array | undefined {
+  if (given === undefined || given === null) return undefined;
+  try {
+    return codec?.encodeKey?.(given) ?? (given as unknown as Uint8Array);
+  } catch (cause) {
+    throw new LogError('INVALID', 'The codec could not encode the key of a job.', { cause });
+  }
 }

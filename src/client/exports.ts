@@ -97,6 +97,7 @@ export type { Outbox, OutboxOptions, Prepared, PreparedRecord, PrepareOptions } 
 export type { BatchAppender, BatchAppenderOptions } from './producer/batch-appender.ts';
 export type { AppendOptions, Producer } from './producer/producer.ts';
 export type { ProducerOptions } from './producer/producer-options.ts';
+export type { QueueOptions } from './queue/ensure.ts';
 export { type Job, type PostponeOptions, Reject, type RetryOptions, type WaitOptions } from './queue/job.ts';
 export type { ResultOptions } from './queue/result.ts';
 export type { JobsOptions, PriorityOptions, WorkOptions, WorkQueue } from './queue/work-queue.ts';

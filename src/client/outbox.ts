@@ -25,7 +25,7 @@ import { resentAfter } from './connection/operation.ts';
 import { checkOptions, integer, type Settings } from './connection/options.ts';
 import type { Platform, WallTimers } from './connection/platform.ts';
 import type { Requests } from './connection/requests.ts';
-import { jobOptionsOf, type NewJobOptions } from './enqueue.ts';
+import { jobOptionsOf, type NewJobOptions, withNameRule } from './enqueue.ts';
 import type { Failures } from './failures.ts';
 import { randomProducerId } from './producer/producer-options.ts';
 import { base64Of, type CheckedRecord, encodeContent, newScratch, whenChecked } from './records/record.ts';
@@ -296,7 +296,12 @@ function jsonOf(
     const scratch = newScratch();
     encodeContent(scratch, record, typed.codec);
     encoded.push(scratch);
-    return { ...record, topic: typed.name, key: scratch.key, value: scratch.value };
+    return {
+      ...(typed.isQueue ? withNameRule(record) : record),
+      topic: typed.name,
+      key: scratch.key,
+      value: scratch.value,
+    };
   };
   let actualBytes = 0;
   const bytesOf = (name: string, given: unknown): Uint8Array => {
@@ -323,7 +328,8 @@ function jsonOf(
       maxDeliveries: true,
       backoffMs: true,
     });
-    const { topic, key, value, headers } = withCodec(record);
+    const job = withCodec(record);
+    const { topic, key, value, headers } = job;
     // JSON would turn a Map or a Headers object into an empty object.
     if (typeof headers === 'object' && headers !== null && !Array.isArray(headers) && Symbol.iterator in headers) {
       throw new LogError('INVALID', 'The headers of a prepared record must be a plain object.');
@@ -335,7 +341,7 @@ function jsonOf(
       valueBase64,
       ...(keyBytes !== undefined && { keyBase64: base64Of(keyBytes) }),
       ...(headers !== undefined && { headers }),
-      ...jobOptionsOf(record, keyBytes, nowMs),
+      ...jobOptionsOf(job, keyBytes, nowMs),
     };
   });
   if (actualBytes <= PREPARED_BYTES_MAX) return { plain, encoded };

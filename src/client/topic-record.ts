@@ -1,21 +1,38 @@
-/** Records that name their topic, as those of outboxes and schedules do. With a topic handle, its codec applies. */
+/** Records that name their topic, as those of outboxes and schedules do. With a handle, its codec applies. */
+import type { NewJob } from './enqueue.ts';
+import { ClientQueue } from './queue/work-queue.ts';
 import type { Encoder } from './records/codec.ts';
 import type { NewRecord } from './records/record.ts';
 import { ClientTopic } from './topic.ts';
 
-/** The name of a topic, or a handle from client.topic(). */
-export type TopicOrName = string | { readonly name: string; append(record: never): unknown };
+/** The name of a topic, or a handle from client.topic() or client.queue(). */
+export type TopicOrName =
+  | string
+  | { readonly name: string; append(record: never): unknown }
+  | { readonly name: string; enqueue(job: never): unknown };
 
 /** The values that a handle's codec takes. `Plain` is the type for a topic that is given by name. */
-export type ValueOf<T, Plain> = T extends { append(record: NewRecord<infer In, infer _Key>): unknown } ? In : Plain;
-export type KeyOf<T, Plain> = T extends { append(record: NewRecord<infer _In, infer Key>): unknown } ? Key : Plain;
+export type ValueOf<T, Plain> = T extends { append(record: NewRecord<infer In, infer _Key>): unknown }
+  ? In
+  : T extends { enqueue(job: NewJob<infer In, infer _Key>): unknown }
+    ? In
+    : Plain;
+export type KeyOf<T, Plain> = T extends { append(record: NewRecord<infer _In, infer Key>): unknown }
+  ? Key
+  : T extends { enqueue(job: NewJob<infer _In, infer Key>): unknown }
+    ? Key
+    : Plain;
 
 export interface TypedTopic {
   readonly name: string;
   readonly codec: Encoder<unknown, unknown>;
+  /** The handle is that of a queue, so withNameRule() applies. */
+  readonly isQueue: boolean;
 }
 
-/** @returns undefined for anything but a topic handle. */
-export function typedTopicOf(topic: unknown): TypedTopic | undefined {
-  return topic instanceof ClientTopic ? { name: topic.name, codec: ClientTopic.encoderOf(topic) } : undefined;
+/** @returns undefined for anything but a handle. */
+export function typedTopicOf(handle: unknown): TypedTopic | undefined {
+  const isQueue = handle instanceof ClientQueue;
+  const topic = isQueue ? ClientQueue.topicOf(handle) : handle;
+  return topic instanceof ClientTopic ? { name: topic.name, codec: ClientTopic.encoderOf(topic), isQueue } : undefined;
 }

@@ -17,6 +17,7 @@ import {
   withoutCursors,
   withResumeCursor,
 } from '../protocol/index.ts';
+import type { Admin } from './admin.ts';
 import { checkOptions, integer, type OptionNames } from './connection/options.ts';
 import { type ReadLevel, wantedLevel } from './connection/read-level.ts';
 import { checkData, type ReceivedBatch } from './connection/received-data.ts';
@@ -40,7 +41,7 @@ import type { AppendOptions, Producer } from './producer/producer.ts';
 import { type ProducerOptions, producerIdOf, producerSettings } from './producer/producer-options.ts';
 import { type ProducerHost, TopicProducer } from './producer/topic-producer.ts';
 import type { AwaitedResults } from './queue/awaited-results.ts';
-import { ClientQueue, type WorkQueue } from './queue/work-queue.ts';
+import { ClientQueue, TEN_MINUTES, type WorkQueue } from './queue/work-queue.ts';
 import type { Codec, Encoder } from './records/codec.ts';
 import { decodeNew, decodeRecord, inOrder } from './records/decode.ts';
 import {
@@ -193,8 +194,8 @@ export interface Topic<V, K = Uint8Array, In = V> {
   subscribe(options: GroupSubscribeOptions): GroupSubscription<V, K>;
   /** Without `group`, the subscription reads on its own, and saves no positions. */
   subscribe(options?: SubscribeOptions): Subscription<V, K>;
-  /** Returns a handle for a work queue, which admin.ensureQueue() creates. */
-  queue(name: string): WorkQueue<V, K>;
+  /** Returns a handle for a work queue, which admin.ensureQueue() creates. See also client.queue(). */
+  queue(name: string): WorkQueue<V, K, In | V>;
   /** Returns a handle for the stream with this key. The topic must have `streams` enabled. */
   stream(name: string): Stream<V, In>;
   /**
@@ -205,6 +206,7 @@ export interface Topic<V, K = Uint8Array, In = V> {
 }
 
 export interface TopicHost extends ProducerHost, SubscriptionHost {
+  readonly admin: Admin;
   readonly oneShots: OneShotAppends;
   /**
    * Appends of delayed records. They have their own producers, because they go to another log with its own sequences.
@@ -326,9 +328,9 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     return new TopicSubscription(this.#host, this.name, this.#codec, options);
   }
 
-  queue(name: string): WorkQueue<V, K> {
+  queue(name: string): WorkQueue<V, K, In | V> {
     this.#host.checkOpen();
-    return new ClientQueue(this.#host, this.name, this.#codec, name);
+    return new ClientQueue(this.#host, this, this.#codec, name, TEN_MINUTES);
   }
 
   stream(name: string): Stream<V, In> {

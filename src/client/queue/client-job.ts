@@ -57,6 +57,10 @@ export class HeldJob {
   isAutoAcked = false;
   /** Whether this attempt has stored a step that no earlier one had. */
   hasNewStep = false;
+  /** Whether the previous delivery ended with a lost lease. */
+  isStalled = false;
+  /** Whether a handler occupies a slot of a worker for this job. */
+  hasSlot = false;
   /** The latest progress and the result, as they are sent. */
   progress: string | undefined;
   result: string | undefined;
@@ -102,6 +106,8 @@ export interface JobHolder {
   heldUntilMs(job: HeldJob): number;
   /** Ends the work on a job whose lease is in doubt, and reports that to the cluster. */
   giveUp(job: HeldJob): void;
+  /** Aborts the job's signal, and reports its handler if that does not end. */
+  abortJob(job: HeldJob, why: LogError): void;
 }
 
 /** The origin of a job. */
@@ -137,7 +143,11 @@ export class ClientJob<V, K> implements Job<V, K> {
   /** Whether the settlement is decided, but waits for running steps. */
   #isDeferred = false;
   /** Whether a worker ends the attempt when the handler ends. In a loop over jobs(), nothing marks that moment. */
-  hasHandler = false;
+  #hasHandler = false;
+  /** Whether the job stays with its worker after a timeout, until its handler and steps have ended. */
+  #isKept = false;
+  /** Called when the cluster has acknowledged the completion. */
+  onCompleted: ((result: unknown) => void) | undefined;
 
   constructor(record: LogRecord<V, K>, held: HeldJob, origin: JobOrigin, holder: JobHolder) {
     this.topic = record.topic;
@@ -222,7 +232,7 @@ export class ClientJob<V, K> implements Job<V, K> {
     } catch (error) {
       this.#postponement ??= postponementAfter(error);
       if (attempt.isMiss(error)) onMiss();
-      if (!this.hasHandler && !this.#isDecided && attempt.isMiss(error)) {
+      if (!this.#hasHandler && !this.#isDecided && attempt.isMiss(error)) {
         const outcome = attempt.outcomeAfter({ kind: 'failed', error });
         this.#defer(attempt, () => (attempt.isIdle ? this.end(outcome()) : this.#endUnfinished()));
       }
@@ -300,6 +310,8 @@ export class ClientJob<V, K> implements Job<V, K> {
     if (result !== undefined && this.#holder.hasHistory) this.#held.result = encodeOutput(result, RESULT_BYTES_MAX);
     const settled = this.#holder.settle(this.#held, { how: 'ack' });
     this.#steps?.forgetAfter(settled, () => this.#holder.hasHistory);
+    const { onCompleted } = this;
+    if (onCompleted) settled.then(() => onCompleted(result), noop);
     return settled;
   }
 
@@ -381,10 +393,14 @@ export class ClientJob<V, K> implements Job<V, K> {
       timer?.cancel();
       if (!this.isSettled && !this.isLost) settle();
     };
-    const timer = this.hasHandler ? undefined : this.#origin.host.platform.timers.after(LOOP_STEPS_MS, finish);
+    const timer = this.#hasHandler ? undefined : this.#origin.host.platform.timers.after(LOOP_STEPS_MS, finish);
     void attempt.close().then(finish);
-    if (attempt.isIdle || this.signal.aborted) finish();
-    else onAbort(this.signal, finish);
+    const giveUp = (): void => {
+      if (!this.#isKept) finish();
+    };
+    if (attempt.isIdle) finish();
+    else if (this.signal.aborted) giveUp();
+    else onAbort(this.signal, giveUp);
   }
 
   get queue(): string {
@@ -416,6 +432,34 @@ export class ClientJob<V, K> implements Job<V, K> {
     this.#held.isBegun = true;
   }
 
+  get isStalled(): boolean {
+    return this.#held.isStalled;
+  }
+
+  /** Notes that a worker's handler begins. */
+  takeSlot(): void {
+    this.#hasHandler = true;
+    this.#held.hasSlot = true;
+  }
+
+  freeSlot(): void {
+    this.#held.hasSlot = false;
+  }
+
+  /** Refuses further steps, and aborts the signal. @param isKept Whether the worker waits for the handler. */
+  timeOut(why: LogError, isKept: boolean): void {
+    this.#isKept = isKept;
+    void (isKept ? this.#ownAttempt : this.#attempt)?.close();
+    this.#holder.abortJob(this.#held, why);
+  }
+
+  /** Calls `report` if the attempt that has just ended turns out not to count. */
+  ifLost(report: () => void): void {
+    const { settled, isLost } = this.#held;
+    if (settled === undefined && isLost) report();
+    settled?.catch((error: LogError) => error.code === 'NOT_HELD' && report());
+  }
+
   /** Returns the job, because the worker shuts down before the work is done. */
   interrupt(): Promise<void> | undefined {
     return this.#isDecided || this.isLost ? undefined : this.#holder.settle(this.#held, INTERRUPTED);
@@ -439,3 +483,5 @@ export class ClientJob<V, K> implements Job<V, K> {
 function delayOf(afterMs: number): number {
   return Math.min(Math.ceil(number('afterMs', afterMs, 0, Number.POSITIVE_INFINITY)), NUMBER_MAX);
 }
+
+function noop(): void {}

@@ -14,6 +14,8 @@ import {
   LogError,
   RESULTS_BYTES_MAX,
   recordsOfJobs,
+  STUCK_JOBS_MAX,
+  STUCK_MS,
   splitBatches,
   verifyBatch,
   WORKER_JOBS_MAX,
@@ -91,6 +93,10 @@ export class PartitionJobs implements JobHolder {
   readonly #session: Session;
   /** The leased jobs, by offset. */
   readonly #held = new Map<number, HeldJob>();
+  /** The jobs whose handler has kept its slot after an abort, with the monotonic time of that. They may be lost. */
+  readonly #aborted = new Map<HeldJob, number>();
+  /** Those jobs whose handler has ignored the abort for STUCK_MS. Each request reports them. */
+  #stuck: readonly JobRange[] | undefined;
   #pending: Pending[] = [];
   /** The settlements in flight. Only one request carries settlements at a time. */
   #settling: readonly Pending[] = [];
@@ -207,11 +213,27 @@ export class PartitionJobs implements JobHolder {
     return job.settled;
   }
 
-  /** Renews early if jobs run without a request in flight, as when the worker is full or draining. */
-  checkForCancellations(nowMs: number): void {
+  tick(nowMs: number): void {
+    if (this.#aborted.size > 0) this.#findStuck(nowMs);
+    // Renews early if jobs run without a request in flight, as when the worker is full or draining.
     if (this.#held.size === 0 || this.#inFlight.size > 0 || nowMs - this.#answeredMs < CANCEL_CHECK_MS) return;
     this.#isRenewalDue = true;
     this.#events.onChange();
+  }
+
+  #findStuck(nowMs: number): void {
+    const stuck: JobRange[] = [];
+    for (const [job, sinceMs] of this.#aborted) {
+      if (!job.hasSlot) this.#aborted.delete(job);
+      else if (nowMs - sinceMs >= STUCK_MS && stuck.length < STUCK_JOBS_MAX) stuck.push(rangeOf(job));
+    }
+    if (stuck.length !== (this.#stuck?.length ?? 0)) this.reportProgress();
+    this.#stuck = stuck.length === 0 ? undefined : stuck;
+  }
+
+  abortJob(job: HeldJob, why: LogError): void {
+    if (job.hasSlot && !this.#aborted.has(job)) this.#aborted.set(job, this.#host.platform.clock.monotonicMs());
+    job.abort(why);
   }
 
   reportProgress(): void {
@@ -396,6 +418,7 @@ export class PartitionJobs implements JobHolder {
         sequence: this.#lastRequest,
         bytesMax: BYTES_MAX,
         mayResend: true,
+        stuck: this.#stuck,
         ...options,
         settle: packed(options.settle),
       },
@@ -403,7 +426,7 @@ export class PartitionJobs implements JobHolder {
       { prefer: { node: directory.known(topic)?.partitions[partition]?.leader }, extraMs: options.waitMs, timeoutMs },
     );
     // A node of 0.3.0 does not send its time.
-    const { taken, notHeld, holdMs, timelines, nowMs = platform.clock.nowMs() } = body;
+    const { taken, notHeld, holdMs, timelines, stalled, nowMs = platform.clock.nowMs() } = body;
     this.hasHistory = body.hasHistory === true;
     if (taken.length > 0) this.mayPrioritize = body.mayPrioritize === true;
     const source = { topicId, partition, timelines };
@@ -417,7 +440,9 @@ export class PartitionJobs implements JobHolder {
         const range = taken.find(({ first, last }) => first <= record.offset && record.offset <= last);
         if (range === undefined) continue;
         const { grant, deliveries } = range;
-        jobs.push(new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem }));
+        const job = new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem });
+        job.isStalled = stalled?.some((one) => isIn(job, one)) === true;
+        jobs.push(job);
       }
     }
     return { notHeld, holdMs, jobs };
@@ -477,7 +502,7 @@ export class PartitionJobs implements JobHolder {
 
   #lose(job: HeldJob, why: LogError = new LogError('NOT_HELD')): void {
     job.isLost = true;
-    job.abort(why);
+    this.abortJob(job, why);
     this.#events.onChange();
   }
 

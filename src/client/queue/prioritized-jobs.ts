@@ -128,6 +128,10 @@ export class PrioritizedJobs<V, K> {
     for (const { jobs } of this.#lanes) jobs.changed();
   }
 
+  setPaused(isPaused: boolean): void {
+    for (const { jobs } of this.#lanes) jobs.setPaused(isPaused);
+  }
+
   end(): void {
     for (const { jobs } of this.#lanes) jobs.end();
   }

@@ -46,6 +46,8 @@ export interface QueueRef<V, K> {
 
 /** A placeholder batch, because jobs have no append time. */
 const NO_BATCH = { appendTime: undefined } as ReceivedBatch;
+/** A request that only ends a long poll. */
+const NO_JOBS = { slots: 0, ahead: 0, waits: false } as const;
 /** A job that has not started within this time is returned. */
 const BEGIN_MS = 50;
 const TICK_MS = 250;
@@ -73,7 +75,7 @@ export class TakenJobs<V, K> {
   readonly #changes: Changes;
   readonly #backoff: Backoff;
   readonly #stopWatching: () => void;
-  readonly #stopTracking: (() => void) | undefined;
+  #stopTracking: (() => void) | undefined;
   readonly #ticks: TimerHandle;
   #worker = '';
   #topicId: number | undefined;
@@ -177,6 +179,17 @@ export class TakenJobs<V, K> {
   changed(): void {
     this.#changes.notify();
     this.#schedule();
+  }
+
+  /** Reports that the application has paused or resumed. A pause returns the buffered jobs, and ends long polls. */
+  setPaused(isPaused: boolean): void {
+    this.changed();
+    if (this.#isOver) return;
+    this.#stopTracking?.();
+    this.#stopTracking = isPaused ? undefined : this.#host.platform.trackWorker?.(this.#ref.topic, this.#ref.queue);
+    if (!isPaused) return;
+    this.#handBack(this.#waiting.splice(0));
+    for (const partition of this.#partitions) if (partition.isWaiting) void partition.ask(NO_JOBS);
   }
 
   /** Stops taking jobs, and returns those that have not started. */
@@ -376,10 +389,10 @@ export class TakenJobs<V, K> {
 
   #tick(): void {
     const nowMs = this.#host.platform.clock.monotonicMs();
-    for (const partition of this.#partitions) partition.checkForCancellations(nowMs);
+    for (const partition of this.#partitions) partition.tick(nowMs);
     const waiting = this.#partitions.filter(({ isWaiting }) => isWaiting);
     const busyMs = nowMs - (this.#busySinceMs ?? Number.POSITIVE_INFINITY);
-    if (busyMs >= BUSY_MS) for (const partition of waiting) void partition.ask({ slots: 0, ahead: 0, waits: false });
+    if (busyMs >= BUSY_MS) for (const partition of waiting) void partition.ask(NO_JOBS);
     // An idle worker, with a long poll on every partition, has nothing to do.
     else if (waiting.length < this.#partitions.length) this.#schedule();
     if (this.#sharing === undefined) return;

@@ -1,25 +1,69 @@
-/** A work queue of a topic, for workers. */
-import { type Answered, checkedFields, LogError, nameProblem, shown } from '../../protocol/index.ts';
+/** A work queue of a topic: the handle for enqueuing, working on and inspecting its jobs. */
+import {
+  type Answered,
+  checkedFields,
+  type JobCounts,
+  type JobDetails,
+  type JobInfo,
+  jobCountsOf,
+  type ListedJob,
+  LogError,
+  nameProblem,
+  shown,
+  sumOfCounts,
+} from '../../protocol/index.ts';
+import type {
+  Admin,
+  DropOptions,
+  FinishedJobsOptions,
+  ListJobsOptions,
+  QueueChanges,
+  QueueInfo,
+  RedriveOptions,
+} from '../admin.ts';
 import { requiringNewFields } from '../connection/new-fields.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
-import { type JobName, KEY_FIELDS, nameFieldsOf } from '../enqueue.ts';
-import type { Decoder, Encoder } from '../records/codec.ts';
+import {
+  type Enqueued,
+  type EnqueueOptions,
+  encodedKeyOf,
+  type JobName,
+  KEY_FIELDS,
+  type NewJob,
+  nameFieldsOf,
+  withNameRule,
+} from '../enqueue.ts';
+import type { Codec, Encoder } from '../records/codec.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
 import type { Job } from './job.ts';
 import { awaitResult, type ResultOptions } from './result.ts';
 import type { QueueRef } from './taken-jobs.ts';
-import { HandlerWorker, JobLoop, type Worker } from './worker.ts';
+import { CONCURRENCY_MAX, HandlerWorker, JobLoop, type TimeLimit, type Worker } from './worker.ts';
 
 export interface WorkOptions<V = unknown, K = unknown> {
   /** How many handlers run at a time. Default: 10. */
   readonly concurrency?: number;
-  /** Time limit of a handler, in ms. After it, the job's signal aborts and the job is retried. Default: 600000. */
+  /**
+   * Time limit of a handler, in ms. After it, the job's signal aborts and the attempt fails. Default: `Infinity` for a
+   * queue from client.queue(), and otherwise 600000.
+   */
   readonly timeoutMs?: number;
+  /**
+   * Keeps the slot and the lease of a handler that has timed out until it ends, so that no retry overlaps with it.
+   * Default: true for a queue from client.queue(), and otherwise false.
+   */
+  readonly waitForHandler?: boolean;
   /** Aborting it ends the worker, as drain() does. */
   readonly signal?: AbortSignal | undefined;
   /** Called when a handler has failed, before the job is retried or dead-lettered. */
   readonly onFailed?: ((job: Job<V, K>, error: unknown) => unknown) | undefined;
+  /** Called with the handler's result, once the cluster has acknowledged that the job is completed. */
+  readonly onCompleted?: ((job: Job<V, K>, result: unknown) => unknown) | undefined;
+  /** Called before the handler of a job that has come back because its previous worker lost the lease. */
+  readonly onStalled?: ((job: Job<V, K>) => unknown) | undefined;
+  /** Called when a handler has ended too late to count, because the job was canceled or its lease was lost. */
+  readonly onLost?: ((job: Job<V, K>) => unknown) | undefined;
 }
 
 export interface PriorityOptions<V = unknown, K = unknown> extends WorkOptions<V, K> {
@@ -38,9 +82,21 @@ export interface JobsOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A handle for one work queue of a topic. */
-export interface WorkQueue<V, K = Uint8Array> {
+type CallOptions = Pick<JobsOptions, 'signal'>;
+
+/**
+ * A handle for one work queue of a topic. Schedules and outboxes accept it as the `topic` of a record. `In` is the type
+ * to enqueue, if the codec's schema transforms it.
+ */
+export interface WorkQueue<V, K = Uint8Array, In = V> {
   readonly name: string;
+  /** Enqueues up to 1,000 jobs, and returns one result for each. @throws PartlyEnqueued as topic.enqueue() does. */
+  enqueue(jobs: readonly NewJob<In, K>[], options?: EnqueueOptions): Promise<Enqueued[]>;
+  /**
+   * Adds a job for all queues of the topic, and returns its id. Its `name` is taken until `keepNameMs` after its end,
+   * on any topic. Meanwhile, no other job of that name and key is added.
+   */
+  enqueue(job: NewJob<In, K>, options?: EnqueueOptions): Promise<Enqueued>;
   /**
    * Runs `handler` for each record. The job is completed when the handler returns, and retried later when it throws. If
    * the handler settles the job itself, that settlement stands.
@@ -50,12 +106,7 @@ export interface WorkQueue<V, K = Uint8Array> {
    * Sends a job the JSON value that it awaits, or will await, with `job.waitFor(name)`. The first answer wins.
    * @throws LogError VERSION_CONFLICT for a second answer or after a timeout, NOT_FOUND if the job is done.
    */
-  answer(
-    job: string | JobName<K>,
-    name: string,
-    value: unknown,
-    options?: Pick<JobsOptions, 'signal'>,
-  ): Promise<AnswerResult>;
+  answer(job: string | JobName<K>, name: string, value: unknown, options?: CallOptions): Promise<AnswerResult>;
   /**
    * Waits until the job with this id or name has completed, and returns what its handler returned. Without `history`,
    * that is undefined.
@@ -67,32 +118,78 @@ export interface WorkQueue<V, K = Uint8Array> {
   ): Promise<Result>;
   /** Iterates over jobs that the application settles itself. */
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
+  /** Counts the jobs of all partitions by state. */
+  counts(options?: CallOptions): Promise<JobCounts>;
+  /** Returns the job with this id or name. @throws LogError NOT_FOUND */
+  getJob(job: string | JobName<K>, options?: CallOptions): Promise<JobDetails>;
+  /** Lists the finished jobs of a queue with `history`, newest first. */
+  listJobs(options: FinishedJobsOptions): AsyncIterable<ListedJob>;
+  /** Lists the waiting, running, postponed and dead jobs. */
+  listJobs(options?: ListJobsOptions): AsyncIterable<JobInfo>;
+  /** Finds the jobs of a key in any state. It scans the topic as far as you iterate. */
+  findJobs(key: string, options?: CallOptions): AsyncIterable<ListedJob>;
+  /** Ends the delay of a postponed job. @returns false if the job is not postponed. */
+  runJob(job: string | JobName<K>, options?: CallOptions): Promise<boolean>;
+  /** Permanently cancels one job, or all jobs in one state. @returns the number of jobs. */
+  dropJobs(options: Omit<DropOptions, 'key'> & { readonly key?: K | undefined }): Promise<number>;
+  /** Redelivers dead jobs with the same `job.id`. @returns the number of jobs. */
+  redrive(options?: RedriveOptions): Promise<number>;
+  /** Changes the given settings for all workers, such as `paused`. It needs the permission `manage`. */
+  set(changes: QueueChanges, options?: CallOptions): Promise<QueueInfo>;
 }
 
-const WORK_OPTIONS: OptionNames<WorkOptions> = { concurrency: true, timeoutMs: true, signal: true, onFailed: true };
+const WORK_OPTIONS: OptionNames<WorkOptions> = {
+  concurrency: true,
+  timeoutMs: true,
+  waitForHandler: true,
+  signal: true,
+  onFailed: true,
+  onCompleted: true,
+  onStalled: true,
+  onLost: true,
+};
 const CONCURRENCY_DEFAULT = 10;
-const CONCURRENCY_MAX = 1_000;
-const TIMEOUT_MS_DEFAULT = 600_000;
-const TIMEOUT_MS_MAX = 24 * 3_600_000;
 
-export class ClientQueue<V, K> implements WorkQueue<V, K> {
+/** The default of the workers of a queue from topic.queue(). */
+export const TEN_MINUTES: TimeLimit = { timeoutMs: 600_000, waitForHandler: false };
+/** The default of the workers of a queue from client.queue(). */
+export const NO_TIME_LIMIT: TimeLimit = { timeoutMs: Number.POSITIVE_INFINITY, waitForHandler: true };
+
+interface QueueHost extends StreamHost {
+  readonly admin: Admin;
+}
+
+type QueueTopic<K, In> = Pick<WorkQueue<never, K, In>, 'name' | 'enqueue'>;
+
+export class ClientQueue<V, K, In = V> implements WorkQueue<V, K, In> {
   readonly name: string;
-  readonly #host: StreamHost;
+  readonly #topic: QueueTopic<K, In>;
+  readonly #host: QueueHost;
   readonly #ref: QueueRef<V, K>;
   readonly #keys: Pick<Encoder<never, K>, 'encodeKey'>;
+  readonly #limit: TimeLimit;
 
-  constructor(
-    host: StreamHost,
-    topic: string,
-    codec: Decoder<V, K> & Pick<Encoder<never, K>, 'encodeKey'>,
-    name: string,
-  ) {
+  constructor(host: QueueHost, topic: QueueTopic<K, In>, codec: Codec<V, K, In>, name: string, limit: TimeLimit) {
     const problem = nameProblem('queue', name);
     if (problem !== undefined) throw new LogError('INVALID', problem);
     this.name = name;
+    this.#topic = topic;
     this.#host = host;
-    this.#ref = { topic, queue: name, codec };
+    this.#ref = { topic: topic.name, queue: name, codec };
     this.#keys = codec;
+    this.#limit = limit;
+  }
+
+  /** The handle of the queue's topic, for outboxes and schedules. */
+  static topicOf(queue: ClientQueue<unknown, unknown>): unknown {
+    return queue.#topic;
+  }
+
+  enqueue(jobs: readonly NewJob<In, K>[], options?: EnqueueOptions): Promise<Enqueued[]>;
+  enqueue(job: NewJob<In, K>, options?: EnqueueOptions): Promise<Enqueued>;
+  enqueue(given: NewJob<In, K> | readonly NewJob<In, K>[], options?: EnqueueOptions): Promise<Enqueued | Enqueued[]> {
+    if (Array.isArray(given)) return this.#topic.enqueue(given.map(withNameRule), options);
+    return this.#topic.enqueue(withNameRule(given as NewJob<In, K>), options);
   }
 
   work(handler: (job: Job<V, K>) => unknown, options: WorkOptions<V, K> = {}): Worker {
@@ -102,29 +199,36 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
 
   /** Starts one worker for the queues, which are in the order of their priority. @throws LogError INVALID */
   static work<V, K>(
-    host: StreamHost,
-    queues: readonly WorkQueue<V, K>[],
+    host: QueueHost,
+    queues: readonly WorkQueue<V, K, never>[],
     handler: (job: Job<V, K>) => unknown,
     options: PriorityOptions<V, K>,
   ): Worker {
     checkOptions('work()', options, { ...WORK_OPTIONS, strict: true });
-    const { strict = false } = options;
-    if (typeof strict !== 'boolean') throw new LogError('INVALID', `strict is true or false, not ${shown(strict)}.`);
+    const { strict = false, concurrency, timeoutMs, waitForHandler, signal, ...listeners } = options;
+    for (const [name, flag = false] of Object.entries({ strict, waitForHandler })) {
+      if (typeof flag !== 'boolean') throw new LogError('INVALID', `${name} is true or false, not ${shown(flag)}.`);
+    }
     const isOwn = (queue: unknown): queue is ClientQueue<V, K> => queue instanceof ClientQueue && queue.#host === host;
     if (!Array.isArray(queues) || queues.length === 0 || !queues.every(isOwn)) {
       throw new LogError('INVALID', 'work() takes a list of one or more queues of this client, from topic().queue().');
     }
-    const refs = queues.map((queue) => queue.#ref);
+    const refs = queues.map((queue) => {
+      const limit = {
+        timeoutMs: checkedTimeout(timeoutMs ?? queue.#limit.timeoutMs),
+        waitForHandler: waitForHandler ?? queue.#limit.waitForHandler,
+      };
+      return { ...queue.#ref, limit };
+    });
     if (new Set(refs.map(({ topic, queue }) => `${topic}/${queue}`)).size < refs.length) {
       throw new LogError('INVALID', 'work() takes each queue once.');
     }
     return new HandlerWorker(host, refs, {
       handler: (job: Job<V, K>) => continueTrace(job, () => handler(job), host.settings),
       strict,
-      concurrency: integer('concurrency', options.concurrency ?? CONCURRENCY_DEFAULT, 1, CONCURRENCY_MAX),
-      timeoutMs: integer('timeoutMs', options.timeoutMs ?? TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX),
-      signal: options.signal,
-      onFailed: options.onFailed,
+      concurrency: concurrency ?? CONCURRENCY_DEFAULT,
+      signal,
+      listeners,
     });
   }
 
@@ -132,7 +236,7 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
     job: string | JobName<K>,
     name: string,
     value: unknown,
-    options: Pick<JobsOptions, 'signal'> = {},
+    options: CallOptions = {},
   ): Promise<AnswerResult> {
     checkOptions('answer()', options, { signal: true });
     const { topic, queue } = this.#ref;
@@ -165,4 +269,48 @@ export class ClientQueue<V, K> implements WorkQueue<V, K> {
       await loop.leave();
     }
   }
+
+  async counts(options: CallOptions = {}): Promise<JobCounts> {
+    checkOptions('counts()', options, { signal: true });
+    const { partitions } = await this.#host.admin.describeQueue(this.#ref.topic, this.name, options);
+    return sumOfCounts(partitions.map((partition) => partition.jobs ?? jobCountsOf(partition)));
+  }
+
+  async getJob(job: string | JobName<K>, options?: CallOptions): Promise<JobDetails> {
+    if (typeof job === 'object') checkOptions('getJob()', job, { name: true, key: true });
+    const which = typeof job === 'object' ? { name: job.name, key: encodedKeyOf(job.key, this.#keys) } : job;
+    return await this.#host.admin.getJob(this.#ref.topic, this.name, which, options);
+  }
+
+  listJobs(options: FinishedJobsOptions): AsyncIterable<ListedJob>;
+  listJobs(options?: ListJobsOptions): AsyncIterable<JobInfo>;
+  listJobs(options?: ListJobsOptions | FinishedJobsOptions): AsyncIterable<ListedJob> {
+    return this.#host.admin.listJobs(this.#ref.topic, this.name, options as ListJobsOptions);
+  }
+
+  findJobs(key: string, options?: CallOptions): AsyncIterable<ListedJob> {
+    return this.#host.admin.findJobs(this.#ref.topic, this.name, key, options);
+  }
+
+  async runJob(job: string | JobName<K>, options?: CallOptions): Promise<boolean> {
+    const id = typeof job === 'object' ? (await this.getJob(job, options)).job : job;
+    return await this.#host.admin.runJob(this.#ref.topic, this.name, id, options);
+  }
+
+  async dropJobs(options: Omit<DropOptions, 'key'> & { readonly key?: K | undefined }): Promise<number> {
+    const which = { ...options, key: encodedKeyOf(options?.key, this.#keys) };
+    return await this.#host.admin.dropJobs(this.#ref.topic, this.name, which);
+  }
+
+  redrive(options?: RedriveOptions): Promise<number> {
+    return this.#host.admin.redriveQueue(this.#ref.topic, this.name, options);
+  }
+
+  set(changes: QueueChanges, options?: CallOptions): Promise<QueueInfo> {
+    return this.#host.admin.setQueue(this.#ref.topic, this.name, changes, options);
+  }
+}
+
+function checkedTimeout(ms: number): number {
+  return ms === Number.POSITIVE_INFINITY ? ms : integer('timeoutMs', ms, 1, Number.MAX_SAFE_INTEGER);
 }

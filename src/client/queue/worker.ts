@@ -8,6 +8,7 @@ import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';
+import { integer } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
 import { type Ending, isEnding } from '../ending.ts';
@@ -29,6 +30,17 @@ export interface Worker extends AsyncDisposable {
   drain(): Promise<void>;
   /** Settles when the worker has ended. Rejects when it failed, for example because the queue was deleted. */
   readonly closed: Promise<void>;
+  /**
+   * Starts no more jobs until resume(), and returns the prefetched ones. Running handlers continue. Resolves when they
+   * have ended or the worker is resumed, so a handler must not await it.
+   */
+  pause(): Promise<void>;
+  /** Ends a pause. */
+  resume(): void;
+  readonly isPaused: boolean;
+  /** Changes how many handlers run at a time. Those above a lower limit finish first. @throws LogError INVALID */
+  setConcurrency(concurrency: number): void;
+  readonly concurrency: number;
 }
 
 export interface LoopOptions {
@@ -36,15 +48,31 @@ export interface LoopOptions {
   readonly signal: AbortSignal | undefined;
 }
 
+export interface TimeLimit {
+  readonly timeoutMs: number;
+  readonly waitForHandler: boolean;
+}
+
+interface WorkedQueue<V, K> extends QueueRef<V, K> {
+  readonly limit: TimeLimit;
+}
+
+interface Listeners<V, K> {
+  readonly onFailed?: ((job: Job<V, K>, error: unknown) => unknown) | undefined;
+  readonly onCompleted?: ((job: Job<V, K>, result: unknown) => unknown) | undefined;
+  readonly onStalled?: ((job: Job<V, K>) => unknown) | undefined;
+  readonly onLost?: ((job: Job<V, K>) => unknown) | undefined;
+}
+
 export interface HandlerOptions<V, K> {
   readonly concurrency: number;
-  readonly timeoutMs: number;
   readonly strict: boolean;
   readonly signal: AbortSignal | undefined;
   handler(job: Job<V, K>): unknown;
-  readonly onFailed: ((job: Job<V, K>, error: unknown) => unknown) | undefined;
+  readonly listeners: Listeners<V, K>;
 }
 
+export const CONCURRENCY_MAX = 1_000;
 /** Jobs that are still in flight when their loop ends are returned after this many lease periods. */
 const HOLDS_AFTER_LOOP = 3;
 /** How long a drain() of the client without `timeoutMs` waits for an abandoned job. Docker allows 10 s for a stop. */
@@ -172,21 +200,27 @@ export class JobLoop<V, K> implements OpenSubscription {
 export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   readonly closed: Promise<void>;
   readonly #host: StreamHost;
+  readonly #refs: readonly WorkedQueue<V, K>[];
   readonly #options: HandlerOptions<V, K>;
   readonly #jobs: TakenJobs<V, K> | PrioritizedJobs<V, K>;
   readonly #offSignal: (() => void) | undefined;
   readonly #pace = new Pace();
+  #concurrency: number;
   #running = 0;
+  #isPaused = false;
   #isDraining = false;
   #failure: LogError | undefined;
 
-  constructor(host: StreamHost, refs: readonly QueueRef<V, K>[], options: HandlerOptions<V, K>) {
+  constructor(host: StreamHost, refs: readonly WorkedQueue<V, K>[], options: HandlerOptions<V, K>) {
     this.#host = host;
+    this.#refs = refs;
     this.#options = options;
-    const { concurrency, strict, signal } = options;
+    this.#concurrency = integer('concurrency', options.concurrency, 1, CONCURRENCY_MAX);
+    const { strict, signal } = options;
+    const isTaking = (): boolean => !this.#isPaused && this.#running <= this.#concurrency;
     const taker: Taker = {
-      freeSlots: () => concurrency - this.#running,
-      ahead: () => this.#pace.ahead(concurrency, Math.max(2, concurrency)),
+      freeSlots: () => (isTaking() ? this.#concurrency - this.#running : 0),
+      ahead: () => (isTaking() ? this.#pace.ahead(this.#concurrency, Math.max(2, this.#concurrency)) : 0),
       onLate: () => this.#pace.pause(),
     };
     this.#jobs =
@@ -204,6 +238,34 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     if (isEnding(ending)) this.#jobs.limit(ending);
     this.#end();
     return this.closed;
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  pause(): Promise<void> {
+    this.#setPaused(true);
+    return this.#jobs.until(() => this.#running === 0 || !this.#isPaused);
+  }
+
+  resume(): void {
+    this.#setPaused(false);
+  }
+
+  #setPaused(isPaused: boolean): void {
+    if (isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    this.#jobs.setPaused(isPaused);
+  }
+
+  get concurrency(): number {
+    return this.#concurrency;
+  }
+
+  setConcurrency(concurrency: number): void {
+    this.#concurrency = integer('concurrency', concurrency, 1, CONCURRENCY_MAX);
+    this.#jobs.changed();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -239,9 +301,17 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   }
 
   #begin(job: ClientJob<V, K>): void {
+    // The application may have paused or shrunk the worker since next() chose the job.
+    if (this.#isPaused || this.#running >= this.#concurrency) {
+      job.returnSurplus().catch(() => undefined);
+      return;
+    }
     this.#running += 1;
     const begunMs = this.#host.platform.clock.monotonicMs();
-    job.hasHandler = true;
+    job.takeSlot();
+    const { onStalled, onCompleted } = this.#options.listeners;
+    if (job.isStalled && onStalled) void this.#notify(job, 'onStalled', () => onStalled(job));
+    if (onCompleted) job.onCompleted = (value) => void this.#notify(job, 'onCompleted', () => onCompleted(job, value));
     let result: unknown;
     let isAsync = true;
     try {
@@ -255,24 +325,28 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     else void this.#outcomeOf(job, result).then((outcome) => this.#endAttempt(job, begunMs, outcome));
   }
 
-  /** Resolves when the handler and all steps that it has begun have ended, or after `timeoutMs`. */
+  /** Resolves when the handler and all steps that it has begun have ended. Without `waitForHandler`, a timeout does. */
   #outcomeOf(job: ClientJob<V, K>, result: unknown): Promise<Outcome> {
-    const { timeoutMs } = this.#options;
+    const { limit } = this.#refs.find(({ topic, queue }) => topic === job.topic && queue === job.queue)!;
+    const { timeoutMs, waitForHandler } = limit;
     return new Promise((resolve) => {
       /** Set when the handler has ended. */
       let outcome: (() => Outcome) | undefined;
-      const timer = this.#host.platform.timers.after(timeoutMs, () => {
+      /** Set by the timeout. A handler that returns after it may only have noticed the signal, so it still fails. */
+      let late: Outcome | undefined;
+      const finish = (final: Outcome): void => {
+        timer?.cancel();
+        resolve(late ?? final);
+      };
+      const onTimeout = (): void => {
         const error = new LogError('TIMEOUT', `The handler took longer than ${timeoutMs} ms.`);
         const known = outcome?.();
-        void job.attempt?.close();
-        job.abort(error);
         // A job does not wait for an answer while the step that asks for it may be unfinished.
-        resolve(known === undefined || known.kind === 'waiting' ? { kind: 'failed', error } : known);
-      });
-      const finish = (final: Outcome): void => {
-        timer.cancel();
-        resolve(final);
+        late = known === undefined || known.kind === 'waiting' ? { kind: 'failed', error } : known;
+        job.timeOut(error, waitForHandler);
+        if (!waitForHandler) resolve(late);
       };
+      const timer = Number.isFinite(timeoutMs) ? this.#host.platform.timers.after(timeoutMs, onTimeout) : undefined;
       const onEnd = (end: HandlerEnd): void => {
         const { attempt } = job;
         if (attempt === undefined) {
@@ -296,24 +370,30 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     const isInterrupted =
       (outcome.kind === 'failed' && (this.#jobs.isStopped || job.isLost)) ||
       this.#host.results.hasInterrupted(job, outcome.kind === 'failed' ? outcome.error : undefined);
+    const { onFailed, onLost } = this.#options.listeners;
     if (outcome.kind === 'failed' && !isInterrupted) {
-      void continueTrace(job, () => this.#report(job, asError(outcome.error)), this.#host.settings);
+      const error = asError(outcome.error);
+      void this.#notify(job, 'onFailed', () => {
+        this.#host.failures.report(failureOf(job, error), onFailed !== undefined);
+        return onFailed?.(job, error);
+      });
     }
     this.#running -= 1;
     this.#pace.ended(this.#host.platform.clock.monotonicMs() - begunMs);
+    job.freeSlot();
     const settled = isInterrupted ? job.interrupt() : job.end(outcome);
     settled?.catch((error: unknown) => this.#unsettled(asLogError(error)));
+    if (onLost) job.ifLost(() => void this.#notify(job, 'onLost', () => onLost(job)));
     this.#jobs.changed();
   }
 
-  async #report(job: ClientJob<V, K>, error: Error): Promise<void> {
-    const { onFailed } = this.#options;
-    this.#host.failures.report(failureOf(job, error), onFailed !== undefined);
+  /** Calls a listener of the application. Nothing waits for it, and its failure does not affect the job. */
+  async #notify(job: ClientJob<V, K>, name: keyof Listeners<V, K>, call: () => unknown): Promise<void> {
+    const { platform, settings, failures } = this.#host;
     try {
-      await warnIfSlow(this.#host.platform, `onFailed of queue "${job.queue}"`, onFailed?.(job, error));
+      await warnIfSlow(platform, `${name} of queue "${job.queue}"`, continueTrace(job, call, settings));
     } catch (thrown) {
-      const cause = new Error(`onFailed threw: ${textOf(thrown)}`, { cause: thrown });
-      this.#host.failures.report(failureOf(job, cause));
+      failures.report(failureOf(job, new Error(`${name} threw: ${textOf(thrown)}`, { cause: thrown })));
     }
   }
 

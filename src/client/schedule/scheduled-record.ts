@@ -12,7 +12,7 @@ import {
   type TopicInfo,
 } from '../../protocol/index.ts';
 import type { Target } from '../../protocol/schedule/index.ts';
-import { jobOptionsOf, type NewJobOptions } from '../enqueue.ts';
+import { jobOptionsOf, type NewJobOptions, withNameRule } from '../enqueue.ts';
 import { encodeJobList } from '../job-list.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
 import { encodeContent, encodeHeaders, type NewRecord, newScratch, typeNameOf } from '../records/record.ts';
@@ -65,7 +65,8 @@ export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecor
   record.headers = encodeHeaders(headers ?? []);
   record.ownHeaders = record.headers.length;
   record.timestampMs = platform.clock.nowMs();
-  const options = optionsOfRun(jobOptionsOf(given, record.key, record.timestampMs));
+  const job = typed?.isQueue === true ? withNameRule(given) : given;
+  const options = optionsOfRun(jobOptionsOf(job, record.key, record.timestampMs));
   const isJobList = Object.keys(options).length > 0;
   const batch = isJobList
     ? encodeJobList(host, [{ record, options }])

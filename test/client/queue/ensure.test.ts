@@ -1,0 +1,212 @@
+/** client.queue(): what it creates, what it leaves alone, and the calls of the queue that it returns. */
+import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
+import { Requests } from '../../../src/client/connection/requests.ts';
+import {
+  type Client,
+  LogError,
+  type Rights,
+  type ScheduledRecord,
+  utf8,
+  type WorkQueue,
+} from '../../../src/client/index.ts';
+import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+
+const DAY_MS = 86_400_000;
+const DEFAULTS = {
+  topics: {
+    mails: { maxAgeMs: 7 * DAY_MS },
+    'mails.dead': { maxAgeMs: 30 * DAY_MS },
+    'mails.steps': { streamIdleMs: 7 * DAY_MS },
+  },
+  queue: { history: true, retries: 'step', maxCrashes: 5, maxDeliveries: 8, deadLetters: 'mails.dead' },
+};
+
+async function start(): Promise<{ broker: TestBroker; client: Client }> {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  return { broker, client: broker.client() };
+}
+
+async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const list: T[] = [];
+  for await (const item of items) list.push(item);
+  return list;
+}
+
+async function stateOf({ admin }: Client) {
+  const topics = await all(admin.listTopics({ prefix: 'mails' }));
+  const [queue] = await all(admin.listQueues('mails'));
+  return { topics: Object.fromEntries(topics.map(({ name, retention }) => [name, retention])), queue };
+}
+
+/** Records the operations of all clients. The one with the index `failAt` is not sent. */
+function watchOperations(failAt = -1): { names: string[]; stop(): void } {
+  const names: string[] = [];
+  const { run } = Requests.prototype;
+  const spy = vi.spyOn(Requests.prototype, 'run').mockImplementation(function (this: Requests, ...given) {
+    return names.push(given[0]) === failAt + 1 ? Promise.reject(new LogError('CLOSED')) : run.apply(this, given);
+  });
+  onTestFinished(() => spy.mockRestore());
+  return { names, stop: () => spy.mockRestore() };
+}
+
+describe('creation', () => {
+  test('gives a queue JSON values, string keys, steps, results and bounded retention', async () => {
+    const { client } = await start();
+    const mails = await client.queue<{ to: string }>('mails');
+    expectTypeOf(mails).toEqualTypeOf<WorkQueue<{ to: string }, string>>();
+    expect(await stateOf(client)).toMatchObject(DEFAULTS);
+    mails.work((job) => job.step('send', () => `${job.key} ${job.value.to}`));
+    await mails.enqueue({ value: { to: 'ada' }, key: 'c7', name: 'receipt' });
+    expect(await mails.result({ name: 'receipt', key: 'c7' })).toBe('c7 ada');
+  });
+
+  test.each([1, 2, 3, 4])('is finished by the next call if request %i was never sent', async (failAt) => {
+    const { client } = await start();
+    const operations = watchOperations(failAt);
+    await expect(client.queue('mails')).rejects.toMatchObject({ code: 'CLOSED' });
+    operations.stop();
+    await client.queue('mails');
+    expect(await stateOf(client)).toMatchObject(DEFAULTS);
+  });
+
+  test('succeeds in processes that start at once, even if only one overrides a default', async () => {
+    const { broker, client } = await start();
+    const calls = [{ maxCrashes: 2 }, {}, {}].map((options) => broker.client().queue('mails', options));
+    const [first, ...others] = await Promise.allSettled(calls);
+    expect(others.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled']);
+    const { topics, queue } = await stateOf(client);
+    expect(topics).toMatchObject(DEFAULTS.topics);
+    expect(first!.status).toBe(queue!.maxCrashes === 2 ? 'fulfilled' : 'rejected');
+  });
+
+  test('takes settings that replace or turn off its defaults', async () => {
+    const { client } = await start();
+    const off = { history: false, retries: 'job', maxCrashes: null, deadLetters: false } as const;
+    const options = { ...off, partitions: 2, keepFinishedMs: 1_000, codec: utf8 };
+    const mails = await client.queue('mails', options);
+    expectTypeOf(mails).toEqualTypeOf<WorkQueue<string, string>>();
+    await client.queue('mails', options);
+    const { topics, queue } = await stateOf(client);
+    expect(topics).toEqual({ mails: { maxAgeMs: 1_000 }, 'mails.steps': { streamIdleMs: 1_000 } });
+    expect([queue!.history, queue!.retries, queue!.maxCrashes]).toEqual([undefined, undefined, undefined]);
+    expect((await client.admin.describeTopic('mails.steps')).partitions).toHaveLength(2);
+  });
+
+  test.each([
+    ['mails', { perkey: 2 }, 'no option "perkey"'],
+    ['mails', { keepDeadMs: 0 }, 'keepDeadMs is an integer from 1000'],
+    ['mails', { keepDeadMs: 1_000, deadLetters: false }, 'needs dead letters'],
+    ['m'.repeat(196), {}, 'characters'],
+  ])('refuses invalid input before it creates anything: %#', async (name, options, message) => {
+    const { client } = await start();
+    await expect(client.queue(name, options as object)).rejects.toThrow(message);
+    expect(await all(client.admin.listTopics({ prefix: 'm' }))).toEqual([]);
+  });
+
+  test('keeps unfinished and dead jobs beyond the retention of finished ones', { tags: 'slow' }, async () => {
+    const { broker, client } = await start();
+    const mails = await client.queue<string>('mails', { keepFinishedMs: 3_600_000, maxDeliveries: 1 });
+    const failing = mails.work((job) => Promise.reject(new Error(job.value)), { onFailed: () => undefined });
+    await mails.enqueue({ value: 'dead' });
+    await broker.idle();
+    await failing.drain();
+    await mails.enqueue([{ value: 'delayed', afterMs: 5 * 3_600_000 }, { value: 'waiting' }]);
+    for (let hour = 0; hour < 6; hour++) await broker.advance(3_600_000);
+    expect(await mails.redrive()).toBe(1);
+    const values: string[] = [];
+    mails.work((job) => void values.push(job.value));
+    await broker.idle();
+    expect(values.sort()).toEqual(['dead', 'delayed', 'waiting']);
+  });
+});
+
+describe('what exists', () => {
+  test('keeps its settings, and is found with one request', async () => {
+    const { client } = await start();
+    await client.admin.ensureTopic({ name: 'mails' });
+    await client.admin.ensureQueue({ topic: 'mails', name: 'mails', perKey: 2 });
+    const before = await stateOf(client);
+    const operations = watchOperations();
+    await client.queue('mails', { perKey: 2, order: 'none' });
+    expect(operations.names).toEqual(['listQueues']);
+    expect(await stateOf(client)).toEqual(before);
+  });
+
+  test('is refused if it differs from a given setting, unless update allows the change', async () => {
+    const { client } = await start();
+    await client.queue('mails', { perKey: 2 });
+    await expect(client.queue('mails', { perKey: 3 })).rejects.toThrow('perKey is 2, not 3. Pass update: true.');
+    await expect(client.queue('mails', { from: 'latest', update: true })).rejects.toThrow('from cannot be changed');
+    await expect(client.queue('mails', { keepDeadMs: 60 * DAY_MS })).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
+    await expect(client.queue('mails', { keepFinishedMs: DAY_MS, update: true })).rejects.toThrow('lowerRetention');
+    expect(await stateOf(client)).toMatchObject(DEFAULTS);
+    await client.queue('mails', { perKey: null, keepDeadMs: 60 * DAY_MS, update: true });
+    await client.queue('mails', { keepFinishedMs: DAY_MS, update: { lowerRetention: true } });
+    const { topics, queue } = await stateOf(client);
+    expect(queue).toMatchObject(DEFAULTS.queue);
+    expect(queue!.perKey).toBeUndefined();
+    expect(topics).toEqual({
+      mails: { maxAgeMs: DAY_MS },
+      'mails.dead': { maxAgeMs: 60 * DAY_MS },
+      'mails.steps': { streamIdleMs: DAY_MS },
+    });
+  });
+
+  test.each<Rights>([{ append: ['mails'] }, { work: ['mails'] }])('needs no more than %j', async (rights) => {
+    const { broker, client } = await start();
+    await client.admin.setUser({ name: 'app', ...rights });
+    const app = broker.client({ auth: { token: (await client.admin.createToken('app')).token } });
+    const options = { perKey: 2, keepFinishedMs: DAY_MS, keepDeadMs: DAY_MS, deadLetters: 'failures', update: true };
+    await expect(app.queue('mails', options)).rejects.toMatchObject({ code: 'FORBIDDEN' });
+    await client.queue('mails', options);
+    await app.queue('mails', options);
+  });
+});
+
+describe('the queue', () => {
+  test('frees a name when its job ends, also on a topic with streams', async () => {
+    const { broker, client } = await start();
+    await client.admin.ensureTopic({ name: 'mails', streams: true });
+    const mails = await client.queue<number>('mails');
+    const first = await mails.enqueue({ name: 'sync', value: 1 });
+    expect(await mails.enqueue([{ name: 'sync', value: 2 }])).toEqual([{ id: first.id, isNew: false }]);
+    mails.work((job) => [job.key ?? null, job.value]);
+    expect(await mails.result({ name: 'sync' })).toEqual([null, 1]);
+    await broker.idle();
+    const [second] = await mails.enqueue([{ name: 'sync', value: 3, afterMs: DAY_MS }]);
+    expect(await mails.getJob({ name: 'sync' })).toMatchObject({ job: second!.id, state: 'postponed' });
+    expect(await mails.runJob({ name: 'sync' })).toBe(true);
+    expect(await mails.result({ name: 'sync' })).toEqual([null, 3]);
+  });
+
+  test('stands for its topic, codec and rule of names in outboxes and schedules', async () => {
+    const { broker, client } = await start();
+    await client.admin.ensureTopic({ name: 'mails', streams: true });
+    const mails = await client.queue<{ from: string }>('mails');
+    const seen: unknown[] = [];
+    mails.work((job) => void seen.push([job.value.from, job.key]));
+    const outbox = client.outbox('shop', { check: () => 'commit' });
+    await (await outbox.prepare({ topic: mails, name: 'sync', value: { from: 'outbox' } })).commit();
+    await broker.idle();
+    expectTypeOf<ScheduledRecord<typeof mails>['value']>().toEqualTypeOf<{ from: string }>();
+    await client.schedule('sync', { everyMs: DAY_MS }, { topic: mails, name: 'sync', value: { from: 'schedule' } });
+    await client.runSchedule('sync');
+    await broker.advance(5_000, { stepwise: true });
+    expect(seen.at(0)).toEqual(['outbox', undefined]);
+    expect(seen.at(-1)).toEqual(['schedule', undefined]);
+  });
+
+  test('counts, lists, finds and drops the jobs of all partitions', async () => {
+    const { client } = await start();
+    const mails = await client.queue<number>('mails', { partitions: 3 });
+    await mails.enqueue(['a', 'b', 'c', 'd'].map((key, value) => ({ key, value, name: 'n' })));
+    await mails.enqueue({ value: 4, afterMs: DAY_MS });
+    expect(await mails.counts()).toMatchObject({ waiting: 4, running: 0, postponed: 1, dead: 0 });
+    expect(await mails.dropJobs({ name: 'n', key: 'b' })).toBe(1);
+    const waiting = await all(mails.listJobs({ state: 'waiting' }));
+    expect(waiting.map(({ key }) => key).sort()).toEqual(['a', 'c', 'd']);
+    expect(await all(mails.findJobs('b'))).toMatchObject([{ state: 'dropped' }]);
+    expect(await mails.set({ paused: true })).toMatchObject({ paused: true });
+  });
+});
