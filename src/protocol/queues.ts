@@ -113,6 +113,8 @@ export interface DeadLetter {
    * malformed, or it leaves no room for this header.
    */
   readonly missing?: 'trimmed' | 'malformed' | 'too large' | undefined;
+  /** The key of the record is the name of its job. */
+  readonly isNamed?: true | undefined;
 }
 
 export interface QueuePartitionInfo {

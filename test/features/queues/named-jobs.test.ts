@@ -167,6 +167,22 @@ describe('a name', () => {
     expect(ran).toEqual(['a', 'a']);
   });
 
+  test('stays with a job that is redriven from its dead letter, however often it dies', async () => {
+    const { broker, admin, mails, work } = await setUp();
+    const seen: unknown[] = [];
+    work(({ name, headers }) => {
+      if (seen.push({ name, headers }) < 3) throw new Reject('no address');
+    });
+    await mails.enqueue({ name, value: 'a' });
+    await broker.idle();
+    await admin.trim('mails', 1);
+    for (const _ of [1, 2]) {
+      expect(await admin.redriveQueue('mails', 'send')).toBe(1);
+      await broker.idle();
+    }
+    expect(seen).toEqual(Array(3).fill({ name, headers: [] }));
+  });
+
   test('needs append on its stream to enqueue, and work to cancel', async () => {
     const { broker, admin } = await setUp();
     await admin.setUser({ name: 'web', append: ['mails/u42~*'] });

@@ -7,6 +7,8 @@ import {
   type DeadLetter,
   type DecodedRecord,
   headersOfCopy,
+  jobHeaderOf,
+  jobMarkIn,
   MARKER_HEADER,
   type NewRecord,
   ORIGIN_HEADER,
@@ -70,7 +72,9 @@ export function deadLetter(found: Found, about: DeadLetter): NewRecord {
   if (typeof found === 'string') {
     return { value: NO_BYTES, headers: [headerOf(DEAD_LETTER_HEADER, JSON.stringify({ ...about, missing: found }))] };
   }
-  const header = headerOf(DEAD_LETTER_HEADER, JSON.stringify(about));
+  // The mark itself would make the letter a named job of its own topic.
+  const isNamed = jobMarkIn(found.headers)?.isNamed === true;
+  const header = headerOf(DEAD_LETTER_HEADER, JSON.stringify(isNamed ? { ...about, isNamed } : about));
   // Options that do not count in the job's topic may be bound to the dead-letter topic, and would count there.
   const hasOptions = optionsIn(found, about.topic, crc32c) !== undefined;
   return { ...found, headers: [...(hasOptions ? headersOfCopy : producerHeaders)(found.headers), header] };
@@ -101,11 +105,12 @@ export function redriven(found: Found): NewRecord {
   return { ...found, headers: [...producerHeaders(originalHeaders(found)), ...own] };
 }
 
-/** The original record in a dead letter, with the id of its job. Undefined: the letter lacks it. */
+/** The original record in a dead letter, with the id and name of its job. Undefined: the letter lacks it. */
 export function recordIn(letter: DecodedRecord): DecodedRecord | undefined {
   const about = readDeadLetter(letter);
   if (about === undefined || about.missing !== undefined) return undefined;
-  return { ...letter, headers: [...originalHeaders(letter), headerOf(ORIGIN_HEADER, about.origin)] };
+  const mark = about.isNamed === true ? [jobHeaderOf({ isNamed: true, dueMs: 0 })] : [];
+  return { ...letter, headers: [...originalHeaders(letter), ...mark, headerOf(ORIGIN_HEADER, about.origin)] };
 }
 
 /**

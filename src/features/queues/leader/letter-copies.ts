@@ -1,7 +1,7 @@
 /** Gets the records of carried and redriven jobs from their parcels or dead letters, once the originals are gone. */
 import { onLogError } from '../../../base/background.ts';
 import { crc32c } from '../../../partition/index.ts';
-import { encodeRecordBatch, headersOfCopy, jobIdOf, patchBatch } from '../../../protocol/index.ts';
+import { encodeRecordBatch, jobIdOf, ORIGIN_HEADER, patchBatch } from '../../../protocol/index.ts';
 import { CarriedRecords } from '../carried-records.ts';
 import type { QueueContext } from '../context.ts';
 import { jobIdAt, jobSourceOf } from '../job-ids.ts';
@@ -32,7 +32,8 @@ export function letterCopies(context: QueueContext, { machine, name, topicId, pa
       const topic = context.routes.topic({ id: topicId });
       // Older workers show the origin header to handlers, so it is sent only if the offset does not give the id.
       const id = jobIdOf({ ...record, offset }, jobSourceOf(topic, partition));
-      const headers = id === jobIdAt(topic, partition, offset) ? headersOfCopy(record.headers) : record.headers;
+      const hasOwnId = id === jobIdAt(topic, partition, offset);
+      const headers = record.headers.filter(({ key }) => key !== ORIGIN_HEADER || !hasOwnId);
       const batch = encodeRecordBatch([{ ...record, headers }], { nowMs: record.timestampMs, crc32c, isStored: true });
       patchBatch(batch, offset, 0);
       return batch;

@@ -30,7 +30,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     id: 'job-id-in-headers',
     mistake: 'A redriven job has its id in a header, which its handler forwards to other jobs.',
     edits: [
-      { file: `${QUEUES}/leader/letter-copies.ts`, from: 'headersOfCopy(record.headers)', to: 'record.headers' },
+      { file: `${QUEUES}/leader/letter-copies.ts`, from: 'key !== ORIGIN_HEADER || !hasOwnId', to: 'true' },
       { file: 'src/client/queue/client-job.ts', from: 'producerHeaders(record.headers)', to: 'record.headers' },
     ],
   },
