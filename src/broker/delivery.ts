@@ -69,6 +69,8 @@ export interface Source<Batch> {
   state(): SenderState | undefined;
   /** The producer id for the batch in flight. */
   producerId(): string;
+  /** The lowest epoch for the next batch. Default: 0. */
+  firstEpoch?(): number;
   /** Chooses the records of the next batch. Undefined: there are none. */
   next(): Promise<Batch | undefined>;
   /** Commits step 1. @returns false if the state has changed since the records were chosen. */
@@ -217,7 +219,8 @@ export class Sender<Batch> {
       if (this.isSuspended) return await source.onSuspended?.();
       const batch = await source.next();
       if (batch === undefined) return;
-      const id = nextId(state, env.clock.nowMs(), this.#epochMin);
+      const first = source.firstEpoch?.() ?? 0;
+      const id = nextId(state, env.clock.nowMs(), first + (this.#epochMin % (2 ** 32 - first)));
       if (!(await source.begin(batch, id))) return;
       await this.#deliver(batch, id, true);
     }

@@ -22,9 +22,11 @@ import {
   jobsTopicOf,
   LogError,
   type NewRecord,
+  OPTIONS_LEVEL,
   recordBytes,
 } from '../../../protocol/index.ts';
 import { jobSourceOf } from '../job-ids.ts';
+import { keyHashOf } from '../key-hash.ts';
 import {
   type DeadLetterRef,
   type DeliveryState,
@@ -61,6 +63,10 @@ export interface LetterBatch {
 }
 
 const BATCH_RECORDS_MAX = 5_000;
+/** From this epoch on, the producer id also depends on the name of the queue. */
+const NAMED_EPOCH = 2 ** 31;
+/** Such an id has a hash in place of the queue's id, which is a log index below this number. */
+const NAMED_IDS = 2 ** 39;
 
 export class RejectedRecords implements Source<LetterBatch> {
   readonly queue: string;
@@ -91,7 +97,24 @@ export class RejectedRecords implements Source<LetterBatch> {
 
   /** A queue that was deleted and created again is a new producer. */
   producerId(): string {
-    return clusterProducerId(this.#partition.groupId, this.#queueState!.id);
+    const { id, name } = this.#queueState!;
+    const named = NAMED_IDS + (keyHashOf(Buffer.from(`${id}/${name}`)) % NAMED_IDS);
+    return clusterProducerId(this.#partition.groupId, this.#isNamed ? named : id);
+  }
+
+  /**
+   * Until version 0.5.0, one entry could open several queues, which then have one id. As one producer, each would turn
+   * the letters of the others into duplicates. The switch is the epoch of a batch, so a resent batch keeps its producer.
+   */
+  firstEpoch(): number {
+    const { machine, catalog } = this.#partition;
+    const own = this.#queueState;
+    const hasTwin = machine.working.some((queue) => queue !== own && queue.id === own?.id);
+    return this.#isNamed || (hasTwin && catalog().level >= OPTIONS_LEVEL) ? NAMED_EPOCH : 0;
+  }
+
+  get #isNamed(): boolean {
+    return (this.state()?.epoch ?? 0) >= NAMED_EPOCH;
   }
 
   async next(): Promise<LetterBatch | undefined> {

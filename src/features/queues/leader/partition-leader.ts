@@ -69,6 +69,8 @@ export class PartitionLeader implements Leader {
   readonly #endDeadLetters: () => void;
   /** The catalog version that the queues match. Undefined makes the next tick reconcile them again. */
   #reconciledVersion: number | undefined;
+  /** Set while an `open` is in flight. The index of its entry is the id of its queue, so other queues wait. */
+  #opening: { hasSuccessor: boolean } | undefined;
   #isEnded = false;
 
   constructor(context: QueueContext, groupId: number, machine: QueueMachine, log: TopicLog) {
@@ -483,11 +485,12 @@ export class PartitionLeader implements Leader {
     const setUp = [configureCommand(host, queue), levelCommand(host, name)].filter((command) => command !== undefined);
     if (this.machine.get(name) !== undefined) start();
     else if (!this.#catalogCheck.poll()) this.#reconciledVersion = undefined;
-    else if (!this.#context.jobsLevel.isReached) this.#propose(open, start);
+    else if (this.#opening !== undefined) this.#opening.hasSuccessor = true;
+    else if (!this.#context.jobsLevel.isReached) this.#proposeOpen(open, start);
     else if (queue.firstOffsets !== undefined) {
       // The dead letters of a restored queue come from the backup, so it needs no new archive.
       for (const command of this.#archive.forgetDelivered(name, open.next)) this.#propose(command);
-      this.#propose(open, () => this.#adoptInBackground(name));
+      this.#proposeOpen(open, () => this.#adoptInBackground(name));
       for (const command of setUp) this.#propose(command);
     } else {
       // An imported queue gets the dead jobs of its source instead of those that this cluster has archived.
@@ -496,7 +499,7 @@ export class PartitionLeader implements Leader {
       // These commands share one entry, so the queue never adopts the dead letters of an earlier queue of its name.
       for (const command of isImported ? [closeArchive] : this.#archive.beforeOpen(name, open.next))
         this.#propose(command);
-      this.#propose(open);
+      this.#proposeOpen(open);
       for (const command of setUp) this.#propose(command);
       this.#propose({ kind: 'adopt', queue: name, isLast: true, dead: [] }, start);
     }
@@ -567,7 +570,16 @@ export class PartitionLeader implements Leader {
       });
   }
 
-  #propose(command: QueueCommand, onApplied?: () => void): void {
+  #proposeOpen(open: QueueCommand, onApplied?: () => void): void {
+    const opening = { hasSuccessor: false };
+    this.#opening = opening;
+    this.#propose(open, onApplied, () => {
+      this.#opening = undefined;
+      if (opening.hasSuccessor && !this.#isEnded && this.#reconciledVersion !== undefined) this.#reconcile();
+    });
+  }
+
+  #propose(command: QueueCommand, onApplied?: () => void, onEnded?: () => void): void {
     this.log.propose(encodeQueueCommand(command)).then((outcome) => {
       try {
         expectAppended(outcome);
@@ -577,6 +589,7 @@ export class PartitionLeader implements Leader {
         this.#reconciledVersion = undefined;
         this.#context.env.logger.debug({ err: error }, 'a change of a work queue failed; retrying');
       }
+      onEnded?.();
     });
   }
 }

@@ -1,8 +1,11 @@
 /** Dead letters through the operations of the broker, on simulated nodes. */
 import { afterEach, describe, expect, test } from 'vitest';
+import { utf8 } from '../../../../src/client/index.ts';
+import { testBroker } from '../../../../src/testing/index.ts';
 import { failure, started, THREE } from '../../../broker/support/clients.ts';
 import { crashAll } from '../../../broker/support/endings.ts';
 import type { SimCluster } from '../../../broker/support/sim-cluster.ts';
+import { foundClustersAt } from '../../../support/initial-level.ts';
 import {
   aboutOf,
   allMoved,
@@ -53,6 +56,22 @@ describe('a rejected record', () => {
     // The letters are not those of the new queue, which gives out all records.
     expect(await cluster.wait(broker.run('redriveQueue', { ...PLACE }))).toEqual({ records: 0, more: false });
     expect(await rejectAll(cluster)).toBe(3);
+  });
+
+  test('gets a letter from each queue of an added partition, also below feature level 12', async () => {
+    foundClustersAt(11);
+    await using broker = await testBroker();
+    const client = broker.client();
+    const { admin } = client;
+    const queues = ['send', 'audit', 'bill'];
+    await admin.createTopic({ name: 'mails' });
+    for (const name of queues) await admin.ensureQueue({ topic: 'mails', name });
+    await admin.setPartitions('mails', 2);
+    const mails = client.topic('mails', utf8);
+    await mails.append({ value: 'm', partition: 1 });
+    for (const name of queues) mails.queue(name).work((job) => job.reject('no address'));
+    await broker.idle();
+    expect((await client.topic('mails.dead').read()).records).toHaveLength(queues.length);
   });
 
   test('is dropped when the queue has no dead letters', async () => {

@@ -1,7 +1,7 @@
 /** Dead letters when processes end, answers are lost and records are trimmed, at each step of a batch. */
 import { describe, expect, test } from 'vitest';
 import { ProducerTable } from '../../../../src/partition/state/producer-table.ts';
-import { LogError } from '../../../../src/protocol/index.ts';
+import { LogError, OPTIONS_LEVEL } from '../../../../src/protocol/index.ts';
 import { Prng } from '../../../raft/support/prng.ts';
 import { amount, firstSeed } from '../../../support/amount.ts';
 import { aboutOf, textOf } from './support/queue-cluster.ts';
@@ -42,6 +42,21 @@ describe('every rejected record is a dead letter once', () => {
     await logs.arriveLate();
     expect(numbersIn(logs)).toEqual([0, 1, 2, 3, 4, 5]);
     expect(logs.leader.counts).toEqual({ pending: 0, stalled: 0 });
+  });
+
+  test('in two queues that have one id, also for the batch in flight at the upgrade', async () => {
+    const logs = new TwoLogs();
+    logs.reject(values(0, 2));
+    logs.fateOf = (step) => (step === 'append' ? 'killed after' : 'done');
+    await logs.run(2);
+    logs.fateOf = () => 'done';
+    logs.openTwin('audit', OPTIONS_LEVEL);
+    for (const [at, queue] of ['audit', 'send', 'audit'].entries()) {
+      await logs.run();
+      logs.reject(values(2 + at, 1), queue);
+    }
+    await logs.run();
+    expect(numbersIn(logs)).toEqual([0, 1, 2, 3, 4]);
   });
 
   test('in random runs, with trims: what was trimmed is named', { tags: 'slow' }, async () => {

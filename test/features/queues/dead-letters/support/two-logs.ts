@@ -97,8 +97,17 @@ export class TwoLogs {
     this.machine.apply(encodeQueueCommand(command), { index: this.#index, appendTimeMs: this.time.nowMs });
   }
 
+  /** Opens a second queue with the id of the first, as version 0.5.0 did if both were opened in one entry. */
+  openTwin(name: string, level: number): void {
+    const at = { index: this.machine.get('send')!.id, appendTimeMs: 0 };
+    this.catalog.apply({ kind: 'set-queue', topic: 'mails', queue: { ...QUEUE, name } }, { ...at, index: 10 });
+    this.catalog.apply({ kind: 'raise-level', level }, { ...at, index: 11 });
+    this.machine.apply(encodeQueueCommand({ kind: 'open', queue: name, next: this.#tail }), at);
+    this.elect();
+  }
+
   /** Appends records, has them taken, and rejects them. */
-  reject(values: readonly Uint8Array[]): void {
+  reject(values: readonly Uint8Array[], queue = 'send'): void {
     const range = { first: this.#tail, last: this.#tail + values.length - 1 };
     const batch = encodeRecordBatch(
       values.map((value) => ({ value })),
@@ -108,9 +117,9 @@ export class TwoLogs {
     this.#batches.push(batch);
     this.#tail += values.length;
     const ranges = [{ ...range, keyHash: 0, after: -1 }];
-    this.apply({ kind: 'take', queue: 'send', worker: WORKER, perKey: 0, ranges });
+    this.apply({ kind: 'take', queue, worker: WORKER, perKey: 0, ranges });
     const settlement = { kind: 'reject', reason: 'no' } as const;
-    this.apply({ kind: 'settle', queue: 'send', grant: this.#index, settlement, ranges: [range] });
+    this.apply({ kind: 'settle', queue, grant: this.#index, settlement, ranges: [range] });
   }
 
   trim(before: number): void {
