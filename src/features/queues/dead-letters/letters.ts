@@ -7,7 +7,7 @@ import {
   type DeadLetter,
   type DecodedRecord,
   headersOfCopy,
-  jobHeaderOf,
+  JOB_HEADER,
   jobMarkIn,
   MARKER_HEADER,
   type NewRecord,
@@ -109,7 +109,7 @@ export function redriven(found: Found): NewRecord {
 export function recordIn(letter: DecodedRecord): DecodedRecord | undefined {
   const about = readDeadLetter(letter);
   if (about === undefined || about.missing !== undefined) return undefined;
-  const mark = about.isNamed === true ? [jobHeaderOf({ isNamed: true, dueMs: 0 })] : [];
+  const mark = about.isNamed === true ? [headerOf(JOB_HEADER, 'named')] : [];
   return { ...letter, headers: [...originalHeaders(letter), ...mark, headerOf(ORIGIN_HEADER, about.origin)] };
 }
 
