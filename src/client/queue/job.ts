@@ -39,6 +39,8 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   readonly grant: number;
   /** The number of this delivery, starting at 1. */
   readonly deliveries: number;
+  /** The `maxDeliveries` that the job was enqueued with. Without one, the queue's setting applies. */
+  readonly maxDeliveries?: number | undefined;
   /** Aborted when the lease is lost. Another worker then gets the job soon. */
   readonly signal: AbortSignal;
   /**
