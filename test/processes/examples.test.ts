@@ -259,7 +259,9 @@ example('orders.test.mjs', async () => {
 
 test('every example is run, and listed in the README', () => {
   const files = readdirSync(EXAMPLES).filter((name) => name !== 'README.md');
-  const tested = readdirSync('test/processes/examples').map((name) => name.replace('.test.ts', '.mjs'));
+  const tested = readdirSync('test/processes/examples')
+    .map((name) => name.replace('.test.ts', ''))
+    .map((name) => (files.includes(`${name}.ts`) ? `${name}.ts` : `${name}.mjs`));
   // openapi-generator.test.ts runs these.
   tested.push('mails.go', 'Mails.java');
   expect([...covered, ...tested].sort()).toEqual(files.sort());

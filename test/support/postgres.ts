@@ -13,13 +13,15 @@ export interface Connection {
 }
 
 export interface Pool extends Connection {
-  connect(): Promise<Connection>;
+  connect(): Promise<Connection & { release(): void }>;
   on(event: 'error', listener: () => void): void;
   end(): Promise<void>;
 }
 
 export interface Postgres extends AsyncDisposable {
   readonly pool: Pool;
+  /** The settings with which another process creates a pool. */
+  readonly settings: object;
 }
 
 /** Debian keeps the server's programs out of PATH. */
@@ -45,7 +47,8 @@ export async function startPostgres(): Promise<Postgres> {
   const server = spawn(join(PROGRAMS!, 'postgres'), flags, { ...options, stdio: 'ignore' });
   const ended = once(server, 'exit');
   const pg = createRequire(import.meta.url)('pg') as { Pool: new (settings: object) => Pool };
-  const pool = new pg.Pool({ host: folder, port: 5432, user: 'test', database: 'postgres', ssl: false });
+  const settings = { host: folder, port: 5432, user: 'test', database: 'postgres', ssl: false };
+  const pool = new pg.Pool(settings);
   // The server's shutdown may reach a connection that is still closing.
   pool.on('error', () => undefined);
   const stop = async (): Promise<void> => {
@@ -59,5 +62,5 @@ export async function startPostgres(): Promise<Postgres> {
     await stop();
     throw error;
   }
-  return { pool, [Symbol.asyncDispose]: () => pool.end().finally(stop) };
+  return { pool, settings, [Symbol.asyncDispose]: () => pool.end().finally(stop) };
 }
