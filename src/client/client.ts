@@ -208,7 +208,7 @@ class PooledClient implements Client {
       slicer: new TimeSlicer(platform),
       oneShots,
       laterAppends: new OneShotAppends(sending),
-      results: new AwaitedResults(platform.timers, requests),
+      results: new AwaitedResults(platform, requests),
       checkOpen: () => this.#checkOpen(),
       buffers: new BatchBuffers(),
       locks: new Set(),

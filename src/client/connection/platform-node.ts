@@ -1,4 +1,5 @@
 /** Platform for Node.js: system time and randomness, sockets from `ws`, and the native checksum if it is installed. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { TimerHandle } from '../../base/env.ts';
@@ -53,6 +54,7 @@ export const nodePlatform: Platform = {
       setImmediate(fn);
     },
   },
+  asyncContext: new AsyncLocalStorage<object>(),
   random: {
     next: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
     bytes: (count: number) => new Uint8Array(randomBytes(count)),

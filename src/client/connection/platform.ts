@@ -32,6 +32,8 @@ export interface Platform {
   readonly wallTimers?: WallTimers;
   /** Tells a test broker that a worker takes the jobs of a queue, until the returned function is called. */
   trackWorker?(topic: string, queue: string): () => void;
+  /** Passes a value on to all asynchronous work that a function starts. Absent in browsers. */
+  readonly asyncContext?: { run<T>(value: object, fn: () => T): T; getStore(): object | undefined };
   readonly random: Random;
   readonly crc32c: Crc32c;
   /**

@@ -3,10 +3,14 @@
  * handlers, so a parent that awaits a child of the same process would wait for a worker that no longer exists.
  *
  * Other processes may still run the child, so such a call ends only after its queue has made no progress for a while.
- * The parent then goes back to its queue, as if the time limit of drain() had interrupted it.
+ * The parent then goes back to its queue, as if the time limit of drain() had interrupted it, even if it catches
+ * the error. The asynchronous context tells which handler has made a call. That context slows down every promise of
+ * the process before Node.js 24, so handlers get it only from the client's first call on. A call without it may belong
+ * to any handler without it, unless one of those has thrown its error or passed its signal.
  */
-import type { TimerHandle, Timers } from '../../base/env.ts';
+import type { TimerHandle } from '../../base/env.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
+import type { Platform } from '../connection/platform.ts';
 import type { Requests } from '../connection/requests.ts';
 import type { Ending } from '../ending.ts';
 
@@ -18,7 +22,13 @@ interface QueueName {
 interface Call {
   readonly job: FieldsOf<'jobResult'>;
   readonly signal: AbortSignal | undefined;
+  /** The job of the handler that has made the call, if that is known. */
+  readonly caller: object | undefined;
   readonly reject: (error: LogError) => void;
+}
+
+interface HandledJob {
+  readonly signal: AbortSignal;
 }
 
 /** A call ends after one or two of these periods without progress. Docker allows 10 s for a stop. */
@@ -27,19 +37,32 @@ const STALLED_MS = 4_000;
 const CAUSES_MAX = 16;
 
 export class AwaitedResults {
-  readonly #timers: Timers;
+  readonly #platform: Pick<Platform, 'timers' | 'asyncContext'>;
   readonly #requests: Requests;
   readonly #calls = new Set<Call>();
   /** The queues for which this client has started a worker. */
   readonly #worked = new Set<string>();
   /** While the client drains, the queues that have delivered a result in the current period. */
   #progressed: Set<string> | undefined;
-  /** The errors and signals of the calls that drain() has ended. */
-  readonly #givenUp = new Set<unknown>();
+  /** Set by the first call of a client with workers. */
+  #context: Platform['asyncContext'];
+  /** The jobs whose handlers run in that context. */
+  readonly #traced = new WeakSet<object>();
+  /** The calls that drain() has ended, by their errors. */
+  readonly #givenUp = new Map<unknown, Call>();
+  /** The ended calls whose handler is unknown. */
+  readonly #unclaimed = new Set<Call>();
 
-  constructor(timers: Timers, requests: Requests) {
-    this.#timers = timers;
+  constructor(platform: Pick<Platform, 'timers' | 'asyncContext'>, requests: Requests) {
+    this.#platform = platform;
     this.#requests = requests;
+  }
+
+  /** Calls the handler of a job. */
+  handle<Job extends HandledJob>(job: Job, handler: (job: Job) => unknown): unknown {
+    if (this.#context === undefined) return handler(job);
+    this.#traced.add(job);
+    return this.#context.run(job, () => handler(job));
   }
 
   addWorker(queue: QueueName): void {
@@ -48,8 +71,9 @@ export class AwaitedResults {
 
   /** Settles like `result`, unless drain() ends the call first. */
   track<T>(job: Call['job'], signal: AbortSignal | undefined, result: Promise<T>): Promise<T> {
+    if (this.#worked.size > 0) this.#context = this.#platform.asyncContext;
     return new Promise((resolve, reject) => {
-      const call = { job, signal, reject };
+      const call = { job, signal, caller: this.#context?.getStore(), reject };
       this.#calls.add(call);
       void result.then(resolve, reject).then(() => {
         if (this.#calls.delete(call)) this.#progressed?.add(keyOf(job));
@@ -62,7 +86,7 @@ export class AwaitedResults {
     const progressed = new Set<string>();
     this.#progressed = progressed;
     let earlier = [...this.#calls];
-    return this.#timers.every(STALLED_MS, () => {
+    return this.#platform.timers.every(STALLED_MS, () => {
       const isStalled = (key: string): boolean => this.#worked.has(key) && !progressed.has(key);
       for (const call of ending.hasLimit() ? [] : earlier) {
         if (this.#calls.has(call) && isStalled(keyOf(call.job))) void this.#endUnlessStarted(call);
@@ -73,17 +97,19 @@ export class AwaitedResults {
   }
 
   /**
-   * Whether drain() has ended a call of this handler. The job's signal tells that even if the handler has caught the
-   * error, and would complete its job without the child.
+   * Whether drain() may have ended a call of this handler, which would otherwise complete its job without the child.
    * @param thrown What the handler has thrown, if anything.
    */
-  hasInterrupted(job: { readonly signal: AbortSignal }, thrown: unknown): boolean {
+  hasInterrupted(job: HandledJob, thrown: unknown): boolean {
     if (this.#givenUp.size === 0) return false;
+    const own = [...this.#givenUp.values()].filter(({ caller, signal }) => caller === job || signal === job.signal);
     let error = thrown;
     for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth++, error = error.cause) {
-      if (this.#givenUp.has(error)) return true;
+      const call = this.#givenUp.get(error);
+      if (call !== undefined) own.push(call);
     }
-    return this.#givenUp.has(job.signal);
+    for (const call of own) this.#unclaimed.delete(call);
+    return own.length > 0 || (this.#unclaimed.size > 0 && !this.#traced.has(job));
   }
 
   async #endUnlessStarted(call: Call): Promise<void> {
@@ -92,8 +118,8 @@ export class AwaitedResults {
     if ((status?.state !== 'waiting' && status?.state !== 'postponed') || !this.#calls.delete(call)) return;
     const what = `The client is draining, and no other process has taken job ${status.job} of "${call.job.queue}".`;
     const error = new LogError('CLOSED', what, { details: { topic: call.job.topic } });
-    this.#givenUp.add(error);
-    if (call.signal !== undefined) this.#givenUp.add(call.signal);
+    this.#givenUp.set(error, call);
+    if (call.caller === undefined) this.#unclaimed.add(call);
     call.reject(error);
   }
 }

@@ -315,7 +315,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     let result: unknown;
     let isAsync = true;
     try {
-      result = this.#options.handler(job);
+      result = this.#host.results.handle(job, (own) => this.#options.handler(own));
       isAsync = isPromise(result);
     } catch (error) {
       result = Promise.reject(error);

@@ -8,8 +8,12 @@ const STALLED_MS = 4_000;
 
 type Child = (signal?: AbortSignal) => Promise<unknown>;
 
-/** Starts a parent that calls `child()` only after the drain has stopped the worker of the children. */
-async function draining(parent: (child: Child, job: Job<string, string>) => Promise<unknown>) {
+/**
+ * Starts a parent that calls `child()` only after the drain has stopped the worker of the children. Another job runs
+ * beside it until `drained()` is called.
+ * @param isFirst Whether the call of the parent is the first result() of its client.
+ */
+async function draining(parent: (child: Child, job: Job<string, string>) => Promise<unknown>, isFirst = true) {
   const { every } = nodePlatform.timers;
   let endPeriod = (): void => {};
   const spy = vi.spyOn(nodePlatform.timers, 'every').mockImplementation((periodMs, fn) => {
@@ -23,12 +27,18 @@ async function draining(parent: (child: Child, job: Job<string, string>) => Prom
     await broker.stop();
   });
   const [client, other] = [broker.client(), broker.client()];
-  for (const topic of ['albums', 'photos']) {
+  for (const topic of ['albums', 'photos', 'covers']) {
     await other.admin.ensureTopic({ name: topic });
     await other.admin.ensureQueue({ topic, name: 'run', history: true, backoffMs: [3_600_000] });
   }
   const [albums, photos] = [client.topic('albums', utf8), client.topic('photos', utf8)];
   const children = photos.queue('run').work(() => 'own');
+  if (!isFirst) await photos.queue('run').result((await photos.enqueue({ value: 'earlier' })).id);
+  const covers = client.topic('covers', utf8);
+  let finishCover: ((value?: unknown) => void) | undefined;
+  covers.queue('run').work(() => new Promise((resolve) => (finishCover = resolve)));
+  const cover = await covers.enqueue({ value: 'May' });
+  await eventually(() => finishCover !== undefined, { what: 'the other job' });
   const seen: string[] = [];
   const child: Child = async (signal) => {
     await children.closed;
@@ -43,7 +53,11 @@ async function draining(parent: (child: Child, job: Job<string, string>) => Prom
   albums.queue('run').work(handler, { onFailed: () => seen.push('failed') });
   const { id } = await albums.enqueue({ value: 'May' });
   await eventually(() => seen.includes('started'), { what: 'the parent' });
-  const drained = client.drain();
+  const draining = client.drain();
+  const drained = (): Promise<void> => {
+    finishCover!();
+    return draining;
+  };
   await eventually(() => seen.includes('awaiting'), { what: 'the child' });
   const stall = async (): Promise<void> => {
     endPeriod();
@@ -51,22 +65,34 @@ async function draining(parent: (child: Child, job: Job<string, string>) => Prom
     // The answer to this request follows those to the requests of the periods.
     await client.admin.getJob('albums', 'run', id);
   };
-  return { other, drained, stall, seen, parent: () => other.admin.getJob('albums', 'run', id) };
+  const stateOf = (topic: string, job: string) => () => other.admin.getJob(topic, 'run', job);
+  return { other, drained, stall, seen, parent: stateOf('albums', id), bystander: stateOf('covers', cover.id) };
 }
 
 const wrapped = (cause: unknown): never => {
   throw new Error('no photo', { cause });
 };
 
-test.each<[string, Parameters<typeof draining>[0]]>([
-  ['lets the error pass', (child) => child()],
-  ['wraps the error', (child) => child().catch(wrapped)],
-  ['catches the error, but has passed its signal', (child, { signal }) => Promise.allSettled([child(signal)])],
-])('a parent that %s goes back to its queue, and has not failed', async (_what, handler) => {
-  const { drained, stall, seen, parent } = await draining(handler);
-  await Promise.allSettled([stall(), drained]);
-  await drained;
-  expect(await parent()).toMatchObject({ state: 'waiting' });
+const swallowed = (child: Child): Promise<unknown> => child().catch(() => 'no photo');
+
+test.each<[string, Parameters<typeof draining>[0], boolean, string]>([
+  ['lets the error pass', (child) => child(), true, 'completed'],
+  ['wraps the error', (child) => child().catch(wrapped), true, 'completed'],
+  [
+    'catches the error, but has passed its signal',
+    (child, { signal }) => swallowed(() => child(signal)),
+    true,
+    'completed',
+  ],
+  ['swallows the error', swallowed, false, 'completed'],
+  // Either handler may have made the call.
+  ['swallows the error of the first call of its client', swallowed, true, 'waiting'],
+])('a parent that %s goes back to its queue, and has not failed', async (_what, handler, isFirst, ofBystander) => {
+  const { drained, stall, seen, parent, bystander } = await draining(handler, isFirst);
+  await stall();
+  await eventually(async () => (await parent()).state !== 'running', { what: 'the end of the parent' });
+  await drained();
+  expect([(await parent()).state, (await bystander()).state]).toEqual(['waiting', ofBystander]);
   expect(seen).not.toContain('failed');
 });
 
@@ -78,6 +104,6 @@ test('a parent waits for a child that another process runs', async () => {
   await eventually(() => finish !== undefined, { what: 'the other worker' });
   await stall();
   finish!('other');
-  await drained;
+  await drained();
   expect(await parent()).toMatchObject({ state: 'completed', result: 'other' });
 });
