@@ -159,7 +159,7 @@ export class Produce {
     if (topic !== undefined && layout === undefined) expectAppender(topic, head);
     const { producer } = head;
     const demands = { ...conditionsOf(head), layout };
-    const origin = jobOriginOf(head, bytes, topic);
+    const origin = jobOriginOf(head, bytes);
     if (origin !== undefined)
       return await this.#appendJobs(partition, { origin, batch: bytes, header, producer, demands });
     return answerOf(await partition.append(bytes, header, producer, demands), producer, bytes);
@@ -266,7 +266,7 @@ export class Produce {
     attempt.isFrozen = true;
     const demands = conditionsOf(attempt);
     const { header, producer } = attempt;
-    const origin = jobOriginOf(attempt, batch, attempt.route.topic);
+    const origin = jobOriginOf(attempt, batch);
     if (origin !== undefined) return await this.#appendJobs(partition, { origin, batch, header, producer, demands });
     return answerOf(await partition.append(batch, header, producer, demands), producer, batch);
   }
@@ -327,12 +327,11 @@ function conditionsOf({
 function jobOriginOf(
   { jobOrigin, producer, isFence }: Attempt | CallOf<'append'>,
   batch: Uint8Array,
-  topic: CatalogTopic | undefined,
 ): JobAppend['origin'] | undefined {
   if (jobOrigin !== undefined) return jobOrigin === 'list' ? 'list' : 'job';
   if (isFence === true || !isClusterProducer(producer)) return undefined;
-  // A name of the released form may replace a job that has options.
-  return mayHaveOptions(batch) || (topic?.hasJobOptions === true && mayHaveMarks(batch)) ? 'delivery' : undefined;
+  // A name of the released form may replace a job that only the table of names knows.
+  return mayHaveOptions(batch) || mayHaveMarks(batch) ? 'delivery' : undefined;
 }
 
 export function withoutStreams(name: string): LogError {

@@ -25,7 +25,7 @@ const ROWS = {
       catalogIndex: 'count?',
       partitions: 'count?',
       hasStreams: 'flag?',
-      jobOrigin: 'text?', // see JobAppend; below feature level 12 only with ifVersion, which an older leader applies
+      jobOrigin: 'text?', // see JobAppend; below feature level 12 only for names that an older leader handles too
     },
     answer: {
       baseOffset: 'baseOffset',

@@ -49,8 +49,8 @@ export async function enqueue(context: QueueContext, request: AppendRequest, app
   const { name, replace } = jobs[0]!.options;
   const isChecked = forms.includes('options');
   const ifVersion = isChecked || name === undefined || replace === true ? undefined : 'new';
-  const mayReplaceOptions = name !== undefined && topic.hasJobOptions === true;
-  const jobOrigin = isChecked || ifVersion !== undefined || mayReplaceOptions ? origin : undefined;
+  // Only the leader knows whether a released name is in the table of names too. This node's catalog may lag.
+  const jobOrigin = isChecked || name !== undefined ? origin : undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const batch = encodeRecordBatch(records, { nowMs, crc32c, isStored: true });
     let result: AppendResult;

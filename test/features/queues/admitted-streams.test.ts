@@ -3,6 +3,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { utf8 } from '../../../src/client/index.ts';
 import { encodeQueueCommand } from '../../../src/features/queues/machine/index.ts';
+import { Routes } from '../../../src/node/routes.ts';
 import { Partition } from '../../../src/partition/partition.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -257,4 +258,91 @@ test.each([
   await admin.redriveQueue('mails', 'send');
   const { isNew } = await mails.enqueue({ name, value: 'new', keepNameMs: 0, replace });
   expect([isNew, await runAll()]).toEqual([replace, [expected]]);
+});
+
+/** A job with a released name dies before the first option. */
+async function withDeadJob() {
+  const made = await setUp();
+  const { broker, admin, mails } = made;
+  await admin.setQueue('mails', 'send', { maxDeliveries: 1 });
+  const worker = mails.queue('send').work(() => Promise.reject(new Error('no such mailbox')), {
+    onFailed: () => undefined,
+  });
+  await mails.enqueue({ name, value: 'old' });
+  await broker.idle();
+  await worker.drain();
+  const useOption = () => mails.enqueue({ value: 'other', priority: 1, afterMs: 300 * DAY_MS });
+  return { ...made, useOption, redrive: () => admin.redriveQueue('mails', 'send') };
+}
+
+type DeadJob = Awaited<ReturnType<typeof withDeadJob>>;
+
+const LOSSES: readonly (readonly [string, (it: DeadJob) => Promise<unknown>])[] = [
+  ['its stream has a later record', ({ mails }) => mails.append({ key: name, value: 'plain' })],
+  ['its stream is deleted', ({ mails }) => mails.stream(name).delete()],
+];
+
+test.each(LOSSES)('a redriven job that died before the first option has its name although %s', async (_, lose) => {
+  for (const [replace, isRedrivenFirst] of [
+    [false, false],
+    [false, true],
+    [true, false],
+  ] as const) {
+    const it = await withDeadJob();
+    await lose(it);
+    for (const step of isRedrivenFirst ? [it.redrive, it.useOption] : [it.useOption, it.redrive]) await step();
+    const { isNew } = await it.mails.enqueue({ name, value: 'new', keepNameMs: 0, replace });
+    const ran = (await it.runAll()).filter((value) => value !== 'plain');
+    expect([isNew, ran]).toEqual([replace, [replace ? 'new' : 'old']]);
+  }
+});
+
+test('a redriven job that its stream has replaced does not turn away a job with keepNameMs', async () => {
+  const { broker, mails, useOption, redrive, runAll } = await withDeadJob();
+  await mails.enqueue({ name, value: 'second', replace: true });
+  const worker = mails.queue('send').work(() => undefined);
+  await broker.idle();
+  await worker.drain();
+  await useOption();
+  await redrive();
+  expect(await mails.enqueue({ name, value: 'new', keepNameMs: 0 })).toMatchObject({ isNew: true });
+  expect(await runAll()).toEqual(['new']);
+});
+
+test('a released replacement of a redriven job without a stream is acknowledged only after its admission', async () => {
+  const { broker, mails, useOption, redrive, runAll } = await withDeadJob();
+  await mails.stream(name).delete();
+  await useOption();
+  await redrive();
+  const { offset } = await mails.tail(0);
+  const resume = stallAdmission();
+  const onAcknowledged = vi.fn();
+  const replacing = mails.enqueue({ name, value: 'new', replace: true }).then(onAcknowledged);
+  await eventually(async () => (await mails.tail(0)).offset > offset, { what: 'the append' });
+  await broker.advance(1_000);
+  expect(onAcknowledged).not.toHaveBeenCalled();
+  resume();
+  await Promise.all([replacing, broker.advance(1_000)]);
+  expect(await runAll()).toEqual(['new']);
+});
+
+test('a released replacement waits for its admission even if the catalog does not show the options yet', async () => {
+  const { broker, mails, runAll } = await setUp();
+  await mails.enqueue({ name, value: 'old', keepNameMs: 0, afterMs: DAY_MS });
+  const { topic } = Routes.prototype;
+  const lagging = vi.spyOn(Routes.prototype, 'topic').mockImplementation(function (this: Routes, ...ref) {
+    const { hasJobOptions: _, ...older } = topic.apply(this, ref);
+    return older;
+  });
+  onTestFinished(() => lagging.mockRestore());
+  const resume = stallAdmission();
+  const onAcknowledged = vi.fn();
+  const replacing = mails.enqueue({ name, value: 'new', replace: true }).then(onAcknowledged);
+  await eventually(async () => (await mails.tail(0)).offset === 2, { what: 'the append' });
+  await broker.advance(1_000);
+  expect(onAcknowledged).not.toHaveBeenCalled();
+  lagging.mockRestore();
+  resume();
+  await Promise.all([replacing, broker.advance(1_000)]);
+  expect(await runAll()).toEqual(['new']);
 });

@@ -3,7 +3,7 @@
 import { decodeQueueCommand } from '../../../src/features/queues/machine/commands.ts';
 import { isAck } from '../../../src/features/queues/machine/index.ts';
 import { type OffsetRange, offsetsOf } from '../../../src/features/queues/machine/offset-set.ts';
-import type { Queue } from '../../../src/features/queues/machine/queue.ts';
+import { PARKED_GRANT, type Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { DeliveryState, OpenRecord, QueueCommand } from '../../../src/features/queues/machine/types.ts';
 import { crc32c } from '../../../storage/index.ts';
 import { atOnce } from '../../partition/support/state-bytes.ts';
@@ -142,7 +142,7 @@ function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: 
       old === undefined
         ? before.isDispatched(offset)
           ? 'is settled, and was given out again'
-          : newRecordProblem(record, change, DEFERRING.includes(change.kind) ? queue.id : index)
+          : newRecordProblem(record, change, firstGrantOf(queue, change, index))
         : changedRecordProblem(offset, old, record, change, index);
     if (problem !== undefined) return `${offset} ${problem}: ${JSON.stringify(old)} became ${JSON.stringify(record)}`;
   }
@@ -152,6 +152,10 @@ function recordProblem(before: Queue, queue: Queue, change: QueueChange, index: 
     }
   }
   return undefined;
+}
+
+function firstGrantOf({ id }: Queue, { kind }: QueueChange, index: number): number {
+  return kind === 'park' ? PARKED_GRANT : DEFERRING.includes(kind) ? id : index;
 }
 
 function newRecordProblem({ grant, worker }: OpenRecord, change: QueueChange, index: number): string | undefined {

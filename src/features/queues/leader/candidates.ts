@@ -11,6 +11,7 @@ import {
   type OffsetRange,
   type OpenRecord,
   offsetsOf,
+  type ParkedJob,
   type Queue,
   type WantedRange,
 } from '../machine/index.ts';
@@ -92,6 +93,7 @@ export class Candidates {
   }
 
   #place(offset: number, dueMs: number): void {
+    if (this.isParkedRecord(offset)) return;
     const queue = this.#parts.queue();
     const { offset: seen = 0, untilMs = 0 } = this.#lookup ?? {};
     const knownUntilMs = offset < seen ? untilMs : this.#knownUntilMs;
@@ -107,6 +109,16 @@ export class Candidates {
   #addDelayed(offset: number, dueMs: number, lane: number | undefined): void {
     if (lane === undefined) this.#delayed.push({ dueMs, order: offset });
     else this.lanes.addDelayed(offset, lane, dueMs);
+  }
+
+  /** Whether the job is parked, and waits among the new records of its key. Otherwise it is like a due retry. */
+  protected isParkedRecord(_offset: number): boolean {
+    return false;
+  }
+
+  /** The first undispatched jobs below an offset, up to one that does not wait for a postponed job of its key. */
+  parkable(_before: number, _max: number): readonly ParkedJob[] {
+    return [];
   }
 
   /** The priority of the lane in which a job waits. Undefined if it waits in the lists of this class. */
@@ -423,6 +435,7 @@ export class Candidates {
     for (const { offset, timeMs } of this.#parts.queue()?.postponed.within(this.#knownUntilMs, untilMs, from) ?? []) {
       if (left === 0) return offset;
       left -= 1;
+      if (timeMs === 0 && this.isParkedRecord(offset)) continue;
       const lane = this.laneOf(offset);
       // The rows come in log order, so a backlog of jobs without a delay needs no sorting.
       if (lane !== undefined && timeMs === 0) this.lanes.add(offset, lane);

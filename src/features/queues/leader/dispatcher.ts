@@ -22,6 +22,7 @@ import {
   type OffsetRange,
   type OpenRecord,
   offsetsOf,
+  type ParkedJob,
   type Queue,
   type WantedRange,
 } from '../machine/index.ts';
@@ -87,6 +88,8 @@ const UNREAD: RangeRead = { batches: [], ranges: [], isFull: false, erased: [], 
 const UNAVAILABLE_MS = 2_000;
 /** How many urgent jobs one dispatch may find that it does not get, such as exhausted ones. */
 const UNWANTED_MAX = 2_000;
+/** The number of jobs in one `park` command. */
+const PARKED_AT_ONCE = 2_000;
 
 export class Dispatcher {
   readonly candidates: Candidates;
@@ -324,6 +327,14 @@ export class Dispatcher {
       this.#rate.refund();
       this.candidates.refund(offset);
     }
+  }
+
+  /** Parks the oldest jobs below an offset, as long as they wait for postponed ones. See Queue.isParked(). */
+  async park(before: number): Promise<void> {
+    const next = (): readonly ParkedJob[] =>
+      this.#log.isEnded ? [] : this.candidates.parkable(before, PARKED_AT_ONCE);
+    for (let jobs = next(); jobs.length > 0; jobs = next())
+      await this.#log.propose({ kind: 'park', queue: this.#queue.name, jobs });
   }
 
   /** Drops jobs in any state. */

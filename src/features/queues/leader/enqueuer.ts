@@ -23,6 +23,7 @@ import {
   type DecodedRecord,
   decodeRecords,
   encodeRecordBatch,
+  jobMarkIn,
   LogError,
   optionsIn,
   type ProducerTuple,
@@ -35,7 +36,7 @@ import {
 import type { QueueContext } from '../context.ts';
 import { jobIdAt } from '../job-ids.ts';
 import { nameTaken } from '../job-names.ts';
-import { type Duplicate, encodeQueueCommand } from '../machine/index.ts';
+import { type Duplicate, encodeQueueCommand, isRedriven } from '../machine/index.ts';
 import { FenceTimer } from '../name-fence.ts';
 import { withoutLateReplacements } from './late-replacements.ts';
 import { NameCheck } from './name-check.ts';
@@ -81,6 +82,10 @@ export class Enqueuer {
       if (options.length > 0 && options.length % RECORDS_AT_ONCE === 0) await this.#context.nextTick();
       options.push(isReleased ? releasedOptionsIn(record) : optionsIn(record, known.name, crc32c));
     }
+    // A released replacement passes no check of names, but the scanner must find the job that it replaces.
+    const replacing = isReleased || !admission.isOn ? [] : releasedNamesIn(records);
+    const restoring = restoreRedrivenHolders(this.#context, this.#leader, replacing);
+    if (restoring !== undefined) await withoutEffect(restoring);
     const appended = await this.#appendDecoded(partition, append, records, options);
     if (append.origin !== 'delivery' || appended.outcome.kind !== 'appended') return appended;
     // An outbox reports the delivery to its caller, so a job that it replaces must not start afterward.
@@ -138,7 +143,7 @@ export class Enqueuer {
     return topic;
   }
 
-  /** A released replacement waits for its own admission only if the earlier job is outside the stream of its name. */
+  /** A released replacement waits for its admission only if the stream of its name does not stop the earlier job. */
   async #appendUnchecked(partition: Partition, append: JobAppend, first: DecodedRecord): Promise<JobAppendOutcome> {
     const { admission, log, machine } = this.#leader;
     const appended = await this.#appendAll(partition, append);
@@ -148,7 +153,8 @@ export class Enqueuer {
     // The earlier job may not be in the table yet.
     await admission.reach(offset).catch(failAsUnknown);
     const holder = admission.findName(undefined, name);
-    if (holder?.isTaken === true && holder.isNameKey !== true) await admission.reach(offset + 1).catch(failAsUnknown);
+    if (holder?.isTaken === true && (holder.isNameKey !== true || isRedriven(machine, holder.offset)))
+      await admission.reach(offset + 1).catch(failAsUnknown);
     return appended;
   }
 
@@ -179,7 +185,9 @@ export class Enqueuer {
     if (origin !== 'delivery') await this.#check.catchUp();
     if (this.#topic.streams === true) {
       await withoutEffect(this.#check.dropRemovedHolders(names));
-      await withoutEffect(restoreRedrivenHolders(this.#context, this.#leader, names));
+      const keyless = names.flatMap((job) => (job === undefined || job.key !== undefined ? [] : Buffer.from(job.name)));
+      const restoring = restoreRedrivenHolders(this.#context, this.#leader, keyless);
+      if (restoring !== undefined) await withoutEffect(restoring);
     }
     const delivered = origin === 'delivery' ? await this.#revised(call) : undefined;
     for (;;) {
@@ -355,6 +363,12 @@ export class Enqueuer {
     this.#appending.add(tracked);
     return tracked;
   }
+}
+
+function releasedNamesIn(records: readonly DecodedRecord[]): readonly Uint8Array[] {
+  return records.flatMap(({ key, headers }) =>
+    key !== undefined && jobMarkIn(headers)?.isNamed === true ? [key] : [],
+  );
 }
 
 function filteredCommand(producer: ProducerTuple, count: number, duplicates: readonly Duplicate[]): Uint8Array {

@@ -6,11 +6,14 @@
  * A postponed job whose key has nothing else to do joins them, so that its key can leave the read-ahead index.
  */
 import type { TopicLog } from '../../../node/index.ts';
+import { PARKED_GRANT, type ParkedJob } from '../machine/index.ts';
 import type { CandidatesParts } from './candidates.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
 export interface InheritedJobsParts extends Pick<CandidatesParts, 'queue' | 'nextTick'> {
   readonly reads: TopicLog['reads'];
+  /** Gets the parked jobs during load(), in log order. They have not started, so they are not inherited. */
+  onParked(job: ParkedJob): void;
 }
 
 /** The grant tells the lease from a later one of the same job, whose end may not release the key. */
@@ -77,8 +80,9 @@ export class InheritedJobs {
         return;
       }
       visits += 1;
+      if (grant === PARKED_GRANT) this.#parts.onParked({ offset, keyHash });
       // A job that was enqueued with a delay has not had its turn, and blocks no other.
-      if (grant !== queue?.id) this.#inheritJob(offset, keyHash);
+      else if (grant !== queue?.id) this.#inheritJob(offset, keyHash);
     }
   }
 

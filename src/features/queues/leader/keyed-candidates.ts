@@ -9,14 +9,25 @@
  * A job with a delay or a priority is outside the order of its key until it is due. It then waits in a lane, even with
  * priority 0. It follows the job that has the key, and precedes the key's records. Once it is chosen, it has the key
  * like any other job, and the next leader inherits it. So a job that is not due needs no memory here.
+ *
+ * A record that waits behind a postponed job may be *parked*, so that retention passes it. It keeps its place in the
+ * index, and the next leader indexes the parked jobs before it reads the log.
  */
 import { Fifo } from '../../../base/fifo.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { firstLeftBy, type JobBlocker, markerIn } from '../../../protocol/index.ts';
-import { countOf, type OffsetRange, type OpenRecord, type Queue, type WantedRange } from '../machine/index.ts';
+import {
+  countOf,
+  type OffsetRange,
+  type OpenRecord,
+  type ParkedJob,
+  type Queue,
+  type WantedRange,
+} from '../machine/index.ts';
 import { type Block, blockBy } from './blockers.ts';
 import { Candidates, type CandidatesParts, type IsWanted, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
+import { neverDispatched } from './job-state.ts';
 import { unsettledPage } from './jobs.ts';
 import { QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
@@ -130,7 +141,8 @@ export class KeyedCandidates extends Candidates {
   constructor(parts: KeyedParts) {
     super(parts);
     this.#parts = parts;
-    this.#inherited = new InheritedJobs(parts, parts.rules.isOrdered);
+    const onParked = ({ offset, keyHash }: ParkedJob): void => this.#index(this.#keyState(keyHash), offset);
+    this.#inherited = new InheritedJobs({ ...parts, onParked }, parts.rules.isOrdered);
     // In log order, no key is passed over: the reader stops when the index is full.
     const passFrom = this.#takesTurns ? this.#limits.indexed : Number.POSITIVE_INFINITY;
     this.#passed = new PassedKeys(passFrom, () => this.#indexSize);
@@ -196,11 +208,36 @@ export class KeyedCandidates extends Candidates {
   override blockOf(offset: number, queue: Queue): Block | undefined {
     if (this.#chosen.has(offset) || this.#inherited.isLoading) return undefined;
     if (this.#awaitsKey(offset)) return this.#blockOfDeferred(offset, queue);
-    if (queue.isDispatched(offset)) return this.#blockOfRetry(offset);
+    if (!this.#isNew(offset)) return this.#blockOfRetry(offset);
     const key = this.#keysByOffset.get(offset);
     if (key === undefined) return this.#isBeyondIndex(offset) ? { blockedBy: 'read-ahead' } : undefined;
     const block = key.keyHash === 0 ? undefined : this.#blockOfNew(key, offset, queue);
     return block ?? blockBy(this.#exceededSize(key, queue));
+  }
+
+  /** Whether the job has yet to take its turn among the records of its key. */
+  #isNew(offset: number): boolean {
+    return this.#parts.queue()?.isDispatched(offset) === false || this.isParkedRecord(offset);
+  }
+
+  protected override isParkedRecord(offset: number): boolean {
+    return this.#parts.rules.isOrdered && this.#parts.queue()?.isParked(offset) === true;
+  }
+
+  override parkable(before: number, max: number): readonly ParkedJob[] {
+    const queue = this.#parts.queue();
+    if (queue === undefined || !this.#parts.rules.isOrdered) return [];
+    const jobs: ParkedJob[] = [];
+    for (const { offset } of neverDispatched(queue, 0, before)) {
+      const key = this.#chosen.has(offset) ? undefined : this.#keysByOffset.get(offset);
+      if (key === undefined || key.keyHash === 0 || jobs.length === max) break;
+      const front = this.#jobInFront(key, queue);
+      const isAsleep = front !== undefined && (queue.postponed.get(front)?.timeMs ?? 0) > this.#nowMs;
+      // After partitions were added, the postponed job may be in another one.
+      if (!isAsleep && this.#blockerOfNew(key, offset, queue) !== 'added-partition') break;
+      jobs.push({ offset, keyHash: key.keyHash });
+    }
+    return jobs;
   }
 
   /** Whether a record that is missing in the index stays so until other jobs have run. */
@@ -281,7 +318,7 @@ export class KeyedCandidates extends Candidates {
 
   /** An estimate, because some ready keys may have no records left. */
   get #hasNew(): boolean {
-    return this.#indexed > 0 && this.#ready.size > 0;
+    return this.#indexed > 0 && this.#ready.size > 0 && !this.#inherited.isLoading;
   }
 
   override get nextDueMs(): number | undefined {
@@ -296,7 +333,8 @@ export class KeyedCandidates extends Candidates {
 
   override count(_tail: number, nowMs: number): number {
     this.#unthrottle(nowMs);
-    return this.countDue(nowMs) + Math.min(this.#indexed, this.#ready.size * this.concurrency);
+    const ready = this.#hasNew ? Math.min(this.#indexed, this.#ready.size * this.concurrency) : 0;
+    return this.countDue(nowMs) + ready;
   }
 
   protected override get concurrency(): number {
@@ -429,7 +467,7 @@ export class KeyedCandidates extends Candidates {
   override takeNew(max: number, _tail?: number, mayTake?: (offset: number) => boolean): readonly WantedRange[] {
     const queue = this.#parts.queue();
     // A due job that is not filed yet may precede the records of its key.
-    if (queue === undefined || max <= 0 || this.lanes.isFiling) return [];
+    if (queue === undefined || max <= 0 || this.lanes.isFiling || this.#inherited.isLoading) return [];
     const chosen: WantedRange[] = [];
     for (const key of this.#takesTurns || this.#mayBeUnreadable ? this.#next() : this.#inLogOrder(queue)) {
       const offset = this.#firstOf(key, queue);
@@ -489,7 +527,9 @@ export class KeyedCandidates extends Candidates {
 
   override finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
     // If nothing was leased, a record may be unreadable, and its key must not stay ahead of the others.
-    const isAnyLeased = ranges.some(({ first }) => isDispatched(first));
+    // A parked job whose copy cannot be read keeps its place too, although the caller has set it aside.
+    const isLeased = (offset: number): boolean => isDispatched(offset) && !this.isParkedRecord(offset);
+    const isAnyLeased = ranges.some(({ first }) => isLeased(first));
     this.#mayBeUnreadable = !isAnyLeased;
     const unleased: (WantedRange & { readonly key: KeyState })[] = [];
     for (const range of ranges) {
@@ -504,11 +544,11 @@ export class KeyedCandidates extends Candidates {
       this.#touched.add(key);
       // Until now, a leased job has counted twice toward the limit of its key.
       this.lanes.wake(key.keyHash);
-      const isNew = this.#parts.queue()?.isDispatched(offset) === false;
+      const isNew = this.#isNew(offset);
       if (!isNew) this.#keysByOffset.delete(offset);
       // The job before it was settled.
       if (key.last === offset && this.#awaitsKey(offset)) key.last = -1;
-      if (isDispatched(offset)) continue;
+      if (isLeased(offset)) continue;
       if (isNew) unleased.push({ ...range, key });
       if (isAnyLeased) this.#keepTurn(key, offset, !isNew);
       else if (!isNew && this.putBackInLane(offset)) this.#release(key.keyHash);
@@ -787,6 +827,7 @@ export class KeyedCandidates extends Candidates {
   /** The key's first undispatched record. */
   #firstOf(key: KeyState, queue: Queue): number | undefined {
     while (key.at < key.offsets.length && queue.isDispatched(key.offsets[key.at]!)) {
+      if (this.isParkedRecord(key.offsets[key.at]!)) break;
       this.#keysByOffset.delete(key.offsets[key.at]!);
       key.at += 1;
       this.#indexed -= 1;

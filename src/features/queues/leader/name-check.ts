@@ -5,7 +5,7 @@ import { overloaded } from '../../../node/index.ts';
 import { type LogError, withJobIndex } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { withoutNamedJob } from '../job-names.ts';
-import type { Duplicate, NamedJob } from '../machine/index.ts';
+import { type Duplicate, isRedriven, type NamedJob } from '../machine/index.ts';
 import { findInStream, indexedReads } from './name-index.ts';
 import type { NamedRecord, NamesLeader } from './named-records.ts';
 
@@ -130,8 +130,7 @@ export class NameCheck {
     const { admission, machine } = this.#leader;
     const latest = admission.findName(key, name);
     if (latest?.isNameKey !== true || options.isNameKey !== true) return latest;
-    const isRedriven = machine.working.some((queue) => queue.find(latest.offset)?.copy !== undefined);
-    if (isRedriven) return latest;
+    if (isRedriven(machine, latest.offset)) return latest;
     const row = indexedReads(this.#context, this.#leader.groupId).streamRow(Buffer.from(name));
     return row?.isDeleted === true && row.last > latest.offset ? undefined : latest;
   }

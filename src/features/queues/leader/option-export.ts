@@ -52,7 +52,13 @@ export function importOptionState(
   tail: number,
 ): readonly QueueCommand[] {
   const jobs = all.filter(hasOptionState).map(({ offset, standing, isDeferred = false, readyMs }) => {
-    return { offset, standing: standing && { ...standing, priority: standing.priority }, isDeferred, readyMs };
+    return {
+      offset,
+      standing: standing && { ...standing, priority: standing.priority },
+      isDeferred,
+      isParked: false,
+      readyMs,
+    };
   });
   const ranges = rangesOf([...new Set(replaced)].filter((offset) => offset < tail).sort((a, b) => a - b));
   return [

@@ -1,54 +1,100 @@
 /**
- * Enters the released names of redriven jobs into the table, before their records are carried or a job outside their
- * streams asks for such a name. The first scan begins at the first unsettled job, so a job that was dead by then has no
- * row, and only the stream index knows its name.
+ * Enters the released names of redriven jobs into the table, before their records are carried or another job asks for
+ * such a name. The first scan begins at the first unsettled job, so a job that was dead by then has no row. Neither has
+ * one whose record was gone. Such a name is the key of the job, so the queues find it by its key hash.
  *
  * The command precedes the parcel or the new job, and repeating it changes nothing.
  */
 import { expectAppended } from '../../../broker/leader-requests.ts';
-import { unreadable } from '../../../broker/stored-records.ts';
+import type { DecodedRecord } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import { type Admitted, encodeQueueCommand } from '../machine/index.ts';
-import type { NamedRecord, NamesLeader } from './named-records.ts';
-import { releasedJobsIn } from './scanned-jobs.ts';
+import { recordInLetter } from '../job-records.ts';
+import { keyHashOf } from '../key-hash.ts';
+import { encodeQueueCommand, type Queues } from '../machine/index.ts';
+import { indexedReads, jobsNamed } from './name-index.ts';
+import { type NamesLeader, readJobRecord } from './named-records.ts';
+import { recordsIfNamed, releasedJobsIn } from './scanned-jobs.ts';
+
+/** How many redriven jobs of one key are read, newest first. Only ordinary records make it more than one. */
+const JOBS_PER_KEY_MAX = 16;
 
 export async function keepRedrivenNames(
-  { host }: QueueContext,
-  { groupId, machine, log, admission }: NamesLeader,
+  context: QueueContext,
+  leader: NamesLeader,
   batches: readonly Uint8Array[],
 ): Promise<void> {
+  const { groupId, machine } = leader;
+  if (!machine.admitted.isOn || context.host.catalog.topicOfGroup(groupId)?.streams !== true) return;
+  // A job that the scanner has yet to read must get no row, or it would replace itself.
+  const isUnknown = ({ offset }: DecodedRecord): boolean => offset < machine.admitted.below && !hasRow(machine, offset);
+  await enter(context, leader, batches.flatMap(recordsIfNamed).filter(isUnknown));
+}
+
+/** @returns undefined if no job needs to be read, so that the appends of a producer stay in order. */
+export function restoreRedrivenHolders(
+  context: QueueContext,
+  leader: NamesLeader,
+  names: readonly Uint8Array[],
+): Promise<void> | undefined {
+  const { groupId, machine, admission } = leader;
+  if (names.length === 0 || !admission.isOn || context.host.catalog.topicOfGroup(groupId)?.streams !== true) return;
+  const keyHashes = new Set(names.map(keyHashOf));
+  const byKey = new Map<number, number[]>();
+  for (const queue of machine.working) {
+    for (const offset of queue.redrivenOf(keyHashes)) {
+      const { keyHash } = queue.find(offset)!;
+      if (!hasRow(machine, offset) && byKey.get(keyHash)?.push(offset) === undefined) byKey.set(keyHash, [offset]);
+    }
+  }
+  const offsets = [...byKey.values()].flatMap((ofKey) => ofKey.sort((a, b) => b - a).slice(0, JOBS_PER_KEY_MAX));
+  return offsets.length === 0 ? undefined : restore(context, leader, [...new Set(offsets)]);
+}
+
+async function restore(context: QueueContext, leader: NamesLeader, offsets: readonly number[]): Promise<void> {
+  const { machine, admission } = leader;
+  // The scanner admits the jobs that it has yet to read.
+  await admission.reach(Math.max(...offsets) + 1);
+  const records: DecodedRecord[] = [];
+  for (const offset of offsets.filter((one) => !hasRow(machine, one))) {
+    const record = (await readJobRecord(leader, offset)) ?? (await readLetter(context, machine, offset));
+    if (record !== undefined && !(await isReplaced(context, leader, record))) records.push(record);
+  }
+  await enter(context, leader, records);
+}
+
+async function readLetter(context: QueueContext, machine: Queues, offset: number): Promise<DecodedRecord | undefined> {
+  const copy = machine.working.map((queue) => queue.find(offset)?.copy).find((one) => one !== undefined);
+  const record = await recordInLetter(context, { copy });
+  return record && { ...record, offset };
+}
+
+/** Whether the job is in its stream with a later one, so that it is dropped instead of started. See MarkedJobs. */
+async function isReplaced(
+  context: QueueContext,
+  leader: NamesLeader,
+  { offset, key }: DecodedRecord,
+): Promise<boolean> {
+  const reads = indexedReads(context, leader.groupId);
+  if (key === undefined || offset < reads.earliest || (await reads.isRemoved(key, offset, reads.tail))) return false;
+  const isWanted = (other: DecodedRecord): boolean => !leader.machine.admitted.skipped.has(other.offset);
+  return (await jobsNamed(context, reads, key, { from: offset + 1, isWanted }).next()).done !== true;
+}
+
+async function enter({ host }: QueueContext, leader: NamesLeader, records: readonly DecodedRecord[]): Promise<void> {
+  const { groupId, machine, log, admission } = leader;
   const { admitted } = machine;
   const { secret } = admitted;
   const topic = host.catalog.topicOfGroup(groupId);
-  if (secret === undefined || topic?.streams !== true) return;
-  const unknown = releasedJobsIn({ topic, groupId, admitted }, batches, (offset) => lacksRow(admitted, offset));
+  if (secret === undefined || topic === undefined) return;
+  const named = releasedJobsIn({ topic, groupId, admitted }, records);
   for (const queue of machine.working) {
-    const jobs = unknown.filter(({ offset }) => queue.find(offset)?.copy !== undefined);
+    const jobs = named.filter(({ offset }) => queue.find(offset)?.copy !== undefined);
     if (jobs.length === 0) continue;
     const scanned = { secret, before: 0, namesMax: admission.namesMax, jobs };
     expectAppended(await log.propose(encodeQueueCommand({ kind: 'readmit', queueId: queue.id, ...scanned })));
   }
 }
 
-/** Examines only the last record of each name's stream, so that other calls read nothing. */
-export async function restoreRedrivenHolders(
-  context: QueueContext,
-  leader: NamesLeader,
-  names: readonly (NamedRecord | undefined)[],
-): Promise<void> {
-  const { groupId, machine, log } = leader;
-  for (const job of names) {
-    if (job === undefined || job.key !== undefined || job.options.isNameKey === true) continue;
-    const last = context.host.get(groupId)?.reads.streamRow(Buffer.from(job.name))?.last;
-    if (last === undefined || !lacksRow(machine.admitted, last)) continue;
-    if (machine.working.every((queue) => queue.find(last)?.copy === undefined)) continue;
-    const outcome = await log.reads.read(last, 1);
-    if (outcome.kind === 'batches') await keepRedrivenNames(context, leader, outcome.batches);
-    else if (outcome.kind !== 'trimmed') throw unreadable(last, outcome.kind);
-  }
-}
-
-/** A job that the scanner has yet to read must get no row, or it would replace itself. */
-function lacksRow({ below, table }: Admitted, offset: number): boolean {
-  return offset < below && table.rowsIn(offset, offset, 1).length === 0;
+function hasRow({ admitted }: Queues, offset: number): boolean {
+  return admitted.table.rowsIn(offset, offset, 1).length > 0;
 }

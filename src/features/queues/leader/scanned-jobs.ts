@@ -25,7 +25,7 @@ interface Source {
   readonly admitted: Admitted;
 }
 
-/** Its records in [from, before). */
+/** The records of such a partition in [from, before). */
 export interface Scan extends Source {
   readonly from: number;
   readonly before: number;
@@ -53,9 +53,13 @@ export function mayHaveOptions(batch: Uint8Array, hasStreams: boolean): boolean 
   return bytes.includes(OPTIONS_BYTES) || (hasStreams && STREAM_BYTES.some((header) => bytes.includes(header)));
 }
 
+/** The records of a batch, unless none of them can have a name. */
+export function recordsIfNamed(batch: Uint8Array): readonly DecodedRecord[] {
+  return mayHaveOptions(batch, true) ? recordsOfJobs(batch).records : [];
+}
+
 export function hasReleasedNames(batch: Uint8Array): boolean {
-  const records = mayHaveOptions(batch, true) ? recordsOfJobs(batch).records : [];
-  return records.some((record) => releasedOptionsIn(record)?.name !== undefined);
+  return recordsIfNamed(batch).some((record) => releasedOptionsIn(record)?.name !== undefined);
 }
 
 export async function jobsIn(
@@ -105,15 +109,10 @@ export function jobsInRound(
   });
 }
 
-/** The jobs with a released name at the wanted offsets of some batches. */
-export function releasedJobsIn(
-  scan: Source,
-  batches: readonly Uint8Array[],
-  isWanted: (offset: number) => boolean,
-): readonly AdmittedJob[] {
-  const records = batches.flatMap((batch) => (mayHaveOptions(batch, true) ? recordsOfJobs(batch).records : []));
+/** The jobs of the records that have a released name. */
+export function releasedJobsIn(scan: Source, records: readonly DecodedRecord[]): readonly AdmittedJob[] {
   return records.flatMap((record) => {
-    const options = isWanted(record.offset) ? releasedName(record, true) : undefined;
+    const options = releasedName(record, true);
     return options === undefined ? [] : [jobOf(scan, record, options, 0)];
   });
 }

@@ -13,7 +13,7 @@ import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { flag } from '../../../machines/index.ts';
 import type { AdmissionCommand, AdmittedJob, AdmittedPage, ScannedJobs } from './admission-commands.ts';
-import { isTaken, isUnfinished, type QueueSet, reviewed, withoutName } from './job-stages.ts';
+import { isRedriven, isTaken, isUnfinished, type QueueSet, reviewed, withoutName } from './job-stages.ts';
 import { type OffsetRange, OffsetSet, rangesOf } from './offset-set.ts';
 import { holdsName, isSameName, NAME_HASH, type NameHash, type OptionRow } from './option-rows.ts';
 import { type DispatchOptions, OptionTable } from './option-table.ts';
@@ -50,7 +50,7 @@ const SKIPPED_RUNS_MAX = 1_000_000;
 const ALL: OffsetRange = { first: 0, last: Number.POSITIVE_INFINITY };
 
 export class Admitted {
-  /** Not part of the state. */
+  /** The leader's observer. It is not part of the state. */
   observer: AdmissionObserver | undefined;
   readonly #state: { readonly queues: QueueSet; table: OptionTable; skipped: OffsetSet; logStart: number };
   #secret: NameHash | undefined;
@@ -196,7 +196,9 @@ export class Admitted {
     const { offset, name, claim } = job;
     const holder = name && state.table.holderOf(name);
     if (claim === 'release') {
-      if (holder?.isNameKey === true && holder.offset < offset) this.#store(holder.offset, withoutName(state, holder));
+      // A marker does not end a redriven job, which runs from its dead letter.
+      if (holder?.isNameKey === true && holder.offset < offset && !isRedriven(state.queues, holder.offset))
+        this.#store(holder.offset, withoutName(state, holder));
       return;
     }
     const isInUse = holder !== undefined && isTaken(state, holder, nowMs);

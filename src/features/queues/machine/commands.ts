@@ -17,6 +17,7 @@ import type {
   GrantedJob,
   ImportedJob,
   ImportedStanding,
+  ParkedJob,
   QueueCommand,
   Settlement,
   WantedRange,
@@ -120,7 +121,13 @@ const optionalTime: Layout<number | undefined> = {
 };
 const standings = list(
   varint,
-  struct<ImportedStanding>({ offset: varint, standing: STANDING, isDeferred: flag, readyMs: optionalTime }),
+  struct<ImportedStanding>({
+    offset: varint,
+    standing: STANDING,
+    isDeferred: flag,
+    isParked: flag,
+    readyMs: optionalTime,
+  }),
 );
 
 const optionalPriority: Layout<number | undefined> = {
@@ -175,6 +182,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   level: [41, { queue: text, level: varint }],
   carry: [80, { position: varint, logStart: varint, bytes: varint, replaces: list(varint, varint), jobs: carried }],
   uncarry: [81, { parcel: varint, before: varint }],
+  park: [82, { queue: text, jobs: list(varint, struct<ParkedJob>({ offset: varint, keyHash: varint })) }],
   defer: [30, { queue: text, jobs: list(varint, deferred) }],
   replace: [31, { queue: text, ranges: RANGES }],
   filtered: [60, { list: FILTERED_LIST }],

@@ -5,6 +5,7 @@ export * from './admitted.ts';
 export type { Parcel } from './carried.ts';
 export * from './commands.ts';
 export type { Duplicate } from './enqueues.ts';
+export { isRedriven } from './job-stages.ts';
 export type { JobRow } from './job-table.ts';
 export * from './offset-set.ts';
 export { NAME_HASH, type NameHash, OPTION_ROWS } from './option-rows.ts';

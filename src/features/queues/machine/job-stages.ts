@@ -29,6 +29,11 @@ export function isUnfinished({ queues, skipped, logStart }: StageInputs, { offse
   return queues.working.some((queue) => (queue.isDispatched(offset) ? !queue.isDecided(offset) : !skipped.has(offset)));
 }
 
+/** Whether a queue has the job back from a dead letter, and has not settled it. */
+export function isRedriven({ working }: QueueSet, offset: number): boolean {
+  return working.some((queue) => queue.find(offset)?.copy !== undefined);
+}
+
 /** Whether a job keeps others from the name that it holds. The answer does not wait for the row's next review. */
 export function isTaken(inputs: StageInputs, holder: OptionRow, nowMs: number): boolean {
   const { stage, keepNameMs, untilMs } = holder;

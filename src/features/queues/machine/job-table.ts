@@ -20,7 +20,7 @@ export interface JobRow {
   readonly keyHash: number;
   /** The job's dead letter. Undefined if it has none, or if its position is unknown. */
   readonly copy: DeadLetterRef | undefined;
-  /** It is not part of encode(). See standings(). */
+  /** The job's standing, which encode() leaves out. See standings(). */
   readonly standing?: Standing | undefined;
 }
 
@@ -55,7 +55,7 @@ const [OFFSET, GRANT, TIME, DELIVERIES, LOSSES, KEY_HASH, GROUP, LETTER, READY, 
   0, 1, 2, 3, 4, 5, 6, 7, 8, 9,
 ];
 /** How many rows are encoded or decoded between two yields. */
-const ROWS_PER_YIELD = 5_000;
+const ROWS_PER_YIELD = 2_000;
 
 export class JobTable {
   #chunks = new RowChunks<Cache>();
@@ -257,6 +257,7 @@ function cacheOf(chunk: JobChunk): Cache {
 }
 
 function summaryOf({ columns, rows }: JobChunk, beforeMs: number): Summary {
+  const offsets = columns[OFFSET]!;
   const [times, readyTimes, deliveries] = [columns[TIME]!, columns[READY]!, columns[DELIVERIES]!];
   let [count, sinceMs, firstUndated, firstDelivered] = [0, Infinity, Infinity, Infinity];
   let [afterMs, untilMs] = [-Infinity, Infinity];
@@ -264,14 +265,15 @@ function summaryOf({ columns, rows }: JobChunk, beforeMs: number): Summary {
   if (times.least >= Math.max(1, beforeMs) && readyTimes.isOnly(-1) && deliveries.isOnly(0))
     return { count, sinceMs, firstUndated, firstDelivered, afterMs, untilMs: times.least };
   for (let position = 0; position < rows; position += 1) {
-    const [offset, timeMs, readyMs] = [columns[OFFSET]!.at(position), times.at(position), readyTimes.at(position)];
-    if (deliveries.at(position) > 0) firstDelivered = Math.min(firstDelivered, offset);
+    const timeMs = times.at(position);
+    const readyMs = readyTimes.at(position);
+    if (firstDelivered === Infinity && deliveries.at(position) > 0) firstDelivered = offsets.at(position);
     if (timeMs < beforeMs) {
       count += 1;
       afterMs = Math.max(afterMs, timeMs);
     } else untilMs = Math.min(untilMs, timeMs);
     const fromMs = readyMs < 0 ? timeMs : readyMs;
-    if (fromMs === 0) firstUndated = Math.min(firstUndated, offset);
+    if (fromMs === 0) firstUndated = Math.min(firstUndated, offsets.at(position));
     else if (readyMs > 0 || timeMs < beforeMs) sinceMs = Math.min(sinceMs, fromMs);
   }
   return { count, sinceMs, firstUndated, firstDelivered, afterMs, untilMs };

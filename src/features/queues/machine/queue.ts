@@ -24,6 +24,7 @@ import type {
   DispatchedRange,
   ImportedStanding,
   OpenRecord,
+  ParkedJob,
   QueueCommand,
   RemovedJob,
   Settlement,
@@ -42,6 +43,9 @@ export const ERROR_CHARS_MAX = 200;
 
 /** The feature level of the command `level`, from which on a queue stores `readyMs` and its late outcomes. */
 export const READY_TIMES_LEVEL = 12;
+
+/** The grant of a parked job. No log entry has this index. */
+export const PARKED_GRANT = 0;
 
 /** Beyond this number of cuts, the oldest one is forgotten. */
 const CUTS_MAX = 64;
@@ -206,6 +210,23 @@ export class Queue {
     return this.#postponed.get(offset)?.grant === this.id;
   }
 
+  /**
+   * Whether the job has a row only so that retention can pass it, and has never been leased. It is due, and an ordered
+   * queue treats it as an undispatched record of its key. The parked jobs of a key precede those records in the log.
+   */
+  isParked(offset: number): boolean {
+    return this.#postponed.get(offset)?.grant === PARKED_GRANT;
+  }
+
+  /** The redriven jobs that are unsettled and have one of these key hashes. */
+  redrivenOf(keyHashes: ReadonlySet<number>): readonly number[] {
+    const offsets = [...this.#postponed.withLetters(keyHashes)];
+    for (const [offset, { copy, keyHash }] of this.#open) {
+      if (copy !== undefined && keyHashes.has(keyHash)) offsets.push(offset);
+    }
+    return offsets;
+  }
+
   get counts(): { readonly leased: number; readonly rejected: number } {
     return this.#counts;
   }
@@ -278,6 +299,17 @@ export class Queue {
     }
   }
 
+  /** The jobs keep their age, which counts from the due time of their records. */
+  park(jobs: readonly ParkedJob[]): void {
+    this.raiseLevel(READY_TIMES_LEVEL);
+    const unstarted = { grant: PARKED_GRANT, timeMs: 0, readyMs: 0, deliveries: 0, losses: 0, copy: undefined };
+    for (const { offset, keyHash } of jobs) {
+      if (this.isDispatched(offset)) continue;
+      this.#markDispatched({ first: offset, last: offset });
+      this.#postponed.set({ offset, keyHash, ...unstarted });
+    }
+  }
+
   /** Adds replaced jobs, and forgets those that are settled by now. */
   replace(ranges: readonly OffsetRange[]): void {
     const unsettled = [...this.replaced, ...offsetsOf(ranges)].filter((offset) => !this.isSettled(offset));
@@ -295,11 +327,12 @@ export class Queue {
 
   importStandings(jobs: readonly ImportedStanding[]): void {
     this.raiseLevel(READY_TIMES_LEVEL);
-    for (const { offset, standing, isDeferred, readyMs } of jobs) {
+    for (const { offset, standing, isDeferred, isParked, readyMs } of jobs) {
       this.#setStanding(offset, standing);
       const row = this.#postponed.get(offset);
       if (row === undefined) continue;
-      this.#postponed.set({ ...row, grant: isDeferred ? this.id : row.grant, readyMs: readyMs ?? row.readyMs });
+      const grant = isDeferred ? this.id : isParked && row.timeMs === 0 ? PARKED_GRANT : row.grant;
+      this.#postponed.set({ ...row, grant, readyMs: readyMs ?? row.readyMs });
     }
   }
 

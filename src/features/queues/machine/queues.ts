@@ -37,7 +37,7 @@ type CommandOfQueue = Exclude<QueueCommand, { kind: 'open' } | AdmissionCommand 
 
 /** From this number of rows on, a snapshot reserves its memory at once. */
 const LARGE_ROWS = 10_000;
-/** The room for a row of a job or of its options, and for a carried job. Few need more than two thirds of it. */
+/** The room for a row of a job or of its options, and for a carried job. Most need about half of it. */
 const ROW_BYTES = 40;
 const CARRIED_BYTES = 16;
 
@@ -116,9 +116,11 @@ export class Queues implements StateMachine {
     return false;
   }
 
-  /** Whether the delay of the job has ended in any queue. */
+  /** Whether the job has a row in any queue, and waits only for a worker there. */
   isDue(offset: number, nowMs: number): boolean {
-    return this.#working.some(({ postponed }) => (postponed.get(offset)?.timeMs ?? Infinity) <= nowMs);
+    return this.#working.some(
+      (queue) => (queue.postponed.get(offset)?.timeMs ?? Infinity) <= nowMs && !queue.isParked(offset),
+    );
   }
 
   /** The queues that hold back retention. */
@@ -226,6 +228,9 @@ export class Queues implements StateMachine {
         return DONE;
       case 'defer':
         queue.defer(command.jobs);
+        return DONE;
+      case 'park':
+        queue.park(command.jobs);
         return DONE;
       case 'replace':
         queue.replace(command.ranges);

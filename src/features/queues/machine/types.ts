@@ -84,6 +84,8 @@ export interface ImportedStanding {
   readonly standing: Standing | undefined;
   /** See Queue.isDeferred(). */
   readonly isDeferred: boolean;
+  /** See Queue.isParked(). */
+  readonly isParked: boolean;
   readonly readyMs?: number | undefined;
 }
 
@@ -91,6 +93,12 @@ export interface ImportedStanding {
 export interface DeferredJob {
   readonly offset: number;
   readonly dueMs: number;
+  readonly keyHash: number;
+}
+
+/** A job that waits for an earlier one of its key. See Queue.isParked(). */
+export interface ParkedJob {
+  readonly offset: number;
   readonly keyHash: number;
 }
 
@@ -293,6 +301,8 @@ export type QueueCommand =
       readonly grant: number;
       readonly ranges: readonly OffsetRange[];
     } & Adjustment)
+  /** Gives rows to the jobs that are still undispatched, so that they can be carried. Needs feature level 12. */
+  | { readonly kind: 'park'; readonly queue: string; readonly jobs: readonly ParkedJob[] }
   /** Completes the jobs of an `import` command. Needs feature level 12. */
   | { readonly kind: 'import-standings'; readonly queue: string; readonly jobs: readonly ImportedStanding[] }
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */

@@ -68,7 +68,7 @@ test('an import restores the largest standing, and that a job has not started', 
   const job = { offset: 0, state: 'open', timeMs: 9, deliveries: 0, losses: 0, keyHash: 5, copy: undefined } as const;
   const standing = { priority: 31, forgiven: FORGIVEN_MAX, crashes: CRASHES_MAX };
   apply({ kind: 'import', queue, ranges: at(0), jobs: [{ ...job, error: '', worker: '', awaits: [] }] });
-  apply({ kind: 'import-standings', queue, jobs: [{ offset: 0, standing, isDeferred: true }] });
+  apply({ kind: 'import-standings', queue, jobs: [{ offset: 0, standing, isDeferred: true, isParked: false }] });
   const state = restored(queues).get(queue)!;
   expect([state.standingOf(0), state.isDeferred(0)]).toEqual([standing, true]);
 });
