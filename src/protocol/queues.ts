@@ -251,10 +251,12 @@ export interface ExportedJob {
   readonly awaits?: readonly string[] | undefined;
   /** The latest failed attempts. Only the first jobs of a partition have them. */
   readonly attempts?: readonly FailedAttempt[] | undefined;
-  /** What the attempts have changed about the job's priority and retry budget. Needs `level` 12, like the next two. */
+  /** What the attempts have changed about the job's priority and retry budget. Needs `level` 12, like the next three. */
   readonly standing?: ExportedStanding | undefined;
   /** The job was enqueued with a delay or a priority, and has never been leased. */
   readonly isDeferred?: boolean | undefined;
+  /** The job has never been leased, and waits for an earlier one of its key. */
+  readonly isParked?: boolean | undefined;
   /** Since when the job has waited for a worker, in ms since the epoch. 0 stands for its append time. */
   readonly readyMs?: number | undefined;
 }

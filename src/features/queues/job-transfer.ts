@@ -42,7 +42,7 @@ import { expectQueue } from './settings.ts';
 
 const JOB_FIELDS = [
   ...'offset state timeMs deliveries losses keyHash letter error worker awaits attempts'.split(' '),
-  ...'standing isDeferred readyMs'.split(' '),
+  ...'standing isDeferred isParked readyMs'.split(' '),
 ];
 const FINISHED_FIELDS = 'first last outcome timeMs deliveries error result progress'.split(' ');
 
@@ -203,6 +203,7 @@ function checkedJob(given: object, letterAt: (letter: unknown) => DeadLetterRef)
     attempts: optional('attempts', checkedAttempts),
     standing: optional('standing', checkedStanding),
     isDeferred: optional('isDeferred', FIELD_CHECKS.flag),
+    isParked: optional('isParked', FIELD_CHECKS.flag),
     readyMs: optional('readyMs', (value, name) => Math.min(integerOf(value, name, 0), TIME_MS_MAX)),
   };
 }

@@ -280,6 +280,7 @@ type DeadJob = Awaited<ReturnType<typeof withDeadJob>>;
 const LOSSES: readonly (readonly [string, (it: DeadJob) => Promise<unknown>])[] = [
   ['its stream has a later record', ({ mails }) => mails.append({ key: name, value: 'plain' })],
   ['its stream is deleted', ({ mails }) => mails.stream(name).delete()],
+  ['its record is trimmed', ({ admin }) => admin.trim('mails', 1)],
 ];
 
 test.each(LOSSES)('a redriven job that died before the first option has its name although %s', async (_, lose) => {

@@ -32,6 +32,7 @@ export function withOptionState(page: JobExportPage, source: PageSource, isWante
       ...job,
       ...(standing !== undefined && { standing }),
       ...(isAdmitted && queue.isDeferred(job.offset) && { isDeferred: true }),
+      ...(queue.isParked(job.offset) && { isParked: true }),
       ...(job.state === 'open' && readyMs !== undefined && { readyMs }),
     };
   });
@@ -41,8 +42,8 @@ export function withOptionState(page: JobExportPage, source: PageSource, isWante
   return { ...page, jobs, ...(replaced.length > 0 && { replaced }), ...level };
 }
 
-export function hasOptionState({ standing, isDeferred, readyMs }: PartitionExportedJob): boolean {
-  return (standing ?? isDeferred ?? readyMs) !== undefined;
+export function hasOptionState({ standing, isDeferred, isParked, readyMs }: PartitionExportedJob): boolean {
+  return (standing ?? isDeferred ?? isParked ?? readyMs) !== undefined;
 }
 
 /** The commands that follow the `import` of a page. New jobs reuse the offsets from `tail` on. */
@@ -51,12 +52,12 @@ export function importOptionState(
   { jobs: all, replaced = [] }: Pick<JobExportPage, 'jobs' | 'replaced'>,
   tail: number,
 ): readonly QueueCommand[] {
-  const jobs = all.filter(hasOptionState).map(({ offset, standing, isDeferred = false, readyMs }) => {
+  const jobs = all.filter(hasOptionState).map(({ offset, standing, isDeferred = false, isParked = false, readyMs }) => {
     return {
       offset,
       standing: standing && { ...standing, priority: standing.priority },
       isDeferred,
-      isParked: false,
+      isParked,
       readyMs,
     };
   });
