@@ -144,6 +144,18 @@ export const PLAN: readonly Step[] = [
     'append to handler, p99',
   ]),
   own('scale', 30, 'idle --seconds 10', ['1,000 idle partitions: share of a core per node', 'of one core, a node']),
+  own('jobs', 40, 'urgent', [
+    'An urgent job behind a million: enqueue to start; jobs that start first, at most',
+    'enqueue to handler',
+    'jobs that started first, at most',
+  ]),
+  own(
+    'jobs',
+    90,
+    'reminders',
+    ['A million named reminders with keys: added memory, largest node', 'memory beyond an idle node'],
+    ['SIGKILL of their leader to the next job', 'kill to first job'],
+  ),
   own('jobs', 300, 'failures', ['Node memory after a million failures with 4 KB stacks', 'memory, largest node']),
   own('jobs', 80, 'failures --stack 0', ['Node memory after a million without stacks', 'memory, largest node']),
 ];

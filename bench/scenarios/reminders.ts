@@ -73,7 +73,7 @@ export const reminders: Scenario = defineScenario({
     }
     await worker.drain();
     const memory = {
-      name: 'memory beyond a busy node',
+      name: 'memory beyond an idle node',
       unit: 'MB',
       better: 'lower',
       target: MEMORY_TARGET_MB,
@@ -82,8 +82,8 @@ export const reminders: Scenario = defineScenario({
       durability: durabilityOf(NODES, context.machine.fileSystem),
       figures: [
         figureOf({ name: 'enqueued', unit: 'records/s', better: 'higher' }, [perSecond]),
-        figureOf(memory, [addedTo(busyMb)]),
-        figureOf({ name: 'memory beyond an idle node', unit: 'MB', better: 'lower' }, [addedTo(idleMb)]),
+        figureOf(memory, [addedTo(idleMb)]),
+        figureOf({ name: 'memory beyond a busy node', unit: 'MB', better: 'lower' }, [addedTo(busyMb)]),
         figureOf({ name: 'kill to first job', unit: 'ms', better: 'lower', target: START_TARGET_MS }, starts),
       ],
     };
