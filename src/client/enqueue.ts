@@ -23,7 +23,7 @@ export interface NewJobOptions {
   readonly afterMs?: number | undefined;
   /** The earliest start, as a Date or in ms since the epoch, instead of `afterMs`. A past time means now. */
   readonly at?: Date | number | undefined;
-  /** From 0 to 31. Within a partition, higher priorities start first. Default: 0. */
+  /** The job's priority, from 0 to 31. Within a partition, higher priorities start first. Default: 0. */
   readonly priority?: number | undefined;
   /** Overrides the queue's `maxDeliveries` for this job. */
   readonly maxDeliveries?: number | undefined;

@@ -21,7 +21,7 @@ export interface QueueSettings {
   readonly backoffMs: readonly number[];
   /** Shortens each delay of `backoffMs` by a random part of up to this percentage, from 0 to 100. Default: 0. */
   readonly jitterPercent?: number | undefined;
-  /** With `'step'`, an attempt that stores a new step resets `maxDeliveries` and `backoffMs`. Default: `'job'`. */
+  /** The scope of `maxDeliveries` and `backoffMs`. With `'step'`, storing a new step resets them. Default: `'job'`. */
   readonly retries?: 'job' | 'step' | undefined;
   /** How many expired leases a job survives. They then do not count toward `maxDeliveries`. Default: they count. */
   readonly maxCrashes?: number | undefined;

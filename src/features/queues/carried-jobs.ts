@@ -8,7 +8,7 @@ import type { QueueContext } from './context.ts';
 import { keyHashOf } from './key-hash.ts';
 
 export interface CarriedPage {
-  /** In the order of the query. */
+  /** The records, in the order of the query. */
   readonly records: readonly DecodedRecord[];
   /** The first offset that did not fit. Undefined if all did. */
   readonly next?: number | undefined;

@@ -16,7 +16,7 @@ import {
   SESSION_MS_MIN,
 } from '../../protocol/index.ts';
 
-/** It must stay below CRASHES_MAX, at which a job's count stops. */
+/** The limit of `maxCrashes`. It must stay below CRASHES_MAX, at which a job's count stops. */
 const MAX_CRASHES_MAX = 10_000;
 
 /**

@@ -105,7 +105,7 @@ export interface CatalogTopic {
   readonly wasSwitched?: true | undefined;
   /** Its records may have job options, so its leaders scan them before they lease them. It is never unset. */
   readonly hasJobOptions?: true | undefined;
-  /** With job options, rises when partitions are added or their addition is canceled. Absent: 0. */
+  /** The epoch of a topic with job options. It rises when partitions are added, or that is canceled. Absent: 0. */
   readonly growthEpoch?: number | undefined;
   /** Its work queues. Absent: it has none. */
   readonly queues?: readonly CatalogQueue[] | undefined;

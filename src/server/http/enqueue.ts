@@ -41,7 +41,7 @@ export interface EnqueuedJob {
 }
 
 interface ListedJob {
-  /** Its position in the request. */
+  /** The job's position in the request. */
   readonly index: number;
   readonly record: NewRecord;
   readonly options: JobOptions;

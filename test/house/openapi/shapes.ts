@@ -99,7 +99,7 @@ interface NewJob extends NewRecord {
   afterMs?: number;
   /** The earliest start in ms since the epoch, instead of `afterMs`. */
   at?: number;
-  /** From 0 to 31. Higher priorities start first. */
+  /** The job's priority, from 0 to 31. Higher priorities start first. */
   priority?: number;
   /** Overrides the setting of the queue. */
   maxDeliveries?: number;

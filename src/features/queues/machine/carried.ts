@@ -39,7 +39,7 @@ export class Carried implements CarriedJobs {
   /** The parcels with a job in each bucket, oldest first. Not part of the state. */
   readonly #buckets = new Map<number, Parcel[]>();
   #below = 0;
-  /** Not part of the state. */
+  /** The epoch of CarriedJobs. It is not part of the state. */
   epoch: object = {};
   /** The last hit of has(). Trims ask for a million ascending offsets in one event-loop tick. */
   #hit: Float64Array | undefined;

@@ -44,7 +44,7 @@ export class Campaigns implements Application {
   readonly #streams: boolean;
   readonly #partitions: number;
   readonly #isOrdered: boolean;
-  /** By value. */
+  /** The jobs that were sent, by value. */
   readonly #sent = new Map<string, Sent>();
   readonly #done = new Set<string>();
   /** The names, or else the values, of the jobs about which a move has left no promise. */
