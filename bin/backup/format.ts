@@ -4,7 +4,7 @@
  *   file    8B 'LDBACKUP', u32 version, u32 CRC-32C of the 12 bytes before; then blocks back to back
  *   block   byte  0  u32  CRC-32C of the rest of the block
  *                 4  u32  body bytes
- *                 8  u32  kind: 1 plan, 2 batches, 3 end, 4 later, 5 state, 6 trim
+ *                 8  u32  kind: 1 plan, 2 batches, 3 end, 4 later, 5 state, 6 trim, 7 parent, 8 users
  *                12  u64  number of the block, from 0: detects missing, duplicate and misplaced blocks
  *                20       body
  *   state   JSON: items of bin/state, which are the groups, queues, delayed records and schedules
@@ -14,6 +14,8 @@
  *           (docs/protocol.md)
  *   later   JSON: delayed records of a topic, in version 4 only
  *   trim    JSON: an offset below which a partition was trimmed while it was saved
+ *   parent  JSON: in an increment, the file that it continues, and the records that this and earlier files have
+ *   users   JSON: users and issuers, in a file of a repository only
  *   end     JSON: the saved offsets of each partition. The last block: without it the backup is incomplete
  *
  * Version 2 adds compacted topics. The plan marks them, their batches may have gaps, and each of their blocks lies
@@ -21,16 +23,18 @@
  * which the records of deleted streams are missing in the same way. Version 4 adds delayed records.
  * Version 5 adds histories and state blocks, which replace the groups and queues in the plan and the later blocks.
  * It also adds trim blocks, and revisions: a later plan replaces the earlier one, whose topics and partitions keep
- * their indexes. Version 6 has the same blocks, and state that needs feature level 12: job options and carried jobs.
+ * their indexes. Version 6 adds parent and users blocks, and state that needs feature level 12: job options and carried
+ * jobs. A file that is written as a stream always has version 6, because its header precedes what decides the version.
  */
-import type { LaterInfo, Timeline } from '../../src/protocol/index.ts';
+import type { BatchHeader, LaterInfo, Timeline } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
 import type { TopicSettings } from '../copy/topic-settings.ts';
 import type { StateItem, TopicState } from '../state/index.ts';
+import type { SavedAccess } from './access.ts';
 
 export const STATE_VERSION = 5;
 export const JOB_OPTIONS_VERSION = 6;
-const VERSION_MAX = JOB_OPTIONS_VERSION;
+export const VERSION_MAX: number = JOB_OPTIONS_VERSION;
 export const FILE_HEADER_BYTES = 16;
 export const BLOCK_HEADER_BYTES = 20;
 /** Maximum plausible length of a block: one read response plus one batch of the maximum size. */
@@ -98,7 +102,7 @@ export interface SavedPartition {
   readonly bytes: number;
   /** Number of saved records of a topic that may have gaps. If it is absent, every offset has one. */
   readonly records?: number;
-  /** Set if steps were erased during the backup: the number of planned offsets that may have held them. */
+  /** Set by version 0.5.0 if steps were erased during the backup: the number of offsets that may have held them. */
   readonly erasedMax?: number;
 }
 
@@ -111,6 +115,28 @@ export interface BackupEnd {
   readonly withoutMajority?: true;
   /** The state of each topic, which overrides that in the plan. It is absent if the plan is complete. */
   readonly state?: readonly TopicState[];
+  /** In a file of a repository: the last batch of each partition that has one, in the order of `topics`. */
+  readonly lastBatches?: readonly (readonly (BatchMark | null)[])[];
+}
+
+/** Recognizes a batch, so that an increment can tell whether the source still has the log that its parent saved. */
+export type BatchMark = Pick<BatchHeader, 'baseOffset' | 'recordCount' | 'crc'>;
+
+/** The records of a partition that an increment does not repeat. */
+export interface InheritedPartition extends Required<Omit<SavedPartition, 'erasedMax'>> {
+  /** The index of the topic in the plan of the increment. The parent has it under the same topic id. */
+  readonly topic: number;
+  readonly partition: number;
+  readonly lastBatch: BatchMark;
+}
+
+/** It follows the first plan, and precedes all batches. */
+export interface ParentBlock {
+  readonly file: string;
+  readonly sha256: string;
+  /** When the backup of the parent began. */
+  readonly takenAtMs: number;
+  readonly partitions: readonly InheritedPartition[];
 }
 
 export interface LaterBlock {
@@ -144,9 +170,11 @@ export type Block =
   | { readonly kind: 'batches'; readonly batches: BatchesBlock }
   | { readonly kind: 'end'; readonly end: BackupEnd }
   | { readonly kind: 'later'; readonly later: LaterBlock }
-  | { readonly kind: 'trim'; readonly trim: TrimBlock };
+  | { readonly kind: 'trim'; readonly trim: TrimBlock }
+  | { readonly kind: 'parent'; readonly parent: ParentBlock }
+  | { readonly kind: 'users'; readonly users: SavedAccess };
 
-const KINDS: readonly Block['kind'][] = ['plan', 'batches', 'end', 'later', 'state', 'trim'];
+const KINDS: readonly Block['kind'][] = ['plan', 'batches', 'end', 'later', 'state', 'trim', 'parent', 'users'];
 
 /** Whether offsets without a record are expected, because compaction or erasing may have removed records. */
 export function mayHaveGaps({ compaction, streams }: Pick<SavedTopic, 'compaction' | 'streams'>): boolean {
@@ -205,6 +233,10 @@ function bodyOf(block: Block): Uint8Array[] {
       return [Buffer.from(JSON.stringify(block.state))];
     case 'trim':
       return [Buffer.from(JSON.stringify(block.trim))];
+    case 'parent':
+      return [Buffer.from(JSON.stringify(block.parent))];
+    case 'users':
+      return [Buffer.from(JSON.stringify(block.users))];
     case 'batches': {
       const { topic, partition, firstOffset, nextOffset, batches } = block.batches;
       const head = Buffer.alloc(BATCHES_HEADER_BYTES);
@@ -241,6 +273,10 @@ export function decodeBlock(header: Buffer, body: Buffer, number: number): Block
       return { kind, state: JSON.parse(body.toString()) as StateBlock };
     case 'trim':
       return { kind, trim: JSON.parse(body.toString()) as TrimBlock };
+    case 'parent':
+      return { kind, parent: JSON.parse(body.toString()) as ParentBlock };
+    case 'users':
+      return { kind, users: JSON.parse(body.toString()) as SavedAccess };
     case 'batches': {
       if (body.length < BATCHES_HEADER_BYTES) return 'a batches block is too short';
       const batches = {

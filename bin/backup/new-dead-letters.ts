@@ -17,12 +17,10 @@ import {
   spansIn,
   summaryOfItems,
 } from '../state/index.ts';
-import type { Files } from './files.ts';
 import type { BackupPlan, SavedPartition, SavedTopic } from './format.ts';
 import type { Saving } from './plan.ts';
 import { hasTrimmedLetter, readRedrivenJobs } from './redriven-jobs.ts';
 import { readSummarizedItems } from './summary.ts';
-import { partialOf } from './writer.ts';
 
 /**
  * Finds the topics that may have such letters. If a queue has got another dead-letter topic since its export, that one
@@ -31,11 +29,11 @@ import { partialOf } from './writer.ts';
  * @returns the topics to save again or to add. They are all in `catalog`.
  */
 export async function prepareNewDeadLetters(
-  saving: Saving & { readonly files: Files; readonly path: string },
+  saving: Saving,
   atRisk: ReadonlyMap<string, readonly SavedPartition[]>,
   catalog: ReadonlyMap<string, TopicInfo>,
 ): Promise<readonly string[]> {
-  const { files, path, writer } = saving;
+  const { writer } = saving;
   const { plan, check, bytes } = writer;
   const planned = new Set(plan.topics.map(({ name }) => name));
   const isNew = (name: string): boolean => plan.hasAllTopics === true && catalog.has(name) && !planned.has(name);
@@ -45,7 +43,7 @@ export async function prepareNewDeadLetters(
   const isTrimmed = (job: ExportedJob): boolean => hasTrimmedLetter(job, atRisk);
   const isSpanAtRisk = (item: StateItem): boolean =>
     spansIn([item]).some(({ jobs }) => check.stateStartOf(item.topic) !== undefined || jobs.some(isTrimmed));
-  const saved = await readSummarizedItems(partialOf(path), backup, files, isSpanAtRisk);
+  const saved = await readSummarizedItems(writer.digest, backup, isSpanAtRisk);
   const needed = new Set<string>();
   const added: StateItem[] = [];
   const redriven: StateItem[] = [];

@@ -7,9 +7,8 @@ import { letterTopicsIn, queuesWithUnlistedJobs, type StateItem, summaryOfItems 
 import type { SavedPartition, SavedTopic } from './format.ts';
 import type { WholeBackup } from './reader.ts';
 
-const NEVER_SAVED =
-  'users and issuers (see `logdrive access export`), the audit log, locks, the state of producers, ' +
-  'and prepared outbox records without a verdict';
+const USERS = 'users and issuers (see `logdrive access export`)';
+const NEVER_SAVED = 'the audit log, locks, the state of producers, and prepared outbox records without a verdict';
 
 /**
  * @param items The summarized items of the backup, by topic.
@@ -17,12 +16,12 @@ const NEVER_SAVED =
  */
 export async function omissionsOf(
   client: Client,
-  { plan, end }: WholeBackup,
+  { plan, end, check }: WholeBackup,
   items: ReadonlyMap<string, readonly StateItem[]>,
   atStart: readonly TopicInfo[],
 ): Promise<readonly string[]> {
   const { admin } = client;
-  const omissions = [NEVER_SAVED];
+  const omissions = [check.lastLocations.users === undefined ? `${USERS}, ${NEVER_SAVED}` : NEVER_SAVED];
   if (plan.hasSchedules !== true) omissions.push('schedules (add `-t .schedules`)');
   // Nodes of 0.1.0 have no users.
   const caller = await admin.whoami().catch(ignoring('UNSUPPORTED'));

@@ -9,6 +9,7 @@ import {
   type BackupEnd,
   type BackupPlan,
   type BatchesBlock,
+  type BatchMark,
   BLOCK_HEADER_BYTES,
   type Block,
   bodyBytesOf,
@@ -16,6 +17,7 @@ import {
   FILE_HEADER_BYTES,
   fileHeaderProblem,
   mayHaveGaps,
+  type ParentBlock,
   type SavedTopic,
 } from './format.ts';
 
@@ -36,20 +38,33 @@ export class BackupError extends Error {
 export interface BlockLocation {
   readonly position: number;
   readonly number: number;
+  /** Position of the next block. */
+  readonly end: number;
+  /** Set if the block is in an earlier file of a chain. */
+  readonly file?: string;
+}
+
+export interface BatchesLocation extends BlockLocation {
+  readonly firstOffset: number;
+  readonly nextOffset: number;
 }
 
 export interface ReadBlock extends BlockLocation {
   readonly block: Block;
-  /** Position of the next block. */
-  readonly end: number;
 }
 
-export class BackupFile {
+export interface BlockSource {
+  read(location: BlockLocation): Promise<{ readonly block: Block }>;
+}
+
+export type ReadableFile = Pick<File, 'size' | 'read' | 'close'>;
+
+export class BackupFile implements BlockSource {
   readonly #path: string;
-  readonly #file: File;
+  readonly #file: ReadableFile;
   readonly #size: number;
 
-  private constructor(path: string, file: File, size: number) {
+  private constructor(path: string, file: ReadableFile, size: number) {
     this.#path = path;
     this.#file = file;
     this.#size = size;
@@ -57,7 +72,11 @@ export class BackupFile {
 
   /** @throws BackupError if the file is not a readable backup. */
   static async open(path: string, files: Files = NODE_FILES): Promise<BackupFile> {
-    const file = await files.open(path, 'r');
+    return await BackupFile.of(path, await files.open(path, 'r'));
+  }
+
+  /** Like open(), for a file that is open already. */
+  static async of(path: string, file: ReadableFile): Promise<BackupFile> {
     try {
       const size = await file.size();
       if (size === undefined) throw new BackupError(path, 0, 'a backup is a file, not a folder or a pipe');
@@ -71,7 +90,7 @@ export class BackupFile {
   }
 
   /** @throws BackupError if the block is damaged. */
-  async read({ position, number }: BlockLocation): Promise<ReadBlock> {
+  async read({ position, number }: Omit<BlockLocation, 'end'>): Promise<ReadBlock> {
     const header = await this.#file.read(position, Math.min(BLOCK_HEADER_BYTES, this.#size - position));
     const bodyBytes = header.length < BLOCK_HEADER_BYTES ? undefined : bodyBytesOf(header);
     const end = position + BLOCK_HEADER_BYTES + (bodyBytes ?? 0);
@@ -84,12 +103,27 @@ export class BackupFile {
 
   /** All blocks, each verified. Stops at the end of the file, even if the end block is missing. */
   async *blocks(): AsyncGenerator<ReadBlock, void, undefined> {
-    let next: BlockLocation = { position: FILE_HEADER_BYTES, number: 0 };
+    let next = { position: FILE_HEADER_BYTES, number: 0 };
     while (next.position < this.#size) {
       const read = await this.read(next);
       yield read;
       next = { position: read.end, number: read.number + 1 };
     }
+  }
+
+  /** Reads and verifies all blocks. @throws BackupError also if the end block is missing. */
+  async verify(): Promise<WholeBackup> {
+    const check = new BackupCheck(this.#path);
+    let position = 0;
+    for await (const read of this.blocks()) {
+      check.add(read);
+      position = read.end;
+    }
+    const { plan, end } = check;
+    if (plan === undefined || end === undefined) {
+      throw new BackupError(this.#path, position, 'the backup is incomplete; continue it with snapshot save --resume');
+    }
+    return { plan, end, bytes: position, check };
   }
 
   close(): Promise<void> {
@@ -113,8 +147,10 @@ export interface Progress {
   readonly nextOffset: number;
   readonly bytes: number;
   readonly records: number;
-  /** Positions of its blocks, in the order of the file. */
-  readonly locations: (BlockLocation & { readonly firstOffset: number })[];
+  /** Positions of its blocks, in the order of the file. Unlike the other fields, they omit what a parent has. */
+  readonly locations: BatchesLocation[];
+  /** The batch with the highest offsets. */
+  readonly lastBatch: BatchMark | undefined;
   /** End of the last gap between two blocks. A gap is only valid below the earliest saved offset. */
   readonly gapEnd: number;
   /** End of the last gap between two blocks that were saved in ascending order, whatever has caused it. */
@@ -140,6 +176,9 @@ export class BackupCheck {
   readonly stateLocations: BlockLocation[] = [];
   plan: BackupPlan | undefined;
   end: BackupEnd | undefined;
+  parent: ParentBlock | undefined;
+  /** Where the last block of each kind is. */
+  readonly lastLocations: Partial<Record<Block['kind'], BlockLocation>> = {};
 
   constructor(path: string) {
     this.#path = path;
@@ -165,20 +204,23 @@ export class BackupCheck {
   }
 
   /** @throws BackupError */
-  add({ block, position, number }: Omit<ReadBlock, 'end'>): void {
+  add({ block, ...location }: ReadBlock): void {
+    const { position, number } = location;
     if (this.end !== undefined) throw this.#error(position, 'there is a block after the end block');
+    this.lastLocations[block.kind] = location;
     if (block.kind === 'state') {
-      this.stateLocations.push({ position, number });
+      this.stateLocations.push(location);
       for (const topic of block.state.restarts ?? []) this.#stateStarts.set(topic, block.state.exportedAt ?? number);
       return;
     }
-    if (block.kind === 'plan') this.#setPlan(block.plan, { position, number });
+    if (block.kind === 'plan') this.#setPlan(block.plan, location);
     else if (this.plan === undefined) throw this.#error(position, 'the plan block is missing');
-    else if (block.kind === 'batches') this.#addBatches(block.batches, { position, number });
+    else if (block.kind === 'batches') this.#addBatches(block.batches, location);
+    else if (block.kind === 'parent') this.#inherit(block.parent, position);
     else if (block.kind === 'trim') this.#trims.set(`${block.trim.topic}/${block.trim.partition}`, block.trim.earliest);
     else if (block.kind === 'later') {
       const { topic, isLast } = block.later;
-      const locations = [...this.laterOf(topic).locations, { position, number }];
+      const locations = [...this.laterOf(topic).locations, location];
       this.#later.set(topic, { locations, isWhole: isLast });
     } else if (block.kind === 'end') {
       const { plan } = this;
@@ -209,6 +251,18 @@ export class BackupCheck {
     }
   }
 
+  /** The records of the parent count like those of an earlier attempt. */
+  #inherit(parent: ParentBlock, position: number): void {
+    if (this.parent !== undefined || this.#progress.size > 0) throw this.#error(position, 'a parent block is too late');
+    this.parent = parent;
+    for (const { topic, partition, earliest, tail, bytes, records, lastBatch } of parent.partitions) {
+      const range = { firstOffset: earliest, nextOffset: tail, gapEnd: 0, skippedTo: 0 };
+      const progress = { ...range, bytes, records, lastBatch, locations: [], isThinned: false };
+      this.#progress.set(`${topic}/${partition}`, progress);
+      this.#trims.set(`${topic}/${partition}`, earliest);
+    }
+  }
+
   #addBatches(found: BatchesBlock, location: BlockLocation): void {
     const { topic, partition, firstOffset, nextOffset, batches } = found;
     const { position } = location;
@@ -221,8 +275,10 @@ export class BackupCheck {
     let next = firstOffset;
     let records = 0;
     let isThinned = before?.isThinned ?? false;
+    let lastBatch: BatchMark | undefined;
     for (const batch of checkedBatches(batches, (what) => this.#error(position, what))) {
-      const { baseOffset, lastOffsetDelta, recordCount } = readBatchHeader(batch);
+      const { baseOffset, lastOffsetDelta, recordCount, crc } = readBatchHeader(batch);
+      lastBatch = { baseOffset, recordCount, crc };
       if (isSparse ? baseOffset < next : baseOffset !== next) {
         throw this.#error(position, `a batch begins at offset ${baseOffset} instead of ${next}`);
       }
@@ -238,13 +294,14 @@ export class BackupCheck {
     }
     const hasGap = before !== undefined && firstOffset > before.nextOffset;
     const { locations = [] } = before ?? {};
-    locations.push({ ...location, firstOffset });
+    locations.push({ ...location, firstOffset, nextOffset });
     this.#progress.set(`${topic}/${partition}`, {
       firstOffset: Math.min(before?.firstOffset ?? firstOffset, firstOffset),
       nextOffset: Math.max(before?.nextOffset ?? nextOffset, nextOffset),
       bytes: (before?.bytes ?? 0) + batches.length,
       records: (before?.records ?? 0) + records,
       locations,
+      lastBatch: isBefore ? before.lastBatch : lastBatch,
       gapEnd: hasGap && !isSparse ? firstOffset : (before?.gapEnd ?? 0),
       skippedTo: hasGap ? firstOffset : (before?.skippedTo ?? 0),
       isThinned,
@@ -290,17 +347,38 @@ export interface WholeBackup {
   readonly check: BackupCheck;
 }
 
+/** A verified backup, which is one file or a chain of them. */
+export interface BackupSource extends BlockSource {
+  /** The file for messages. In a chain it is the last one, which `backup` describes. */
+  readonly path: string;
+  readonly backup: WholeBackup;
+  /** How many blocks a restore requests before it needs them. */
+  readonly readsAhead: number;
+  /** @param topic The index of the topic in the plan. */
+  blocksOf(topic: number, partition: number): Pick<Progress, 'locations' | 'firstOffset' | 'gapEnd'> | undefined;
+}
+
+/** Verifies a backup file, and keeps it open while `use` runs. @throws BackupError */
+export async function withBackup<T>(
+  path: string,
+  files: Files | undefined,
+  use: (source: BackupSource) => Promise<T>,
+): Promise<T> {
+  const file = await BackupFile.open(path, files);
+  try {
+    const backup = await file.verify();
+    const { check } = backup;
+    if (check.parent !== undefined) {
+      throw new BackupError(path, 0, 'this is an increment, which needs earlier files; name its repository instead');
+    }
+    const read: BlockSource['read'] = (location) => file.read(location);
+    return await use({ path, backup, read, readsAhead: 0, blocksOf: (...place) => check.progressOf(...place) });
+  } finally {
+    await file.close();
+  }
+}
+
 /** Reads and verifies a whole backup. @throws BackupError also if the end block is missing. */
-export async function verifyBackup(path: string, files?: Files): Promise<WholeBackup> {
-  const check = new BackupCheck(path);
-  let position = 0;
-  for await (const read of readBlocks(path, files)) {
-    check.add(read);
-    position = read.end;
-  }
-  const { plan, end } = check;
-  if (plan === undefined || end === undefined) {
-    throw new BackupError(path, position, 'the backup is incomplete; continue it with snapshot save --resume');
-  }
-  return { plan, end, bytes: position, check };
+export function verifyBackup(path: string, files?: Files): Promise<WholeBackup> {
+  return withBackup(path, files, async ({ backup }) => backup);
 }

@@ -3,13 +3,14 @@
 import type { Client } from '../../src/client/index.ts';
 import { LogError, readBatchHeader, splitBatches, thinBatch, visitKeys } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
+import { inOrder } from '../copy/concurrently.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
 import { erasedRecords, fillGaps, tombstones } from '../copy/fill-gaps.ts';
 import { MarkedJobsCheck } from '../copy/marked-jobs.ts';
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
 import { mayHaveGaps, type SavedPartition, type SavedTopic } from './format.ts';
-import type { BackupFile, WholeBackup } from './reader.ts';
+import type { BackupSource } from './reader.ts';
 import { nextOffsetOf } from './save-partition.ts';
 
 /** Position of the leader epoch in a batch: the only field that differs after a restore. */
@@ -30,21 +31,21 @@ export interface RestoredPartition {
 
 /** @param at The index of the topic in the plan. */
 export function partitionsOf(
-  file: BackupFile,
-  { plan, end, check }: WholeBackup,
+  source: BackupSource,
   at: number,
   mirrorEpoch: number | undefined,
 ): readonly RestoredPartition[] {
+  const { plan, end } = source.backup;
   const topic = plan.topics[at]!;
   const needsFiller = mayHaveGaps(topic) && mirrorEpoch === undefined;
   return end.topics[at]!.map((saved, partition) => {
     const { earliest, tail } = saved;
-    const { locations = [], firstOffset: first = tail, gapEnd = 0 } = check.progressOf(at, partition) ?? {};
+    const { locations = [], firstOffset: first = tail, gapEnd = 0 } = source.blocksOf(at, partition) ?? {};
     // Batches are appended whole, unless they are rewritten anyway.
     const firstOffset = earliest === tail || needsFiller ? earliest : Math.min(earliest, Math.max(first, gapEnd));
     async function* stored(): AsyncGenerator<Uint8Array> {
-      for (const location of [...locations].sort((a, b) => a.firstOffset - b.firstOffset)) {
-        const { block } = await file.read(location);
+      const sorted = [...locations].sort((a, b) => a.firstOffset - b.firstOffset);
+      for await (const { block } of inOrder(sorted, source.readsAhead, (location) => source.read(location))) {
         if (block.kind !== 'batches') continue;
         for (const batch of splitBatches(block.batches.batches)) if (nextOffsetOf(batch) > firstOffset) yield batch;
       }

@@ -7,7 +7,7 @@
  * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
-import { historyOf, LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { historyOf, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { UsageError } from '../cli/exit.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently } from '../copy/concurrently.ts';
@@ -23,8 +23,9 @@ import {
   type StateItem,
   summaryOfItems,
 } from '../state/index.ts';
+import { RESTORE_SOURCE, removeReplaceable, replaceableTopics } from './existing-topics.ts';
 import type { Files } from './files.ts';
-import { BackupFile, verifyBackup, type WholeBackup } from './reader.ts';
+import { type BackupSource, type WholeBackup, withBackup } from './reader.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
 import { savedItems } from './saved-state.ts';
 import { type BackupSummary, type Report, readSummarizedItems, summaryOf } from './summary.ts';
@@ -40,9 +41,14 @@ export interface RestoreOptions {
   readonly report: Report;
 }
 
-interface Restoring extends RestoreOptions {
+export interface SourceOptions extends Omit<RestoreOptions, 'files' | 'path'> {
+  /** Also replaces the empty topics that a restarted application has created, and those of an interrupted restore. */
+  readonly replacesUnused: boolean;
+}
+
+interface Restoring extends SourceOptions {
   readonly backup: WholeBackup;
-  readonly file: BackupFile;
+  readonly file: BackupSource;
   readonly nodes: number;
 }
 
@@ -56,34 +62,33 @@ interface CreatedTopic {
 /** The mirror epoch can be constant, because no mirror competes with a restore. */
 const MIRROR_EPOCH = 1;
 
-export async function restoreBackup(options: RestoreOptions): Promise<BackupSummary> {
-  const { client, files, path, report } = options;
-  report.progress(`verifying ${path}`);
-  const backup = await verifyBackup(path, files);
+export function restoreBackup({ files, path, ...options }: RestoreOptions): Promise<BackupSummary> {
+  options.report.progress(`verifying ${path}`);
+  return withBackup(path, files, (source) => restoreFrom(source, { ...options, replacesUnused: false }));
+}
+
+export async function restoreFrom(file: BackupSource, options: SourceOptions): Promise<BackupSummary> {
+  const { client, replacesUnused, report } = options;
+  const { path, backup } = file;
   const selected = selectTopics(options.topics, backup);
-  const placeholders = new Set<string>();
-  await concurrently(selected.keys(), async (name) => {
-    if (await expectAbsent(client, name)) placeholders.add(name);
-  });
+  const replaceable = await replaceableTopics(client, selected.keys(), replacesUnused);
   const { nodes } = await client.admin.cluster();
-  const restoring = { ...options, backup, file: await BackupFile.open(path, files), nodes: nodes.length };
+  const restoring = { ...options, backup, file, nodes: nodes.length };
   const created = new Map<string, CreatedTopic>();
   let imported: ReadonlyMap<string, Imported>;
   try {
     for (const [name, at] of selected) {
-      if (placeholders.has(name)) await client.admin.deleteTopic(name);
+      if (replaceable.has(name)) await removeReplaceable(client, name, replacesUnused);
       created.set(name, await createTopic(restoring, at));
     }
     imported = await fill(restoring, created);
   } catch (error) {
     const names = [...created.keys()].join(', ');
-    if (created.size > 0)
-      report.info(`logdrive: the restore failed; delete these topics before you repeat it: ${names}`);
+    const advice = replacesUnused ? 'repeat it, or delete these topics' : 'delete these topics before you repeat it';
+    if (created.size > 0) report.info(`logdrive: the restore failed; ${advice}: ${names}`);
     throw error;
-  } finally {
-    await restoring.file.close();
   }
-  const items = await readSummarizedItems(path, backup, files);
+  const items = await readSummarizedItems(file, backup);
   warnOfIds(report, created, (name) => summaryOfItems(items.get(name) ?? [], 0).queues.length > 0);
   const summary = summaryOf(path, backup, items);
   const topics = summary.topics
@@ -105,38 +110,6 @@ function selectTopics(names: readonly string[], { plan, end }: WholeBackup): Rea
   return new Map(saved.filter(([name]) => names.length === 0 || names.includes(name)));
 }
 
-/**
- * @returns true for an unused dead-letter topic, such as an earlier restore creates with a queue. It can be replaced.
- * @throws LogError TOPIC_EXISTS for any other topic.
- */
-async function expectAbsent(client: Client, name: string): Promise<boolean> {
-  const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
-  if (topic === undefined) return false;
-  if ((await isUnused(client, topic)) && (await takesDeadLetters(client, name))) return true;
-  throw new LogError('TOPIC_EXISTS', `Topic "${name}" already exists. A restore only creates new topics.`);
-}
-
-async function isUnused(client: Client, { name, partitions, mirror }: TopicInfo): Promise<boolean> {
-  if (mirror !== undefined || partitions.length > 1 || (await client.topic(name).tail()).offset > 0) return false;
-  const hasNone = async (rows: AsyncIterable<unknown>): Promise<boolean> => {
-    const first = await rows[Symbol.asyncIterator]().next().catch(ignoring('UNSUPPORTED'));
-    return first?.done !== false;
-  };
-  return (await hasNone(client.admin.listQueues(name))) && (await hasNone(client.admin.listLater(name)));
-}
-
-async function takesDeadLetters({ admin }: Client, name: string): Promise<boolean> {
-  let isFound = false;
-  await concurrently((await admin.run('listTopics', {})).topics, async ({ name: topic }) => {
-    if (isFound) return;
-    const listed = await admin
-      .run('listQueues', { topic })
-      .catch(ignoring('TOPIC_NOT_FOUND', 'FORBIDDEN', 'UNSUPPORTED'));
-    if (listed?.queues.some(({ deadLetters }) => deadLetters === name) === true) isFound = true;
-  });
-  return isFound;
-}
-
 async function createTopic(restoring: Restoring, at: number): Promise<CreatedTopic> {
   const { client, backup, file, nodes, report } = restoring;
   const { clusterId, topics } = backup.plan;
@@ -146,14 +119,14 @@ async function createTopic(restoring: Restoring, at: number): Promise<CreatedTop
     Math.min(from, backup.end.topics[at]![partition]!.tail),
   );
   const create = async (mirrorEpoch: number | undefined): Promise<CreatedTopic> => {
-    const partitions = partitionsOf(file, backup, at, mirrorEpoch);
+    const partitions = partitionsOf(file, at, mirrorEpoch);
     const firstOffsets = partitions.map(({ firstOffset }) => firstOffset);
     const spec = specOf(
       { ...topic, ...(streamsFrom && { streamsFrom }) },
       firstOffsets,
       restoring.replicas ?? Math.min(topic.replicas, nodes),
     );
-    const mirror = { source: 'a backup that is being restored', clusterId, topicId: topic.id, epoch: MIRROR_EPOCH };
+    const mirror = { source: RESTORE_SOURCE, clusterId, topicId: topic.id, epoch: MIRROR_EPOCH };
     const copy = mirrorEpoch !== undefined && { mirror, timelines: historyOf(topic, clusterId) };
     const info = await sendRetention(
       spec.retention,

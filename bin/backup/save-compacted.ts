@@ -20,6 +20,8 @@ const FIRST_STEP = 10_000;
 export interface CompactedPart extends SavedPart {
   /** Records appended during the backup were already compacted; tombstones may be among those that are missing. */
   readonly hasNewGaps: boolean;
+  /** Any read of this call found that records were removed. */
+  readonly hasMetGaps: boolean;
 }
 
 export async function saveCompacted(
@@ -37,8 +39,12 @@ export async function saveCompacted(
   let damage: LogError | undefined;
   /** Newer records are saved up to this offset. */
   let saveUpTo = progress === undefined || planned.endsAtTails === true ? tail : await tailNow();
+  let hasMetGaps = false;
   const write = async (read: BatchRead, from: number, below: number): Promise<number | undefined> => {
-    if (planned.endsAtTails !== true && hasGaps(read, from)) saveUpTo = Math.max(saveUpTo, read.tail);
+    if (hasGaps(read, from)) {
+      hasMetGaps = true;
+      if (planned.endsAtTails !== true) saveUpTo = Math.max(saveUpTo, read.tail);
+    }
     const found = read.batches.map(({ bytes }) => bytes).filter((bytes) => readBatchHeader(bytes).baseOffset < below);
     if (found.length === 0) return undefined;
     const [firstOffset, nextOffset] = [readBatchHeader(found[0]!).baseOffset, nextOffsetOf(found.at(-1)!)];
@@ -86,7 +92,9 @@ export async function saveCompacted(
   // A copy may consist of gaps alone.
   if (bytes === 0) earliest = Math.max(earliest, nextOffset);
   const end = Math.max(nextOffset, earliest);
-  return { saved: { earliest, tail: end, bytes, records: earliest < end ? records : 0 }, damage, hasNewGaps };
+  // The count includes the saved records that were trimmed since.
+  const saved = { earliest, tail: end, bytes, records: Math.min(records, end - earliest) };
+  return { saved, damage, hasNewGaps, hasMetGaps };
 }
 
 function hasGaps({ batches, nextOffset }: BatchRead, from: number): boolean {

@@ -1,15 +1,16 @@
 /**
- * Copies topics of a running cluster to one file: the state of their features, and the committed records of each
- * partition up to its tail at the start of the backup. The backup is not a snapshot of one point in time.
+ * Copies topics of a running cluster to one file or stream: the state of their features, and the committed records of
+ * each partition up to its tail at the start of the backup. The backup is not a snapshot of one point in time.
  *
  * Afterward, a topic is planned again and saved up to its new tails if its plan is outdated, or if it may have dead
  * letters or carried jobs that the restore needs (new-dead-letters.ts, carried-jobs.ts). Each revision of the plan is a
  * block of the file, and a resumed backup repeats these checks, so an interruption at any point loses nothing.
+ * Steps are saved first, and their jobs are exported again if any may have been erased meanwhile (erased-steps.ts).
  *
  * If a majority of the nodes is lost, `withoutMajority` saves what the remaining nodes know to be committed. That may
  * be less than what was acknowledged, so the offsets are reported before any record is written.
  */
-import type { Tail, TopicInfo } from '../../src/client/index.ts';
+import type { Client, Tail, TopicInfo } from '../../src/client/index.ts';
 import { LogError, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
 import { UsageError } from '../cli/exit.ts';
@@ -19,8 +20,17 @@ import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import type { Gap } from '../state/index.ts';
 import { CarriedJobs } from './carried-jobs.ts';
+import { ErasedSteps } from './erased-steps.ts';
 import type { Files } from './files.ts';
-import { type BackupEnd, mayHaveGaps, type SavedPartition, type SavedTopic, TAIL_UNKNOWN } from './format.ts';
+import {
+  type BackupEnd,
+  type BackupPlan,
+  mayHaveGaps,
+  type SavedPartition,
+  type SavedTopic,
+  TAIL_UNKNOWN,
+} from './format.ts';
+import { expectTombstones } from './increment.ts';
 import { prepareNewDeadLetters } from './new-dead-letters.ts';
 import { omissionsOf } from './omissions.ts';
 import {
@@ -36,7 +46,7 @@ import {
 import { RetentionHold } from './retention-hold.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
-import { hasErasedSteps } from './steps.ts';
+import type { ObjectWriter } from './store.ts';
 import { type BackupSummary, describeLoss, readSummarizedItems, summaryOf } from './summary.ts';
 import { recordTrim, unexplainedGapEnd } from './unrecorded-trims.ts';
 import { BackupWriter, partialOf } from './writer.ts';
@@ -50,22 +60,67 @@ export interface SaveOptions extends Omit<Saving, 'lookups' | 'writer' | 'hold'>
   readonly resume: boolean;
 }
 
-type SavingToFile = Saving & SaveOptions;
+/** The parts of a backup that depend on where it goes. */
+export interface WriteOptions extends Omit<SaveOptions, 'files'>, Pick<BackupPlan, 'clusterId' | 'takenAtMs'> {
+  readonly writer: BackupWriter;
+  /** Whether the backup can be continued if it fails now. A stream lacks this, because it never can. */
+  isResumable?(): boolean;
+  /** Writes blocks between the plan and the records. */
+  afterPlan?(saving: Saving): Promise<void>;
+  /** Completes the end block. */
+  endOf?(end: BackupEnd): BackupEnd;
+}
+
+type Writing = Saving & WriteOptions & { readonly erasedSteps: ErasedSteps };
 
 /** A part of the cluster that was not saved, or not to its end. */
 type Missing = Pick<Gap, 'what' | 'error'>;
 
 export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
-  const { env, client, files, path, topics, resume, withoutMajority, report } = options;
+  const { env, client, files, path, resume, report } = options;
   if (await files.exists(path)) throw new UsageError(`${path} already exists`);
-  const { clusterId } = await client.admin.cluster();
-  if (clusterId === undefined)
-    throw new UsageError('the nodes have not formed a cluster yet: there is nothing to save');
+  const clusterId = await clusterIdOf(client);
   const writer = await openWriter(options, clusterId);
-  const lookups = new Lookups(client, withoutMajority);
   const takenAtMs = resume ? writer.plan.takenAtMs : env.clock.nowMs();
+  let atStart: readonly TopicInfo[];
+  try {
+    atStart = await writeBackup({ ...options, writer, clusterId, takenAtMs, isResumable: () => writer.isBegun });
+  } catch (error) {
+    await writer.abandon();
+    if (!writer.isBegun) await files.remove(partialOf(path));
+    else report.info(`logdrive: ${partialOf(path)} contains the records saved so far; continue with --resume`);
+    throw error;
+  }
+  return await summarize(options, writer, atStart);
+}
+
+/** Writes a backup strictly in sequence, as a pipe needs it. If it fails, the stream lacks the end block. */
+export async function streamBackup(
+  options: Omit<SaveOptions, 'files' | 'resume'>,
+  stream: ObjectWriter,
+): Promise<BackupSummary> {
+  const { env, client, path } = options;
+  const writer = BackupWriter.streamTo(path, stream);
+  const start = { clusterId: await clusterIdOf(client), takenAtMs: env.clock.nowMs() };
+  const atStart = await writeBackup({ ...options, ...start, writer, resume: false });
+  return await summarize(options, writer, atStart);
+}
+
+export async function clusterIdOf({ admin }: Client): Promise<string> {
+  const { clusterId } = await admin.cluster();
+  if (clusterId !== undefined) return clusterId;
+  throw new UsageError('the nodes have not formed a cluster yet: there is nothing to save');
+}
+
+/**
+ * Writes all blocks, and finishes the writer. The caller abandons it after a failure.
+ * @returns the topics as they were when the backup began. A resumed backup does not know them.
+ */
+export async function writeBackup(options: WriteOptions): Promise<readonly TopicInfo[]> {
+  const { client, path, writer, topics, resume, withoutMajority, clusterId, takenAtMs } = options;
   const hold = new RetentionHold(options, crc32c(Buffer.from(`${takenAtMs} ${path}`)));
-  const saving = { ...options, lookups, writer, hold };
+  const parts = { ...options, lookups: new Lookups(client, withoutMajority), hold };
+  const saving = { ...parts, erasedSteps: new ErasedSteps(parts, resume) };
   let atStart: readonly TopicInfo[] = [];
   try {
     if (resume) warnOfOtherTopics(saving);
@@ -75,21 +130,30 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
         await hold.acquire(writer.plan.topics);
         gaps = await completeState(saving);
       } else ({ gaps, atStart } = await writePlan(saving, { clusterId, takenAtMs }, topics));
-      await writer.write({ kind: 'end', end: await saveRecords(saving, gaps) });
+      // The records would be saved in vain.
+      if (options.isResumable === undefined && !withoutMajority && gaps.length > 0) throw incomplete(saving, gaps);
+      await options.afterPlan?.(saving);
+      const end = await saveRecords(saving, gaps);
+      await writer.write({ kind: 'end', end: options.endOf?.(end) ?? end });
     }
     await writer.finish();
   } catch (error) {
     // The holds of a backup that can be resumed stay until they expire.
-    await (writer.isBegun ? hold.stop() : hold.release());
-    await writer.abandon();
-    if (!writer.isBegun) await files.remove(partialOf(path));
-    else report.info(`logdrive: ${partialOf(path)} contains the records saved so far; continue with --resume`);
+    await (options.isResumable?.() === true ? hold.stop() : hold.release());
     throw error;
   }
   await hold.release();
-  const { plan, check, bytes } = writer;
+  return atStart;
+}
+
+/** Reports what a finished backup lacks. @param atStart The result of writeBackup(). */
+export async function summarize(
+  { client, path, report }: Pick<SaveOptions, 'client' | 'path' | 'report'>,
+  { plan, check, bytes, digest }: BackupWriter,
+  atStart: readonly TopicInfo[],
+): Promise<BackupSummary> {
   const backup = { plan, end: check.end!, bytes, check };
-  const items = await readSummarizedItems(path, backup, files);
+  const items = await readSummarizedItems(digest, backup);
   try {
     const omissions = await omissionsOf(client, backup, items, atStart);
     for (const omission of omissions) report.info(`not in this backup: ${omission}`);
@@ -117,7 +181,7 @@ async function openWriter({ files, path, resume }: SaveOptions, clusterId: strin
 }
 
 /** The topics of a backup are those of its first attempt, as in every release. */
-function warnOfOtherTopics({ topics, writer: { plan }, report }: SavingToFile): void {
+function warnOfOtherTopics({ topics, writer: { plan }, report }: Writing): void {
   if (topics.length === 0) return;
   const planned = new Set(plan.topics.map(({ name }) => name));
   if (plan.hasSchedules === true) planned.add(SCHEDULES_TOPIC);
@@ -131,7 +195,7 @@ function warnOfOtherTopics({ topics, writer: { plan }, report }: SavingToFile): 
 }
 
 /** @throws LogError when a part could not be reached, after all others were saved. */
-async function saveRecords(saving: SavingToFile, gaps: readonly Gap[]): Promise<BackupEnd> {
+async function saveRecords(saving: Writing, gaps: readonly Gap[]): Promise<BackupEnd> {
   const { writer, withoutMajority, report } = saving;
   const distinct = [...new Map(gaps.map((gap) => [gap.what, gap])).values()];
   const missing: Missing[] = withoutMajority ? [] : distinct;
@@ -148,21 +212,20 @@ async function saveRecords(saving: SavingToFile, gaps: readonly Gap[]): Promise<
   const topics = planned.map(
     ({ partitions }, at) => saved[at] ?? partitions.map(() => ({ earliest: 0, tail: 0, bytes: 0 })),
   );
-  const [first] = missing;
-  if (first === undefined) {
-    return { topics, ...(deleted.length > 0 && { deleted }), ...(withoutMajority && { withoutMajority }) };
-  }
+  if (missing.length > 0) throw incomplete(saving, missing);
+  return { topics, ...(deleted.length > 0 && { deleted }), ...(withoutMajority && { withoutMajority }) };
+}
+
+/** Reports each part that is missing. @returns the error that ends the backup. */
+function incomplete({ report }: Saving, missing: readonly Missing[]): LogError {
   for (const { what, error } of missing) report.warn(`not saved completely: ${what}. ${error.message}`);
-  const { code, message } = first.error;
-  const text = `The backup is not complete: ${countOf(missing.length, 'part')} could not be saved, first ${first.what}.`;
-  throw new LogError(code, `${text} ${message}`, { outcome: 'none', cause: first.error });
+  const { what, error } = missing[0]!;
+  const text = `The backup is not complete: ${countOf(missing.length, 'part')} could not be saved, first ${what}.`;
+  return new LogError(error.code, `${text} ${error.message}`, { outcome: 'none', cause: error });
 }
 
 /** Saves topics and revises the plan until nothing is left to add. @returns the result of saveTopic() for each one. */
-async function saveTopics(
-  saving: SavingToFile,
-  missing: Missing[],
-): Promise<readonly (SavedPartition[] | undefined)[]> {
+async function saveTopics(saving: Writing, missing: Missing[]): Promise<readonly (SavedPartition[] | undefined)[]> {
   const { writer, withoutMajority, report } = saving;
   const saved: (SavedPartition[] | undefined)[] = [];
   let pending = new Set(writer.plan.topics.map(({ name }) => name));
@@ -178,7 +241,11 @@ async function saveTopics(
     );
     for (const [at, { name }] of ordered) {
       if (!pending.has(name)) continue;
-      const [before, now] = [saved[at], await saveTopic(saving, at, missing)];
+      const before = saved[at];
+      let now = await saveTopic(saving, at, missing);
+      while (now !== undefined && missing.length === 0 && (await saving.erasedSteps.exportIfOvertaken(at))) {
+        now = await saveTopic(saving, at, missing);
+      }
       const isTrimmed = now?.some(({ earliest }, partition) => earliest > (before?.[partition]?.earliest ?? 0));
       const isRestarted = round === 0 && writer.check.stateStartOf(name) !== undefined;
       if (now !== undefined && (isTrimmed === true || isRestarted)) atRisk.set(name, now);
@@ -244,7 +311,7 @@ function mayHaveMetErasure(
 }
 
 /** @returns undefined if the topic was deleted. Partitions that cannot be reached are added to `missing`. */
-async function saveTopic(saving: Saving, at: number, missing: Missing[]): Promise<SavedPartition[] | undefined> {
+async function saveTopic(saving: Writing, at: number, missing: Missing[]): Promise<SavedPartition[] | undefined> {
   const { client, writer, withoutMajority, report } = saving;
   const { name, id, partitions } = writer.plan.topics[at]!;
   const saved: SavedPartition[] = [];
@@ -274,7 +341,7 @@ async function saveTopic(saving: Saving, at: number, missing: Missing[]): Promis
   return saved;
 }
 
-async function saveOne(saving: Saving, topic: number, partition: number, wanted: PlannedRange): Promise<SavedPart> {
+async function saveOne(saving: Writing, topic: number, partition: number, wanted: PlannedRange): Promise<SavedPart> {
   const { env, client, writer, report } = saving;
   const planned = writer.plan.topics[topic]!;
   const { name, compaction } = planned;
@@ -289,17 +356,15 @@ async function saveOne(saving: Saving, topic: number, partition: number, wanted:
   const tailNow = (): Promise<Tail> => client.topic(name).tail(partition, levelOf(saving));
   await recordTrim(writer, topic, partition, async () => (await tailNow()).earliest);
   const found = await saveCompacted(client, writer, topic, partition, range, async () => (await tailNow()).offset);
+  if (found.hasNewGaps) expectTombstones(saving, topic, partition);
   if (compaction !== undefined && found.hasNewGaps && env.clock.nowMs() - beganMs > compaction.tombstoneRetentionMs) {
     report.warn(
       `${name}/${partition}: the backup took longer than the tombstone retention of the topic, so it may contain keys ` +
         'that were deleted in the meantime',
     );
   }
-  const { earliest, records = 0 } = found.saved;
-  const erasedMax = range.tail - earliest - records;
-  if (planned.endsAtTails !== true || found.damage !== undefined || erasedMax <= 0) return found;
-  const isErased = await hasErasedSteps(client, name, partition, range.tail, await tailNow());
-  return isErased ? { ...found, saved: { ...found.saved, erasedMax } } : found;
+  if (found.damage === undefined) await saving.erasedSteps.check(topic, partition, range.tail, found);
+  return found;
 }
 
 function damageWarning(partition: string, { saved, damage }: SavedPart): string {

@@ -1,9 +1,9 @@
 /** Reads the state of features from a backup of any version, as items for importState(). */
 import { DELAYED, delayedItem, itemsOfSummary, type StateItem } from '../state/index.ts';
-import type { BackupFile, WholeBackup } from './reader.ts';
+import type { BlockSource, WholeBackup } from './reader.ts';
 
 /** The items of the topics that the backup contains, and of the schedules. */
-export async function* savedItems(file: BackupFile, { plan, end, check }: WholeBackup): AsyncGenerator<StateItem> {
+export async function* savedItems(file: BlockSource, { plan, end, check }: WholeBackup): AsyncGenerator<StateItem> {
   // A repeated export lacks the delayed records that were delivered since the first one. Without a majority the saved
   // records may lack them too, so the first export still counts for them.
   const keepsDelayed = end.withoutMajority === true;

@@ -1,14 +1,6 @@
 /** Ends the saved steps of jobs before the first deletion that the saved state may not account for. */
-import type { Client, Tail } from '../../src/client/index.ts';
-import {
-  type DecodedRecord,
-  decodeRecords,
-  firstLeftBy,
-  hasPlainRecords,
-  LogError,
-  markerOf,
-  readBatchHeader,
-} from '../../src/protocol/index.ts';
+import type { Client } from '../../src/client/index.ts';
+import { decodeRecords, hasPlainRecords, LogError, markerOf, readBatchHeader } from '../../src/protocol/index.ts';
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
 import { deletesStream, mayHaveMarkers } from '../copy/steps.ts';
 
@@ -29,35 +21,19 @@ export async function firstDeletion(
   return to;
 }
 
-/** Whether the source has erased a stream that was deleted or relocated from `savedTail` on. */
-export async function hasErasedSteps(
+/** Whether a stream is deleted or relocated in `from` to `to`, which allows the source to erase its records. */
+export async function hasRemoval(
   client: Client,
   topic: string,
   partition: number,
-  savedTail: number,
-  { earliest, offset: tail }: Tail,
+  from: number,
+  to: number,
 ): Promise<boolean> {
-  const deletedAt = new Map<string, number>();
-  for await (const batch of batchesIn(client, topic, partition, savedTail, tail)) {
-    for (const record of mayHaveMarkers(batch) && hasPlainRecords(batch) ? decodeRecords(batch, savedTail) : []) {
-      const marker = markerOf(record);
-      const end = marker === 'delete' ? record.offset : marker === 'trim' ? firstLeftBy(record) : undefined;
-      if (end !== undefined && !deletedAt.has(streamOf(record))) deletedAt.set(streamOf(record), end);
-    }
+  for await (const batch of batchesIn(client, topic, partition, from, to)) {
+    const records = mayHaveMarkers(batch) && hasPlainRecords(batch) ? decodeRecords(batch, from) : [];
+    if (records.map(markerOf).some((marker) => marker === 'delete' || marker === 'trim')) return true;
   }
-  if (deletedAt.size === 0) return false;
-  for await (const batch of batchesIn(client, topic, partition, earliest, tail)) {
-    for (const record of hasPlainRecords(batch) ? decodeRecords(batch) : []) {
-      const stream = streamOf(record);
-      if (markerOf(record) !== 'delete' && record.offset < (deletedAt.get(stream) ?? 0)) deletedAt.delete(stream);
-    }
-    if (deletedAt.size === 0) return false;
-  }
-  return true;
-}
-
-function streamOf({ key }: DecodedRecord): string {
-  return key === undefined ? '' : Buffer.from(key).toString('latin1');
+  return false;
 }
 
 /** Skips trimmed records. The last read may reach beyond `to`. */

@@ -4,9 +4,8 @@ import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import type { SavedGroup, SavedQueue } from '../state/index.ts';
 import { isSummarized, type StateItem, summaryOfItems } from '../state/index.ts';
-import type { Files } from './files.ts';
 import type { SavedPartition, SavedTopic } from './format.ts';
-import { BackupFile, type WholeBackup } from './reader.ts';
+import type { BlockSource, WholeBackup } from './reader.ts';
 import { savedItems } from './saved-state.ts';
 
 export const TOPIC_FLAG = {
@@ -35,7 +34,7 @@ export interface BackupSummary {
     /** Consumer groups with positions in the topic. */
     readonly groups: readonly SavedGroup[];
     readonly queues: readonly SavedQueue[];
-    /** An upper bound of the records that were trimmed, and the steps that were erased, before they were saved. */
+    /** An upper bound of the records that the source lost before they were saved. */
     readonly lostRecords: number;
     readonly partitions: readonly (SavedPartition & { readonly partition: number; readonly records: number })[];
   }[];
@@ -48,18 +47,12 @@ export interface BackupSummary {
  * @param isAlsoWanted Selects further items.
  */
 export async function readSummarizedItems(
-  path: string,
+  source: BlockSource,
   backup: WholeBackup,
-  files?: Files,
   isAlsoWanted: (item: StateItem) => boolean = () => false,
 ): Promise<ReadonlyMap<string, readonly StateItem[]>> {
   const items: StateItem[] = [];
-  const file = await BackupFile.open(path, files);
-  try {
-    for await (const item of savedItems(file, backup)) if (isSummarized(item) || isAlsoWanted(item)) items.push(item);
-  } finally {
-    await file.close();
-  }
+  for await (const item of savedItems(source, backup)) if (isSummarized(item) || isAlsoWanted(item)) items.push(item);
   return groupedBy(items, ({ topic }) => topic);
 }
 

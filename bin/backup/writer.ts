@@ -1,6 +1,8 @@
 /**
  * Writes a backup to `<file>.partial`, which is flushed and renamed when it is complete. So a file with the final name
  * is always complete. A partial file can be resumed: a damaged end is truncated and saved again.
+ *
+ * A backup can also be written as a stream, which is neither read back nor resumed.
  */
 import { isJobLevel } from '../state/index.ts';
 import { type File, type Files, NODE_FILES } from './files.ts';
@@ -14,54 +16,65 @@ import {
   FILE_HEADER_BYTES,
   JOB_OPTIONS_VERSION,
   STATE_VERSION,
+  VERSION_MAX,
   versionOf,
 } from './format.ts';
-import { BackupCheck, BackupError, readBlocks } from './reader.ts';
+import { BackupCheck, BackupError, type ReadBlock, readBlocks } from './reader.ts';
+import { StateDigest } from './state-digest.ts';
+import type { ObjectWriter } from './store.ts';
+
+interface Destination extends ObjectWriter {
+  /** Rewrites the file header. A stream cannot. */
+  setVersion?(version: number): Promise<void>;
+}
 
 export class BackupWriter {
-  readonly #files: Files;
+  /** Stands in for the file when the backup needs its own state again. */
+  readonly digest: StateDigest = new StateDigest();
   readonly #path: string;
-  readonly #file: File;
   readonly #check: BackupCheck;
+  #destination: Destination | undefined;
   #blocks = 0;
   #position = FILE_HEADER_BYTES;
 
-  private constructor(files: Files, path: string, file: File, check: BackupCheck) {
-    this.#files = files;
+  private constructor(path: string, checked: string = path) {
     this.#path = path;
-    this.#file = file;
-    this.#check = check;
+    this.#check = new BackupCheck(checked);
   }
 
   /** Starts a backup with its state blocks or its plan. @throws with code EEXIST if there is a partial file. */
   static async create(path: string, files: Files = NODE_FILES): Promise<BackupWriter> {
-    return new BackupWriter(files, path, await files.open(partialOf(path), 'wx'), new BackupCheck(path));
+    const writer = new BackupWriter(path);
+    writer.#destination = fileDestination(files, path, await files.open(partialOf(path), 'wx'), FILE_HEADER_BYTES);
+    return writer;
+  }
+
+  /** Like create(), for a destination that can only be appended to. @param path Its name in messages. */
+  static streamTo(path: string, stream: ObjectWriter): BackupWriter {
+    const writer = new BackupWriter(path);
+    writer.#destination = stream;
+    return writer;
   }
 
   /** Continues a partial file after its last valid block. */
   static async resume(path: string, files: Files = NODE_FILES): Promise<BackupWriter> {
     const partial = partialOf(path);
-    const check = new BackupCheck(partial);
-    let [blocks, position] = [0, 0];
+    const writer = new BackupWriter(path, partial);
     try {
-      for await (const read of readBlocks(partial, files)) {
-        check.add(read);
-        position = read.end;
-        blocks++;
-      }
+      for await (const read of readBlocks(partial, files)) writer.#add(read);
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
     }
-    if (check.plan === undefined)
+    if (writer.#check.plan === undefined)
       throw new BackupError(partial, 0, 'the plan is damaged or missing: remove this file and start the backup again');
-    const writer = new BackupWriter(files, path, await files.open(partial, 'r+'), check);
-    [writer.#blocks, writer.#position] = [blocks, position];
+    const file = await files.open(partial, 'r+');
     try {
-      await writer.#file.truncate(position);
+      await file.truncate(writer.#position);
     } catch (error) {
-      await writer.abandon();
+      await file.close();
       throw error;
     }
+    writer.#destination = fileDestination(files, path, file, writer.#position);
     return writer;
   }
 
@@ -95,32 +108,54 @@ export class BackupWriter {
       const what = `the ${block.kind} block needs ${bodyBytes} bytes, and ${BODY_BYTES_MAX} fit`;
       throw new BackupError(this.#path, this.#position, `${what}: save some of the topics at a time, with --topic`);
     }
+    const destination = this.#destination!;
     // The header has the lowest version that can hold the blocks, so that older releases can read the file.
-    if (block.kind === 'state' && block.state.items.some(isJobLevel)) {
-      await this.#file.write(encodeFileHeader(JOB_OPTIONS_VERSION), 0);
+    if (destination.setVersion === undefined) {
+      if (this.#blocks === 0) chunks.unshift(encodeFileHeader(VERSION_MAX));
+    } else if (block.kind === 'state' && block.state.items.some(isJobLevel)) {
+      await destination.setVersion(JOB_OPTIONS_VERSION);
     } else if (this.#check.stateLocations.length === 0 && ['state', 'plan', 'trim'].includes(block.kind)) {
-      await this.#file.write(encodeFileHeader(block.kind === 'plan' ? versionOf(block.plan) : STATE_VERSION), 0);
+      await destination.setVersion(block.kind === 'plan' ? versionOf(block.plan) : STATE_VERSION);
     }
     // A block that a reader would reject is never written.
-    this.#check.add({ block, position: this.#position, number: this.#blocks });
-    for (const chunk of chunks) {
-      await this.#file.write(chunk, this.#position);
-      this.#position += chunk.length;
-    }
-    this.#blocks++;
+    const position = this.#position;
+    this.#add({ block, position, number: this.#blocks, end: position + BLOCK_HEADER_BYTES + bodyBytes });
+    for (const chunk of chunks) await destination.write(chunk);
   }
 
   /** The backup is durable under its final name when this resolves. */
-  async finish(): Promise<void> {
-    await this.#file.sync();
-    await this.#file.close();
-    await this.#files.rename(partialOf(this.#path), this.#path);
+  finish(): Promise<void> {
+    return this.#destination!.commit();
   }
 
-  /** Keeps the partial file, so that the backup can be resumed. */
-  async abandon(): Promise<void> {
-    await this.#file.close();
+  /** A partial file is kept, so that the backup can be resumed. */
+  abandon(): Promise<void> {
+    return this.#destination!.abort();
   }
+
+  #add(read: ReadBlock): void {
+    this.#check.add(read);
+    this.digest.add(read);
+    this.#position = read.end;
+    this.#blocks++;
+  }
+}
+
+function fileDestination(files: Files, path: string, file: File, start: number): Destination {
+  let position = start;
+  return {
+    setVersion: (version) => file.write(encodeFileHeader(version), 0),
+    async write(bytes) {
+      await file.write(bytes, position);
+      position += bytes.length;
+    },
+    async commit() {
+      await file.sync();
+      await file.close();
+      await files.rename(partialOf(path), path);
+    },
+    abort: () => file.close(),
+  };
 }
 
 export function partialOf(path: string): string {

@@ -12,6 +12,29 @@ export async function concurrently<T>(items: Iterable<T>, task: (item: T) => Pro
   if (failures.length > 0) throw failures[0];
 }
 
+/**
+ * Yields the results of a task in the order of the items, while it runs for up to `ahead` later items. When the caller
+ * stops, those tasks are awaited, and their outcomes are dropped.
+ */
+export async function* inOrder<T, Result>(
+  items: Iterable<T>,
+  ahead: number,
+  task: (item: T) => Promise<Result>,
+): AsyncGenerator<Result> {
+  const running: Promise<[PromiseSettledResult<Result>]>[] = [];
+  const next = async (): Promise<Result> => {
+    const [outcome] = await running.shift()!;
+    if (outcome.status === 'rejected') throw outcome.reason;
+    return outcome.value;
+  };
+  try {
+    for (const item of items) if (running.push(Promise.allSettled([task(item)])) > ahead) yield await next();
+    while (running.length > 0) yield await next();
+  } finally {
+    await Promise.all(running);
+  }
+}
+
 /** The items by a key, in their order. */
 export function groupedBy<T, Key>(items: Iterable<T>, keyOf: (item: T) => Key): ReadonlyMap<Key, readonly T[]> {
   const groups = new Map<Key, T[]>();

@@ -27,13 +27,14 @@ export async function readFrom(
   partition: number,
   offset: number,
   topicId?: number,
+  maxBytes: number = READ_BYTES,
 ): Promise<BatchRead | LogError> {
   let failures = 0;
   for (let attempt = 1; ; attempt++) {
     try {
       // The first attempt does not wait, because a read in a gap that extends to the tail would wait in vain.
       const waitMs = attempt === 1 ? 0 : WAIT_MS;
-      const read = await source.readBatches({ partition, from: { offset }, maxBytes: READ_BYTES, waitMs });
+      const read = await source.readBatches({ partition, from: { offset }, maxBytes, waitMs });
       if (topicId !== undefined && read.topicId !== topicId) {
         throw new LogError('TOPIC_NOT_FOUND', `Topic "${source.name}" was deleted and created again.`);
       }

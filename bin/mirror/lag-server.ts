@@ -1,10 +1,5 @@
 /** Reports the lag of a mirror for Prometheus. */
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { parseAddress } from '../../src/config/config.ts';
-import { ADDRESS } from '../../src/config/text.ts';
-import { UsageError } from '../cli/exit.ts';
+import { type MetricsServer, serveMetrics } from '../cli/metrics-server.ts';
 import type { Lags } from './session.ts';
 
 /** The gauges of a mirror, with their help texts. */
@@ -26,18 +21,7 @@ function metricsOf(lags: Lags | undefined): string {
   ].join('');
 }
 
-/** @param address `host:port`. @returns the port, and a function that closes the server. */
-export async function serveLag(
-  address: string,
-  lags: () => Lags | undefined,
-): Promise<{ readonly port: number; close(): void }> {
-  if (!new RegExp(ADDRESS).test(address)) throw new UsageError(`--metrics must be host:port, not '${address}'`);
-  const server = createServer((request, response) => {
-    const isFound = request.url === '/metrics';
-    response.writeHead(isFound ? 200 : 404, { 'content-type': 'text/plain; version=0.0.4' });
-    response.end(isFound ? metricsOf(lags()) : 'The metrics are at /metrics.\n');
-  });
-  server.listen(parseAddress(address));
-  await once(server, 'listening');
-  return { port: (server.address() as AddressInfo).port, close: () => void server.close() };
+/** @param address `host:port`. */
+export function serveLag(address: string, lags: () => Lags | undefined): Promise<MetricsServer> {
+  return serveMetrics(address, () => metricsOf(lags()));
 }

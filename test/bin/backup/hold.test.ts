@@ -116,56 +116,80 @@ test('limits the number and length of holds, and releases each one separately', 
   expect(await earliestSoon(scene.source)).toBe(2);
 });
 
-test('keeps the steps of a job that completes after the export of its queue', async () => {
-  await using scene = await Scene.start();
-  const { source, target } = scene;
-  await createJobs(source, ['a']);
-  await source.admin.ensureQueue({ topic: 'orders', name: 'mails', steps: true });
-  let [charges, id] = [0, ''];
-  const handle = async (job: Job<unknown, unknown>): Promise<void> => {
-    id = job.id;
-    await job.step('charge', () => ++charges);
-    await job.waitFor('approval');
-  };
-  const approve = async (client: Client): Promise<void> => {
-    await client.topic('orders').queue('mails').answer(id, 'approval', true).catch(ignoring('VERSION_CONFLICT'));
-    await (client === source ? scene.eu : scene.us).advance(2 * 3_600_000);
-    await work(client, 1, handle);
-    const isDeleted = async (): Promise<boolean> =>
-      (await listOf(client.admin.listStreams('orders.steps'))).length === 0;
-    await eventually(isDeleted, { what: 'the deletion of the steps' });
-  };
-  await work(source, 1, handle);
-  await scene.save('backup', { client: after(source, 'exportJobs', () => approve(source)) });
-  await scene.restore();
-  expect(await jobsIn(target)).toHaveLength(1);
-  await approve(target);
-  expect(charges).toBe(1);
-});
+test.each(['deleted', 'erased', 'erased before a resume'])(
+  'runs no step again of a job that completes after the export of its queue, if its steps are %s',
+  async (how) => {
+    await using scene = await Scene.start();
+    const { source, target } = scene;
+    await createJobs(source, ['a']);
+    await source.admin.ensureQueue({ topic: 'orders', name: 'mails', steps: true });
+    let [charges, id] = [0, ''];
+    const handle = async (job: Job<unknown, unknown>): Promise<void> => {
+      id = job.id;
+      await job.step('charge', () => ++charges);
+      await job.waitFor('approval');
+    };
+    const approve = async (client: Client): Promise<void> => {
+      await client.topic('orders').queue('mails').answer(id, 'approval', true).catch(ignoring('VERSION_CONFLICT'));
+      await (client === source ? scene.eu : scene.us).advance(2 * 3_600_000);
+      await work(client, 1, handle);
+      const isDeleted = async (): Promise<boolean> =>
+        (await listOf(client.admin.listStreams('orders.steps'))).length === 0;
+      await eventually(isDeleted, { what: 'the deletion of the steps' });
+    };
+    await work(source, 1, handle);
+    const { stream } = (await listOf(source.admin.listStreams('orders.steps')))[0]!;
+    const client = after(source, 'exportJobs', async () => {
+      await approve(source);
+      if (how !== 'deleted') await erased(scene, stream);
+    });
+    const isResumed = how.endsWith('resume');
+    if (isResumed) await expect(scene.save('backup', { client: killedAtCheck(client) })).rejects.toThrow('killed');
+    const { topics } = await scene.save('backup', { client, resume: isResumed });
+    expect(topics.map(({ lostRecords }) => lostRecords)).toEqual([0, 0, 0]);
+    await scene.restore();
+    expect(await jobsIn(target)).toHaveLength(how === 'deleted' ? 1 : 0);
+    if (how === 'deleted') await approve(target);
+    expect(charges).toBe(1);
+  },
+);
 
-test.each([
-  ['deleted', 0],
-  ['erased', 2],
-])('with steps that are %s after the export, reports up to %i lost records', async (how, lostRecords) => {
+/** Fails the first request for a tail after the steps were saved. */
+function killedAtCheck(client: Client): Client {
+  let hasRead = false;
+  return intercepted(client, (method, [, options], call) => {
+    hasRead ||= method === 'readBatches' && (options as { from: { offset: number } }).from.offset === 0;
+    return hasRead && method === 'tail' ? Promise.reject(new Error('killed')) : call();
+  });
+}
+
+async function erased({ source, eu }: Scene, stream: string): Promise<void> {
+  const isErased = async (): Promise<boolean> => {
+    await eu.advance(DAY_MS / 8);
+    return (await source.topic('orders.steps').stream(stream).info()).erased === true;
+  };
+  await eventually(isErased, { what: 'the erasure', timeoutMs: 40_000 });
+}
+
+test('fails if steps are erased after every export, and can be resumed', async () => {
   await using scene = await Scene.start();
   await createJobs(scene.source, ['a']);
   await scene.source.admin.createTopic({ name: 'orders.steps', streams: true, partitions: 1 });
   const steps = scene.source.topic('orders.steps', utf8);
-  for (const key of ['kept', 'old', 'new']) await steps.append({ key, value: key });
-  const erase = async (name: string): Promise<void> => {
-    await steps.stream(name).delete();
-    const isErased = async (): Promise<boolean> => {
-      await scene.eu.advance(DAY_MS / 8);
-      return (await steps.stream(name).info()).erased === true;
-    };
-    await eventually(isErased, { what: 'the erasure', timeoutMs: 40_000 });
-  };
-  await erase('old');
-  const client = after(scene.source, 'exportJobs', () =>
-    how === 'erased' ? erase('new') : steps.stream('new').delete(),
-  );
-  expect((await scene.save('backup', { client })).topics.at(-1)).toMatchObject({ name: 'orders.steps', lostRecords });
-  expect(scene.lines.some((line) => line.startsWith('orders.steps: lacks'))).toBe(lostRecords > 0);
+  let count = 0;
+  await steps.append({ key: 'job 0', value: 'step' });
+  const client = intercepted(scene.source, async (_, [operation], call) => {
+    const result = await call();
+    if (operation !== 'exportJobs') return result;
+    await steps.append({ key: `job ${count + 1}`, value: 'step' });
+    await steps.stream(`job ${count}`).delete();
+    await erased(scene, `job ${count++}`);
+    return result;
+  });
+  await expect(scene.save('backup', { client })).rejects.toThrow('erased faster than they are saved');
+  await scene.save('backup', { resume: true });
+  await scene.restore();
+  expect(await listOf(scene.target.admin.listStreams('orders.steps'))).toMatchObject([{ stream: `job ${count}` }]);
 });
 
 test.each([1, 2, 3])('keeps a result that is written after a deletion of steps, before export %i', async (at) => {

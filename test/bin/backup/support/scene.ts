@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { NODE_FILES } from '../../../../bin/backup/files.ts';
 import { type RestoreOptions, restoreBackup } from '../../../../bin/backup/restore.ts';
 import { type SaveOptions, saveBackup } from '../../../../bin/backup/save.ts';
-import type { BackupSummary } from '../../../../bin/backup/summary.ts';
+import type { BackupSummary, Report } from '../../../../bin/backup/summary.ts';
 import { type Client, type Job, type JobInfo, nodePlatform, utf8 } from '../../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../../src/testing/index.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -20,7 +20,7 @@ export class Scene implements AsyncDisposable {
   /** What the commands have printed. */
   readonly lines: string[] = [];
   readonly #directory = mkdtempSync(join(tmpdir(), 'logdrive-restore-'));
-  readonly #report = {
+  readonly report: Report = {
     warn: (line: string) => void this.lines.push(line),
     info: (line: string) => void this.lines.push(line),
     progress: () => undefined,
@@ -48,7 +48,7 @@ export class Scene implements AsyncDisposable {
   }
 
   #common(name: string): Pick<RestoreOptions, 'files' | 'path' | 'topics' | 'report'> {
-    return { files: NODE_FILES, path: this.pathOf(name), topics: [], report: this.#report };
+    return { files: NODE_FILES, path: this.pathOf(name), topics: [], report: this.report };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

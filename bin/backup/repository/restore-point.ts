@@ -1,0 +1,105 @@
+/** Verifies and restores a recovery point of a repository: its topics first, and then its users. */
+import { UsageError } from '../../cli/exit.ts';
+import { countOf } from '../../cli/render.ts';
+import { importAccess, namesOf, type SavedAccess } from '../access.ts';
+import type { BackupSource } from '../reader.ts';
+import { restoreFrom, type SourceOptions } from '../restore.ts';
+import type { Store } from '../store.ts';
+import { type BackupSummary, describeSummary, type Report, readSummarizedItems, summaryOf } from '../summary.ts';
+import { verifyChain } from './chain.ts';
+import { isoTime, listExisting, type PointManifest, pointAt } from './points.ts';
+
+/** Selects the users and issuers in a list of topics. No topic of a user has such a name. */
+export const USERS = '.users';
+
+export interface PointOptions extends Omit<SourceOptions, 'replacesUnused'> {
+  readonly store: Store;
+  /** Selects the last backup that ended by this time. */
+  readonly atMs: number;
+  readonly withoutUsers: boolean;
+}
+
+/** The document that the commands print for a recovery point. */
+export interface PointSummary extends BackupSummary {
+  readonly number: number;
+  readonly endedAtMs: number;
+  /** The names of the users and of the issuers. Undefined if they were not saved, or not restored. */
+  readonly users: readonly string[] | undefined;
+  readonly issuers: readonly string[] | undefined;
+}
+
+export async function inspectPoint(store: Store, atMs: number, report: Report): Promise<PointSummary> {
+  const { manifest, source } = await openPoint(store, atMs, report);
+  const summary = summaryOf(source.path, source.backup, await readSummarizedItems(source, source.backup));
+  return pointSummary(manifest, summary, await accessIn(source));
+}
+
+export async function restorePoint({ store, atMs, withoutUsers, ...options }: PointOptions): Promise<PointSummary> {
+  const { client, topics: selected, report } = options;
+  const isNamed = selected.includes(USERS);
+  if (isNamed && withoutUsers) throw new UsageError(`--without-users contradicts --topic ${USERS}`);
+  const { manifest, source } = await openPoint(store, atMs, report);
+  const wantsUsers = isNamed || (selected.length === 0 && !withoutUsers);
+  const access = wantsUsers ? await accessIn(source) : undefined;
+  if (wantsUsers && access === undefined) {
+    const what = 'this recovery point has no users, because its backup lacked the permission `admin`';
+    if (isNamed) throw new UsageError(what);
+    report.warn(what);
+  }
+  const hasUsers = access !== undefined && access.users.length + access.issuers.length > 0;
+  if (hasUsers && (await client.admin.whoami()).admin !== true) {
+    throw new UsageError('restoring users needs the permission `admin`; use such a token, or pass --without-users');
+  }
+  report.info(`restoring recovery point ${manifest.number} of ${isoTime(manifest.point.takenAtMs)}`);
+  const topics = selected.filter((name) => name !== USERS);
+  const summary =
+    isNamed && topics.length === 0
+      ? { ...summaryOf(source.path, source.backup, new Map()), topics: [] }
+      : await restoreFrom(source, { ...options, topics, replacesUnused: true });
+  if (!hasUsers) return pointSummary(manifest, summary, access);
+  // Users come last, so that applications cannot log in before their topics exist.
+  try {
+    return pointSummary(manifest, summary, await importAccess(client, access, (line) => report.warn(line)));
+  } catch (error) {
+    report.warn(`logdrive: not all users are restored. Repeat the command with --topic ${USERS} alone`);
+    throw error;
+  }
+}
+
+async function openPoint(
+  store: Store,
+  atMs: number,
+  report: Report,
+): Promise<{ readonly manifest: PointManifest; readonly source: BackupSource }> {
+  const listing = await listExisting(store);
+  const manifest = await pointAt(store, listing, atMs);
+  report.progress(`verifying recovery point ${manifest.number}`);
+  return { manifest, source: await verifyChain(store, listing, manifest, report) };
+}
+
+async function accessIn(source: BackupSource): Promise<SavedAccess | undefined> {
+  const { users: location } = source.backup.check.lastLocations;
+  const { block } = location === undefined ? {} : await source.read(location);
+  return block?.kind === 'users' ? block.users : undefined;
+}
+
+export function pointSummary(
+  { number, point: { endedAtMs } }: PointManifest,
+  summary: BackupSummary,
+  access: SavedAccess | undefined,
+): PointSummary {
+  return {
+    ...summary,
+    number,
+    endedAtMs,
+    users: access && namesOf(access.users),
+    issuers: access && namesOf(access.issuers),
+  };
+}
+
+export function describePoint(summary: PointSummary): string {
+  const { number, users, issuers = [] } = summary;
+  const access =
+    users === undefined ? '' : `  ${countOf(users.length, 'user')}, ${countOf(issuers.length, 'issuer')}\n`;
+  return `recovery point ${number} in ${describeSummary(summary)}${access}`;
+}
