@@ -15,19 +15,12 @@ const REMOVING: readonly number[] = [MARKS.delete, MARKS.trim, MARKS.clear];
 export interface TopicRules {
   readonly name: string;
   readonly isCompacted?: boolean;
-  readonly hasSteps?: boolean;
   /** Each cluster removes settled records on its own. The application checks that their jobs are done. */
   readonly removesSettled?: boolean;
   /** Nodes append to it on their own, so it can have new records right after a promotion. */
   readonly isFedByNodes?: boolean;
   /** Nodes delete and relocate its streams right after a promotion, so only its log shows what has arrived. */
   readonly isReclaimed?: boolean;
-}
-
-/** How a region has received its topics. */
-interface Arrival {
-  readonly recoveryMs: number;
-  readonly isRestore?: boolean | undefined;
 }
 
 interface Prefix {
@@ -43,8 +36,6 @@ interface ReadPartition {
 }
 
 export class Lineage {
-  /** The steps that the source erased during the backup of the last move. A backup never delays erasing. */
-  erasedSteps: Committed[] = [];
   readonly #world: World;
   readonly #prefixes = new Map<string, readonly Prefix[]>();
   #region: Region;
@@ -73,9 +64,8 @@ export class Lineage {
   async moveTo(
     region: Region,
     topics: readonly TopicRules[],
-    arrival: Arrival,
+    recoveryMs: number,
   ): Promise<ReadonlyMap<string, readonly Committed[]>> {
-    this.erasedSteps = [];
     const lost = new Map<string, readonly Committed[]>();
     for (const topic of topics) {
       const { name } = topic;
@@ -85,7 +75,7 @@ export class Lineage {
         this.#world.anomalies.add('other-settings', `${name} has ${copies.length} partitions, not ${sources.length}`);
       const logs = region.partitionsOf(name);
       const prefixes = sources.map((source, at) =>
-        this.#compare(topic, source, copies[at], logs[at] ?? EMPTY, arrival),
+        this.#compare(topic, source, copies[at], logs[at] ?? EMPTY, recoveryMs),
       );
       this.#prefixes.set(name, prefixes);
       lost.set(
@@ -102,9 +92,9 @@ export class Lineage {
     source: CommittedPartition,
     copy: ReadPartition | undefined,
     log: CommittedPartition,
-    { recoveryMs, isRestore }: Arrival,
+    recoveryMs: number,
   ): Prefix {
-    const { anomalies, plan } = this.#world;
+    const { anomalies } = this.#world;
     const { records: read, earliest, tail } = copy ?? { ...EMPTY, records: new Map() };
     const arrived = log.records.filter(({ offset }) => offset < tail);
     const copied = topic.isReclaimed === true ? new Map(arrived.map((record) => [record.offset, record])) : read;
@@ -121,7 +111,6 @@ export class Lineage {
     const fork = topic.isFedByNodes === true ? (foreign ?? tail) : tail;
     const records: Committed[] = [];
     const logged = new Set(log.records.map(({ offset }) => offset));
-    const mayLoseSteps = isRestore === true && topic.hasSteps === true && plan.has('streams');
     for (const record of source.records) {
       const { partition, offset, atMs } = record;
       const place = `${topic.name}/${partition}@${offset}`;
@@ -132,9 +121,7 @@ export class Lineage {
       if (offset < fork && !isAbsent) continue;
       const removers = removersOf(topic, source, record);
       const isReplaced = removers.some((each) => each.offset < fork && (logged.has(each.offset) || each.value === ''));
-      if (mayLoseSteps && removers.length > 0 && !isReplaced) {
-        if (earlyMs > 0) this.erasedSteps.push(record);
-      } else if (offset >= fork) {
+      if (offset >= fork) {
         if (earlyMs > 0) anomalies.add('lost-write', `${place} is lost, ${earlyMs} ms before the recovery point`);
       } else if (!isReplaced && !mayBeAbsent(topic, source, record, earliest)) {
         if (removers.length === 0) anomalies.add('hole', `${place} is missing below the tail`);

@@ -1,10 +1,11 @@
 /**
  * The script of a run with two clusters. The applications work in one region, and the operator moves them to the other
- * one as docs/losing-a-region.md and docs/operations.md say. After each move the oracles compare and continue.
+ * one as docs/losing-a-region.md and docs/backups.md say. After each move the oracles compare and continue.
  */
 
 import { restoreBackup } from '../../../bin/backup/restore.ts';
 import { saveBackup } from '../../../bin/backup/save.ts';
+import type { Report } from '../../../bin/backup/summary.ts';
 import { ignoring } from '../../../bin/copy/refusal.ts';
 import { promote } from '../../../bin/mirror/promotion.ts';
 import { demotedIn, reinstate } from '../../../bin/mirror/reinstatement.ts';
@@ -20,6 +21,7 @@ import { Lineage, type TopicRules } from './lineage.ts';
 import { MemoryFiles } from './memory-files.ts';
 import { MirrorService } from './mirror-service.ts';
 import type { Region } from './region.ts';
+import { Repository } from './repository.ts';
 import { overSlowLink } from './slow-link.ts';
 import { Stranded } from './stranded.ts';
 import type { World } from './world.ts';
@@ -39,6 +41,7 @@ export class Operator {
   readonly #world: World;
   readonly #lineage: Lineage;
   readonly #jobs: JobLedger;
+  readonly #repository: Repository;
   readonly #applications: ReadonlyMap<string, Application>;
   readonly #topics: readonly TopicRules[];
   #active: Region;
@@ -52,6 +55,7 @@ export class Operator {
     [this.#active, this.#standby] = world.regions as [Region, Region];
     this.#lineage = new Lineage(world, this.#active);
     this.#jobs = new JobLedger(world);
+    this.#repository = new Repository(world);
     const chosen = Object.entries(APPLICATIONS).filter(([name]) => world.plan.has(name));
     const shared = { world, lineage: this.#lineage, jobs: this.#jobs };
     this.#applications = new Map(
@@ -78,7 +82,8 @@ export class Operator {
       await this.#start(this.#standby);
       if (move === 'restore' && this.#standby.nodeIds.length > 1) await this.#raiseLevel();
       this.#say(`${move} from ${this.#active.name} to ${this.#standby.name}`);
-      const moves = { restore: this.#restore, promote: this.#promote, switch: this.#switch };
+      const restore = world.plan.has('repository') ? this.#restoreFromRepository : this.#restore;
+      const moves = { restore, promote: this.#promote, switch: this.#switch };
       await this.#continueInStandby(await moves[move].call(this));
       world.count(move);
     }
@@ -155,8 +160,7 @@ export class Operator {
     const world = this.#world;
     const files = new MemoryFiles();
     const warnings: string[] = [];
-    const say = (line: string): void => this.#say(line);
-    const report = { warn: (line: string) => void warnings.push(line), info: say, progress: () => undefined };
+    const report = this.#reportInto(warnings);
     const partsOf = ({ sdk }: SimClient) => ({ client: sdk, files, path: BACKUP, report });
     const recoveryMs = world.nowMs;
     const save = async (it: SimClient): Promise<void> => {
@@ -181,6 +185,28 @@ export class Operator {
     };
     await world.command(this.#standby, 'restore', restore, 2 * COMMAND_MS);
     return { recoveryMs, attempts: 1, isRestore: true, warnings };
+  }
+
+  async #restoreFromRepository(): Promise<Recovery> {
+    const world = this.#world;
+    const warnings: string[] = [];
+    const report = this.#reportInto(warnings);
+    this.#repository.start(this.#active, report);
+    await this.#work(OVERTAKING_MS / 2);
+    await this.#repository.untilSaved(2);
+    await this.#work();
+    await this.#loseActive();
+    const point = await this.#repository.stop(report);
+    const restore = async (it: SimClient): Promise<void> => {
+      await deleteTopics(it);
+      await this.#repository.restore(it, point, report);
+    };
+    await world.command(this.#standby, 'restore', restore, 2 * COMMAND_MS);
+    return { recoveryMs: point.takenAtMs!, attempts: 1, isRestore: true, warnings };
+  }
+
+  #reportInto(warnings: string[]): Report {
+    return { warn: (line) => void warnings.push(line), info: (line) => this.#say(line), progress: () => undefined };
   }
 
   async #promote(): Promise<Recovery> {
@@ -287,7 +313,7 @@ export class Operator {
     const world = this.#world;
     this.#say(`the recovery point is ${world.nowMs - recoveryMs} ms ago`);
     if (!world.plan.has('old-mirror')) this.#stopMirror();
-    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, { recoveryMs, ...recovery });
+    const lost = await this.#lineage.moveTo(this.#standby, this.#topics, recoveryMs);
     [this.#active, this.#standby] = [this.#standby, this.#active];
     this.#stranded = new Stranded();
     for (const [topic, records] of lost) {
@@ -323,7 +349,7 @@ export class Operator {
     await this.#start(this.#active);
     for (const application of this.#applications.values()) await world.settle(() => application.remaining?.());
     await this.#deployment!.stop();
-    await this.#lineage.moveTo(this.#active, this.#topics, { recoveryMs: world.nowMs });
+    await this.#lineage.moveTo(this.#active, this.#topics, world.nowMs);
     for (const application of this.#applications.values()) application.checkAtEnd?.();
   }
 

@@ -28,6 +28,7 @@ export const MIRROR_FAULTS = ['mirror-kill', 'mirror-outage', 'mirror-pause', 'm
  * - `forgotten`: a producer of reminders keeps writing to the source during a switch, and after it.
  * - `steady`: reminders keep coming due during switches and failbacks.
  * - `reclaiming`: the steps of waiting jobs are relocated, and their topic is trimmed.
+ * - `store-faults`: requests to the store of a repository fail, take effect late, or find their writer paused.
  */
 const HABITS = [
   'same-setup',
@@ -39,7 +40,11 @@ const HABITS = [
   'forgotten',
   'steady',
   'reclaiming',
+  'store-faults',
 ] as const;
+
+/** Restores come from a repository of incremental backups, and not from a file. */
+const REPOSITORY = 'repository';
 
 /** Recovery points are times, and workers measure their leases, so no fault changes a clock. */
 const FAULTS: readonly Fault[] = [...PROCESS_FAULTS, ...NETWORK_FAULTS].filter(({ name }) => !name.startsWith('clock'));
@@ -53,6 +58,7 @@ export const REGION_KINDS: readonly string[] = [
   ...MOVES,
   ...Object.keys(APPLICATIONS),
   ...HABITS,
+  REPOSITORY,
   ...MIRROR_FAULTS,
   ...JOURNAL_KINDS,
   ...FAULTS.map(({ name }) => name),
@@ -83,6 +89,7 @@ export class RegionsPlan {
       random.pick(applications.slice(0, FIRST_APPLICATIONS)),
       ...applications.flatMap((name) => some([name], APPLICATION_CHANCES[name] ?? 0.35)),
       ...some([...HABITS, ...MIRROR_FAULTS], 0.35),
+      ...some([REPOSITORY], 0.5),
       ...some(
         FAULTS.map(({ name }) => name),
         0.1,

@@ -2,6 +2,7 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const ADOPTION = 'bin/mirror/adoption.ts';
+const REPOSITORY = 'bin/backup/repository';
 const SWITCH = 'bin/mirror/switch.ts';
 
 export const REGION_MUTANTS: readonly Mutant[] = [
@@ -88,6 +89,56 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     mistake: 'Retention removes completed jobs before a backup has saved them.',
     edits: [{ file: 'bin/backup/plan.ts', from: 'await hold.acquire(before.map(settingsOf));', to: '' }],
     regions: ['restore', 'settled', 'slow-link'],
+  },
+  {
+    id: 'erased-steps-ignored',
+    mistake: 'A backup keeps a job open whose steps were erased before they were saved.',
+    edits: [{ file: 'bin/backup/erased-steps.ts', from: 'this.#overtaken.add(topic);', to: 'return;' }],
+    regions: ['restore', 'steps', 'streams', 'slow-link'],
+  },
+  {
+    id: 'increment-misses-tombstone',
+    mistake: 'An increment continues a compacted topic although tombstones have expired since its parent.',
+    edits: [{ file: 'bin/backup/increment.ts', from: 'throw new StaleParentError(planned);', to: 'return;' }],
+    regions: ['restore', 'repository', 'compaction'],
+  },
+  {
+    id: 'chain-skips-trimmed-block',
+    mistake: 'The restore of a chain leaves out a block whose first records were trimmed.',
+    edits: [
+      {
+        file: `${REPOSITORY}/chain.ts`,
+        from: '({ nextOffset }) => nextOffset > earliest',
+        to: '({ firstOffset }) => firstOffset >= earliest',
+      },
+    ],
+    regions: ['restore', 'repository', 'groups'],
+  },
+  {
+    id: 'chain-expires-early',
+    mistake: 'A chain is removed as soon as the next one has begun.',
+    edits: [{ file: `${REPOSITORY}/removal.ts`, from: 'nowMs - keepMs - Math', to: 'nowMs + 0 * Math' }],
+    regions: ['restore', 'repository'],
+  },
+  {
+    id: 'failed-commit-has-no-effect',
+    mistake: 'A writer removes its data file after a commit that failed, although that may take effect late.',
+    edits: [
+      { file: `${REPOSITORY}/repository-writer.ts`, from: '<= number) throw error;', to: '<= number) return false;' },
+    ],
+    regions: ['restore', 'repository', 'store-faults'],
+  },
+  {
+    id: 'expired-number-counts',
+    mistake: 'A writer that has paused reports a recovery point under a number that has expired.',
+    edits: [
+      {
+        file: `${REPOSITORY}/repository-writer.ts`,
+        from: 'return isOwn && (await this.#keptFrom(number)) <= number;',
+        to: 'return isOwn;',
+      },
+    ],
+    regions: ['restore', 'repository', 'store-faults'],
   },
   {
     id: 'drilled-topic-hidden',

@@ -42,7 +42,7 @@ export class Shop implements Application {
     this.#results = someResults(context.random);
     this.#isReclaimed = context.world.plan.has('reclaiming');
     const rules = { isFedByNodes: this.#isReclaimed, isReclaimed: this.#isReclaimed };
-    this.topics = [{ name: TOPIC }, { name: STEPS_TOPIC, hasSteps: true, ...rules }];
+    this.topics = [{ name: TOPIC }, { name: STEPS_TOPIC, ...rules }];
   }
 
   async setUp({ sdk: { admin } }: SimClient): Promise<void> {
@@ -62,9 +62,7 @@ export class Shop implements Application {
   }
 
   moved({ lost }: Fork): void {
-    const { erasedSteps } = this.#context.lineage;
-    const erased = new Set(erasedSteps.map(({ key }) => key!.split('/')[1]!));
-    this.#oracle.moved(new Set(lost(TOPIC).map(({ value }) => nameOf(value))), erased);
+    this.#oracle.moved(new Set(lost(TOPIC).map(({ value }) => nameOf(value))));
     this.#answered = new Set();
     for (const { key, mark, isAbsent } of this.#context.lineage.recordsOf(STEPS_TOPIC)) {
       if (mark === MARKS.delete) this.#answered.delete(key!);
@@ -153,15 +151,11 @@ class MovingStepOracle extends StepOracle {
     super.answered(story, name, answer);
   }
 
-  /** @param erased The ids of the jobs whose steps were erased before a backup had saved them. */
-  moved(lost: ReadonlySet<string>, erased: ReadonlySet<string>): void {
+  moved(lost: ReadonlySet<string>): void {
     for (const story of this.#stories) {
       const { name } = story.order;
       story.attempts.length = 0;
       story.isFinished = lost.has(name) || this.#context.jobs.hasEnded(name);
-      if (story.isFinished || !erased.has(story.id)) continue;
-      for (const step of story.steps.values()) delete step.stored;
-      for (const question of story.questions.values()) delete question.first;
     }
   }
 }
