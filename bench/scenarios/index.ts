@@ -3,6 +3,7 @@
  * clusters.
  */
 import type { Scenario } from '../scenario.ts';
+import { backup } from './backup.ts';
 import { badClients } from './bad-clients.ts';
 import { codec } from './codec.ts';
 import { consume } from './consume.ts';
@@ -77,6 +78,7 @@ export const SCENARIOS: readonly Scenario[] = [
   jobResult,
   failures,
   mirror,
+  backup,
   memory,
   idle,
   badClients,

@@ -111,6 +111,22 @@ test('a small run of `groups` measures every part and leaves no files', { timeou
   expect(await readdir(dir)).toEqual(['results']);
 });
 
+test('a small run of `backup` finds an increment small and leaves no files', { timeout: 120_000 }, async () => {
+  const { code, stdout, stderr } = await bench([
+    'backup',
+    '--json',
+    '--repeats',
+    '1',
+    '--gigabytes',
+    '0.02',
+    ...inDir(dir),
+  ]);
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+  const { figures } = checkResult(JSON.parse(stdout), 'stdout');
+  expect(figures.find(({ name }) => name === '0.02 GB, bytes of the increment')!.median).toBeLessThan(2);
+  expect(await readdir(dir)).toEqual(['results']);
+});
+
 test('a small run of `mirror` measures every part and leaves no files', { timeout: 120_000 }, async () => {
   const sizes = ['--megabytes', '2', '--rate', '100', '--seconds', '1', '--topics', '3'];
   const { code, stdout, stderr } = await bench(['mirror', '--json', '--repeats', '1', ...sizes, ...inDir(dir)]);
