@@ -7,7 +7,7 @@ groups:
       - alert: LogdriveClusterDown
         expr: >-
           (group by (job) (last_over_time(logdrive_build_info[7d])) unless on (job) logdrive_build_info)
-          or max by (job) (up{job=~".*logdrive.*", job!~".*logdrive-mirror.*"}) == 0
+          or max by (job) (up{job=~".*logdrive.*", job!~".*logdrive-(mirror|backup).*"}) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -230,3 +230,17 @@ groups:
         annotations:
           summary: The recovery point of a mirrored topic is unknown or over a minute old, or no mirror is copying.
           description: '`logdrive mirror status` names the topic and the reason. Check that the mirror runs, and read its log.'
+
+      # Give the backups of each cluster a job of their own. It counts as one if `snapshot save --every` has answered
+      # within a week, or if its name contains `logdrive-backup`.
+      - alert: LogdriveBackupStale
+        expr: >-
+          group by (job) (last_over_time(logdrive_backup_interval_seconds[7d]) or up{job=~".*logdrive-backup.*"})
+          unless min by (job) (
+            time() - logdrive_backup_recovery_point_timestamp_seconds - 2 * logdrive_backup_interval_seconds
+          ) <= 900
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The newest backup is unknown or older than two intervals and 15 minutes, or no backup command runs.
+          description: Check that `logdrive snapshot save --every` runs. Its log says why backups fail.

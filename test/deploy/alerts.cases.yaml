@@ -254,6 +254,29 @@ tests:
         exp_samples:
           - { labels: '{alertname="LogdriveLimitNear", job="a", limit="streams.memoryBytes"}', value: 1 }
 
+  - name: backups that fail, never succeed or are dead, but not daily ones or a restart
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_backup_interval_seconds{job="restart", instance="b1"}', values: '60x20 stale _ 60x40' }
+      - { series: 'logdrive_backup_recovery_point_timestamp_seconds{job="restart", instance="b1"}', values: '0+60x20 stale _ 0 1440+60x39' }
+      - { series: 'logdrive_backup_interval_seconds{job="daily", instance="b1"}', values: '86400x60' }
+      - { series: 'logdrive_backup_recovery_point_timestamp_seconds{job="daily", instance="b1"}', values: '1x60' }
+      - { series: 'logdrive_backup_interval_seconds{job="failing", instance="b1"}', values: '60x60' }
+      - { series: 'logdrive_backup_recovery_point_timestamp_seconds{job="failing", instance="b1"}', values: '0+60x10 600x50' }
+      - { series: 'logdrive_backup_interval_seconds{job="refused", instance="b1"}', values: '60x60' }
+      - { series: 'logdrive_backup_recovery_point_timestamp_seconds{job="refused", instance="b1"}', values: '0x60' }
+      - { series: 'logdrive_backup_interval_seconds{job="dead", instance="b1"}', values: '60x5 stale' }
+      - { series: 'logdrive_backup_recovery_point_timestamp_seconds{job="dead", instance="b1"}', values: '0+60x5 stale' }
+      - { series: 'up{job="logdrive-backup", instance="b1"}', values: '0x60' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (count_over_time(ALERTS{alertstate="firing"}[50m]))
+        eval_time: 50m
+        exp_samples:
+          - { labels: '{alertname="LogdriveBackupStale", job="failing"}', value: 1 }
+          - { labels: '{alertname="LogdriveBackupStale", job="refused"}', value: 1 }
+          - { labels: '{alertname="LogdriveBackupStale", job="dead"}', value: 1 }
+          - { labels: '{alertname="LogdriveBackupStale", job="logdrive-backup"}', value: 1 }
+
   - name: mirrors that are stuck, unconnected or dead, but not a takeover by the standby
     interval: 1m
     input_series:

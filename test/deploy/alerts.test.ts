@@ -7,6 +7,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { BACKUP_METRICS } from '../../bin/backup/repository/continuous.ts';
 import { MIRROR_METRICS } from '../../bin/mirror/lag-server.ts';
 import { METRICS, type MetricName } from '../../src/base/metrics.ts';
 import { expectPart } from '../support/document-part.ts';
@@ -40,7 +41,7 @@ describe('docs/deploy/alerts.yaml', () => {
     for (const { alert, expr } of ALERTS) {
       expect(metricsIn(expr), alert).not.toEqual([]);
       expect(
-        metricsIn(expr).filter((name) => !(name in METRICS || name in MIRROR_METRICS)),
+        metricsIn(expr).filter((name) => !(name in METRICS || name in MIRROR_METRICS || name in BACKUP_METRICS)),
         alert,
       ).toEqual([]);
     }

@@ -2,18 +2,22 @@
  * docs/deploy/alerts.yaml in a real Prometheus, with one cluster of real nodes for each fault. Prometheus has each rule
  * twice: unchanged, and with the label `scaled`, where a minute is a second and `for` is one second.
  */
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { serveLag } from '../../../bin/mirror/lag-server.ts';
 import { connect, utf8 } from '../../../src/client/index.ts';
 import { Mirror, Region } from '../../bin/mirror/support.ts';
 import { ALERTS, type Alert } from '../../deploy/support/monitoring.ts';
+import { Command } from '../../support/command.ts';
 import { eventually } from '../../support/eventually.ts';
+import { freePorts } from '../../support/free-ports.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { FAULTS, FLAGS, LIMITS, type Scene, WITHOUT_FAULT } from './support/faults.ts';
 import { HAS_PROMETHEUS, Prometheus } from './support/prometheus.ts';
 
 const RESTART = 'rolling restart';
 const MIRROR_ALERT = 'LogdriveMirrorBehind';
+const BACKUP_ALERT = 'LogdriveBackupStale';
 const WAIT = { pollMs: 250 };
 const MINUTES: Readonly<Record<string, number>> = { m: 1, h: 60, d: 1_440 };
 
@@ -30,7 +34,7 @@ function scaled({ alert, expr }: Alert): object {
 }
 
 test('each alert has a fault, or is listed without one', () => {
-  expect(new Set([...FAULTS.flatMap(({ raises }) => raises), MIRROR_ALERT, ...WITHOUT_FAULT])).toEqual(
+  expect(new Set([...FAULTS.flatMap(({ raises }) => raises), MIRROR_ALERT, BACKUP_ALERT, ...WITHOUT_FAULT])).toEqual(
     new Set(ALERTS.map(({ alert }) => alert)),
   );
 });
@@ -113,6 +117,28 @@ describe.skipIf(!HAS_PROMETHEUS)('with Prometheus', { concurrent: true }, () => 
     await until('its end', `absent(${alert})`);
     await eu.broker.stop();
     await until('the alert of the outage', `${alert} and on (job) logdrive_mirror_lag_seconds > 3`);
+  });
+
+  test(`${BACKUP_ALERT}: there is no backup yet, or the cluster is down`, async () => {
+    const job = 'saving';
+    const until = (what: string, query: string): Promise<boolean> =>
+      eventually(async () => (await prometheus.query(query)).length > 0, { what, ...WAIT });
+    const alert = `ALERTS{job="${job}", scaled="yes", alertname="${BACKUP_ALERT}", alertstate="firing"}`;
+    await using cluster = await TestCluster.create({ nodes: 1, start: false });
+    const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const flags = ['--every', '500ms', '--metrics', address, '-s', cluster.servers];
+    const backup = new Command(['snapshot', 'save', join(cluster.dir, 'backups/'), ...flags]);
+    await using _scraping = await prometheus.scrape(job, [address]);
+    await until('the alert without a backup', alert);
+    await cluster.start();
+    await until('its end', `absent(${alert})`);
+    await cluster.nodes[0]!.kill();
+    await until(
+      'the alert of the outage',
+      `${alert} and on (job) logdrive_backup_recovery_point_timestamp_seconds > 0`,
+    );
+    backup.process.kill('SIGTERM');
+    expect((await backup.finished()).code).toBe(0);
   });
 
   for (const { name, nodes, raises, mayRaise = [], isSkipped, cause, repeat } of FAULTS) {

@@ -14,6 +14,7 @@ import type { TestCluster } from '../../support/test-cluster.ts';
 export const LIMITS: Readonly<Record<string, readonly [string, string]>> = {
   LogdriveScrubLate: ['> 14 * 86400', '> 5'],
   LogdriveMirrorBehind: ['<= 60', '<= 3'],
+  LogdriveBackupStale: ['<= 900', '<= 3'],
   LogdriveQueueStalled: ['600 and 600', '10 and 10'],
   LogdriveJobsWait: ['> 3600', '> 3'],
   LogdriveSchedulesLate: ['> 60', '> 2'],
