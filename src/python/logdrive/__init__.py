@@ -1,14 +1,16 @@
 """Python client for logdrive, a durable, replicated log and job queue.
 
     with logdrive.Client("127.0.0.1:4437") as client:
-        client.append("images", {"url": url}, key=customer)
-        client.work("images", "embed", lambda job: embed(job.value))
+        images = client.queue("images")
+        images.enqueue({"url": url}, key=customer)
+        images.work(lambda job: embed(job.value))
 
 `logdrive.aio` has the same calls for asyncio. The package logs to the logger "logdrive".
 Its manual is docs/other-languages.md.
 """
 
 from ._client import Client, Later, Stream
+from ._control import WorkerControl
 from ._errors import LogError
 from ._jobs import Job, Reject, Retry
 from ._new_jobs import NewJob
@@ -16,6 +18,7 @@ from ._records import NewRecord, Record
 from ._streams import StreamAck
 from ._subscription import Subscription
 from ._topics import Ack, Enqueued
+from ._work_queue import Queue
 
 __all__ = [
     "Ack",
@@ -26,10 +29,12 @@ __all__ = [
     "LogError",
     "NewJob",
     "NewRecord",
+    "Queue",
     "Record",
     "Reject",
     "Retry",
     "Stream",
     "StreamAck",
     "Subscription",
+    "WorkerControl",
 ]

@@ -17,10 +17,12 @@ async def ensure_topic(
     update: bool,
     lower_retention: bool,
     add_partitions: bool,
+    *,
+    warns: bool = True,
 ) -> Json:
     if (lower_retention or add_partitions) and not update:
         raise LogError("INVALID", "lower_retention and add_partitions need update=True.")
-    fields = _to_fields(settings)
+    fields = to_fields(settings)
     try:
         created: Json = await transport.send(
             Request("POST", route("topics"), {**fields, "name": name}, idempotent=True)
@@ -52,13 +54,13 @@ async def ensure_topic(
         topic = await transport.send(describe)
     actual = {"streams": False, **topic, **_counts(topic)}
     for field, wanted in fields.items():
-        if not _matches(actual.get(field), wanted):
+        if warns and not _matches(actual.get(field), wanted):
             logger.warning("Topic %s exists with %s %s, not %s.", name, field, actual.get(field), wanted)
     return topic
 
 
 async def ensure_queue(transport: Transport, topic: str, name: str, settings: Mapping[str, Any], update: bool) -> Json:
-    fields = _to_fields(settings)
+    fields = to_fields(settings)
     body = {**fields, "queue": name}
     shows_retries = "retries" in fields or "maxCrashes" in fields or None
     try:
@@ -104,10 +106,10 @@ def _amount_kept(limit: float | None) -> float:
     return 0 if limit is True else limit or math.inf
 
 
-def _to_fields(settings: Mapping[str, Any]) -> Json:
+def to_fields(settings: Mapping[str, Any]) -> Json:
     """Spell settings as the HTTP API does: `hold_ms` becomes `holdMs`, and `from_` becomes `from`."""
     return {
-        re.sub(r"_(.?)", lambda match: match[1].upper(), name): _to_fields(value) if isinstance(value, dict) else value
+        re.sub(r"_(.?)", lambda match: match[1].upper(), name): to_fields(value) if isinstance(value, dict) else value
         for name, value in settings.items()
         if value is not None
     }

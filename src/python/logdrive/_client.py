@@ -11,11 +11,13 @@ from typing import Any, Literal
 
 from . import _admin
 from ._blocking import BlockingRuntime, run
+from ._control import Listeners, OnCompleted, OnJob, WorkerControl
 from ._errors import LogError
 from ._jobs import Handler
 from ._member import DEFAULT_SESSION_MS, Member
-from ._new_jobs import NewJob, encode_job, encode_jobs
+from ._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
 from ._producers import Producers
+from ._queue_setup import QueueSetup
 from ._queues import JobRef, OnProgress
 from ._readers import Limits, Reader, Start, partition_reader
 from ._records import Headers, Json, Key, Record
@@ -25,6 +27,7 @@ from ._streams import BaseStream, StreamAck, Version
 from ._subscription import Subscription
 from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from ._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
+from ._work_queue import Queue
 from ._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 
 
@@ -124,6 +127,41 @@ class Client:
     def close(self) -> None:
         """Close the connections. Further requests fail with CLOSED."""
         run(self._transport.close())
+
+    def queue(
+        self,
+        name: str,
+        *,
+        partitions: int | None = None,
+        keep_finished_ms: float | None = None,
+        keep_dead_ms: float | None = None,
+        update: bool = False,
+        lower_retention: bool = False,
+        add_partitions: bool = False,
+        **settings: Any,
+    ) -> Queue:
+        """Return the work queue with this name. If it is missing, create it and its topic, with bounded retention.
+
+        Defaults apply only at creation, and only creation needs the permission `manage`. A given setting that differs
+        from the existing one fails with QUEUE_EXISTS or TOPIC_EXISTS, unless `update` applies it.
+
+        Args:
+            name: The name of the queue and of its topic.
+            partitions: The number of partitions of the topic. The default is 1.
+            keep_finished_ms: How long the records and results of finished jobs are kept. The default is seven days.
+            keep_dead_ms: How long dead jobs are kept. The default is 30 days.
+            update: Apply the given settings to an existing queue, and longer retention to its topics.
+            lower_retention: With `update`, also allow shorter retention.
+            add_partitions: With `update`, also allow more partitions.
+            **settings: As for `ensure_queue`, with the defaults `history=True`, `retries="step"` and `max_crashes=5`.
+                None turns a limit off.
+        """
+        retention = keep_finished_ms, keep_dead_ms
+        setup = QueueSetup(
+            self._transport, name, partitions, *retention, update, lower_retention, add_partitions, settings
+        )
+        run(setup.ensure())
+        return Queue(self, name)
 
     def ensure_topic(
         self,
@@ -294,7 +332,10 @@ class Client:
             max_deliveries=max_deliveries,
             backoff_ms=backoff_ms,
         )
-        return run(self._topics.enqueue(topic, encode_job(job), partition))
+        return self._enqueue(topic, encode_job(job), partition)
+
+    def _enqueue(self, topic: str, job: EncodedJob, partition: int | None) -> Enqueued:
+        return run(self._topics.enqueue(topic, job, partition))
 
     def enqueue_batch(self, topic: str, jobs: Iterable[Any], *, partition: int | None = None) -> list[Enqueued]:
         """Enqueue up to 1,000 jobs, each a `NewJob` or a plain value, and return one result for each.
@@ -302,7 +343,10 @@ class Client:
         An invalid job refuses the whole list. Each partition gets all of its jobs or none. If one fails after others
         succeeded, the error's outcome is "unknown", and `details["enqueued"]` has the result of each job, or None.
         """
-        return run(self._topics.enqueue_batch(topic, encode_jobs(jobs), partition))
+        return self._enqueue_batch(topic, encode_jobs(jobs), partition)
+
+    def _enqueue_batch(self, topic: str, jobs: list[EncodedJob], partition: int | None) -> list[Enqueued]:
+        return run(self._topics.enqueue_batch(topic, jobs, partition))
 
     def result(
         self,
@@ -367,10 +411,15 @@ class Client:
         handler: Handler,
         *,
         concurrency: int = DEFAULT_CONCURRENCY,
-        timeout_ms: float = DEFAULT_JOB_TIMEOUT_MS,
+        timeout_ms: float | None = DEFAULT_JOB_TIMEOUT_MS,
+        wait_for_handler: bool = False,
         executor: Executor | None = None,
         partition: int | None = None,
         stop: threading.Event | None = None,
+        control: WorkerControl | None = None,
+        on_completed: OnCompleted | None = None,
+        on_stalled: OnJob | None = None,
+        on_lost: OnJob | None = None,
     ) -> None:
         """Run `handler(job)` for the jobs of a work queue, until SIGINT, SIGTERM or `stop`.
 
@@ -383,15 +432,25 @@ class Client:
             handler: A function that takes a `Job`. If it returns a `concurrent.futures.Future`, the job ends with that.
                 A queue with `history` stores what it returns.
             concurrency: How many jobs run at a time.
-            timeout_ms: A job that takes longer is retried, and its `lost` event is set.
+            timeout_ms: A job that takes longer is retried, and its `lost` event is set. None means no limit.
+            wait_for_handler: Keep a job that has timed out until its handler ends, so that no retry overlaps with it.
             executor: Runs the handlers instead of a thread pool. Pass a `ProcessPoolExecutor` if they hold the GIL for
                 long: that would keep this loop from renewing leases.
             partition: Take only the jobs of this partition. Required if the topic has more than 64.
             stop: Setting this event has the effect of the first signal.
+            control: Pauses, resumes or resizes the worker.
+            on_completed: Called with a job and its result, once the cluster has acknowledged the completion.
+            on_stalled: Called with a job that has come back because its previous worker lost the lease.
+            on_lost: Called with a job whose handler has ended too late, after a cancellation or a lost lease.
         """
         _check_plain("The handler", handler)
+        for name, listener in {"on_completed": on_completed, "on_stalled": on_stalled, "on_lost": on_lost}.items():
+            if listener is not None:
+                _check_plain(name, listener)
         runner = ThreadRunner(handler) if executor is None else ExecutorRunner(handler, executor)
-        worker = Worker(self._transport, topic, queue, runner, concurrency, timeout_ms, partition, stop)
+        listeners = Listeners(self._transport.runtime, on_completed, on_stalled, on_lost)
+        limits = concurrency, timeout_ms, wait_for_handler
+        worker = Worker(self._transport, topic, queue, runner, *limits, partition, stop, control, listeners)
         if isinstance(runner, ThreadRunner):
             with contextlib.closing(runner), on_stop_signal(worker.drain):
                 run(worker.run())

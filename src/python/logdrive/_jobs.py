@@ -75,7 +75,7 @@ class Job(Record):
             It is never set in another process.
     """
 
-    __slots__ = ("_progress", "_reporting", "deliveries", "event_id", "grant", "id", "lost", "name")
+    __slots__ = ("_progress", "_reporting", "_result", "deliveries", "event_id", "grant", "id", "lost", "name")
     partition: int
 
     def __init__(self, topic: str, fields: Json, reporting: Reporting | None = None) -> None:
@@ -89,6 +89,7 @@ class Job(Record):
         # In another process, the queue's setting is unknown. The worker discards a result that is not needed.
         self._reporting = reporting or Reporting(has_history=True)
         self._progress: Json = {}
+        self._result: object = None
 
     def __reduce__(self) -> tuple[Any, ...]:
         # A process pool pickles the job, which an Event does not allow.
@@ -155,10 +156,16 @@ def progress_of(job: Job) -> Json:
     return job._progress
 
 
+def result_of(job: Job, settlement: Json) -> object:
+    """Return what a handler has returned. From another process, only a result that can be stored arrives."""
+    return settlement.get("result") if job._result is None else job._result
+
+
 def settle(job: Job, result: object, error: BaseException | None) -> Json:
     """Return the settlement of a handler that has ended. A result that cannot be stored does not fail the job."""
     if error is not None:
         return job._progress | settle_failure(job, error)
+    job._result = result
     if result is None or not job._reporting.has_history:
         return job._progress
     try:

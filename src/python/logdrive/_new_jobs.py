@@ -82,6 +82,11 @@ def encode_jobs(jobs: Iterable[Any]) -> list[EncodedJob]:
     return encoded
 
 
+def with_name_rule(job: EncodedJob) -> EncodedJob:
+    """On a topic with streams, a name without `keepNameMs` would be a stream, and stay taken after its job's end."""
+    return job._replace(options={"keepNameMs": 0} | job.options) if "name" in job.options else job
+
+
 def about_job(index: int, error: LogError) -> LogError:
     """Return the error with the index of the job that has caused it."""
     message, details = f"Job {index} of the list: {error.message}", error.details | {"records": str(index)}

@@ -44,10 +44,12 @@ class Takes:
         self.unavailable: Collection[int] = ()
         #: When the last successful request was sent. The leases that it confirmed began no earlier.
         self.confirmed_at = 0.0
+        #: The jobs whose handlers do not end, for operators.
+        self.stuck: list[Lease] = []
         self._transport = transport
         self._reporting = reporting
         self._path = route("topics", topic, "queues", queue, "take")
-        #: Nodes before 0.6.0 refuse the parameter `names`. After a refusal, it is left out until this time.
+        #: Nodes before 0.6.0 refuse `names`, `stalled` and `stuck`. After a refusal, they are left out until this time.
         self._nameless_until = 0.0
         name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
         self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
@@ -91,7 +93,9 @@ class Takes:
             if self._is_node_current:
                 self._sequence += 1
                 body |= {"partial": not is_last, "resend": True, "sequence": self._sequence}
-            path = self._path if time.monotonic() < self._nameless_until else f"{self._path}?names=true"
+            path = self._path if time.monotonic() < self._nameless_until else f"{self._path}?names=true&stalled=true"
+            if self.stuck and path != self._path:
+                body["stuck"] = [lease._asdict() for lease in self.stuck]
             request = Request("POST", path, body, idempotent=True, wait_ms=wait_ms, is_canceled=is_canceled)
             request.patience = max(self._patience, 2 * self._latency)
             try:

@@ -1,12 +1,14 @@
 """The loop of a worker: one `take` request settles finished jobs, renews leases and gets new jobs."""
 
+import math
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
+from ._control import Listeners, WorkerControl
 from ._errors import check_range, milliseconds
-from ._jobs import OMISSION_CAUSE, Job, Reporting, progress_of, settle_failure
+from ._jobs import OMISSION_CAUSE, Job, Reporting, progress_of, result_of, settle_failure
 from ._records import Json
 from ._runtime import Mailbox, Stop
 from ._takes import JOBS_MAX, Lease, Takes
@@ -30,6 +32,9 @@ _RENEWAL_INTERVAL_MAX = 1.0
 _WARNING_INTERVAL = 60.0
 #: The fraction of a lease that the worker relies on, so that a handler ends before another worker gets its job.
 _LEASE_FRACTION = 0.9
+#: A handler is reported as stuck if it still runs this many seconds after its job has timed out or was lost.
+_STUCK_TIME = 60.0
+_STUCK_MAX = 10
 
 Report = Callable[[Job, Json], None]
 
@@ -47,6 +52,8 @@ class _Running:
     job: Job
     deadline: float
     lease_end: float
+    #: The settlement of a job that has timed out, and is kept until its handler ends.
+    timeout: Json | None = None
 
 
 class Worker:
@@ -59,12 +66,19 @@ class Worker:
         queue: str,
         runner: Runner,
         concurrency: int,
-        timeout_ms: float,
+        timeout_ms: float | None,
+        wait_for_handler: bool,
         partition: int | None,
         stop: Stop | None,
+        control: WorkerControl | None,
+        listeners: Listeners,
     ) -> None:
         check_range("concurrency", concurrency, 1, JOBS_MAX)
-        self._timeout_ms = milliseconds("timeout_ms", timeout_ms, 1)
+        self._timeout_ms = math.inf if timeout_ms is None else milliseconds("timeout_ms", timeout_ms, 1)
+        self._waits_for_handler = wait_for_handler
+        self._concurrency = concurrency
+        self._control = control or WorkerControl()
+        self._listeners = listeners
         self._reporting = Reporting(has_history=False)
         self._takes = Takes(transport, topic, queue, partition, self._reporting)
         self._topic = topic
@@ -73,7 +87,13 @@ class Worker:
         self._is_draining = False
         self._runner_failure: RuntimeError | None = None
         #: A handler whose job is lost keeps its slot until it returns.
-        self._free_slots = concurrency
+        self._handlers = 0
+        #: When each handler that still runs was told to stop.
+        self._interrupted: dict[Job, float] = {}
+        #: Those of their jobs that were canceled, or whose lease was lost.
+        self._lost: set[Job] = set()
+        #: The jobs whose settlement is not confirmed yet, if a listener awaits that.
+        self._settling: dict[Lease, tuple[Job, Json]] = {}
         #: Leased jobs, the oldest first.
         self._running: dict[Lease, _Running] = {}
         self._finished: Mailbox[tuple[Job, Json]] = transport.runtime.mailbox()
@@ -92,6 +112,9 @@ class Worker:
                 self._expire(lambda _: True)
         finally:
             self.interrupt()
+            reporting = self._listeners.close()
+        if reporting is not None:
+            await reporting.join()
         if self._runner_failure is not None:
             raise self._runner_failure
 
@@ -112,7 +135,14 @@ class Worker:
         for lease, running in list(self._running.items()):
             if running.lease_end <= now and is_active(running.job):
                 logger.warning("The lease of job %s of %s could not be renewed.", running.job.id, self._topic)
+                self._lost.add(running.job)
                 self._give_up(lease, {"how": "retry", "afterMs": 0, "reason": "lease expired"})
+
+    @property
+    def _free_slots(self) -> int:
+        if self._control.is_paused or self._listeners.is_behind:
+            return 0
+        return max(0, (self._control.concurrency or self._concurrency) - self._handlers)
 
     def _is_stopping(self) -> bool:
         return self._is_draining or (self._stop is not None and self._stop.is_set())
@@ -122,6 +152,9 @@ class Worker:
         was_stopping = self._is_stopping()
         room = self._requested = self._requested if was_stopping else self._free_slots
         self._reporting.has_new_progress = False
+        stuck_since = time.monotonic() - _STUCK_TIME
+        stuck = [_lease_of(job) for job, since in self._interrupted.items() if since <= stuck_since]
+        self._takes.stuck = stuck[:_STUCK_MAX]
         response = await self._takes.send(
             {lease: progress_of(running.job) for lease, running in self._running.items()},
             room,
@@ -135,18 +168,29 @@ class Worker:
         # The rest of the lease suffices to give up one node and wait for a leaderless partition on the next.
         self._renewal_interval = min(response["holdMs"] / 4_000, _RENEWAL_INTERVAL_MAX)
         lease_end = self._takes.confirmed_at + _LEASE_FRACTION * response["holdMs"] / 1000
-        for fields in response["notHeld"]:
-            if lost := self._running.pop(Lease(fields["partition"], fields["offset"], fields["grant"]), None):
+        not_held = {Lease(fields["partition"], fields["offset"], fields["grant"]) for fields in response["notHeld"]}
+        self._report_settled(not_held)
+        for lease in not_held:
+            if lost := self._running.pop(lease, None):
                 logger.warning("Job %s of %s was canceled or went to another worker.", lost.job.id, self._topic)
-                self._runner.interrupt(lost.job)
+                self._lost.add(lost.job)
+                self._interrupt(lost.job)
         for lease, running in self._running.items():
             if lease.partition not in self._takes.unavailable:
                 running.lease_end = lease_end
         for fields in response["jobs"]:
-            self._start(Job(self._topic, fields, self._reporting), lease_end)
+            self._start(Job(self._topic, fields, self._reporting), lease_end, is_stalled="stalled" in fields)
         return bool(response["jobs"])
 
-    def _start(self, job: Job, lease_end: float) -> None:
+    def _report_settled(self, not_held: set[Lease]) -> None:
+        for lease in [lease for lease in self._settling if lease not in self._takes.settlements]:
+            job, settlement = self._settling.pop(lease)
+            if lease in not_held:
+                self._listeners.report("on_lost", job)
+            elif "how" not in settlement:
+                self._listeners.report("on_completed", job, result_of(job, settlement))
+
+    def _start(self, job: Job, lease_end: float, is_stalled: bool) -> None:
         lease = _lease_of(job)
         # A finished job comes again if the request had no room to list it.
         if lease in self._takes.settlements:
@@ -159,7 +203,9 @@ class Worker:
                 self._runner_failure = error
                 self.drain()
             else:
-                self._free_slots -= 1
+                self._handlers += 1
+                if is_stalled:
+                    self._listeners.report("on_stalled", job)
                 self._running[lease] = _Running(job, time.monotonic() + self._timeout_ms / 1000, lease_end)
                 return
         self._takes.settlements[lease] = {"how": "return"}
@@ -172,7 +218,7 @@ class Worker:
             return 0
         if not self._running:
             return 0 if self._free_slots or self._is_stopping() else _LONGEST_POLL
-        timeout = next(iter(self._running.values())).deadline
+        timeout = next((each.deadline for each in self._running.values() if each.timeout is None), math.inf)
         renewal = self._takes.confirmed_at + self._renewal_interval
         wait = max(0, min(timeout, renewal) - time.monotonic())
         return min(wait, poll) if self._free_slots and not self._is_stopping() else wait
@@ -190,11 +236,18 @@ class Worker:
         linger_end = None
         while finished := await self._finished.get(timeout):
             job, settlement = finished
-            self._free_slots += 1
+            self._handlers -= 1
+            self._interrupted.pop(job, None)
             if OMISSION_CAUSE in settlement:
                 self._warn_of_omission(job, settlement.pop(OMISSION_CAUSE))
-            if self._running.pop(lease := _lease_of(job), None) is not None:
-                self._takes.settlements[lease] = settlement
+            if running := self._running.pop(lease := _lease_of(job), None):
+                # A handler that returns after its timeout may only have noticed `job.lost`, so it still fails.
+                self._takes.settlements[lease] = running.timeout or settlement
+                if self._listeners.wants_outcomes:
+                    self._settling[lease] = job, self._takes.settlements[lease]
+            elif job in self._lost:
+                self._lost.remove(job)
+                self._listeners.report("on_lost", job)
             linger_end = linger_end or time.monotonic() + _LINGER
             timeout = max(0, linger_end - time.monotonic()) if self._running else 0
         return linger_end is not None
@@ -207,12 +260,20 @@ class Worker:
     def _expire(self, is_active: Callable[[Job], bool]) -> None:
         now = time.monotonic()
         for lease, running in list(self._running.items()):
-            if running.deadline <= now and is_active(running.job):
+            if running.deadline <= now and running.timeout is None and is_active(running.job):
                 error = TimeoutError(f"The handler ran for over {self._timeout_ms} ms.")
-                self._give_up(lease, settle_failure(running.job, error))
+                running.timeout = settle_failure(running.job, error)
+                if self._waits_for_handler:
+                    self._interrupt(running.job)
+                else:
+                    self._give_up(lease, running.timeout)
+
+    def _interrupt(self, job: Job) -> None:
+        self._interrupted.setdefault(job, time.monotonic())
+        self._runner.interrupt(job)
 
     def _give_up(self, lease: Lease, settlement: Json) -> None:
-        self._runner.interrupt(self._running.pop(lease).job)
+        self._interrupt(self._running.pop(lease).job)
         self._takes.settlements[lease] = settlement
 
 

@@ -8,11 +8,13 @@ from datetime import datetime
 from typing import Any, Literal
 
 from .. import _admin
+from .._control import Listeners, OnCompleted, OnJob, WorkerControl
 from .._errors import LogError
 from .._jobs import Job
 from .._member import DEFAULT_SESSION_MS, Member
-from .._new_jobs import NewJob, encode_job, encode_jobs
+from .._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
 from .._producers import Producers
+from .._queue_setup import QueueSetup
 from .._queues import JobRef, OnProgress
 from .._readers import Limits, Reader, Start, partition_reader
 from .._records import Headers, Json, Key, NewRecord, Record, check_batch
@@ -27,6 +29,7 @@ from ._runtime import AsyncioRuntime
 from ._slots import AppendSlots
 from ._subscription import Subscription
 from ._tasks import Supervisor, TaskRunner
+from ._work_queue import Queue
 
 
 class Later(BaseLater):
@@ -143,6 +146,26 @@ class Client:
         await self._transport.close()
         await self._result_transport.close()
         await asyncio.gather(*[records.cancel_request() for records in self._reads])
+
+    async def queue(
+        self,
+        name: str,
+        *,
+        partitions: int | None = None,
+        keep_finished_ms: float | None = None,
+        keep_dead_ms: float | None = None,
+        update: bool = False,
+        lower_retention: bool = False,
+        add_partitions: bool = False,
+        **settings: Any,
+    ) -> Queue:
+        """Return the work queue with this name. If it is missing, create it and its topic, with bounded retention."""
+        retention = keep_finished_ms, keep_dead_ms
+        setup = QueueSetup(
+            self._transport, name, partitions, *retention, update, lower_retention, add_partitions, settings
+        )
+        await setup.ensure()
+        return Queue(self, name)
 
     async def ensure_topic(
         self,
@@ -271,13 +294,17 @@ class Client:
             max_deliveries=max_deliveries,
             backoff_ms=backoff_ms,
         )
-        encoded = encode_job(job)
+        return await self._enqueue(topic, encode_job(job), partition)
+
+    async def _enqueue(self, topic: str, encoded: EncodedJob, partition: int | None) -> Enqueued:
         async with self._append_slots.hold(topic, [encoded.routing_key], partition):
             return await self._topics.enqueue(topic, encoded, partition)
 
     async def enqueue_batch(self, topic: str, jobs: Iterable[Any], *, partition: int | None = None) -> list[Enqueued]:
         """Enqueue up to 1,000 jobs, each a `NewJob` or a plain value, and return one result for each."""
-        encoded = encode_jobs(jobs)
+        return await self._enqueue_batch(topic, encode_jobs(jobs), partition)
+
+    async def _enqueue_batch(self, topic: str, encoded: list[EncodedJob], partition: int | None) -> list[Enqueued]:
         async with self._append_slots.hold(topic, (job.routing_key for job in encoded), partition):
             return await self._topics.enqueue_batch(topic, encoded, partition)
 
@@ -333,19 +360,26 @@ class Client:
         handler: Callable[[Job], Awaitable[object]],
         *,
         concurrency: int = DEFAULT_CONCURRENCY,
-        timeout_ms: float = DEFAULT_JOB_TIMEOUT_MS,
+        timeout_ms: float | None = DEFAULT_JOB_TIMEOUT_MS,
+        wait_for_handler: bool = False,
         partition: int | None = None,
         stop: asyncio.Event | None = None,
+        control: WorkerControl | None = None,
+        on_completed: OnCompleted | None = None,
+        on_stalled: OnJob | None = None,
+        on_lost: OnJob | None = None,
     ) -> None:
         """Run `await handler(job)` in a task for each job of a work queue. Signals are left to the application.
 
         A timeout or a lost lease cancels the handler. Setting `stop` lets running jobs finish. Canceling this call
-        or closing the client cancels them, and returns them to the queue.
+        or closing the client cancels them, and returns them to the queue. The listeners may be `async def` functions.
         """
         if not callable(handler):
             raise LogError("INVALID", "The handler must be an `async def` function.")
         runner = TaskRunner(handler)
-        worker = Worker(self._transport, topic, queue, runner, concurrency, timeout_ms, partition, stop)
+        listeners = Listeners(self._transport.runtime, on_completed, on_stalled, on_lost)
+        limits = concurrency, timeout_ms, wait_for_handler
+        worker = Worker(self._transport, topic, queue, runner, *limits, partition, stop, control, listeners)
         supervisor = Supervisor(worker, runner)
         self._consumers.add(supervisor)
         await supervisor.run()

@@ -1,0 +1,178 @@
+"""Creates what `Client.queue` needs, in the order of src/client/queue/ensure.ts.
+
+The queue comes last, so a queue that exists proves that the rest was done, and a crash leaves nothing half configured.
+"""
+
+from collections.abc import Mapping
+from typing import Any
+
+from . import _admin
+from ._errors import LogError, check_text, is_unknown_field, milliseconds, needing
+from ._records import Json
+from ._transport import Request, Transport, route
+
+_DAY_MS = 86_400_000
+_KEEP_MS_MIN = 1_000
+_DEFAULTS = {"history": True, "retries": "step", "maxCrashes": 5}
+#: The settings that None turns off. For the others, it means that the setting is not given.
+_LIMITS = ("max_crashes", "rate_per_second", "rate_per_key", "per_key", "concurrency", "expires_after_ms")
+_SETTINGS = (
+    *_LIMITS,
+    *("from_", "hold_ms", "max_deliveries", "backoff_ms", "jitter_percent", "retries", "dead_letters"),
+    *("order", "share", "history"),
+)
+#: The values that the cluster stores as absent.
+_OFF = {"jitterPercent": 0, "retries": "job", "order": "none", "share": "none", "history": False}
+#: The name of a dead-letter topic that the caller may not know.
+_HIDDEN = "(hidden)"
+
+
+def queue_fields(settings: Mapping[str, Any]) -> Json:
+    """Spell settings as the HTTP API does, where null removes a limit."""
+    removed = _admin.to_fields({name: True for name in _LIMITS if name in settings and settings[name] is None})
+    given = {name: list(value) if isinstance(value, (tuple, range)) else value for name, value in settings.items()}
+    return _admin.to_fields(given) | dict.fromkeys(removed)
+
+
+class QueueSetup:
+    def __init__(
+        self,
+        transport: Transport,
+        name: str,
+        partitions: int | None,
+        keep_finished_ms: float | None,
+        keep_dead_ms: float | None,
+        update: bool,
+        lower_retention: bool,
+        add_partitions: bool,
+        settings: Mapping[str, Any],
+    ) -> None:
+        if unknown := [setting for setting in settings if setting not in _SETTINGS]:
+            raise LogError("INVALID", f"queue() has no setting {unknown[0]}; there are {', '.join(_SETTINGS)}.")
+        if (lower_retention or add_partitions) and not update:
+            raise LogError("INVALID", "lower_retention and add_partitions need update=True.")
+        if keep_dead_ms is not None and settings.get("dead_letters") is False:
+            raise LogError("INVALID", "keep_dead_ms needs dead letters, and dead_letters is False.")
+        self._transport = transport
+        self._name = check_text("name", name)
+        self._partitions = partitions
+        self._keep_finished_ms = _kept("keep_finished_ms", keep_finished_ms)
+        self._keep_dead_ms = _kept("keep_dead_ms", keep_dead_ms)
+        self._update = update
+        self._may_change = {"lower_retention": lower_retention, "add_partitions": add_partitions}
+        self._given = queue_fields(settings)
+
+    async def ensure(self) -> None:
+        queue = await self._find() or await self._create()
+        if queue is None:
+            return
+        changes = self._changes(queue)
+        for topic, limit, keep_ms, _ in self._topics(self._given.get("deadLetters", queue["deadLetters"])):
+            await self._reconcile(topic, limit, keep_ms)
+        if changes:
+            path = route("topics", self._name, "queues", self._name, "settings")
+            await self._transport.send(Request("POST", path, changes, idempotent=True))
+
+    async def _find(self, shows_retries: bool | None = True) -> Json | None:
+        """Send one request, which any permission on the topic allows."""
+        try:
+            path = route("topics", self._name, "queues", retrySettings=shows_retries)
+            queues: list[Json] = (await self._transport.send(Request("GET", path)))["queues"]
+        except LogError as error:
+            if shows_retries and is_unknown_field(error, "retrySettings"):
+                return await self._find(None)
+            if error.code != "TOPIC_NOT_FOUND":
+                raise
+            return None
+        return next((queue for queue in queues if queue["name"] == self._name), None)
+
+    async def _create(self) -> Json | None:
+        """Return the queue if a concurrent call may have created it with other settings."""
+        partitions = self._partitions
+        for topic, limit, keep_ms, days in self._topics(self._given.get("deadLetters", f"{self._name}.dead")):
+            settings: Json = {"retention": {limit: keep_ms or days * _DAY_MS}}
+            if topic in (self._name, self._steps):
+                settings |= {"partitions": partitions, "streams": topic == self._steps or None}
+            ensured = await _admin.ensure_topic(self._transport, topic, settings, False, False, False, warns=False)
+            await self._reconcile(topic, limit, keep_ms)
+            partitions = len(ensured["partitions"])
+        wanted = _DEFAULTS | self._given
+        # A setting that is off is not sent, because a node that does not know it would refuse it.
+        body = {field: value for field, value in wanted.items() if _stored(field, value) is not None}
+        request = Request("POST", route("topics", self._name, "queues"), body | {"queue": self._name}, idempotent=True)
+        try:
+            with needing("the settings of a new queue", *body):
+                await self._transport.send(request)
+        except LogError as error:
+            other = await self._find() if error.code == "QUEUE_EXISTS" else None
+            if other is None:
+                raise
+            return other
+        # The node has compared only the settings that were sent.
+        return await self._find() if len(body) < len(wanted) else None
+
+    @property
+    def _steps(self) -> str:
+        return f"{self._name}.steps"
+
+    def _topics(self, dead_letters: str | bool) -> list[tuple[str, str, int | None, int]]:
+        """Return each topic with the name of its retention limit, the given value, and the default in days."""
+        topics = [
+            (self._name, "maxAgeMs", self._keep_finished_ms, 7),
+            (self._steps, "streamIdleMs", self._keep_finished_ms, 7),
+        ]
+        if isinstance(dead_letters, str) and dead_letters != _HIDDEN:
+            topics.append((dead_letters, "maxAgeMs", self._keep_dead_ms, 30))
+        return topics
+
+    def _changes(self, queue: Json) -> Json:
+        """Return the given settings that differ from the queue's, and refuse them unless they may be applied."""
+        changes = {
+            field: value
+            for field, value in self._given.items()
+            if _stored(field, value) != queue.get(field) and (queue.get(field) != _HIDDEN or value is False)
+        }
+        if refused := [field for field in changes if not self._update or field == "from"]:
+            listed = "; ".join(f"{field} is {queue.get(field)!r}, not {changes[field]!r}" for field in refused)
+            advice = "from_ cannot be changed" if "from" in refused else "Pass update=True"
+            raise LogError("QUEUE_EXISTS", f'Queue "{self._name}" exists with other settings: {listed}. {advice}.')
+        return changes
+
+    async def _reconcile(self, name: str, limit: str, keep_ms: int | None) -> None:
+        """Apply the given settings to an existing topic, or refuse them if they differ."""
+        partitions = self._partitions if name == self._name else None
+        if partitions is None and keep_ms is None:
+            return
+
+        def differences_of(topic: Json) -> list[str]:
+            pairs = (
+                ("partitions", len(topic["partitions"]), partitions),
+                (limit, topic["retention"].get(limit), keep_ms),
+            )
+            return [
+                f"{field} is {actual}, not {given}" for field, actual, given in pairs if given not in (None, actual)
+            ]
+
+        try:
+            differences = differences_of(await self._transport.send(Request("GET", route("topics", name))))
+        except LogError as error:
+            # Producers and workers share their options with the creator, but need not see the other two topics.
+            if error.code == "TOPIC_NOT_FOUND" and name != self._name:
+                return
+            raise
+        if differences and self._update:
+            settings = {"partitions": partitions, "streams": name == self._steps or None, "retention": {limit: keep_ms}}
+            updated = await _admin.ensure_topic(self._transport, name, settings, True, **self._may_change, warns=False)
+            differences = differences_of(updated)
+        if differences:
+            advice = "Pass update=True for longer retention, and also lower_retention=True or add_partitions=True"
+            message = f'Topic "{name}" exists with other settings: {"; ".join(differences)}. {advice}.'
+            raise LogError("TOPIC_EXISTS", message)
+
+
+def _kept(name: str, keep_ms: float | None) -> int | None:
+    return None if keep_ms is None else milliseconds(name, keep_ms, _KEEP_MS_MIN)
+
+
+def _stored(field: str, value: object) -> object:
+    return None if field in _OFF and value == _OFF[field] else value
