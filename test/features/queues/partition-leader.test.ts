@@ -2,6 +2,8 @@
 // @module-tag slow
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { DeadJobArchive, DeadLetters } from '../../../src/features/queues/dead-letters/index.ts';
+import { decodeQueueCommand } from '../../../src/features/queues/machine/commands.ts';
+import { encodeQueueCommand, Queues } from '../../../src/features/queues/machine/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
@@ -47,4 +49,23 @@ test('a queue whose rules change while a list of dead jobs scans for letters sta
   const listed = broker.run('listJobs', { ...queue, state: 'dead' });
   await cluster.wait(Promise.all([listed, broker.run('setQueue', { ...queue, order: 'key' })]));
   expect((await cluster.wait(take(cluster, A))).values).toEqual(['m0']);
+});
+
+test('a queue whose opening a trim has overtaken does not keep the trimmed offsets', async () => {
+  const cluster = await withQueue(3);
+  const run = (name: string, fields: object): Promise<object> =>
+    cluster.wait(cluster.broker('n1').run(name, { topic: 'mails', ...fields }));
+  await run('trim', { partition: 0, before: 2 });
+  const { apply } = Queues.prototype;
+  let machine: Queues | undefined;
+  const spy = vi.spyOn(Queues.prototype, 'apply').mockImplementation(function (this: Queues, bytes, at) {
+    const command = decodeQueueCommand(bytes as Uint8Array);
+    if (command.kind !== 'open' || command.queue !== 'late') return apply.call(this, bytes, at);
+    machine = this;
+    return apply.call(this, encodeQueueCommand({ ...command, next: 0 }), at);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await run('createQueue', { queue: 'late', perKey: 1 });
+  await cluster.time.advance(500);
+  expect(machine!.keepFrom).toBe(2);
 });

@@ -510,8 +510,17 @@ export class PartitionLeader implements Leader {
     const { machine, log, admission } = this;
     const rules = rulesOf(this.#context.host.catalog.topicById(topicId), name);
     const queue = { topicId, topic, partition, name, rules, machine, admission, log };
+    this.#skipTrimmed(name);
     this.#queues.set(name, new QueueLeader(this.#context, queue));
     for (const [wake, awaited] of this.#startWaiters) if (awaited === name) wake();
+  }
+
+  /** A trim that was in flight when the queue was opened has not moved its start, which would block retention. */
+  #skipTrimmed(name: string): void {
+    const queue = this.machine.get(name);
+    const { earliest } = this.log.reads;
+    if (queue === undefined || queue.next >= earliest) return;
+    this.#propose({ kind: 'skip', queue: name, ranges: queue.withoutJobs({ first: queue.next, last: earliest - 1 }) });
   }
 
   /** Concurrent calls share one `close` command, because a second one could hit the next queue of this name. */
