@@ -3,7 +3,14 @@
  * the flag, the value and the accepted forms.
  */
 import { durationMs, sizeBytes } from '../../src/config/text.ts';
-import { LogError, parseReadToken, type ReadLevel, SESSION_MS_MAX, SESSION_MS_MIN } from '../../src/protocol/index.ts';
+import {
+  LogError,
+  parseReadToken,
+  RATE_MIN,
+  type ReadLevel,
+  SESSION_MS_MAX,
+  SESSION_MS_MIN,
+} from '../../src/protocol/index.ts';
 import { UsageError } from './exit.ts';
 import { formatDuration } from './render.ts';
 
@@ -20,6 +27,15 @@ export function parseCount(flag: string, text: string, min = 0): number {
     throw new UsageError(`${flag} must be a whole number of at least ${min}, not '${text}'`);
   }
   return value;
+}
+
+/** Parses a rate such as 50, 0.5, 100/m or 3/10s into a number per second. */
+export function parseRate(flag: string, text: string): number {
+  const [, count = '', period = '1s'] = /^([\d.,]+)(?:\/(.+))?$/.exec(text) ?? [];
+  const periodMs = durationMs(/^\d/.test(period) ? period : `1${period}`) ?? Number.NaN;
+  const rate = (/^\d*\.\d+$/.test(count) ? Number(count) : wholeNumber(count)) / (periodMs / 1_000);
+  if (rate >= RATE_MIN && rate <= Number.MAX_SAFE_INTEGER) return rate;
+  throw new UsageError(`${flag} must be a rate such as 50, 0.5 or 100/m, of at least ${RATE_MIN}, not '${text}'`);
 }
 
 /** Parses a size such as 4096, 64KiB or 1GB into bytes. */

@@ -104,6 +104,7 @@ function describeJob(job: JobDetails): string {
     ['Priority', job.priority?.toString()],
     ['Attempts', job.maxDeliveries === undefined ? undefined : `at most ${job.maxDeliveries}`],
     ['Backoff', job.backoffMs?.map(formatDuration).join(', ')],
+    ['Started', job.startedMs === undefined ? undefined : timeOf(job.startedMs)],
     ['Finished', job.finishedMs === undefined ? undefined : `${timeOf(job.finishedMs)}, ${job.outcome}`],
     ['Progress', JSON.stringify(job.progress)],
     ['Result', job.resultOmitted === undefined ? JSON.stringify(job.result) : `(${job.resultOmitted})`],

@@ -9,6 +9,7 @@ import {
   HIDDEN_TOPIC,
   type JobExport,
   levelOfQueue,
+  levelOfSetting,
   OPTIONS_LEVEL,
   QUEUE_SETTINGS,
   type QueueSettings,
@@ -89,16 +90,18 @@ async function importWithoutNewSettings(
   queue: ExportedQueue,
   refusal: Error,
 ): Promise<boolean> {
-  const names = queueSettingNames(levelOfQueue(queue.settings));
+  const names = queueSettingNames().filter(
+    (name) => levelOfSetting(queue.settings, name) === levelOfQueue(queue.settings),
+  );
   const omitted = Object.fromEntries(names.map((name) => [name, queue.settings[name]]));
   const others = { ...queue.settings };
   for (const name of names) delete others[name];
-  const { concurrency } = omitted;
+  const limit = omitted.concurrency ?? omitted.ratePerSecond ?? omitted.ratePerKey;
   // Handlers may rely on the limit, so the operator decides whether they run without it.
-  const settings: QueueSettings = concurrency === undefined ? others : { ...others, paused: true };
+  const settings: QueueSettings = limit === undefined ? others : { ...others, paused: true };
   if (!(await importQueue(context, target, { ...queue, settings }))) return false;
   const what = `queue ${settings.name} lacks the settings ${JSON.stringify(omitted)}`;
-  const advice = concurrency === undefined ? 'Set them again' : 'It is paused: set them again, and resume it';
+  const advice = limit === undefined ? 'Set them again' : 'It is paused: set them again, and resume it';
   context.warn(`${target.topic}: ${what}. ${advice}. ${refusal.message}`);
   return true;
 }

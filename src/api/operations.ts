@@ -143,6 +143,21 @@ function rulesOf(context: ApiContext): Rules {
         return queues.operations.redriveQueue!(fields);
       },
     },
+    listJobs: {
+      handle: async (fields, _signal, caller) => {
+        if (fields.values !== true) return await queues.operations.listJobs!(fields);
+        // A list returns all that a read does, also of the jobs that no worker gets any more.
+        caller.expect('read', namedResources(fields));
+        caller.quota?.use('readBytesPerSecond', 0);
+        const list = await queues.operations.listJobs!(fields);
+        const bytes = list.jobs.reduce((sum, { record }) => sum + (record?.valueBytes ?? 0), 0);
+        caller.quota?.useAnyway('readBytesPerSecond', bytes);
+        return list;
+      },
+    },
+    removeCompletedJobs: {
+      resources: (fields) => withStepsTopic({ ...fields, history: true }, namedResources(fields)),
+    },
     getJob: {
       handle: async (fields, _signal, { quota }) => {
         // As for a read, the size is known only afterward, so it throttles the next request.
@@ -172,6 +187,10 @@ function rulesOf(context: ApiContext): Rules {
       resources: streamOfJob,
       permission: ({ topic, name }, { work, jobs }) =>
         name === undefined || isCovered(work, topic) || isCovered(jobs, topic) ? 'jobs' : 'read',
+      visible: (status, { admin, work, jobs }, { topic }) => {
+        const { error: _, ...withoutError } = status;
+        return admin === true || isCovered(work, topic) || isCovered(jobs, topic) ? status : withoutError;
+      },
     },
     dropJobs: { permission: ({ job, name }) => ((job ?? name) === undefined ? 'work' : 'jobs') },
     findJobs: { hiddenTopic },

@@ -12,7 +12,9 @@ import {
   type GroupInfo,
   type GroupSummary,
   type IssuerSettings,
+  integerOf,
   isOperation,
+  JOBS_PER_PAGE_MAX,
   type JobDetails,
   type JobInfo,
   type JobState,
@@ -47,7 +49,7 @@ import {
   type UserInfo,
   type Verdict,
 } from '../protocol/index.ts';
-import { requiringNewFields, withNewFields } from './connection/new-fields.ts';
+import { requiringFractions, requiringNewFields, withNewFields } from './connection/new-fields.ts';
 import type { NodePool } from './connection/node-pool.ts';
 import { withOutcome } from './connection/operation.ts';
 import { checkOptions, type OptionNames } from './connection/options.ts';
@@ -112,6 +114,11 @@ export interface DescribeOptions extends AdminCallOptions {
   readonly partial?: boolean;
 }
 
+export interface DescribeQueueOptions extends DescribeOptions {
+  /** Also counts the completed jobs in the history. Default: false. */
+  readonly completed?: boolean;
+}
+
 /** The topic and name of a work queue, and the settings that differ from the defaults. */
 export type QueueSpec = Partial<QueueSettings> & {
   readonly topic: string;
@@ -153,6 +160,31 @@ export interface ListJobsOptions extends AdminCallOptions {
 export interface FinishedJobsOptions extends AdminCallOptions {
   /** Lists completed and dropped jobs. */
   readonly state: 'finished';
+}
+
+export interface JobPageOptions extends AdminCallOptions {
+  /** `'completed'` and `'finished'` need `history`. Default: all other states, with waiting jobs last. */
+  readonly state?: JobState | 'completed' | 'finished' | undefined;
+  /** Adds the whole record of each job, and its result. Needs the permission `read` too. Default: false. */
+  readonly values?: boolean | undefined;
+  /** Sorts the jobs of `state` across partitions, newest or oldest first. Default: true for the history. */
+  readonly newest?: boolean | undefined;
+  /** How many jobs of `state` to leave out at the start. Default: 0. */
+  readonly skip?: number | undefined;
+  /** The maximum number of jobs. Default: all. */
+  readonly count?: number | undefined;
+}
+
+/** Selects completed jobs by one of `job`, `olderThanMs` and `all`. */
+export interface RemoveCompletedOptions extends AdminCallOptions {
+  /** Selects the job with this id. */
+  readonly job?: string;
+  /** Selects the jobs that completed at least this long ago, in ms. */
+  readonly olderThanMs?: number;
+  /** Selects all jobs that have completed so far. */
+  readonly all?: boolean;
+  /** The maximum number of jobs, oldest first. Default: no limit. */
+  readonly count?: number;
 }
 
 /** The queue settings to change. Omitted settings keep their current values, and `null` removes a limit. */
@@ -384,13 +416,15 @@ export interface Admin {
   /** Lists a topic's work queues. */
   listQueues(topic: string, options?: AdminCallOptions): AsyncIterable<QueueSettings>;
   /** Returns a queue's settings, job counts and lag. @throws LogError QUEUE_NOT_FOUND */
-  describeQueue(topic: string, queue: string, options?: DescribeOptions): Promise<QueueInfo>;
+  describeQueue(topic: string, queue: string, options?: DescribeQueueOptions): Promise<QueueInfo>;
   /** Changes the given settings of a queue, and keeps its jobs and other settings. @throws LogError QUEUE_NOT_FOUND */
   setQueue(topic: string, queue: string, changes: QueueChanges, options?: AdminCallOptions): Promise<QueueInfo>;
   /** Lists the finished jobs of a queue with `history`, newest first. */
   listJobs(topic: string, queue: string, options: FinishedJobsOptions): AsyncIterable<ListedJob>;
   /** Lists a queue's waiting, running, postponed and dead jobs. */
   listJobs(topic: string, queue: string, options?: ListJobsOptions): AsyncIterable<JobInfo>;
+  /** Lists jobs with their values, or a part of the list such as jobs 200 to 249. */
+  listJobs(topic: string, queue: string, options: JobPageOptions): AsyncIterable<ListedJob>;
   /** Returns the job with an id or name, or the first that findJobs() finds for a key. @throws LogError NOT_FOUND */
   getJob(
     topic: string,
@@ -407,6 +441,11 @@ export interface Admin {
    * @returns the number of jobs.
    */
   dropJobs(topic: string, queue: string, options: DropOptions): Promise<number>;
+  /**
+   * Removes completed jobs from the history, with their results and steps. The topic keeps their records.
+   * @returns the number of jobs.
+   */
+  removeCompletedJobs(topic: string, queue: string, options: RemoveCompletedOptions): Promise<number>;
   /**
    * Redelivers dead jobs with the same `job.id`. Other readers of the topic do not see them again.
    * @returns the number of jobs.
@@ -793,12 +832,12 @@ export class ClientAdmin implements Admin {
     // With history, the cluster creates it.
     if (steps && spec.history !== true) await this.#ensureSteps(spec.topic, options);
     try {
-      return await requiringNewFields(NEW_QUEUE_FIELDS, this.#run('createQueue', { queue: name, ...spec }, options));
+      return await requiringNewSettings(this.#run('createQueue', { queue: name, ...spec }, options));
     } catch (error) {
       if (!update || !LogError.is(error) || error.code !== 'QUEUE_EXISTS') throw error;
       // One request carries all given settings, so concurrent callers never leave a mix of their values.
       const { from: _from, firstOffsets: _firstOffsets, ...settings } = spec;
-      return await requiringNewFields(NEW_QUEUE_FIELDS, this.#run('setQueue', { queue: name, ...settings }, options));
+      return await requiringNewSettings(this.#run('setQueue', { queue: name, ...settings }, options));
     }
   }
 
@@ -813,11 +852,15 @@ export class ClientAdmin implements Admin {
     yield* (await this.#run('listQueues', { topic }, options)).queues;
   }
 
-  async describeQueue(topic: string, queue: string, options: DescribeOptions = {}): Promise<QueueInfo> {
-    checkOptions('describeQueue()', options, { partial: true, signal: true });
-    const { partial = false, signal } = options;
-    if (partial) return await this.#runPartial('describeQueue', { topic, queue }, { signal });
-    return await this.#run('describeQueue', { topic, queue }, { signal });
+  async describeQueue(topic: string, queue: string, options: DescribeQueueOptions = {}): Promise<QueueInfo> {
+    checkOptions('describeQueue()', options, { partial: true, completed: true, signal: true });
+    const { partial = false, completed, signal } = options;
+    const counted = { completed: completed || undefined };
+    const send = (added: object): Promise<QueueInfo> =>
+      partial
+        ? this.#runPartial('describeQueue', { topic, queue, ...added }, { signal })
+        : this.#run('describeQueue', { topic, queue, ...added }, { signal });
+    return await (partial ? withNewFields(counted, send) : requiringNewFields(['completed'], send(counted)));
   }
 
   async setQueue(
@@ -830,21 +873,39 @@ export class ClientAdmin implements Admin {
     checkSpec('setQueue', changes);
     const fields = checkedFields('setQueue', { topic, queue, ...changes });
     const changed = this.#requests.run('setQueue', { ...fields, ...removedBy(changes) }, options);
-    return await requiringNewFields(NEW_QUEUE_FIELDS, changed);
+    return await requiringNewSettings(changed);
   }
 
   listJobs(topic: string, queue: string, options: FinishedJobsOptions): AsyncGenerator<ListedJob>;
   listJobs(topic: string, queue: string, options?: ListJobsOptions): AsyncGenerator<JobInfo>;
-  async *listJobs(
-    topic: string,
-    queue: string,
-    options: ListJobsOptions | FinishedJobsOptions = {},
-  ): AsyncGenerator<ListedJob> {
-    checkOptions('listJobs()', options, { state: true, signal: true });
-    const { state: chosen, signal } = options;
+  listJobs(topic: string, queue: string, options: JobPageOptions): AsyncGenerator<ListedJob>;
+  async *listJobs(topic: string, queue: string, options: JobPageOptions = {}): AsyncGenerator<ListedJob> {
+    checkOptions('listJobs()', options, {
+      state: true,
+      values: true,
+      newest: true,
+      skip: true,
+      count: true,
+      signal: true,
+    });
+    const { state: chosen, values, newest = chosen === 'completed' || undefined, skip, count, signal } = options;
+    if (chosen === undefined && (newest ?? skip) !== undefined)
+      throw new LogError('INVALID', 'newest and skip need a state.');
+    let left = count === undefined ? Number.POSITIVE_INFINITY : integerOf(count, 'count', 0);
     const missing: MissingPartition[] = [];
     for (const state of chosen === undefined ? LISTED_STATES : [chosen]) {
-      for await (const { jobs } of this.#pages('listJobs', { topic, queue, state }, missing, { signal })) yield* jobs;
+      for (let after: string | undefined; left > 0; ) {
+        const max = count !== undefined || values ? Math.min(left, JOBS_PER_PAGE_MAX) : undefined;
+        // The later pages must have the order of the first, which `skip` alone selects too.
+        const order = { values: values || undefined, newest, skip: after === undefined ? skip : skip && 0 };
+        const listing = this.#runPartial('listJobs', { topic, queue, state, after, max, ...order }, { signal });
+        const page = await requiringNewFields(Object.keys(order), listing);
+        missing.push(...(page.missing ?? []));
+        left -= page.jobs.length;
+        yield* page.jobs;
+        after = page.next;
+        if (after === undefined) break;
+      }
     }
     expectWhole(missing);
   }
@@ -894,6 +955,17 @@ export class ClientAdmin implements Admin {
     return await requiringNewFields(['name', ...KEY_FIELDS], dropped);
   }
 
+  async removeCompletedJobs(topic: string, queue: string, options: RemoveCompletedOptions): Promise<number> {
+    checkOptions('removeCompletedJobs()', options, {
+      job: true,
+      olderThanMs: true,
+      all: true,
+      count: true,
+      signal: true,
+    });
+    return await this.#changeJobs('removeCompletedJobs', { topic, queue }, options);
+  }
+
   async redriveQueue(topic: string, queue: string, options: RedriveOptions = {}): Promise<number> {
     const where = { offset: true, partition: true, to: true } as const;
     checkOptions('redriveQueue()', options, { ...JOB_FILTER, ...where, signal: true });
@@ -902,9 +974,9 @@ export class ClientAdmin implements Admin {
 
   /** Repeats the request until all selected jobs are changed, because one request covers only some of them. */
   async #changeJobs(
-    name: 'dropJobs' | 'redriveQueue',
+    name: 'dropJobs' | 'redriveQueue' | 'removeCompletedJobs',
     queue: { readonly topic: string; readonly queue: string },
-    { signal, count, ...which }: Omit<DropOptions, 'key'> | RedriveOptions,
+    { signal, count, ...which }: Omit<DropOptions, 'key'> | RedriveOptions | RemoveCompletedOptions,
   ): Promise<number> {
     const missing: MissingPartition[] = [];
     let changed = 0;
@@ -912,7 +984,9 @@ export class ClientAdmin implements Admin {
       for (let after: string | undefined; ; ) {
         const left = count === undefined ? undefined : count - changed;
         const fields = { ...queue, ...which, count: left, after };
-        const answer = await this.#runPartial(name, fields, { signal });
+        const answer = await (name === 'removeCompletedJobs'
+          ? this.#run(name, fields, { signal })
+          : this.#runPartial(name, fields, { signal }));
         changed += answer.records;
         missing.push(...(answer.missing ?? []));
         if (changed === count) return changed;
@@ -1058,7 +1132,7 @@ export class ClientAdmin implements Admin {
   }
 
   /** @param missing Gets the partitions that could not be asked. */
-  async *#pages<Name extends 'listJobs' | 'listLater'>(
+  async *#pages<Name extends 'listLater'>(
     name: Name,
     fields: FieldsOf<Name>,
     missing: MissingPartition[],
@@ -1111,6 +1185,10 @@ function expectWhole(missing: readonly MissingPartition[] = [], what = 'The list
   const { size } = new Set(missing.map(({ partition }) => partition));
   const which = `partition ${first.partition}${size === 1 ? '' : ` and ${size - 1} more`}`;
   throw new LogError('NO_LEADER', `${what}, since ${which} did not answer: ${first.reason}`);
+}
+
+function requiringNewSettings(request: Promise<QueueInfo>): Promise<QueueInfo> {
+  return requiringNewFields(NEW_QUEUE_FIELDS, requiringFractions(request));
 }
 
 function checkName(problem: string | undefined): void {

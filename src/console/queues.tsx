@@ -1,6 +1,7 @@
 /** The Queues screen: the list of work queues, and the page of one queue with its jobs. */
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { readableRate } from '../base/rates.ts';
 import type { JobState, QueueInfo, QueueSettings } from '../client/browser.ts';
 import { capitalized, count, counted, duration, short } from './format.ts';
 import { Job } from './job.tsx';
@@ -72,7 +73,7 @@ interface QueueProps extends Session {
 function Queue({ topic, name, ...now }: QueueProps): JSX.Element {
   const { client, caller } = now;
   const { value, problem, refresh } = usePolled(
-    (signal) => client.admin.describeQueue(topic, name, { partial: true, signal }),
+    (signal) => client.admin.describeQueue(topic, name, { partial: true, completed: true, signal }),
     AGAIN_MS,
     [client],
   );
@@ -177,6 +178,16 @@ function Stalls({ queue: { partitions, missing = [] } }: { queue: QueueInfo }): 
   );
 }
 
+function completedIn({ completed }: QueueInfo): string {
+  return completed === undefined ? 'unknown' : count(completed);
+}
+
+function rate(limit: number | undefined): string {
+  if (limit == null) return 'none';
+  const { count: jobs, unit } = readableRate(limit);
+  return `${Number.isInteger(jobs) ? count(jobs) : jobs} per ${unit}`;
+}
+
 function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
   const { partitions, workers } = queue;
   return (
@@ -186,6 +197,7 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
         <Facts
           rows={[
             ['Workers', count(workers)],
+            ['Completed, in history', queue.history === true ? completedIn(queue) : 'no history'],
             ['Completed per second', short(partitions.reduce((total, row) => total + (row.donePerSecond ?? 0), 0))],
             ['Oldest active job', age(Math.max(0, ...partitions.map((row) => row.oldestSeconds ?? 0)))],
           ]}
@@ -203,7 +215,6 @@ function Numbers({ queue }: { queue: QueueInfo }): JSX.Element {
 type ListedSetting = Exclude<keyof QueueSettings, 'name' | 'jitterPercent' | 'paused'>;
 
 function settingRows(queue: QueueSettings): Record<ListedSetting, readonly [string, JSX.Element | string]> {
-  const rate = (limit: number | undefined): string => (limit == null ? 'none' : `${count(limit)} per second`);
   const running = (limit: number | undefined): string => (limit == null ? 'unlimited' : count(limit));
   const { expiresAfterMs, order } = queue;
   return {

@@ -115,7 +115,7 @@ export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   QUEUE_NOT_FOUND: row('The topic has no such work queue.', 'Create it, or check the name.', false, 'none', 404, 7),
   QUEUE_EXISTS: row('A work queue with that name exists with different settings.', 'Use it as it is, or change its settings.', false, 'none', 409, 8),
   NOT_HELD: row('The job belongs to another worker.', 'Stop working on it: another worker has taken over.', false, 'none', 409, 8),
-  JOB_FAILED: row('The job is dead or was dropped.', 'Run `logdrive queue job` to see why. A dead job can be redriven.', false, 'none', 409, 8),
+  JOB_FAILED: row('The job is dead or was dropped.', 'Read `reason`, or run `logdrive queue job` to see all attempts. A dead job can be redriven.', false, 'none', 409, 8),
   RESULT_UNAVAILABLE: row('The job has completed, but its result is not stored.', 'Do not run the job again. Return JSON of at most 16 KiB, and read it before the history expires. If it is evicted early, raise `streams.memoryBytes`.', false, 'none', 410, 7),
   DECIDED: row('The prepared records already have the opposite verdict.', 'Check the database: the first verdict is final. Raise `checkAfterMs` if transactions take longer.', false, 'none', 409, 8),
   CLOSED_STREAM: row('The stream is closed.', 'Append to another stream, or delete this one first.', false, 'none', 409, 8),
@@ -189,6 +189,8 @@ export interface ErrorDetails {
   readonly resumeOffset?: number;
   /** The cursor with which to continue after a fork. */
   readonly resumeFrom?: string;
+  /** The last error of a job that has failed. */
+  readonly reason?: string;
 }
 
 export interface LogErrorOptions {

@@ -41,6 +41,7 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   job: 'string',
   resumeOffset: 'number',
   resumeFrom: 'string',
+  reason: 'string',
 };
 const DETAIL_NAMES = Object.keys(DETAIL_TYPES) as (keyof ErrorDetails)[];
 

@@ -20,6 +20,7 @@ import {
   NUMBER_MAX,
   PARTITIONS_PER_TOPIC_MAX,
   POSITION_NOTE_BYTES_MAX,
+  RATE_MIN,
   TOMBSTONE_RETENTION_MS_DEFAULT,
 } from './limits.ts';
 import { TIMELINES_MAX, type Timeline } from './timelines.ts';
@@ -42,6 +43,10 @@ export interface FieldTypes {
   readonly count: number;
   /** A count; null, as in answers, is no bound. */
   readonly bound: number | undefined;
+  /** Jobs per second, which may be a fraction. */
+  readonly rate: number;
+  /** A rate; null is no limit. */
+  readonly rateOrNone: number | undefined;
   readonly numbers: readonly number[];
   /** The name of a topic; false: none. */
   readonly topicOrNone: string | false;
@@ -89,6 +94,11 @@ export const FIELD_CHECKS: {
   number: (value, name) => integerOf(value, name, 0),
   count: (value, name) => integerOf(value, name, 1),
   bound: (value, name) => (value === null || value === undefined ? undefined : integerOf(value, name, 1)),
+  rate(value, name) {
+    if (typeof value === 'number' && value >= RATE_MIN && value <= NUMBER_MAX) return value;
+    throw new LogError('INVALID', `${name} must be a number from ${RATE_MIN} to ${NUMBER_MAX}`);
+  },
+  rateOrNone: (value, name) => (value === null || value === undefined ? undefined : FIELD_CHECKS.rate(value, name)),
   topicOrNone(value, name) {
     if (value === false || typeof value === 'string') return value;
     throw new LogError('INVALID', `${name} must be the name of a topic, or false for none`);

@@ -1,15 +1,19 @@
-/** The results of the operations `getJob` and `findJobs`. */
+/** The results of the operations `listJobs`, `getJob` and `findJobs`. */
 import type { FailedAttempt } from './attempts.ts';
 import type { FinishedState, JobOutput } from './job-history.ts';
 import type { JobBlocker, JobInfo, JobOutcome, JobState } from './queues.ts';
 
-/** A job that may be settled already. */
-export interface ListedJob extends Omit<JobInfo, 'state'> {
+/** A job that may be settled already. A list has its record, result and progress only with `values`. */
+export interface ListedJob extends Omit<JobInfo, 'state'>, JobOutput {
   readonly state: JobState | FinishedState;
   /** How the job has ended. Present if it has a history. */
   readonly outcome?: JobOutcome | undefined;
   /** When the job ended, in ms since the epoch. Present if it has a history. */
   readonly finishedMs?: number | undefined;
+  /** Absent if retention has removed both the record and its dead letter. Only getJob() truncates it. */
+  readonly record?: JobRecord | undefined;
+  /** The parts that are absent or incomplete, each with the reason. */
+  readonly missing?: readonly MissingJobPart[] | undefined;
 }
 
 export interface FoundJobs {
@@ -18,15 +22,13 @@ export interface FoundJobs {
   readonly next?: string | undefined;
 }
 
-export interface JobDetails extends ListedJob, JobOutput {
+export interface JobDetails extends ListedJob {
   /** The options that the job was enqueued with. Each is absent if it was not given, or if the record is gone. */
   readonly name?: string | undefined;
   /** Until the job is finished, a priority that `retry()` or `postpone()` has set takes precedence. */
   readonly priority?: number | undefined;
   readonly maxDeliveries?: number | undefined;
   readonly backoffMs?: readonly number[] | undefined;
-  /** Absent if retention has removed both the record and its dead letter. */
-  readonly record?: JobRecord | undefined;
   /** Present for waiting and postponed jobs. */
   readonly waitsFor?: JobWait | undefined;
   /** The latest failed attempts, oldest first. */
@@ -37,8 +39,6 @@ export interface JobDetails extends ListedJob, JobOutput {
   readonly steps?: readonly JobStep[] | undefined;
   /** The steps have no results, because the caller lacks the permission `read` on the steps topic. */
   readonly areResultsHidden?: true | undefined;
-  /** The parts that are absent or incomplete, each with the reason. */
-  readonly missing?: readonly MissingJobPart[] | undefined;
 }
 
 export interface JobRecord {

@@ -5,6 +5,8 @@ import { type JobState, stepsTopicOf } from './queues.ts';
 
 /** The feature level at which queues store how their jobs have ended. */
 export const HISTORY_LEVEL = 11;
+/** The feature level of lists with values or an order, and of counting and removing completed jobs. */
+export const PAGES_LEVEL = 12;
 /** Size limits of a result and of a progress value, as JSON. */
 export const RESULT_BYTES_MAX: number = 16 * 1024;
 export const PROGRESS_BYTES_MAX = 1024;
@@ -38,6 +40,8 @@ export interface JobOutput {
 export interface JobStatus extends JobOutput {
   readonly job: string;
   readonly state: JobState | FinishedState;
+  /** The last error of a dead or dropped job. It needs the permission `jobs` or `work`. */
+  readonly error?: string | undefined;
   /** As `after` of the next request, it ends the wait when the state or the progress changes. */
   readonly cursor: string;
 }

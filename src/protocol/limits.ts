@@ -83,6 +83,9 @@ export const QUEUE_OPEN_MAX = 20_000;
 export const REASON_CHARS_MAX = 1_000;
 /** Jobs that one worker may have in flight in a partition. */
 export const WORKER_JOBS_MAX = 1_000;
+/** The lowest rate limit of a queue, in jobs per second. Its interval of 11.6 days fits into a timer. */
+export const RATE_MIN = 0.000_001;
+export const JOBS_PER_PAGE_MAX = 1_000;
 /** How long a record can wait until it is appended. */
 export const LATER_MS_MAX: number = 90 * 24 * 3_600_000;
 export const LATER_PER_PAGE_MAX = 1_000;

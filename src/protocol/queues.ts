@@ -27,9 +27,9 @@ export interface QueueSettings {
   readonly maxCrashes?: number | undefined;
   /** The topic for rejected and exhausted jobs, or `false` to drop them. Default: `TOPIC.dead`. */
   readonly deadLetters: string | false;
-  /** The maximum number of deliveries per second, across all partitions. Default: no limit. */
+  /** The maximum number of deliveries per second, across all partitions. It may be a fraction. Default: no limit. */
   readonly ratePerSecond?: number | undefined;
-  /** The maximum number of deliveries per second for each key. Default: no limit. */
+  /** The maximum number of deliveries per second for each key. It may be a fraction. Default: no limit. */
   readonly ratePerKey?: number | undefined;
   /** With `'key'`, a job waits until the previous job of its key is settled. */
   readonly order?: 'key' | undefined;
@@ -79,6 +79,9 @@ export const QUEUE_SETTINGS: Readonly<Record<QueueSettingName, QueueSettingRow>>
   history: { level: 11, off: false },
 };
 
+/** The feature level of a rate that is not a whole number. An older node would refuse or exceed it. */
+const FRACTIONS_LEVEL = 12;
+
 /** The names of all settings, or of those that need at least this feature level. */
 export function queueSettingNames(levelMin = 0): readonly QueueSettingName[] {
   return (Object.keys(QUEUE_SETTINGS) as QueueSettingName[]).filter((name) => QUEUE_SETTINGS[name].level >= levelMin);
@@ -86,9 +89,14 @@ export function queueSettingNames(levelMin = 0): readonly QueueSettingName[] {
 
 /** The feature level that a queue with these settings needs. */
 export function levelOfQueue(settings: QueueSettings): number {
-  return Math.max(
-    ...queueSettingNames().map((name) => (settings[name] === undefined ? 0 : QUEUE_SETTINGS[name].level)),
-  );
+  return Math.max(...queueSettingNames().map((name) => levelOfSetting(settings, name)));
+}
+
+/** The feature level that one of these settings needs, or 0 if it is not set. */
+export function levelOfSetting(settings: QueueSettings, name: QueueSettingName): number {
+  const value = settings[name];
+  if (value === undefined) return 0;
+  return typeof value === 'number' && !Number.isInteger(value) ? FRACTIONS_LEVEL : QUEUE_SETTINGS[name].level;
 }
 
 /** Shown as `deadLetters` to a user who may not know that topic. No topic can have this name. */
@@ -200,6 +208,10 @@ export interface JobInfo {
   readonly deliveries: number;
   /** The timestamp of the job's record, in ms since the epoch. Only listJobs() sets it, if it can read the record. */
   readonly createdMs?: number | undefined;
+  /** The name that the job was enqueued with. It is set like `createdMs`. */
+  readonly name?: string | undefined;
+  /** When the latest attempt was leased to a worker, in ms since the epoch. Needs feature level 12. */
+  readonly startedMs?: number | undefined;
   /** The rule that holds back a waiting job. Only listJobs() sets it: getJob() has it in `waitsFor`. */
   readonly blockedBy?: JobBlocker | undefined;
   /** When a postponed job is delivered again, in ms since the epoch. */
@@ -327,6 +339,8 @@ export interface QueueInfo extends QueueSettings {
   readonly topic: string;
   readonly workers: number;
   readonly partitions: readonly QueuePartitionInfo[];
+  /** The number of completed jobs in the history, on request. With `partial`, it is absent if it is unknown. */
+  readonly completed?: number | undefined;
   /** The partitions that did not respond, if any. */
   readonly missing?: readonly MissingPartition[];
 }

@@ -67,6 +67,7 @@ describe('an error between processes', () => {
       resumeOffset: 5,
       resumeFrom: '0.5.2.9f2c41d0-7',
       job: '7-0-1042',
+      reason: 'card declined',
       records: '0,2',
       line: 14,
     };

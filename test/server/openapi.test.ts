@@ -185,6 +185,15 @@ async function useQueues(call: Call): Promise<void> {
   await call('findJobs', { ...queue, key: 'b' });
   for (const partition of [0, 1, 2]) await call('exportJobs', { ...queue, partition });
   await call('describeQueue', { ...queue, partial: true });
+  await call('jobResult', { ...queue, job: jobs[2].id, errors: true });
+  expect((await call('describeQueue', { ...queue, completed: true })).completed).toBe(1);
+  for (const state of ['waiting', 'running', 'postponed', 'dead', 'completed']) {
+    const page = await call('listJobs', { ...queue, state, values: true, newest: true, skip: 0 });
+    expect(page.jobs[0].record, state).toBeDefined();
+  }
+  expect(await call('removeCompletedJobs', { ...queue, all: true })).toMatchObject({ records: 1 });
+  await call('setQueue', { ...queue, ratePerSecond: 0.5, ratePerKey: 1.5 });
+  await call('setQueue', { ...queue, ratePerSecond: null, ratePerKey: null });
   await call('runJob', { ...queue, job: jobs[1].id });
   await call('redriveQueue', queue);
   await call('resolveDeadLetters', queue);

@@ -30,6 +30,14 @@ export async function requiringNewFields<Result>(names: readonly string[], reque
   }
 }
 
+/** Turns an older node's refusal of a rate that is not a whole number into UNSUPPORTED. */
+export function requiringFractions<Result>(request: Promise<Result>): Promise<Result> {
+  return request.catch((error: unknown) => {
+    if (!LogError.is(error) || !/^ratePer\w+ must be a whole/.test(error.message)) throw error;
+    throw new LogError('UNSUPPORTED', 'The node is too old for a fractional rate: upgrade it first.', { cause: error });
+  });
+}
+
 export const JOB_OPTIONS_FEATURE = 'these job options, or a list of jobs';
 
 /** The error for a request that the node must not get, because it would ignore a part of it. */

@@ -50,7 +50,7 @@ async function poll(
   }
 }
 
-function resultIn({ job, state, result, resultOmitted }: JobStatus, topic: string): unknown {
+function resultIn({ job, state, result, resultOmitted, error: reason }: JobStatus, topic: string): unknown {
   const options = { details: { topic } };
   if (state === 'finished')
     throw new LogError(
@@ -58,8 +58,10 @@ function resultIn({ job, state, result, resultOmitted }: JobStatus, topic: strin
       `Job ${job} has left its queue, which no longer knows whether it succeeded.`,
       options,
     );
-  if (state !== 'completed')
-    throw new LogError('JOB_FAILED', `Job ${job} ${state === 'dead' ? 'is dead' : 'was dropped'}.`, options);
+  if (state !== 'completed') {
+    const what = `Job ${job} ${state === 'dead' ? 'is dead' : 'was dropped'}${reason ? `: ${reason}` : '.'}`;
+    throw new LogError('JOB_FAILED', what, { details: { topic, ...(reason && { reason }) } });
+  }
   if (resultOmitted === undefined) return result;
   throw new LogError('RESULT_UNAVAILABLE', `Job ${job} has completed, but its result was ${resultOmitted}.`, options);
 }

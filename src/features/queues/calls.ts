@@ -13,7 +13,9 @@ import type {
   TakeBody,
   TakenRange,
 } from '../../protocol/index.ts';
+import type { HistoryState } from './history/entries.ts';
 import type { DeadLetterRef } from './machine/index.ts';
+import type { Place } from './pages/merge.ts';
 
 export type TakeRequest = Omit<TakeBody, 'kind' | 'topic' | 'partition' | 'queue'>;
 
@@ -66,7 +68,30 @@ export type CarriedQuery =
   | { readonly offsets: readonly number[] }
   | { readonly keyHash: number; readonly before: number };
 
+/** Selects `max` rows of a list in one partition, after it has skipped some. Without `max`, it only counts. */
+interface RankQuery {
+  readonly isNewest?: boolean | undefined;
+  readonly skip?: number | undefined;
+  readonly max?: number | undefined;
+  /** The list has the rows below this place, or with the oldest first, those from it on. */
+  readonly place?: Place | undefined;
+}
+
+export interface UnsettledQuery extends RankQuery {
+  readonly state: JobState;
+  /** Like `place`, as an offset. */
+  readonly bound?: number | undefined;
+}
+
+export interface FinishedQuery extends RankQuery {
+  readonly state: HistoryState;
+  /** Selects only this job. See jobKeyOf(). */
+  readonly jobKey?: number | undefined;
+}
+
 interface Types {
+  readonly unsettledQuery: UnsettledQuery;
+  readonly finishedQuery: FinishedQuery;
   readonly carriedQuery: CarriedQuery;
   readonly take: TakeRequest;
   readonly takenRange: TakenRange;
@@ -93,7 +118,7 @@ const ROWS = {
   'queue-slots': {
     method: 'take',
     form: 'isSlots',
-    fields: { groupId: 'count', queue: 'text', isSlots: 'flag' },
+    fields: { groupId: 'count', queue: 'text', isSlots: 'flag', partition: 'count?' },
     answer: { count: 'count', waitMs: 'number' },
     isRepeatable: false,
   },
@@ -103,6 +128,38 @@ const ROWS = {
     form: 'list',
     fields: { groupId: 'count', queue: 'text', list: 'jobPage', withBlockers: 'flag?' },
     answer: { jobs: 'partitionJob[]' },
+    isRepeatable: true,
+  },
+  // The next four calls need feature level 12. `below` counts the jobs below the place or bound of the query.
+  'find-unsettled': {
+    method: 'take',
+    form: 'unsettled',
+    fields: { groupId: 'count', partition: 'count', queue: 'text', unsettled: 'unsettledQuery' },
+    answer: { total: 'count', below: 'count', tail: 'count', jobs: 'partitionJob[]' },
+    isRepeatable: true,
+  },
+  // Goes to a partition of the steps topic. `topicId` is the topic of the jobs.
+  'find-finished': {
+    method: 'take',
+    form: 'finished',
+    fields: { groupId: 'count', topicId: 'count', queue: 'text', finished: 'finishedQuery' },
+    answer: { total: 'count', below: 'count', rows: 'count[]' }, // the columns of one FinishedRow after the other
+    isRepeatable: true,
+  },
+  // Goes to a partition of the steps topic.
+  'live-streams': {
+    method: 'take',
+    form: 'liveAmong',
+    fields: { groupId: 'count', liveAmong: 'text[]' },
+    answer: { live: 'text[]' },
+    isRepeatable: true,
+  },
+  // Waits briefly until the steps topic has the history of the jobs that have ended.
+  'flush-history': {
+    method: 'take',
+    form: 'flushesHistory',
+    fields: { groupId: 'count', queue: 'text', flushesHistory: 'flag' },
+    answer: { isFlushed: 'flag' },
     isRepeatable: true,
   },
   // A leader of 0.3.0 takes this call for `describe-queue`, and answers without `jobs`.
@@ -278,6 +335,8 @@ const isObject: FieldCheck = (value) => typeof value === 'object' && value !== n
 
 export type QueueCalls = CallTable<typeof ROWS, Types>;
 export const QUEUE_CALLS: QueueCalls = defineCalls<typeof ROWS, Types>(ROWS, {
+  unsettledQuery: isObject,
+  finishedQuery: isObject,
   carriedQuery: isObject,
   take: isObject,
   takenRange: isObject,

@@ -18,7 +18,7 @@ export interface QueueContext extends Context {
   /** Sends a call to the leader of a partition. */
   readonly ask: LeaderRequests<QueueCalls>['send'];
   /** Requests time slots for the rate limit of a queue. */
-  requestSlots(topicId: number, queue: string): Promise<Slots>;
+  requestSlots(topicId: number, partition: number, queue: string): Promise<Slots>;
   /** Yields to the event loop. See onePerTick(). */
   nextTick(): Promise<void>;
 }

@@ -10,6 +10,7 @@ import {
   answerStreamOf,
   type FieldsOf,
   JOB_STATES,
+  JOBS_PER_PAGE_MAX,
   type JobState,
   LogError,
   type MissingPartition,
@@ -28,6 +29,7 @@ import { findJobsNamed, jobIdIn, jobNameIn } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
 import { recordsIn } from './job-timeline.ts';
 import { checkAgeFilter, hasAgeFilter } from './leader/job-changes.ts';
+import { isPaged, listPage } from './pages/list.ts';
 import { expectQueue } from './settings.ts';
 
 /** How long a running job may take to become postponed after it has begun to wait. */
@@ -35,9 +37,8 @@ const WAITS_WITHIN_MS = 5_000;
 /** How long a worker may take to delete the streams of a job that it has completed. */
 const DELETES_WITHIN_MS = 5_000;
 const POLL_MS = 50;
-/** The default and maximum page size of a list of jobs. */
+/** The default page size of a list of jobs. */
 const LISTED_DEFAULT = 100;
-const LISTED_MAX = 1_000;
 
 export class JobOperations {
   readonly #context: QueueContext;
@@ -100,7 +101,8 @@ export class JobOperations {
     const { topic: name, queue, state, after, max = LISTED_DEFAULT, partial = false } = fields;
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
-    const limit = Math.min(max, LISTED_MAX);
+    const limit = Math.min(max, JOBS_PER_PAGE_MAX);
+    if (isPaged(fields)) return await listPage(this.#context, topic, fields, limit);
     if (state === 'finished') return await listFinished(this.#context, topic, fields, limit);
     const wanted = parseState(state);
     await this.#context.jobsLevel.raise();

@@ -1,5 +1,6 @@
 /** Reads the records of jobs on any node, and converts them to the text that operators see. */
 import type { Caller, ReadRequest, ReadResult } from '../../broker/api.ts';
+import { recordsOf } from '../../broker/stored-records.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { withDeadline } from '../../node/index.ts';
 import {
@@ -16,6 +17,7 @@ import { readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
 import { recordIn } from './dead-letters/index.ts';
 import { jobIdAt } from './job-ids.ts';
+import { storedOptionsOf } from './leader/named-records.ts';
 
 const VALUE_BYTES_MAX = 64 * 1024;
 /** Limit for the key of a record, and for the name and the value of each header. */
@@ -86,10 +88,12 @@ export interface JobOfPartition<Job = PartitionJob> {
   readonly job: Job;
 }
 
-type RecordFields = Pick<JobInfo, 'key' | 'isKeyUnknown' | 'createdMs'>;
+type RecordFields = Pick<JobInfo, 'key' | 'isKeyUnknown' | 'createdMs' | 'name'>;
 
-function recordFields({ key, timestampMs }: KeyedRecord | DecodedRecord): RecordFields {
-  return { ...keyField(key), createdMs: timestampMs };
+/** What every list shows of a job's record. */
+export function recordFields(topic: CatalogTopic, record: DecodedRecord): RecordFields {
+  const name = record.headers.length === 0 ? undefined : storedOptionsOf(topic, record)?.name;
+  return { ...keyField(record.key), createdMs: record.timestampMs, ...(name !== undefined && { name }) };
 }
 
 /** Completes the jobs of a list with their keys and timestamps. @param jobs In the order of partitions and offsets. */
@@ -109,7 +113,7 @@ export async function withKeys<Job extends InspectedJob>(
       .filter((row) => row.partition === partition && row.job.offset >= from)
       .map(({ job }) => job.offset);
     const { records, next } = await readCarried(context, topic, partition, { offsets });
-    for (const record of records) keys.set(`${partition}-${record.offset}`, recordFields(record));
+    for (const record of records) keys.set(`${partition}-${record.offset}`, recordFields(topic, record));
     askedBelow.set(partition, next ?? Number.POSITIVE_INFINITY);
   };
   const readKey = async ({ partition, job }: JobOfPartition<Job>): Promise<void> => {
@@ -119,10 +123,10 @@ export async function withKeys<Job extends InspectedJob>(
     try {
       const { batches } = await readLog(context, { topic: { id: topic.id }, partition, start, ...how });
       for (const batch of batches) {
-        visitRecords(batch, (record) => {
+        for (const record of recordsOf(batch)?.values() ?? []) {
           const position = `${partition}-${record.offset}`;
-          if (wanted.has(position)) keys.set(position, recordFields(record));
-        });
+          if (wanted.has(position)) keys.set(position, recordFields(topic, record));
+        }
       }
     } catch (error) {
       if (!LogError.is(error) || error.code !== 'TRIMMED') throw error;
@@ -132,7 +136,7 @@ export async function withKeys<Job extends InspectedJob>(
     if (job.offset >= (askedBelow.get(partition) ?? 0)) await readCarriedKeys(partition, job.offset);
     if (keys.has(`${partition}-${job.offset}`)) return;
     const record = await recordInLetter(context, job);
-    if (record !== undefined) keys.set(`${partition}-${job.offset}`, recordFields(record));
+    if (record !== undefined) keys.set(`${partition}-${job.offset}`, recordFields(topic, record));
   };
   for (const row of jobs) {
     if (time.nowMs > untilMs) break;
@@ -161,6 +165,26 @@ export function keyField(key: Uint8Array | undefined): Pick<JobInfo, 'key'> {
 function isUtf8(bytes: Uint8Array): boolean {
   // Decoding replaces invalid bytes.
   return Buffer.from(Buffer.from(bytes).toString()).equals(bytes);
+}
+
+/** Like jobRecordOf(), but nothing is cut. Bytes that are not valid in `encoding` make it base64. */
+export function wholeRecordOf(given: DecodedRecord, encoding: JobRecord['encoding'] = 'utf8'): JobRecord {
+  const { key, value, headers, timestampMs } = given;
+  let isLossless = true;
+  const textOf = (bytes: Uint8Array): string => {
+    const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString(encoding);
+    isLossless &&= !text.includes('\uFFFD') || isUtf8(bytes);
+    return text;
+  };
+  const record: JobRecord = {
+    encoding,
+    key: key && textOf(key),
+    value: textOf(value),
+    headers: headers.map((header) => ({ key: header.key, value: textOf(header.value) })),
+    valueBytes: value.length,
+    timestampMs,
+  };
+  return isLossless ? record : wholeRecordOf(given, 'base64');
 }
 
 export function jobRecordOf({ key, value, headers, timestampMs }: DecodedRecord): JobRecord {

@@ -100,6 +100,19 @@ export async function readOpenWaits(
   return [...open];
 }
 
+/** The names of all answers that a job has waited for. */
+export async function readAwaitedNames(
+  context: QueueContext,
+  stepsTopic: CatalogTopic,
+  stream: string,
+): Promise<readonly string[]> {
+  const names = new Set<string>();
+  for await (const { value } of recordsIn(context, stepsTopic, stream)) {
+    for (const { kind, name } of eventsOf({ value, timeMs: 0 })) if (kind === 'wait') names.add(name!);
+  }
+  return [...names];
+}
+
 export async function* recordsIn(context: QueueContext, topic: CatalogTopic, stream: string): AsyncGenerator<Stored> {
   const name = Buffer.from(stream);
   if (name.length > STREAM_NAME_BYTES_MAX) return;

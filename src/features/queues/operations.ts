@@ -27,6 +27,8 @@ import {
 import type { QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { resultDespiteCrowd } from './history/crowded-result.ts';
+import { countCompleted } from './history/finished-jobs.ts';
+import { removeCompleted } from './history/removal.ts';
 import { ensureStepsTopic } from './history/steps-topic.ts';
 import { getJob } from './job-details.ts';
 import { JobOperations } from './job-operations.ts';
@@ -108,8 +110,12 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
   }
 
   /** A leader answers only after it has started the queue, so this also waits for a new queue to become ready. */
-  describeQueue(fields: FieldsOf<'describeQueue'>): Promise<QueueInfo> {
-    return this.#describe(fields, { withStuck: true });
+  async describeQueue(fields: FieldsOf<'describeQueue'>): Promise<QueueInfo> {
+    const { topic: name, queue, partial = false } = fields;
+    const topic = this.#context.routes.topic({ name });
+    const counting = fields.completed === true ? countCompleted(this.#context, topic, queue, partial) : undefined;
+    const [info, completed] = await Promise.all([this.#describe(fields, { withStuck: true }), counting]);
+    return { ...info, ...(completed !== undefined && { completed }) };
   }
 
   async #describe(
@@ -174,6 +180,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
 
   dropJobs(fields: FieldsOf<'dropJobs'>): Promise<ResultOf<'dropJobs'>> {
     return this.#jobs.drop(fields);
+  }
+
+  removeCompletedJobs(fields: FieldsOf<'removeCompletedJobs'>): Promise<ResultOf<'removeCompletedJobs'>> {
+    return removeCompleted(this.#context, fields);
   }
 
   exportJobs(fields: FieldsOf<'exportJobs'>): Promise<ResultOf<'exportJobs'>> {

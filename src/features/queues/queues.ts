@@ -42,6 +42,8 @@ import { DeadJobPruner } from './dead-job-pruner.ts';
 import { DeadLetters } from './dead-letters/index.ts';
 import { type Append, enqueue } from './enqueue.ts';
 import { HistoryEviction } from './history/eviction.ts';
+import { FinishedIndexes } from './history/finished-indexes.ts';
+import { liveStreamsAmong } from './history/steps-topic.ts';
 import { checkPriorities, isDelay } from './intents.ts';
 import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
@@ -58,8 +60,9 @@ import { Queues as QueueMachine } from './machine/index.ts';
 import { fenceNames } from './name-fence.ts';
 import { type MayCreate, QueueOperations } from './operations.ts';
 import { withoutEarlierRecords } from './queue-start.ts';
-import type { Slots } from './rate.ts';
+import { isSlowRate, type Slots } from './rate.ts';
 import { expectQueue, queueIn } from './settings.ts';
+import { ASK_AGAIN_MS } from './slow-slots.ts';
 import { areSpentSteps } from './spent-steps.ts';
 import { mergeStalls, type QueueUse } from './stalls.ts';
 import { UnfinishedStreams } from './unfinished-streams.ts';
@@ -92,13 +95,18 @@ export class Queues implements Feature {
   readonly #operations: QueueOperations;
   readonly #pruner: DeadJobPruner;
   readonly #eviction: HistoryEviction;
+  readonly #finished: FinishedIndexes;
   readonly #limitUse: LimitUse;
 
   constructor(context: Context, streams: Streams) {
     this.#leaders = new LocalLeaders<PartitionLeader, QueueCalls>(context, QUEUE_CALLS, ({ groupId }) => groupId, {
       'close-queue': (leader, { queue, deletedBy }) => leader.closeDeleted(queue, deletedBy),
-      'queue-slots': (leader, { queue }) => leader.expectQueue(queue).allocateSlots(),
+      'queue-slots': (leader, { queue, partition = 0 }) => leader.expectQueue(queue).allocateSlots(partition),
       'list-jobs': (leader, request) => leader.listJobs(request),
+      'find-unsettled': (leader, request) => leader.findUnsettled(request),
+      'find-finished': (leader, request) => this.#finished.answer(leader.log, request),
+      'live-streams': async (leader, { liveAmong }) => ({ live: await liveStreamsAmong(context, leader, liveAmong) }),
+      'flush-history': (leader, { queue }) => leader.flushHistory(queue),
       'inspect-jobs': async (leader, request) => {
         const { jobs = [] } = await leader.inspectJobs(request);
         return { jobs: await withoutEarlierRecords(context, leader, request.queue, jobs) };
@@ -145,13 +153,14 @@ export class Queues implements Feature {
       jobsLevel: new JobsLevel(context),
       time: new RunningTime(context.env.clock),
       ask: this.#leaders.ask,
-      requestSlots: (topicId, queue) => this.#requestSlots(topicId, queue),
+      requestSlots: (topicId, partition, queue) => this.#requestSlots(topicId, partition, queue),
       nextTick,
     };
     this.#operations = new QueueOperations(this.#context);
     this.#limitUse = new LimitUse(this.#context);
     this.#pruner = new DeadJobPruner(this.#context);
     this.#eviction = new HistoryEviction(this.#context);
+    this.#finished = new FinishedIndexes(this.#context);
     this.operations = handlersOf(QUEUE_OPERATIONS, this.#operations);
     this.calls = { ...this.#leaders.calls, ...deadLetters.calls, ...attempts.calls };
     this.topicMachine = {
@@ -178,6 +187,7 @@ export class Queues implements Feature {
     deadLetters.tick();
     attempts.tick();
     this.#eviction.tick();
+    this.#finished.tick();
   }
 
   versionFor(command: CatalogCommand, topic: CatalogTopic): string | undefined {
@@ -312,20 +322,26 @@ export class Queues implements Feature {
     return [...totals.values()];
   }
 
-  /** If the leader of the first partition is unavailable or too old, each partition uses an equal part of the rate. */
-  async #requestSlots(topicId: number, queue: string): Promise<Slots> {
+  /**
+   * If the leader of the first partition is unavailable or too old, each partition uses an equal part of the rate. With
+   * a slow rate it waits for that leader, because the partitions would all start a job at the same time.
+   */
+  async #requestSlots(topicId: number, partition: number, queue: string): Promise<Slots> {
     const { env, host } = this.#context;
     const topic = host.catalog.topicById(topicId);
     const groupId = topic?.partitions[0]?.groupId ?? 0;
     const { ratePerSecond = 1 } = queueIn(topic, queue) ?? {};
     const local = this.#leaders.get(groupId)?.queues.get(queue);
-    if (local !== undefined) return local.allocateSlots();
+    const isSlow = isSlowRate(ratePerSecond);
     try {
-      const call = { groupId, queue, isSlots: true };
-      const deadlineMs = env.clock.monotonicMs() + SLOTS_MS;
+      if (local !== undefined) return await local.allocateSlots(partition);
+      const call = { groupId, queue, isSlots: true, partition };
+      // A slow slot waits for a commit, and would be lost with a timeout.
+      const deadlineMs = env.clock.monotonicMs() + (isSlow ? REQUEST_MS : SLOTS_MS);
       return (await this.#leaders.ask(groupId, 'queue-slots', call, deadlineMs, { leaderWaitMs: 0 })).head;
     } catch (error) {
       if (!LogError.is(error)) throw error;
+      if (isSlow) return { count: 0, waitMs: ASK_AGAIN_MS };
       return { count: 1, waitMs: (1_000 * (topic?.partitions.length ?? 1)) / ratePerSecond };
     }
   }

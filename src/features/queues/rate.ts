@@ -1,7 +1,7 @@
 /**
  * The rate limit of a queue across its partitions. The leader of the first partition allocates one time slot per job,
  * and each partition requests a block of slots at a time. Unused slots expire when the next block begins, so an idle
- * queue cannot save up for a burst.
+ * queue cannot save up for a burst. Rates below one job per second have their own allocator, in slow-slots.ts.
  */
 import type { Clock, Timers } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
@@ -11,9 +11,16 @@ const BLOCK_MS = 100;
 const RECHECK_MS = 250;
 /** How long a worker's request waits for the allocator, which may be unreachable. */
 const ALLOCATOR_MS = 50;
+/** The same for a slow rate, whose slots wait for a commit. Such a slot also expires after this long at the latest. */
+const SLOW_SLOT_MS = 1_000;
+
+/** Whether the interval between two jobs may outlast an election, so that the last start must be stored. */
+export function isSlowRate(ratePerSecond: number | undefined): boolean {
+  return ratePerSecond !== undefined && ratePerSecond < 1;
+}
 
 export interface Slots {
-  /** How many jobs may be dispatched in a block of BLOCK_MS. */
+  /** How many jobs may be dispatched in a block of BLOCK_MS. With 0, the partition asks again after the delay. */
   readonly count: number;
   /** The delay until the block begins. */
   readonly waitMs: number;
@@ -103,23 +110,26 @@ export class RateLimit {
     const { clock, timers, rate, ask, onSlots } = this.#parts;
     this.#isAsking = true;
     const asked = rate();
-    const endWait = this.#beginWait();
+    const isSlow = isSlowRate(asked);
+    const endWait = this.#beginWait(isSlow ? SLOW_SLOT_MS : ALLOCATOR_MS);
     const { count, waitMs } = await ask();
     endWait();
     const stepMs = 1_000 / (asked ?? 1);
     const beginMs = clock.monotonicMs() + waitMs;
     // A slot that was used late delays the next one, so that jobs stay evenly spaced.
-    const leftMs = (): number => Math.max(beginMs, this.#usedMs + stepMs - BLOCK_MS) - clock.monotonicMs();
+    const spacingMs = isSlow ? 0 : stepMs - BLOCK_MS;
+    const leftMs = (): number => Math.max(beginMs, this.#usedMs + spacingMs) - clock.monotonicMs();
     while (leftMs() > 0 && rate() === asked) await sleep(timers, Math.ceil(Math.min(leftMs(), RECHECK_MS)));
     this.#count = rate() === asked ? count : 0;
     this.#used = 0;
-    this.#untilMs = Math.max(beginMs + stepMs, clock.monotonicMs() + BLOCK_MS);
+    const validMs = isSlow ? Math.min(SLOW_SLOT_MS, stepMs / 10) : stepMs;
+    this.#untilMs = Math.max(beginMs + validMs, clock.monotonicMs() + BLOCK_MS);
     this.#isAsking = false;
     onSlots();
   }
 
   /** Sets `asking`. @returns a function that resolves it early. */
-  #beginWait(): () => void {
+  #beginWait(waitMs: number): () => void {
     let resolve: () => void;
     this.#asking = new Promise((resolver) => {
       resolve = resolver;
@@ -129,7 +139,7 @@ export class RateLimit {
       this.#asking = undefined;
       resolve();
     };
-    const timer = this.#parts.timers.after(ALLOCATOR_MS, end);
+    const timer = this.#parts.timers.after(waitMs, end);
     return end;
   }
 }

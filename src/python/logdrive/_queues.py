@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Any
 
-from ._errors import LogError, check_text, needing
+from ._errors import LogError, check_text, is_unknown_field, needing
 from ._readers import Limits
 from ._records import Json, Key, portable_copy, set_content
 from ._transport import Request, Transport, route
@@ -66,14 +66,22 @@ class JobRef:
         # No job has this cursor, so the first response has the current progress.
         after = None if on_progress is None else "start"
         reported = None
+        errors: bool | None = True
         limits.begin_wait()
         while not limits.is_stopped():
             async with limits.turn():
                 wait_ms = limits.wait_ms()
                 which = {self._field: self._text} | self._key
-                path = route(*self._queue, "result", **which, waitMs=wait_ms, after=after)
-                with _needing_keys():
-                    status = await self._transport.try_send(limits.request(path, wait_ms))
+                path = route(*self._queue, "result", **which, waitMs=wait_ms, after=after, errors=errors)
+                try:
+                    with _needing_keys():
+                        status = await self._transport.try_send(limits.request(path, wait_ms))
+                except LogError as error:
+                    # A node before 0.6.0 does not tell why a job has failed.
+                    if errors is None or not is_unknown_field(error, "errors"):
+                        raise
+                    errors = None
+                    continue
             if status:
                 if on_progress is not None:
                     after = status["cursor"]
@@ -104,4 +112,7 @@ def _result_in(status: Json) -> Any:
         code, what = "RESULT_UNAVAILABLE", f"has completed, but its result was {omission}"
     else:
         return status.get("result")
-    raise LogError(code, f"Job {job} {what}.", details={"job": job, "state": state})
+    details = {"job": job, "state": state}
+    if reason := status.get("error"):
+        raise LogError(code, f"Job {job} {what}: {reason}", details=details | {"reason": reason})
+    raise LogError(code, f"Job {job} {what}.", details=details)

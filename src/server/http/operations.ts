@@ -59,7 +59,10 @@ export async function runOperation(
   request: HttpRequest,
   signal: AbortSignal,
 ): Promise<string> {
-  const omitted = (OPT_INS[name] ?? []).filter(({ parameter }) => !isOptedIn(request, parameter));
+  const omitted = (OPT_INS[name] ?? []).filter(
+    ({ parameter, impliedBy = [] }) =>
+      !isOptedIn(request, parameter) && !impliedBy.some((other) => other in request.query),
+  );
   const result = await runIfConditionsHold(broker, name, request, signal);
   const answer =
     name === 'cluster' ? clusterAnswer(result as ClusterInfo) : omitted.reduce((rest, { omit }) => omit(rest), result);

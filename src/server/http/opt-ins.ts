@@ -5,6 +5,7 @@
 import {
   type JobDetails,
   type JobList,
+  type JobStatus,
   LogError,
   type OperationName,
   type Overview,
@@ -18,6 +19,8 @@ export interface OptIn {
   /** The name of a query parameter. */
   readonly parameter: string;
   readonly description: string;
+  /** Other parameters that ask for the fields too, because clients of 0.5.0 never send them. */
+  readonly impliedBy?: readonly string[];
   /** Removes the fields from a result. */
   readonly omit: (result: object) => object;
 }
@@ -47,6 +50,16 @@ const RETRY_SETTINGS: OptIn = {
     const { retries: _retries, maxCrashes: _maxCrashes, ...rest } = queue as QueueSettings;
     return rest;
   },
+};
+
+const JOB_DETAILS: OptIn = {
+  parameter: 'details',
+  description: 'Adds `startedMs` and `name` to the jobs that have them.',
+  impliedBy: ['values', 'newest', 'skip'],
+  omit: (result) => ({
+    ...result,
+    jobs: (result as JobList).jobs.map(({ startedMs: _startedMs, name: _name, ...job }) => job),
+  }),
 };
 
 const OF_TOPIC = [TRIM_DELETED, JOB_OPTIONS];
@@ -80,6 +93,18 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
       description: 'Adds `blockedBy` to waiting jobs.',
       omit: (result) => ({ ...result, jobs: (result as JobList).jobs.map(({ blockedBy: _, ...job }) => job) }),
     },
+    JOB_DETAILS,
+  ],
+  findJobs: [{ ...JOB_DETAILS, description: 'Adds `startedMs` to the jobs that have it.' }],
+  jobResult: [
+    {
+      parameter: 'errors',
+      description: 'Adds `error` to a dead or dropped job.',
+      omit(result) {
+        const { error: _, ...status } = result as JobStatus;
+        return status;
+      },
+    },
   ],
   getJob: [
     {
@@ -94,9 +119,10 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
     },
     {
       parameter: 'options',
-      description: 'Adds `name`, `priority`, `maxDeliveries` and `backoffMs`, if the job has them.',
+      description: 'Adds `name`, `priority`, `maxDeliveries`, `backoffMs` and `startedMs`, if the job has them.',
       omit(result) {
-        const { name: _name, priority: _priority, maxDeliveries: _max, backoffMs: _ms, ...job } = result as JobDetails;
+        const { name: _name, priority: _priority, maxDeliveries: _max, backoffMs: _ms, ...rest } = result as JobDetails;
+        const { startedMs: _startedMs, ...job } = rest;
         return job;
       },
     },

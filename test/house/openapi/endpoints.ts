@@ -54,6 +54,7 @@ const FLAG = { type: 'boolean' };
 const ONLY_TRUE = { ...FLAG, enum: [true] };
 const NUMBER = { ...INTEGER, minimum: 0 };
 const COUNT = { ...INTEGER, minimum: 1 };
+const RATE = { type: 'number', format: 'double', minimum: protocol.RATE_MIN };
 const RAW = { 'application/octet-stream': { type: 'string', format: 'binary' } };
 const NDJSON = { 'application/x-ndjson': TEXT };
 const PLAIN = { 'text/plain': TEXT };
@@ -104,13 +105,20 @@ export function endpointsOf(schemas: Schemas): readonly Endpoint[] {
 
 function operationOf(name: protocol.OperationName, tag: string, { requests, results }: Schemas): Endpoint {
   const { http, status, effect, permission, fields } = protocol.OPERATIONS[name];
-  const types: Record<string, Schema> = { ...requests, number: NUMBER, count: COUNT, bound: nullable(COUNT) };
+  const types: Record<string, Schema> = {
+    ...requests,
+    number: NUMBER,
+    count: COUNT,
+    bound: nullable(COUNT),
+    rate: RATE,
+    rateOrNone: nullable(RATE),
+  };
   // The table has general types for these fields, and their operations check the rest.
   const narrowed: Record<string, Schema> = {
     'prepare.records': requests.preparedRecords,
     'decide.verdict': choice(...protocol.VERDICTS),
     'createQueue.from': choice('earliest', 'latest'),
-    'listJobs.state': choice(...protocol.JOB_STATES, 'finished'),
+    'listJobs.state': choice(...protocol.JOB_STATES, 'finished', 'completed'),
     'dropJobs.state': choice(...protocol.JOB_STATES),
   };
   const parameters: Parameter[] = [];

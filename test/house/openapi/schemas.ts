@@ -21,7 +21,7 @@ export const INTEGER: Schema = { type: 'integer', format: 'int64' };
 
 /** TypeScript has one type for all numbers. These properties are measurements, and all others are integers. */
 const FRACTIONAL = [
-  /\.(oldestSeconds|donePerSecond|stalledMs)$/,
+  /\.(oldestSeconds|donePerSecond|stalledMs|ratePerSecond|ratePerKey)$/,
   /^TopicOverview\.\w+PerSecond$/,
   /^NodeOverview\.(roundTripMs|series)/,
   /^BalancePlan\.seconds$/,

@@ -1,7 +1,5 @@
 /** The history of one finished job, as a JSON record in its stream of the steps topic. */
 import {
-  type FinishedJobs,
-  type FinishedState,
   firstChars,
   isOmission,
   JOB_OUTCOMES,
@@ -12,23 +10,31 @@ import {
   RESULT_BYTES_MAX,
   TIME_MS_MAX,
 } from '../../../protocol/index.ts';
-import { ERROR_CHARS_MAX } from '../machine/index.ts';
+import { ERROR_CHARS_MAX, type PendingJobs } from '../machine/index.ts';
 
 export interface HistoryEntry extends JobOutput {
   readonly outcome: JobOutcome;
+  readonly startedMs?: number | undefined;
   readonly finishedMs: number;
   readonly deliveries: number;
   readonly error?: string | undefined;
 }
 
+export type HistoryState = 'completed' | 'dropped';
+
 /** The room that a batch with one record needs beside the result. */
 const OVERHEAD_BYTES = 2 * 1024;
 /** Deeper values could overflow the stack when a response is encoded. */
 const DEPTH_MAX = 512;
+/** The start of what encodeEntry() returns. */
+const ENDING = /^\{"outcome":"(\w+)","finishedMs":(\d{1,15}),/;
+const ENDING_BYTES = 64;
 
 /** The result and the progress are embedded as they are, because they were checked on admission. */
-export function encodeEntry({ outcome, timeMs, deliveries, error, result, progress }: FinishedJobs): string {
+export function encodeEntry(jobs: PendingJobs): string {
+  const { outcome, timeMs, startedMs, deliveries, error, result, progress } = jobs;
   let json = `{"outcome":"${outcome}","finishedMs":${timeMs},"deliveries":${deliveries}`;
+  if (startedMs !== undefined) json += `,"startedMs":${startedMs}`;
   if (error !== '') json += `,"error":${JSON.stringify(error)}`;
   if (progress !== '') json += `,"progress":${progress}`;
   if (result !== '') json += isOmission(result) ? `,"resultOmitted":"${result}"` : `,"result":${result}`;
@@ -39,17 +45,28 @@ export function encodeEntry({ outcome, timeMs, deliveries, error, result, progre
 export function decodeEntry(json: string): HistoryEntry | undefined {
   const given = json.length > RESULT_BYTES_MAX + OVERHEAD_BYTES ? undefined : parsed(json, DEPTH_MAX + 1);
   const fields = (given ?? {}) as Readonly<Record<string, unknown>>;
-  const { finishedMs, deliveries, error, result, resultOmitted, progress } = fields;
+  const { startedMs, finishedMs, deliveries, error, result, resultOmitted, progress } = fields;
   const outcome = JOB_OUTCOMES.find((known) => known === fields.outcome);
   if (outcome === undefined || typeof deliveries !== 'number') return undefined;
   if (typeof finishedMs !== 'number' || Math.abs(finishedMs) > TIME_MS_MAX) return undefined;
   return {
     outcome,
+    ...(typeof startedMs === 'number' && Math.abs(startedMs) <= TIME_MS_MAX && { startedMs }),
     finishedMs,
     deliveries,
     ...(typeof error === 'string' && { error: firstChars(error, ERROR_CHARS_MAX) }),
     ...outputOf({ result, progress, resultOmitted: isOmission(resultOmitted) ? resultOmitted : undefined }),
   };
+}
+
+/** Like decodeEntry(), but it does not parse the result of an entry that a node has written. */
+export function decodeEnding(value: Uint8Array): Pick<HistoryEntry, 'outcome' | 'finishedMs'> | undefined {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length);
+  const [, given, finishedMs] = ENDING.exec(bytes.toString('latin1', 0, ENDING_BYTES)) ?? [];
+  const outcome = JOB_OUTCOMES.find((known) => known === given);
+  if (outcome !== undefined) return { outcome, finishedMs: Number(finishedMs) };
+  const entry = decodeEntry(bytes.toString());
+  return entry && { outcome: entry.outcome, finishedMs: Math.floor(entry.finishedMs) };
 }
 
 /** Leaves out the absent fields, which HTTP would show as null. A result may itself be null. */
@@ -61,7 +78,7 @@ export function outputOf({ progress, result, resultOmitted }: JobOutput): JobOut
   };
 }
 
-export function stateAfter({ outcome }: Pick<HistoryEntry, 'outcome'>): FinishedState {
+export function stateAfter({ outcome }: Pick<HistoryEntry, 'outcome'>): HistoryState {
   return outcome === 'completed' ? 'completed' : 'dropped';
 }
 

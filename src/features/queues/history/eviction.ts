@@ -10,13 +10,13 @@ import { Background, onLogError } from '../../../base/background.ts';
 import { reportLimit } from '../../../base/shares.ts';
 import { type CatalogTopic, isReadOnly } from '../../../machines/index.ts';
 import type { Partition } from '../../../partition/index.ts';
-import { isFinishedState, isHistoryStream, MARKER_HEADER, stepsTopicOf } from '../../../protocol/index.ts';
+import { isFinishedState, isHistoryStream, stepsTopicOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { inspectJobs } from '../job-details.ts';
 import { findJob } from '../job-ids.ts';
 import { queueIn } from '../settings.ts';
 import { OldestStreams, type OldStream } from './oldest-streams.ts';
-import { appendToStreams } from './steps-topic.ts';
+import { deleteStreams } from './steps-topic.ts';
 
 const MEMORY_SHARE = 1 / 4;
 /** The most memory that one stream takes. */
@@ -28,7 +28,6 @@ const POLL_MS = 500;
 const ROUND_MAX = 5_000;
 /** How long a partition is left out after a failure, so that it does not hold up the others. */
 const PAUSE_MS = 5_000;
-const DELETE_MARKER = { value: new Uint8Array(0), headers: [{ key: MARKER_HEADER, value: Buffer.from('delete') }] };
 
 /** The replicas of one steps topic on this node. */
 interface HostedSteps {
@@ -174,8 +173,8 @@ export class HistoryEviction {
     // A follower that has not received its last deletions would repeat them.
     const isBehind = scan.lastDeleted !== undefined && scan.oldest.isLive(scan.lastDeleted);
     if (!partition.isReadyLeader && (!isUrgent || isBehind)) return spared.size > 0 ? 'spared' : 'left';
-    const markers = [...finished].map(({ name }) => ({ ...DELETE_MARKER, key: Buffer.from(name) }));
-    await appendToStreams(this.#context, stepsTopicOf(topic.name), markers, (deleted) => {
+    const names = [...finished].map(({ name }) => name);
+    await deleteStreams(this.#context, stepsTopicOf(topic.name), names, (deleted) => {
       metrics.add(
         'logdrive_queue_history_evicted_total',
         deleted.filter(({ key }) => isHistoryStream(Buffer.from(key).toString())).length,

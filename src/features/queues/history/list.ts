@@ -14,7 +14,7 @@ import type { QueueContext } from '../context.ts';
 import { inspectJobs } from '../job-details.ts';
 import { findJob, type JobPosition, jobIdAt } from '../job-ids.ts';
 import { type JobOfPartition, summaryOf, withKeys } from '../job-records.ts';
-import { expectQueue } from '../settings.ts';
+import { expectHistory } from './finished-jobs.ts';
 import { findEarlierJob, type QueuePlace, withHistory } from './read.ts';
 
 /** How many pages of streams one request searches. The topic also has steps, answers and other queues. */
@@ -28,10 +28,7 @@ export async function listFinished(
   { queue, after, partial = false }: FieldsOf<'listJobs'>,
   max: number,
 ): Promise<JobList<ListedJob>> {
-  if (expectQueue(topic, queue).history !== true) {
-    const remedy = `To keep them: logdrive queue set ${topic.name} ${queue} --history`;
-    throw new LogError('INVALID', `Queue "${queue}" keeps no finished jobs. ${remedy}`);
-  }
+  expectHistory(topic, queue);
   const prefix = historyStreamOf(queue, '');
   const positions: JobPosition[] = [];
   let page: StreamList = { streams: [], next: after };

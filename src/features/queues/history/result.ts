@@ -1,13 +1,19 @@
 /** The operation `jobResult`, on any node: a long poll on the leader of the job's partition. */
+
+import { onLogError } from '../../../base/background.ts';
 import { REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { expectWriter } from '../../../broker/mirrored-topic.ts';
 import { expectTopicId } from '../../../broker/topics.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import { type FieldsOf, type JobStatus, LogError, WAIT_MS_MAX } from '../../../protocol/index.ts';
+import type { InspectedJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
+import { readDeadLetter } from '../dead-letters/index.ts';
 import { expectJob } from '../job-ids.ts';
 import { findJobNamed, jobNamed, jobNameIn } from '../job-names.ts';
+import { inTime } from '../job-records.ts';
 import { cursorOf, endsWait } from '../leader/job-waiters.ts';
+import { ERROR_CHARS_MAX } from '../machine/index.ts';
 import { expectQueue } from '../settings.ts';
 import { outputOf } from './entries.ts';
 import { findEarlierJob, withHistory } from './read.ts';
@@ -62,9 +68,21 @@ export async function jobResult(
     const mayBeReplaced = name !== undefined && job.state !== 'completed' && endsWait(job, undefined);
     const successor = mayBeReplaced ? await findJobNamed(context, topic, name) : undefined;
     if (successor !== undefined && successor !== id) id = successor;
-    else if (waitMs === 0 || endsWait(job, after))
-      return { job: id, state: job.state, ...outputOf(job), cursor: cursorOf(job) };
+    else if (waitMs === 0 || endsWait(job, after)) {
+      const error = await reasonOf(context, job);
+      return { job: id, state: job.state, ...outputOf(job), ...(error && { error }), cursor: cursorOf(job) };
+    }
   }
+}
+
+/** Why a job has failed. The queue keeps only the start of its latest errors, and a dead letter has more. */
+async function reasonOf(context: QueueContext, { state, error, copy }: InspectedJob): Promise<string | undefined> {
+  if (state !== 'dead' && state !== 'dropped') return undefined;
+  if (copy === undefined || (error !== undefined && error.length <= ERROR_CHARS_MAX)) return error;
+  const reading = inTime(context, context.deadLetters.readRecord(copy));
+  // The caller must learn of the failure even while the dead letter cannot be read.
+  const letter = await reading.catch(onLogError(() => undefined));
+  return (letter && readDeadLetter(letter)?.reason) ?? error;
 }
 
 /** Resolves with undefined if the signal aborts during the call. */

@@ -1,13 +1,16 @@
 /** The steps topic as the store of a queue's history. */
 import type { Caller } from '../../../broker/api.ts';
-import { withoutStreams } from '../../../broker/produce.ts';
+import { expectLeading } from '../../../broker/leader-requests.ts';
+import { notIndexed, withoutStreams } from '../../../broker/produce.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
+import type { TopicLog } from '../../../node/index.ts';
 import { crc32c } from '../../../partition/index.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   encodeRecordBatch,
   HISTORY_LEVEL,
   LogError,
+  MARKER_HEADER,
   type NewRecord,
   partitionOfKey,
   recordBytes,
@@ -18,6 +21,7 @@ import type { QueueContext } from '../context.ts';
 export type StreamRecord = NewRecord & { readonly key: Uint8Array };
 
 const HISTORY_MS_DEFAULT = 7 * 24 * 3_600_000;
+const DELETE_MARKER = { value: new Uint8Array(0), headers: [{ key: MARKER_HEADER, value: Buffer.from('delete') }] };
 const CALLER: Omit<Caller, 'inflightBytes'> = { name: 'history', address: '', protocol: 'in-process' };
 
 /** @throws LogError UNSUPPORTED while a node is too old. */
@@ -75,6 +79,32 @@ export async function appendToStreams(
     onAppended(batch.records);
   });
   for (const append of await Promise.allSettled(appends)) if (append.status === 'rejected') throw append.reason;
+}
+
+/** @param onDeleted See appendToStreams(). */
+export function deleteStreams(
+  context: QueueContext,
+  name: string,
+  streams: readonly string[],
+  onDeleted: (markers: readonly StreamRecord[]) => void,
+): Promise<void> {
+  const markers = streams.map((stream) => ({ ...DELETE_MARKER, key: Buffer.from(stream) }));
+  return appendToStreams(context, name, markers, onDeleted);
+}
+
+/** Selects the streams that exist in a partition that this node leads. An uncommitted deletion does not count. */
+export async function liveStreamsAmong(
+  { host }: Pick<QueueContext, 'host'>,
+  { groupId, log }: { readonly groupId: number; readonly log: TopicLog },
+  streams: readonly string[],
+): Promise<readonly string[]> {
+  await expectLeading(log);
+  const reads = host.get(groupId)?.reads;
+  if (reads?.hasStreams !== true) throw notIndexed();
+  return streams.filter((stream) => {
+    const row = reads.streamRow(Buffer.from(stream));
+    return row !== undefined && (!row.isDeleted || row.last >= reads.tail);
+  });
 }
 
 /** Leaves out the streams that an operator has closed, which would otherwise stop the queue. */

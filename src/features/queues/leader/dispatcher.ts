@@ -163,7 +163,7 @@ export class Dispatcher {
       clock: env.clock,
       timers: env.timers,
       rate: () => log.settings?.ratePerSecond,
-      ask: () => context.requestSlots(topicId, name),
+      ask: () => context.requestSlots(topicId, queue.partition, name),
       onSlots: () => this.wake(),
     });
     this.candidates.tick(false, env.clock.nowMs());

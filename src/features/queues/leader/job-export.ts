@@ -4,7 +4,7 @@
  */
 import { type FinishedJobs, firstChars, type OffsetSpan } from '../../../protocol/index.ts';
 import type { JobExportPage, PartitionExportedJob } from '../calls.ts';
-import { type ImportedJob, type Queue, type QueueCommand, textBytesOf } from '../machine/index.ts';
+import { type ImportedJob, type PendingJobs, type Queue, type QueueCommand, textBytesOf } from '../machine/index.ts';
 
 /** The limits of one page: its jobs, and the characters of their errors and names. */
 const JOBS_MAX = 2_000;
@@ -51,7 +51,7 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
   const unarchivedBelow = archive?.hasAdopted === false ? archive.next : undefined;
   // Below feature level 7 a queue does not know its dead jobs, so any dispatched record may have a dead letter.
   const unscannedBelow = queue.hasAdopted ? unarchivedBelow : (queue.ahead.lastOffset ?? queue.next - 1) + 1;
-  const [dropped, finished] = [within(allDropped, from, next), within(pending, from, next)];
+  const [dropped, finished] = [within(allDropped, from, next), within(pending, from, next).map(exportedRow)];
   return {
     firstOpen: queue.firstUnsettled,
     dispatched: within(runs, from, next),
@@ -64,6 +64,11 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
     ...(finished.length > 0 && { finished }),
     next,
   };
+}
+
+/** Earlier releases refuse to import a start time. */
+function exportedRow({ startedMs: _, ...row }: PendingJobs): FinishedJobs {
+  return row;
 }
 
 /** The offset at which pending rows fill a page, or undefined if they all fit. */

@@ -59,6 +59,21 @@ export function offsetsIn(moment: QueueMoment, state: JobState, from: number, ma
   return offsets.sort((a, b) => a - b).slice(0, max);
 }
 
+/** Returns a function that counts the jobs in a state below an offset, as offsetsIn() lists them. */
+export function counterOf(moment: QueueMoment, state: JobState): (offset: number) => number {
+  const { queue, nowMs, tail } = moment;
+  const open = [...queue.open.keys()].filter((offset) => stateOf(moment, offset) === state);
+  const countOthers = (offset: number): number => {
+    if (state === 'running') return 0;
+    if (state === 'dead') return queue.dead.countBelow(offset, Number.POSITIVE_INFINITY);
+    const due = queue.postponed.countBelow(offset, firstFutureMs(nowMs));
+    if (state === 'postponed') return queue.postponed.countBelow(offset, Number.POSITIVE_INFINITY) - due;
+    return due + Math.max(0, offset - queue.next - queue.ahead.sizeBelow(offset));
+  };
+  return (offset) =>
+    open.reduce((count, other) => (other < offset ? count + 1 : count), countOthers(Math.min(offset, tail)));
+}
+
 export function tallyOf({ queue, nowMs, tail }: QueueMoment): JobTally {
   const { leased, rejected } = queue.counts;
   const free = queue.open.size - leased - rejected;

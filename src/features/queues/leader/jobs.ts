@@ -59,6 +59,8 @@ export function describe({ queue, nameOf }: JobsView, offset: number, state: Job
     state,
     deliveries,
     copy,
+    // A job that was returned before its first start has had a lease too.
+    startedMs: (deliveries > 0 ? record?.startedMs : undefined) ?? note?.startedMs,
     dueMs: state === 'postponed' && !isUntilAnswered ? record?.dueMs : undefined,
     deadSinceMs: row?.timeMs,
     error: marked(note?.error) || record?.reason || (awaited && firstChars(waitingReasonOf(awaited), REASON_CHARS_MAX)),

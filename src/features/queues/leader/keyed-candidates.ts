@@ -24,6 +24,7 @@ import {
   type Queue,
   type WantedRange,
 } from '../machine/index.ts';
+import { isSlowRate } from '../rate.ts';
 import { type Block, blockBy } from './blockers.ts';
 import { Candidates, type CandidatesParts, type IsWanted, type KeyPage } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
@@ -92,6 +93,8 @@ const KEYS_AT_ONCE = 5_000;
 const RECORDS_PER_KEY = 32;
 /** The limit for keys with due retries. */
 const RETRYING_MAX = 100_000;
+/** Beyond this number of resting keys, further ones stay in the index. */
+const RESTING_MAX = 100_000;
 
 export class KeyedCandidates extends Candidates {
   readonly #parts: KeyedParts;
@@ -131,6 +134,8 @@ export class KeyedCandidates extends Candidates {
   #mayBeUnreadable = false;
   /** Keys that have used up their rate, in the order in which they may continue. */
   #throttled: KeyState[] = [];
+  /** Keys without jobs that a slow rate still throttles. In the index, they would keep other keys out for hours. */
+  readonly #resting = new Map<number, KeyState>();
   #nowMs = 0;
   /** Due jobs that a cut holds back. In their lane, they could hide an older job that another partition waits for. */
   readonly #behindCuts: number[] = [];
@@ -705,7 +710,10 @@ export class KeyedCandidates extends Candidates {
     const hasNew = this.#firstOf(key, queue) !== undefined;
     this.#passed.noteShrunk(key);
     // #release() schedules another check when the key has capacity again.
-    if (!this.#hasCapacity(key)) return;
+    if (!this.#hasCapacity(key)) {
+      if (!hasNew && this.#mayRest(key, queue)) this.#rest(key);
+      return;
+    }
     const mayDispatch = this.#mayDispatch(key, queue);
     if ((mayDispatch && !this.#overLimit.has(key)) || hasRetries(key)) this.#markReady(key);
     const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && !hasNew && !this.#passed.has(key);
@@ -714,10 +722,41 @@ export class KeyedCandidates extends Candidates {
       if (!queue.postponed.has(key.last)) return;
       this.#inherited.add(key.last, key.keyHash);
     }
+    this.#forget(key);
+  }
+
+  #forget(key: KeyState): void {
     this.#keys.delete(key.keyHash);
     this.#leftOut.delete(key);
     this.#ready.delete(key);
     this.#overLimit.delete(key);
+  }
+
+  /** Whether only a slow rate keeps a key without new records in the index. */
+  #mayRest(key: KeyState, queue: Queue): boolean {
+    if (!isSlowRate(this.#parts.rules.ratePerKey) || key.throttledUntilMs === 0) return false;
+    if (key.chosen + key.removed + queue.leasedOfKey(key.keyHash) > 0 || hasRetries(key)) return false;
+    return this.#resting.size < RESTING_MAX && !this.#passed.has(key) && (key.last < 0 || queue.isDecided(key.last));
+  }
+
+  #rest(key: KeyState): void {
+    this.#forget(key);
+    this.#resting.set(key.keyHash, key);
+  }
+
+  /** The state of a key outside the index, if it is throttled. An earlier leader may have started its last job. */
+  #restingKey(keyHash: number): KeyState | undefined {
+    const { ratePerKey } = this.#parts.rules;
+    if (ratePerKey === undefined) return undefined;
+    const startMs = this.#parts.queue()?.pace.startOf(keyHash);
+    if (startMs === undefined || this.#resting.has(keyHash)) return this.#resting.get(keyHash);
+    // The clock of that leader may have been ahead.
+    const throttledUntilMs = Math.min(startMs, this.#nowMs) + 1_000 / ratePerKey;
+    if (throttledUntilMs <= this.#nowMs) return undefined;
+    const key = { ...newKeyState(keyHash), throttledUntilMs };
+    this.#throttled.splice(firstThrottledAfter(this.#throttled, throttledUntilMs), 0, key);
+    this.#resting.set(keyHash, key);
+    return key;
   }
 
   #from(offset = this.#passed.end): number {
@@ -804,7 +843,8 @@ export class KeyedCandidates extends Candidates {
   #keyState(keyHash: number): KeyState {
     let key = this.#keys.get(keyHash);
     if (key === undefined) {
-      key = newKeyState(keyHash);
+      key = this.#restingKey(keyHash) ?? newKeyState(keyHash);
+      this.#resting.delete(keyHash);
       this.#keys.set(keyHash, key);
     }
     return key;
@@ -812,7 +852,7 @@ export class KeyedCandidates extends Candidates {
 
   /** The state of a key, without adding one to the index. */
   #knownKey(keyHash: number): KeyState {
-    return this.#keys.get(keyHash) ?? newKeyState(keyHash);
+    return this.#keys.get(keyHash) ?? this.#restingKey(keyHash) ?? newKeyState(keyHash);
   }
 
   /** The key hash of an open record. It is 0 if the record has no key, or no rule has needed it. */
@@ -942,6 +982,7 @@ export class KeyedCandidates extends Candidates {
     const end = this.#throttled.findIndex(({ throttledUntilMs: ms }) => nowMs < ms && ms <= nowMs + intervalMs);
     for (const key of this.#throttled.splice(0, end < 0 ? this.#throttled.length : end)) {
       key.throttledUntilMs = 0;
+      this.#resting.delete(key.keyHash);
       this.#touched.add(key);
       this.#markReady(key);
       this.lanes.wake(key.keyHash);
@@ -983,6 +1024,16 @@ function newKeyState(keyHash: number): KeyState {
     throttledBy: -1,
     favorsNew: false,
   };
+}
+
+function firstThrottledAfter(keys: readonly KeyState[], timeMs: number): number {
+  let [low, high] = [0, keys.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (keys[middle]!.throttledUntilMs <= timeMs) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }
 
 function hasRetries({ retries }: KeyState): boolean {

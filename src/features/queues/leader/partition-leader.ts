@@ -35,6 +35,7 @@ import { CatalogCheck } from './catalog-check.ts';
 import { Enqueuer } from './enqueuer.ts';
 import { applyMarks, changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand, importOutcomes } from './job-export.ts';
+import { offsetOfPlace, rankedJobs } from './job-ranks.ts';
 import { stateOf } from './job-state.ts';
 import { endsWait } from './job-waiters.ts';
 import { describe, describeFinished, inspect, type JobsView, jobsOf, type WorkerWait } from './jobs.ts';
@@ -223,6 +224,35 @@ export class PartitionLeader implements Leader {
     const jobs = jobsOf(this.#viewOf(leader, name), state, from, max);
     if (state !== 'waiting' || withBlockers !== true) return { jobs };
     return { jobs: jobs.map((job) => ({ ...job, blockedBy: leader.dispatcher.blockOf(job.offset)?.blockedBy })) };
+  }
+
+  async findUnsettled(request: CallOf<'find-unsettled', QueueCalls>): Promise<AnswerOf<'find-unsettled', QueueCalls>> {
+    const { queue: name, partition, unsettled: query } = request;
+    const { state, place } = query;
+    const leader = this.expectQueue(name);
+    const reads = this.#context.host.get(this.groupId)?.reads;
+    if (reads === undefined) throw new LogError('NOT_LEADER');
+    if (state === 'dead') await this.#adopt(name);
+    // Counts only lead to a request for jobs, which confirms the leadership.
+    if (query.max !== undefined) await expectLeading(this.log);
+    const bound = place === undefined ? (query.bound ?? 0) : await offsetOfPlace(reads, partition, place);
+    if (state === 'waiting' || state === 'postponed') await leader.dispatcher.gate.catchUp();
+    const view = this.#viewOf(leader, name);
+    const { offsets, ...counts } = rankedJobs(view, state, bound, query);
+    const jobs = offsets.map((offset) => ({
+      ...describe(view, offset, state),
+      blockedBy: state === 'waiting' ? leader.dispatcher.blockOf(offset)?.blockedBy : undefined,
+    }));
+    return { ...counts, tail: view.tail, jobs };
+  }
+
+  async flushHistory(name: string): Promise<AnswerOf<'flush-history', QueueCalls>> {
+    const leader = this.expectQueue(name);
+    // A deposed leader lacks the latest rows.
+    await expectLeading(this.log);
+    const isFlushed = await leader.history.flush(this.#viewOf(leader, name).queue.outcomes);
+    if (leader.isEnded) throw new LogError('NOT_LEADER');
+    return { isFlushed };
   }
 
   async inspectJobs(request: CallOf<'inspect-jobs', QueueCalls>): Promise<AnswerOf<'inspect-jobs', QueueCalls>> {

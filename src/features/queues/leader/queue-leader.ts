@@ -31,7 +31,8 @@ import {
   rangesOf,
   WAITS_LEVEL,
 } from '../machine/index.ts';
-import { SlotAllocator, type Slots } from '../rate.ts';
+import { isSlowRate, SlotAllocator, type Slots } from '../rate.ts';
+import { SlowSlots } from '../slow-slots.ts';
 import { StallTimer } from '../stalls.ts';
 import { deleteIfUnused } from './across-partitions.ts';
 import { AnswerWatcher } from './answer-watcher.ts';
@@ -84,6 +85,7 @@ export class QueueLeader {
   readonly #delays: DelayGuard;
   readonly #expiry: Expiry;
   readonly #slots: SlotAllocator;
+  readonly #slowSlots: SlowSlots;
   readonly #completed: Meter;
   readonly #leases: Leases;
   /** The jobs that began to wait for an answer below feature level 7. A new delivery replaces the record. */
@@ -126,6 +128,8 @@ export class QueueLeader {
       end: partition === 0 ? (sinceMs) => deleteIfUnused(context, queue, log, sinceMs) : undefined,
     });
     this.#slots = new SlotAllocator(env.clock.monotonicMs());
+    const storeSlot = (): Promise<unknown> => log.propose({ kind: 'slot', queue: name });
+    this.#slowSlots = new SlowSlots(env.clock, log.state?.pace.slotMs ?? 0, storeSlot);
     this.#completed = new Meter(env.clock.monotonicMs());
     this.waiters = new JobWaiters(env.timers, () => this.#dispatcher.flushAcks());
     this.reports = new JobReports(context.options.batchBytesMax, (offset) => this.waiters.wake(offset, offset));
@@ -368,8 +372,10 @@ export class QueueLeader {
       : await oldestAgeMs(moment, this.#queue.log.reads, this.#dispatcher.marked.isActive);
   }
 
-  allocateSlots(): Slots {
-    return this.#slots.allocate(this.#log.settings?.ratePerSecond ?? 1, this.#context.env.clock.monotonicMs());
+  allocateSlots(partition: number): Slots | Promise<Slots> {
+    const { ratePerSecond = 1 } = this.#log.settings ?? {};
+    if (isSlowRate(ratePerSecond)) return this.#slowSlots.allocate(ratePerSecond, partition);
+    return this.#slots.allocate(ratePerSecond, this.#context.env.clock.monotonicMs());
   }
 
   nameOf(worker: string): string | undefined {

@@ -14,6 +14,7 @@ import {
   type Queues,
   READY_TIMES_LEVEL,
 } from '../machine/index.ts';
+import { isSlowRate } from '../rate.ts';
 import { queueIn } from '../settings.ts';
 import type { Admission } from './admission.ts';
 import type { KeyRules } from './keyed-candidates.ts';
@@ -55,6 +56,8 @@ export class QueueLog {
   #letterTopic: string | false | undefined;
   /** The setting that is stored or being stored. Undefined if that is unknown. */
   #proposedLetterTopic: string | false | undefined;
+  /** The same for Pace.keyIntervalMs. */
+  #proposedKeyIntervalMs: number | undefined;
   /** The `configure` command in flight. */
   #configuring: { readonly hasHistory: boolean; readonly applied: Promise<unknown> } | undefined;
   #isRaisingLevel = false;
@@ -65,6 +68,7 @@ export class QueueLog {
     this.#queue = queue;
     this.#letterTopic = this.settings?.deadLetters;
     this.#proposedLetterTopic = this.state?.letterTopic;
+    this.#proposedKeyIntervalMs = this.state?.pace.keyIntervalMs;
   }
 
   /** Undefined once the queue is closed. */
@@ -118,6 +122,7 @@ export class QueueLog {
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     if (command.kind === 'settle' && 'reason' in command.settlement) this.#storeLetterTopic();
     if (command.kind === 'settle' || command.kind === 'skip' || command.kind === 'drop') void this.configure();
+    if (command.kind === 'take') this.#storeKeyInterval();
     const proposed = this.#queue.log.propose(encodeQueueCommand(command));
     this.#pending.add(proposed);
     try {
@@ -156,6 +161,19 @@ export class QueueLog {
     this.#proposedLetterTopic = topic;
     const stored = this.propose({ kind: 'letter-topic', queue: this.#queue.name, topic }).catch((error: unknown) => {
       this.#proposedLetterTopic = undefined;
+      throw error;
+    });
+    this.inBackground(stored);
+  }
+
+  /** The command precedes a lease in the log, so the state remembers each start under a slow rate per key. */
+  #storeKeyInterval(): void {
+    const { ratePerKey = 1 } = this.#queue.rules ?? {};
+    const intervalMs = isSlowRate(ratePerKey) ? Math.ceil(1_000 / ratePerKey) : 0;
+    if (intervalMs === this.#proposedKeyIntervalMs || this.#context.host.catalog.level < READY_TIMES_LEVEL) return;
+    this.#proposedKeyIntervalMs = intervalMs;
+    const stored = this.propose({ kind: 'pace-keys', queue: this.#queue.name, intervalMs }).catch((error: unknown) => {
+      this.#proposedKeyIntervalMs = undefined;
       throw error;
     });
     this.inBackground(stored);

@@ -18,6 +18,7 @@ import type {
   ImportedJob,
   ImportedStanding,
   ParkedJob,
+  PendingJobs,
   QueueCommand,
   Settlement,
   WantedRange,
@@ -88,16 +89,32 @@ function oneOf<T>(values: readonly T[], problem: string): Layout<T> {
   };
 }
 
-export const FINISHED_JOBS: Layout<FinishedJobs> = struct<FinishedJobs>({
-  first: varint,
-  last: varint,
-  outcome: oneOf(JOB_OUTCOMES, 'a finished job with an unknown outcome'),
+/** The bit of a pending row's outcome that announces its start time. Only feature level 12 sets it. */
+const HAS_START = 0x80;
+const FINISHED_REST = struct<Omit<FinishedJobs, 'first' | 'last' | 'outcome'>>({
   timeMs: varint,
   deliveries: varint,
   error: text,
   result: text,
   progress: text,
 });
+
+export const FINISHED_JOBS: Layout<PendingJobs> = {
+  write(writer, row) {
+    writer.varint(row.first);
+    writer.varint(row.last);
+    writer.u8(JOB_OUTCOMES.indexOf(row.outcome) | (row.startedMs === undefined ? 0 : HAS_START));
+    FINISHED_REST.write(writer, row);
+    if (row.startedMs !== undefined) writer.varint(row.startedMs);
+  },
+  read(reader) {
+    const [first, last, bits] = [reader.varint(), reader.varint(), reader.u8()];
+    const outcome = JOB_OUTCOMES[bits & ~HAS_START];
+    if (outcome === undefined) throw new MalformedBytes('a finished job with an unknown outcome');
+    const row = { first, last, outcome, ...FINISHED_REST.read(reader) };
+    return (bits & HAS_START) === 0 ? row : { ...row, startedMs: reader.varint() };
+  },
+};
 
 const imported = struct<ImportedJob>({
   offset: varint,
@@ -177,6 +194,8 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   listed: [23, { queue: text, sequence: varint, jobs: granted }],
   adjust: [70, { queue: text, grant: varint, priority: optionalPriority, isRestart: flag, ranges: RANGES }],
   'import-standings': [71, { queue: text, jobs: standings }],
+  slot: [100, { queue: text }],
+  'pace-keys': [101, { queue: text, intervalMs: varint }],
   'letter-topic': [24, { queue: text, topic: LETTER_TOPIC }],
   narrow: [40, { queue: text, before: varint }],
   level: [41, { queue: text, level: varint }],

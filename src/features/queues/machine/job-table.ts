@@ -159,16 +159,27 @@ export class JobTable {
   dueBefore(timeMs: number): DueRows {
     const all = { count: 0, sinceMs: Infinity, firstUndated: Infinity, firstDelivered: Infinity };
     for (const chunk of this.#chunks.all) {
-      const cache = cacheOf(chunk);
-      if (cache.summary === undefined || timeMs <= cache.summary.afterMs || timeMs > cache.summary.untilMs)
-        cache.summary = summaryOf(chunk, timeMs);
-      const { count, sinceMs, firstUndated, firstDelivered } = cache.summary;
+      const { count, sinceMs, firstUndated, firstDelivered } = cachedSummaryOf(chunk, timeMs);
       all.count += count;
       all.sinceMs = Math.min(all.sinceMs, sinceMs);
       all.firstUndated = Math.min(all.firstUndated, firstUndated);
       all.firstDelivered = Math.min(all.firstDelivered, firstDelivered);
     }
     return all;
+  }
+
+  /** How many rows below an offset have a time before `timeMs`. */
+  countBelow(offset: number, timeMs: number): number {
+    const { all } = this.#chunks;
+    const end = this.#chunks.indexOf(offset);
+    let count = 0;
+    for (let at = 0; at < end; at += 1)
+      count += timeMs === Number.POSITIVE_INFINITY ? all[at]!.rows : cachedSummaryOf(all[at]!, timeMs).count;
+    const last = all[end];
+    for (let position = last === undefined ? 0 : positionIn(last, offset); position > 0; position -= 1) {
+      if (last!.columns[TIME]!.at(position - 1) < timeMs) count += 1;
+    }
+    return count;
   }
 
   /** The lowest offset, from `from` on, of the rows' dead letters in a Raft group, or Infinity. */
@@ -254,6 +265,13 @@ export class JobTable {
 function cacheOf(chunk: JobChunk): Cache {
   chunk.cache ??= {};
   return chunk.cache;
+}
+
+function cachedSummaryOf(chunk: JobChunk, timeMs: number): Summary {
+  const cache = cacheOf(chunk);
+  if (cache.summary === undefined || timeMs <= cache.summary.afterMs || timeMs > cache.summary.untilMs)
+    cache.summary = summaryOf(chunk, timeMs);
+  return cache.summary;
 }
 
 function summaryOf({ columns, rows }: JobChunk, beforeMs: number): Summary {

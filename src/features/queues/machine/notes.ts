@@ -8,6 +8,8 @@ export interface Note {
   readonly error: string;
   /** The worker's name, or empty if it has none. */
   readonly worker: string;
+  /** When the attempt began. See OpenRecord. */
+  readonly startedMs?: number | undefined;
 }
 
 const NOTES_MAX = 10_000;
@@ -64,6 +66,23 @@ export class Notes {
       writer.varint(offset);
       writer.text(error);
       writer.text(worker);
+    }
+  }
+
+  get hasStarts(): boolean {
+    for (const { startedMs } of this.#notes.values()) if (startedMs !== undefined) return true;
+    return false;
+  }
+
+  /** Encodes what encode() leaves out. */
+  encodeStarts(writer: ByteWriter): void {
+    for (const { startedMs = 0 } of this.#notes.values()) writer.varint(startedMs);
+  }
+
+  decodeStarts(reader: ByteReader): void {
+    for (const [offset, note] of this.#notes) {
+      const startedMs = reader.varint();
+      if (startedMs > 0) this.#notes.set(offset, { ...note, startedMs });
     }
   }
 

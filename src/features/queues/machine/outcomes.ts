@@ -7,10 +7,11 @@
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { flag } from '../../../machines/index.ts';
-import type { FinishedJobs, FinishedState } from '../../../protocol/index.ts';
+import type { FinishedState } from '../../../protocol/index.ts';
 import { FINISHED_JOBS, RANGES } from './commands.ts';
 import { LATE_OUTCOMES_MIN, LateOutcomes } from './late-outcomes.ts';
 import { type OffsetRange, OffsetSet } from './offset-set.ts';
+import type { PendingJobs } from './types.ts';
 
 export const DROPPED_RANGES_MAX = 50_000;
 /** The most jobs in one pending row. */
@@ -27,7 +28,7 @@ export class Outcomes {
   #dropped = new OffsetSet();
   #unknownBelow = 0;
   #late = new LateOutcomes();
-  #pending: FinishedJobs[] = [];
+  #pending: PendingJobs[] = [];
   #pendingBytes = 0;
   #recorded = 0;
 
@@ -57,7 +58,7 @@ export class Outcomes {
   }
 
   /** The pending rows, oldest first. */
-  get pending(): readonly FinishedJobs[] {
+  get pending(): readonly PendingJobs[] {
     return this.#pending;
   }
 
@@ -82,7 +83,7 @@ export class Outcomes {
     return offset < this.#unknownBelow ? (this.#late.get(offset) ?? 'finished') : 'completed';
   }
 
-  pendingAt(offset: number): FinishedJobs | undefined {
+  pendingAt(offset: number): PendingJobs | undefined {
     return this.#pending.findLast(({ first, last }) => first <= offset && offset <= last);
   }
 
@@ -119,7 +120,7 @@ export class Outcomes {
   }
 
   /** Drops are never refused, so they get no row while the table is full. They still read as dropped. */
-  addPending(jobs: FinishedJobs): void {
+  addPending(jobs: PendingJobs): void {
     if (!this.#hasHistory) return;
     for (let { first } = jobs; first <= jobs.last; first += ROW_JOBS_MAX) {
       if (jobs.outcome !== 'completed' && this.isFull) return;
@@ -127,7 +128,7 @@ export class Outcomes {
     }
   }
 
-  #push(row: FinishedJobs): void {
+  #push(row: PendingJobs): void {
     this.#pending.push(row);
     this.#pendingBytes += textBytesOf(row);
   }
@@ -182,6 +183,6 @@ export class Outcomes {
   }
 }
 
-export function textBytesOf({ result, progress, error }: FinishedJobs): number {
+export function textBytesOf({ result, progress, error }: PendingJobs): number {
   return Buffer.byteLength(result) + Buffer.byteLength(progress) + Buffer.byteLength(error);
 }

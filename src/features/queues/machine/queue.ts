@@ -4,13 +4,15 @@
  */
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
-import { type FinishedJobs, firstChars } from '../../../protocol/index.ts';
+import { firstChars } from '../../../protocol/index.ts';
 import type { CarriedJobs } from './carried.ts';
+import { RANGES } from './commands.ts';
 import { type JobRow, JobTable } from './job-table.ts';
 import { type Note, Notes } from './notes.ts';
 import { type OffsetRange, OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import type { DispatchOptions } from './option-table.ts';
 import { DROPPED_RANGES_MAX, Outcomes } from './outcomes.ts';
+import { Pace } from './pace.ts';
 import { RemovedJobs } from './removed-jobs.ts';
 import { type Adjustment, adjusted, afterCrash, afterRedrive, STANDING, type Standing } from './standing.ts';
 import type {
@@ -25,6 +27,7 @@ import type {
   ImportedStanding,
   OpenRecord,
   ParkedJob,
+  PendingJobs,
   QueueCommand,
   RemovedJob,
   Settlement,
@@ -41,7 +44,7 @@ export const REDRIVE = '.redrive';
 /** Maximum length of the error that is stored for a job. */
 export const ERROR_CHARS_MAX = 200;
 
-/** The feature level of the command `level`, from which on a queue stores `readyMs` and its late outcomes. */
+/** The feature level of the command `level`, from which on a queue stores `readyMs`, `startedMs` and late outcomes. */
 export const READY_TIMES_LEVEL = 12;
 
 /** The grant of a parked job. No log entry has this index. */
@@ -51,7 +54,7 @@ export const PARKED_GRANT = 0;
 const CUTS_MAX = 64;
 
 /** The flags with which the jobs of a queue begin in a snapshot. */
-const JOBS_FLAGS = { hasAdopted: 1, hasStandings: 2 } as const;
+const JOBS_FLAGS = { hasAdopted: 1, hasStandings: 2, hasStarts: 0x40, hasPace: 0x80 } as const;
 /** How many standings are encoded or decoded between two yields. */
 const STANDINGS_PER_YIELD = 2_000;
 
@@ -97,6 +100,7 @@ export class Queue {
   /** The replaced jobs, in order. The leader drops each one when it is not running. */
   replaced: ReadonlySet<number> = new Set();
   outcomes: Outcomes = new Outcomes();
+  pace: Pace = new Pace();
   /** The options of the partition's jobs, which all its queues share. */
   options: { get(offset: number): DispatchOptions | undefined } = NO_OPTIONS;
   /** Tells the leader of jobs whose state is changing, in the middle of a command. Not part of the state. */
@@ -135,11 +139,14 @@ export class Queue {
     return this.#open;
   }
 
-  get postponed(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'dueBefore' | 'uncarried'> {
+  get postponed(): Pick<
+    JobTable,
+    'size' | 'get' | 'has' | 'from' | 'within' | 'dueBefore' | 'countBelow' | 'uncarried'
+  > {
     return this.#postponed;
   }
 
-  get dead(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'offsetsIn'> {
+  get dead(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'offsetsIn' | 'countBelow'> {
     return this.#dead;
   }
 
@@ -267,7 +274,14 @@ export class Queue {
   }
 
   /** Leases the requested records to the worker, except those that are not free. */
-  take(worker: string, ranges: readonly WantedRange[], perKey: number, grant: number): readonly DispatchedRange[] {
+  take(
+    worker: string,
+    ranges: readonly WantedRange[],
+    perKey: number,
+    grant: number,
+    nowMs = 0,
+  ): readonly DispatchedRange[] {
+    const startedMs = this.#readyAt(nowMs);
     const dispatched: { first: number; last: number; deliveries: number }[] = [];
     for (const { first, last, keyHash, after } of ranges) {
       if (after >= 0 && !this.isDecided(after)) continue;
@@ -279,7 +293,8 @@ export class Queue {
         if (before === undefined) this.#markDispatched({ first: offset, last: offset });
         const deliveries = (before?.deliveries ?? 0) + 1;
         const losses = before?.losses ?? 0;
-        const record = { keyHash, deliveries, losses, grant, worker, dueMs: 0, reason: undefined };
+        const record = { keyHash, deliveries, losses, grant, worker, dueMs: 0, reason: undefined, startedMs };
+        this.pace.noteStart(keyHash, nowMs);
         this.set(offset, before ? withOptional(record, before, this.#readyAt(before.readyMs ?? before.dueMs)) : record);
         const run = dispatched.at(-1);
         if (run?.last === offset - 1 && run.deliveries === deliveries) run.last = offset;
@@ -377,11 +392,12 @@ export class Queue {
       this.#postpone(offset, next, settlement.kind === 'fail');
     else this.set(offset, next);
     if (settlement.kind === 'await') this.#waits.set(offset, settlement.names);
-    if ('error' in settlement) this.#notes.set(offset, noteOf(settlement.error, settlement.worker));
-    if (settlement.kind === 'refuse') this.#notes.set(offset, noteOf(settlement.reason, settlement.worker));
+    if ('error' in settlement) this.#notes.set(offset, noteOf(settlement.error, settlement.worker, record));
+    if (settlement.kind === 'refuse') this.#notes.set(offset, noteOf(settlement.reason, settlement.worker, record));
   }
 
-  #noteCompleted(offset: number, { deliveries }: OpenRecord, timeMs: number, output: CompletedJob | undefined): void {
+  #noteCompleted(offset: number, record: OpenRecord, timeMs: number, output: CompletedJob | undefined): void {
+    const { deliveries, startedMs } = record;
     this.outcomes.markCompleted(offset);
     if (!this.outcomes.hasHistory) return;
     const { result = '', progress = '' } = output ?? {};
@@ -394,6 +410,7 @@ export class Queue {
       error: '',
       result,
       progress,
+      ...(startedMs !== undefined && { startedMs }),
     });
   }
 
@@ -403,15 +420,16 @@ export class Queue {
     const sorted = offsets.toSorted((a, b) => a - b);
     this.#markDropped(rangesOf(sorted));
     if (!this.outcomes.hasHistory) return;
-    const rows: FinishedJobs[] = [];
+    const rows: PendingJobs[] = [];
     for (const offset of sorted) {
       const record = this.find(offset);
       const { deliveries } = record ?? this.#dead.get(offset)!;
       const outcome = record?.reason === undefined ? 'dropped' : 'rejected';
       const error = firstChars(record?.reason ?? this.#notes.get(offset)?.error ?? '', ERROR_CHARS_MAX);
+      const startedMs = (deliveries > 0 ? record?.startedMs : undefined) ?? this.#notes.get(offset)?.startedMs;
       const row = rows.at(-1);
-      const continues =
-        row?.last === offset - 1 && row.outcome === outcome && row.deliveries === deliveries && row.error === error;
+      const isAlike = row?.outcome === outcome && row.deliveries === deliveries && row.error === error;
+      const continues = isAlike && row.last === offset - 1 && row.startedMs === startedMs;
       rows.push({
         ...NEVER_STARTED,
         first: continues ? rows.pop()!.first : offset,
@@ -420,6 +438,7 @@ export class Queue {
         timeMs,
         deliveries,
         error,
+        ...(startedMs !== undefined && { startedMs }),
       });
     }
     for (const row of rows) this.outcomes.addPending(row);
@@ -656,7 +675,7 @@ export class Queue {
       const copy = letterOffsets[at] === undefined ? record.copy : { group: target, offset: letterOffsets[at] };
       const { grant, deliveries, losses, keyHash, standing } = record;
       this.#dead.set({ offset, grant, timeMs: nowMs, deliveries, losses, keyHash, copy, standing });
-      this.#notes.set(offset, noteOf(record.reason, note?.worker ?? ''));
+      this.#notes.set(offset, noteOf(record.reason, note?.worker ?? '', record));
     }
     this.#targets.set(target, { epoch, sequence: sequence + offsets.length, inFlight: undefined, sinceMs: nowMs });
   }
@@ -847,6 +866,7 @@ export class Queue {
     copy.letterTopic = this.letterTopic;
     copy.removed = new RemovedJobs(this.removed.all);
     copy.outcomes = this.outcomes.copy();
+    copy.pace = this.pace.copy();
     return copy;
   }
 
@@ -859,7 +879,11 @@ export class Queue {
   /** Encodes the state that needs feature level 7. */
   *encodeJobs(writer: ByteWriter): Chunked<void> {
     const { hasStandings } = this;
-    writer.u8((this.#hasAdopted ? JOBS_FLAGS.hasAdopted : 0) | (hasStandings ? JOBS_FLAGS.hasStandings : 0));
+    const starts = this.#starts();
+    const hasStarts = starts.size > 0 || this.#notes.hasStarts;
+    const hasPace = this.pace.slotMs > 0 || this.pace.keyIntervalMs > 0;
+    const times = (hasStarts ? JOBS_FLAGS.hasStarts : 0) | (hasPace ? JOBS_FLAGS.hasPace : 0);
+    writer.u8((this.#hasAdopted ? JOBS_FLAGS.hasAdopted : 0) | (hasStandings ? JOBS_FLAGS.hasStandings : 0) | times);
     writer.varint(this.usedAtMs);
     const copies = [...this.#open].filter(([, { copy }]) => copy !== undefined).sort(([a], [b]) => a - b);
     writer.varint(copies.length);
@@ -874,6 +898,45 @@ export class Queue {
     for (const [offset, { readyMs }] of ready) for (const number of [offset, readyMs!]) writer.varint(number);
     yield;
     if (hasStandings) yield* this.#encodeStandings(writer);
+    if (hasStarts) yield* this.#encodeStarts(writer, starts);
+    if (hasPace) yield* this.pace.encode(writer);
+  }
+
+  /** The open offsets, by the time at which they were leased. */
+  #starts(): ReadonlyMap<number, number[]> {
+    const starts = new Map<number, number[]>();
+    for (const [offset, { startedMs }] of this.#hasReadyTimes ? this.#open : NO_RECORDS) {
+      if (startedMs !== undefined && starts.get(startedMs)?.push(offset) === undefined) starts.set(startedMs, [offset]);
+    }
+    return starts;
+  }
+
+  *#encodeStarts(writer: ByteWriter, starts: ReadonlyMap<number, number[]>): Chunked<void> {
+    writer.varint(starts.size);
+    let beforeMs = 0;
+    for (const [startedMs, offsets] of [...starts].sort(([a], [b]) => a - b)) {
+      writer.varint(startedMs - beforeMs);
+      RANGES.write(writer, rangesOf(offsets.sort((a, b) => a - b)));
+      beforeMs = startedMs;
+    }
+    yield;
+    this.#notes.encodeStarts(writer);
+  }
+
+  *#decodeStarts(reader: ByteReader): Chunked<void> {
+    let startedMs = 0;
+    for (let left = reader.varint(); left > 0; left -= 1) {
+      startedMs += reader.varint();
+      for (const { first, last } of RANGES.read(reader)) {
+        for (let offset = first; offset <= last; offset += 1) {
+          const record = this.#open.get(offset);
+          if (record === undefined) throw new MalformedBytes('a start time of a record that is not open');
+          this.set(offset, { ...record, startedMs });
+        }
+      }
+    }
+    yield;
+    this.#notes.decodeStarts(reader);
   }
 
   /** Each standing precedes its offset, and an absent one ends the list. */
@@ -918,6 +981,8 @@ export class Queue {
     }
     yield;
     if ((flags & JOBS_FLAGS.hasStandings) !== 0) yield* this.#decodeStandings(reader);
+    if ((flags & JOBS_FLAGS.hasStarts) !== 0) yield* this.#decodeStarts(reader);
+    if ((flags & JOBS_FLAGS.hasPace) !== 0) this.pace = yield* Pace.decode(reader);
   }
 
   *decodeWaits(reader: ByteReader): Chunked<void> {
@@ -999,6 +1064,6 @@ function withOptional(
   return readyMs === undefined ? withStanding : { ...withStanding, readyMs };
 }
 
-function noteOf(reason: string, worker: string): Note {
-  return { error: firstChars(reason, ERROR_CHARS_MAX), worker };
+function noteOf(reason: string, worker: string, { startedMs }: Pick<OpenRecord, 'startedMs'> = {}): Note {
+  return { error: firstChars(reason, ERROR_CHARS_MAX), worker, ...(startedMs !== undefined && { startedMs }) };
 }

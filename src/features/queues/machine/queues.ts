@@ -11,7 +11,7 @@ import { applyCarry, firstActiveOf, uncarriedOf } from './carrying.ts';
 import { decodeQueueCommand } from './commands.ts';
 import { type EnqueueCommand, Enqueues } from './enqueues.ts';
 import { type OffsetRange, rangesOf } from './offset-set.ts';
-import { Queue, REDRIVE } from './queue.ts';
+import { Queue, READY_TIMES_LEVEL, REDRIVE } from './queue.ts';
 import { decodeState, encodeState, writeState } from './state.ts';
 import type { CarryCommand, QueueCommand, QueueOutcome } from './types.ts';
 
@@ -184,7 +184,7 @@ export class Queues implements StateMachine {
         return DONE;
       case 'take': {
         const { worker, ranges, perKey } = command;
-        return { kind: 'dispatched', ranges: queue.take(worker, ranges, perKey, index) };
+        return { kind: 'dispatched', ranges: queue.take(worker, ranges, perKey, index, appendTimeMs) };
       }
       case 'settle': {
         const { ranges, grant, settlement } = command;
@@ -282,6 +282,14 @@ export class Queues implements StateMachine {
         return DONE;
       case 'level':
         queue.raiseLevel(command.level);
+        return DONE;
+      case 'slot':
+        queue.raiseLevel(READY_TIMES_LEVEL);
+        queue.pace.slotMs = appendTimeMs;
+        return DONE;
+      case 'pace-keys':
+        queue.raiseLevel(READY_TIMES_LEVEL);
+        queue.pace.setKeyInterval(command.intervalMs);
         return DONE;
       case 'used':
         queue.usedAtMs = appendTimeMs;

@@ -24,11 +24,19 @@ export interface OpenRecord {
    * In both fields, 0 stands for the due time of its record. No job waits for this time. Absent below feature level 12.
    */
   readonly readyMs?: number | undefined;
+  /** When it was last leased, in ms since the epoch. Absent below feature level 12. */
+  readonly startedMs?: number | undefined;
   /** Why it was rejected. Set only while it is on its way to the dead-letter topic. */
   readonly reason: string | undefined;
   /** The dead letter of a redriven job, which still has the record after retention has removed the original. */
   readonly copy?: DeadLetterRef | undefined;
   readonly standing?: Standing | undefined;
+}
+
+/** A row of the history that waits to be written. */
+export interface PendingJobs extends FinishedJobs {
+  /** See OpenRecord. */
+  readonly startedMs?: number | undefined;
 }
 
 /** One delivery of a job. */
@@ -303,6 +311,10 @@ export type QueueCommand =
     } & Adjustment)
   /** Gives rows to the jobs that are still undispatched, so that they can be carried. Needs feature level 12. */
   | { readonly kind: 'park'; readonly queue: string; readonly jobs: readonly ParkedJob[] }
+  /** A time slot of a slow rate is being granted. Needs feature level 12. */
+  | { readonly kind: 'slot'; readonly queue: string }
+  /** Sets Pace.keyIntervalMs. Needs feature level 12. */
+  | { readonly kind: 'pace-keys'; readonly queue: string; readonly intervalMs: number }
   /** Completes the jobs of an `import` command. Needs feature level 12. */
   | { readonly kind: 'import-standings'; readonly queue: string; readonly jobs: readonly ImportedStanding[] }
   /** Marks `ranges` as dispatched, and adds the jobs that the queue does not know. Needs feature level 10. */

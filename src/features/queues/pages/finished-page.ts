@@ -1,0 +1,71 @@
+/** Lists the jobs in the history of a queue by the time at which they ended, on any node. */
+import type { JobList, ListedJob, MissingPartition } from '../../../protocol/index.ts';
+import { LogError } from '../../../protocol/index.ts';
+import type { QueueContext } from '../context.ts';
+import { decodeEntry, type HistoryState } from '../history/entries.ts';
+import { type FinishedJob, FinishedJobs } from '../history/finished-jobs.ts';
+import { jobIdAt } from '../job-ids.ts';
+import { firstRows, type Place } from './merge.ts';
+import { invalidCursor, Page, type PageRequest, unlessTransient } from './page.ts';
+import { RecordReader, type StoredRecord } from './record-reader.ts';
+
+export async function finishedPage(
+  context: QueueContext,
+  request: PageRequest,
+  states: readonly HistoryState[],
+): Promise<JobList<ListedJob>> {
+  const { topic, queue, isNewest, skip, max, isPartial } = request;
+  const prefix = isNewest ? 'N' : 'O';
+  const after = request.after === undefined ? undefined : parseCursor(request.after, prefix);
+  const finished = new FinishedJobs(context, topic, queue);
+  if (after === undefined) await finished.flush(isPartial);
+  const missing: MissingPartition[] = [];
+  const sources = finished.sources(states, { isNewest, after, missing: isPartial ? missing : undefined });
+  // One more job tells whether there is a next page.
+  const jobs = await firstRows(sources, { isNewest, skip, max: max + 1 });
+  const plan = { isDescending: isNewest, readers: topic.partitions.length + finished.steps.partitions.length };
+  const [records, histories] = [topic, finished.steps].map(({ id, partitions }) =>
+    partitions.map(({ partition }) => new RecordReader(context, id, partition, plan)),
+  ) as [RecordReader[], RecordReader[]];
+  for (const job of jobs.slice(0, max)) {
+    // This node may not know an added partition yet.
+    if (job.partition >= records.length) throw new LogError('NOT_YET', 'The catalog of this node is not current.');
+    records[job.partition]!.expect(job.offset);
+    histories[job.stepsPartition]!.expect(job.stepsOffset);
+  }
+  const page = new Page(context, request);
+  let passed = 0;
+  for (const job of jobs.slice(0, max)) {
+    if (page.isFull) break;
+    const [history, stored] = await Promise.all([
+      histories[job.stepsPartition]!.take(job.stepsOffset).catch(unlessTransient),
+      records[job.partition]!.take(job.offset).catch(unlessTransient),
+    ]);
+    // Without a history, the job has been removed meanwhile.
+    const record = LogError.is(stored) ? stored : stored?.record;
+    if (history !== undefined && !page.add(listed(request, job, history), record)) break;
+    passed += 1;
+  }
+  const next = passed < jobs.length ? `${prefix}${jobs[passed - 1]!.place.join('-')}` : undefined;
+  return { jobs: page.jobs, ...(next !== undefined && { next }), ...(missing.length > 0 && { missing }) };
+}
+
+function listed({ topic, hasValues }: PageRequest, job: FinishedJob, history: StoredRecord | LogError): ListedJob {
+  const { partition, offset, state, place } = job;
+  const row = { job: jobIdAt(topic, partition, offset), partition, offset, state };
+  const entry = LogError.is(history) ? undefined : decodeEntry(Buffer.from(history.record.value).toString());
+  if (entry === undefined) {
+    const reason = LogError.is(history) ? `cannot be read now (${history.code})` : 'is malformed';
+    return { ...row, deliveries: 0, finishedMs: place[0], missing: [{ part: 'history', reason }] };
+  }
+  if (hasValues) return { ...row, ...entry };
+  const { result: _result, progress: _progress, resultOmitted: _omitted, ...summary } = entry;
+  return { ...row, ...summary };
+}
+
+/** @throws LogError INVALID */
+function parseCursor(after: string, prefix: string): Place {
+  const [, given, timeMs, key] = /^(.)(\d{1,16})-(\d{1,16})$/.exec(after) ?? [];
+  if (given !== prefix) throw invalidCursor();
+  return [Number(timeMs), Number(key)];
+}

@@ -1,0 +1,147 @@
+/**
+ * Reads the records of a list from one partition, on any node. Records that lie close together share one read. A log
+ * is read forward, so a descending list must guess where each read begins, from the sizes that it has seen.
+ */
+import type { ReadResult } from '../../../broker/api.ts';
+import { unreadable } from '../../../broker/stored-records.ts';
+import { type DecodedRecord, decodeRecords, LogError, readBatchHeader } from '../../../protocol/index.ts';
+import type { QueueContext } from '../context.ts';
+import { inTime, readLog } from '../job-records.ts';
+
+export interface StoredRecord {
+  readonly record: DecodedRecord;
+  readonly appendTimeMs: number;
+}
+
+export interface ReadPlan {
+  readonly isDescending: boolean;
+  /** How many readers the list has, which share its memory. */
+  readonly readers: number;
+}
+
+const READ_BYTES_MAX = 1024 * 1024;
+const READ_BYTES_MIN = 32 * 1024;
+/** A second read is cheaper than passing over more than this. */
+const GAP_BYTES_MAX = 64 * 1024;
+const FIRST_BYTES_PER_OFFSET = 512;
+/** How long a replica that lags may wait for a record. */
+const LAG_MS = 1_000;
+
+export class RecordReader {
+  readonly #context: QueueContext;
+  readonly #where: { readonly topic: { readonly id: number }; readonly partition: number };
+  readonly #isDescending: boolean;
+  readonly #readBytes: number;
+  readonly #unread = new Set<number>();
+  /** The records that were read and not taken yet. Undefined stands for one that is erased or malformed. */
+  readonly #found = new Map<number, StoredRecord | undefined>();
+  #bytesPerOffset = FIRST_BYTES_PER_OFFSET;
+  #earliest = 0;
+
+  constructor(context: QueueContext, topicId: number, partition: number, { isDescending, readers }: ReadPlan) {
+    this.#context = context;
+    this.#where = { topic: { id: topicId }, partition };
+    this.#isDescending = isDescending;
+    this.#readBytes = Math.max(READ_BYTES_MIN, READ_BYTES_MAX / readers);
+  }
+
+  /** The log start, as far as a read has run into it. */
+  get earliest(): number {
+    return this.#earliest;
+  }
+
+  /** Announces a record that is likely to be taken. */
+  expect(offset: number): void {
+    this.#unread.add(offset);
+  }
+
+  expects(offset: number): boolean {
+    return this.#unread.has(offset) || this.#found.has(offset);
+  }
+
+  /** @returns undefined if the record is trimmed, erased or malformed. @throws LogError if it cannot be read. */
+  async take(offset: number): Promise<StoredRecord | undefined> {
+    for (let isAlone = false; !this.#found.has(offset) && offset >= this.#earliest; ) {
+      this.#unread.add(offset);
+      const farthest = isAlone ? offset : this.#farthestFrom(offset);
+      try {
+        await this.#read(Math.min(offset, farthest), Math.max(offset, farthest));
+      } catch (error) {
+        // The damage may be in another record.
+        if (farthest === offset || !LogError.is(error) || error.retriable) throw error;
+        isAlone = true;
+      }
+    }
+    const found = this.#found.get(offset);
+    this.#found.delete(offset);
+    this.#unread.delete(offset);
+    return found;
+  }
+
+  /** The last unread record, in the direction of the list, that should share the read of this one. */
+  #farthestFrom(offset: number): number {
+    const sign = this.#isDescending ? -1 : 1;
+    const distanceMax = this.#readBytes / this.#bytesPerOffset;
+    const distances: number[] = [];
+    for (const other of this.#unread) {
+      const distance = sign * (other - offset);
+      if (distance > 0 && distance < distanceMax && other >= this.#earliest) distances.push(distance);
+    }
+    let farthest = 0;
+    for (const distance of Float64Array.from(distances).sort()) {
+      if ((distance - farthest - 1) * this.#bytesPerOffset > GAP_BYTES_MAX) break;
+      farthest = distance;
+    }
+    return offset + sign * farthest;
+  }
+
+  /** Reads at least the record at `first`, and tries to reach the one at `last`. */
+  async #read(first: number, last: number): Promise<void> {
+    const bytesMax = first === last ? 1 : Math.ceil((last - first + 1) * this.#bytesPerOffset);
+    // Records never change, so any replica will do.
+    const how = { start: { kind: 'offset', offset: first }, bytesMax, level: 'any', waitMs: LAG_MS } as const;
+    let read: ReadResult;
+    try {
+      read = await inTime(this.#context, readLog(this.#context, { ...this.#where, ...how }));
+    } catch (error) {
+      if (!LogError.is(error) || error.code !== 'TRIMMED') throw error;
+      this.#earliest = Math.max(first + 1, error.details.earliest ?? 0);
+      return;
+    }
+    const { batches, appendTimes, nextOffset } = read;
+    if (nextOffset <= first) throw unreadable(first, 'this replica lags');
+    const from = Math.min(first, batches.length === 0 ? first : readBatchHeader(batches[0]!).baseOffset);
+    let [lowest, highest] = [first, first];
+    for (const offset of this.#unread) {
+      if (offset < Math.max(from, read.earliest) || offset >= nextOffset) continue;
+      [lowest, highest] = [Math.min(lowest, offset), Math.max(highest, offset)];
+      this.#unread.delete(offset);
+      this.#found.set(offset, undefined);
+    }
+    if (!this.#found.has(first)) this.#earliest = first + 1;
+    let bytes = 0;
+    for (const [at, batch] of batches.entries()) {
+      bytes += batch.length;
+      for (const record of wellFormed(batch, lowest, highest - lowest + 1)) {
+        if (this.#found.has(record.offset))
+          this.#found.set(record.offset, { record, appendTimeMs: appendTimes?.[at] ?? record.timestampMs });
+      }
+    }
+    // The limit of a read also counts the entries between the batches, so the estimate has a margin.
+    const estimate = Math.max(1, (2 * bytes) / (nextOffset - from));
+    const isShort = nextOffset <= last;
+    this.#bytesPerOffset = isShort
+      ? Math.max(estimate, 2 * this.#bytesPerOffset)
+      : Math.min(estimate, this.#bytesPerOffset);
+    if (first === last) this.#bytesPerOffset = estimate;
+  }
+}
+
+function wellFormed(batch: Uint8Array, fromOffset: number, max: number): readonly DecodedRecord[] {
+  try {
+    return decodeRecords(batch, fromOffset, max);
+  } catch (error) {
+    if (LogError.is(error)) return [];
+    throw error;
+  }
+}

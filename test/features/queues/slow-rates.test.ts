@@ -1,0 +1,99 @@
+/** Rates that are fractions, such as one job a minute. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test } from 'vitest';
+import { type QueueSpec, utf8 } from '../../../src/client/index.ts';
+import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
+
+const INTERVAL_MS = 20_000;
+const RATE = 1_000 / INTERVAL_MS;
+
+async function setUp(settings: Partial<QueueSpec>, partitions: number, options: TestBrokerOptions = {}) {
+  const broker = await testBroker(options);
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const { admin } = client;
+  await admin.createTopic({ name: 'calls', partitions });
+  await admin.ensureQueue({ topic: 'calls', name: 'run', ...settings });
+  const calls = client.topic('calls', utf8);
+  const starts: { readonly key: string | undefined; readonly partition: number; readonly timeMs: number }[] = [];
+  const work = () =>
+    calls.queue('run').work(({ key, partition }) => void starts.push({ key, partition, timeMs: Date.now() }));
+  const gapsOf = (key?: string): number[] => {
+    const times = starts.filter((start) => start.key === key).map(({ timeMs }) => timeMs);
+    return times.slice(1).map((timeMs, at) => timeMs - times[at]!);
+  };
+  /** An election and then a restart of all nodes from their snapshots, each early in an interval. */
+  const disturb = async (): Promise<void> => {
+    await broker.kill('leader', 'calls');
+    await broker.restart();
+    const { length } = starts;
+    while (starts.length === length) await sleep(500);
+    await sleep(1_000);
+    for (let partition = 0; partition < partitions; partition += 1) await admin.snapshot('calls', partition);
+    for (const node of ['n1', 'n2', 'n3']) await broker.kill(node);
+    await broker.restart();
+  };
+  return { broker, admin, calls, starts, work, gapsOf, disturb };
+}
+
+test('a slow rate holds across partitions, elections and restarts, and serves each partition', async () => {
+  const it = await setUp({ ratePerSecond: RATE }, 3, { nodes: 3 });
+  await it.calls.enqueue(Array.from({ length: 30 }, (_, at) => ({ value: 'call', partition: at % 3 })));
+  it.work();
+  await sleep(3.1 * INTERVAL_MS);
+  expect(it.starts).toHaveLength(4);
+  expect(new Set(it.starts.map(({ partition }) => partition)).size).toBe(3);
+  await it.disturb();
+  await sleep(2 * INTERVAL_MS);
+  expect(it.starts.length).toBeGreaterThanOrEqual(6);
+  expect(Math.min(...it.gapsOf())).toBeGreaterThan(INTERVAL_MS - 1_000);
+});
+
+test('an idle queue saves up nothing, and a new rate applies at once', async () => {
+  const it = await setUp({ ratePerSecond: RATE }, 4);
+  it.work();
+  await sleep(5 * INTERVAL_MS);
+  await it.calls.enqueue(Array.from({ length: 40 }, (_, at) => ({ value: 'call', partition: at % 4 })));
+  await sleep(INTERVAL_MS / 2);
+  expect(it.starts).toHaveLength(1);
+  await it.admin.setQueue('calls', 'run', { ratePerSecond: 2.5 });
+  await sleep(10_000);
+  expect(it.starts.length).toBeGreaterThan(20);
+  expect(it.starts.length).toBeLessThan(29);
+});
+
+test.each([{}, { order: 'key' as const }])('a slow rate per key outlasts elections and restarts: %o', async (rules) => {
+  const it = await setUp({ ratePerKey: RATE, ...rules }, 2, { nodes: 3 });
+  const jobs = Array.from({ length: 9 }, () => [
+    { value: 'call', key: 'ada' },
+    { value: 'call', key: 'bob', priority: 1 },
+  ]);
+  await it.calls.enqueue([...jobs.flat(), { value: 'call', key: 'cy' }]);
+  it.work();
+  await sleep(2_000);
+  // This key has no job left, so it rests outside the index.
+  await it.calls.enqueue({ value: 'call', key: 'cy' });
+  await sleep(INTERVAL_MS);
+  await it.disturb();
+  await it.calls.enqueue({ value: 'call', key: 'new' });
+  await sleep(8_000);
+  expect(it.starts.at(-1)!.key).toBe('new');
+  await sleep(2 * INTERVAL_MS);
+  for (const key of ['ada', 'bob', 'cy']) {
+    expect(it.gapsOf(key).length, key).toBeGreaterThanOrEqual(key === 'cy' ? 1 : 4);
+    expect(Math.min(...it.gapsOf(key)), key).toBeGreaterThan(INTERVAL_MS - 1_000);
+  }
+});
+
+test('only a fraction raises the feature level, and a rate must be positive', async () => {
+  foundClustersAt(11);
+  const { admin } = await setUp({ ratePerSecond: 2, ratePerKey: 1 }, 1);
+  const level = async () => (await admin.run('cluster', {})).featureLevel;
+  for (const ratePerKey of [0, -1, 1e-9, Number.NaN])
+    await expect(admin.setQueue('calls', 'run', { ratePerKey })).rejects.toThrow('must be a number from 0.000001');
+  expect(await level()).toBe(11);
+  expect(await admin.setQueue('calls', 'run', { ratePerKey: 1 / 3_600 })).toMatchObject({ ratePerKey: 1 / 3_600 });
+  expect(await level()).toBe(12);
+});
