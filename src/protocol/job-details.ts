@@ -25,7 +25,7 @@ export interface FoundJobs {
 export interface JobDetails extends ListedJob {
   /** The options that the job was enqueued with. Each is absent if it was not given, or if the record is gone. */
   readonly name?: string | undefined;
-  /** Until the job is finished, a priority that `retry()` or `postpone()` has set takes precedence. */
+  /** The job's priority. Until the job is finished, one that `retry()` or `postpone()` has set takes precedence. */
   readonly priority?: number | undefined;
   readonly maxDeliveries?: number | undefined;
   readonly backoffMs?: readonly number[] | undefined;

@@ -104,6 +104,25 @@ describe('a backup', () => {
     await check(scene.us, scene.target);
   });
 
+  test('keeps the place of carried jobs behind a sleeping job that has overtaken them', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source, { order: 'key' });
+    const mails = mailsOf(scene.source);
+    const [first, urgent] = await mails.enqueue([
+      { key: 'ann', value: 'first' },
+      { key: 'ann', value: 'urgent', priority: 1 },
+    ]);
+    for await (const job of mails.queue('send').jobs()) {
+      await job.postpone({ afterMs: DAY_MS });
+      break;
+    }
+    await carry(scene.eu, scene.source);
+    await scene.save();
+    await scene.restore();
+    expect(await run(scene.us, scene.target)).toEqual([]);
+    expect(await run(scene.us, scene.target, DAY_MS)).toEqual([`urgent ${urgent!.id}`, `first ${first!.id}`]);
+  });
+
   test('of version 6 stays readable', async () => {
     await using scene = await Scene.start();
     if (!existsSync(GOLDEN) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined) {

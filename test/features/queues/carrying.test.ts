@@ -136,6 +136,59 @@ test('a carried job holds back its key, even if the queue becomes ordered only l
   expect(it.done.map(({ value }) => value)).toEqual(['beside', 'sleep', 'behind']);
 });
 
+test('retention passes the jobs behind a sleeping one of their key, and they keep their order', async () => {
+  const it = await mailer({ queue: { order: 'key' }, nodes: 3 });
+  const enqueue = (value: string, options = {}) => it.mails.enqueue({ key: 'ada', value, ...options });
+  const sleeper = await it.add('sleep', 'ada');
+  const [first, canceled] = [await enqueue('first'), await enqueue('canceled')];
+  await enqueue('second');
+  await it.expire();
+  await enqueue('third');
+  await it.broker.kill('leader', 'mails');
+  await it.expire();
+  await it.broker.restart();
+  expect(await it.admin.getJob('mails', 'send', first.id)).toMatchObject({
+    state: 'waiting',
+    record: { value: 'first' },
+    waitsFor: { blockedBy: 'order', behind: sleeper },
+  });
+  expect(await it.admin.dropJobs('mails', 'send', { job: canceled.id })).toBe(1);
+  await enqueue('fourth');
+  await enqueue('delayed', { afterMs: DAY });
+  await enqueue('urgent', { priority: 1 });
+  await it.mails.enqueue({ key: 'bob', value: 'other' });
+  await eventually(() => it.done.length > 0, { what: 'the other key' });
+  await it.broker.advance(200 * DAY);
+  expect(await it.wake()).toEqual(['other', 'sleep', 'urgent', 'delayed', 'first', 'second', 'third', 'fourth']);
+  expect(it.done.map(({ deliveries }) => deliveries)).toEqual(it.done.map(() => 1));
+});
+
+test('a job that has overtaken others keeps their key while it sleeps, also for the next leader', async () => {
+  const it = await mailer({ queue: { order: 'key' } });
+  const asker = await it.add('ask', 'ada');
+  await it.mails.enqueue([
+    { key: 'ada', value: 'first' },
+    { key: 'ada', value: 'sleep', priority: 1 },
+  ]);
+  await it.mails.queue('send').answer(asker, 'approval', true);
+  await eventually(() => it.state.steps === 2, { what: 'the urgent job' });
+  await it.expire();
+  await it.broker.kill('leader', 'mails');
+  await it.broker.restart();
+  await it.broker.advance(DAY);
+  expect(await it.wake()).toEqual(['ask', 'sleep', 'first']);
+});
+
+test('the jobs that retention has passed behind a sleeping one run when the queue is no longer ordered', async () => {
+  const it = await mailer({ queue: { order: 'key' } });
+  await it.add('sleep', 'ada');
+  await it.mails.enqueue({ key: 'ada', value: 'behind' });
+  await it.expire();
+  await it.admin.setQueue('mails', 'send', { order: 'none' });
+  await eventually(() => it.done.length > 0, { what: 'the job' });
+  expect(await it.wake()).toEqual(['behind', 'sleep']);
+});
+
 test('an explicit trim removes the carried jobs below its offset, and no others', async () => {
   const it = await mailer();
   await it.add('sleep 0');

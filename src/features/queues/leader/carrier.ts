@@ -2,6 +2,7 @@
  * Lets retention pass the jobs that wait. When only postponed jobs keep a segment, the leader *carries* them: it copies
  * their records into a parcel at the end of the same log. A parcel has no offsets, so subscribers see nothing. When
  * retention reaches a parcel, its unfinished jobs are packed again, so a job of ten years pins nothing either.
+ * The jobs that an ordered queue holds behind a postponed one are first *parked*, and then count as postponed here.
  *
  * Why a crash loses no job:
  *   - The copies and the command `carry` are one entry. It also frees the parcels that it replaces.
@@ -33,6 +34,8 @@ export interface CarrierParts extends Pick<ParcelWriterParts, 'admit' | 'dropEra
   readonly log: TopicLog;
   /** Applies the delays of jobs that no worker has asked for. Until then, they count as waiting for a worker. */
   applyDelays(): Promise<unknown>;
+  /** See Dispatcher.park(). */
+  park(before: number): Promise<unknown>;
 }
 
 const PERIOD_MS = 1_000;
@@ -215,7 +218,7 @@ export class Carrier {
   }
 
   async #round(): Promise<void> {
-    const { machine, log, applyDelays } = this.#parts;
+    const { machine, log, applyDelays, park } = this.#parts;
     const topic = this.#topic;
     // A backup reads the parcels after the jobs, and needs those of the jobs that finish in between.
     if (topic === undefined || isRetentionHeld(topic, this.#context.removalClock.nowMs())) return;
@@ -225,7 +228,11 @@ export class Carrier {
       if (parcel.offsets.some((offset) => this.#isNeeded(parcel, offset))) break;
       await this.#uncarry(parcel);
     }
-    if (this.#isHeldBack(topic)) await applyDelays();
+    if (this.#isHeldBack(topic)) {
+      await applyDelays();
+      const expired = this.#segmentsBelow(this.#expiredBelow(topic, Number.POSITIVE_INFINITY));
+      await park(expired.findLast((segment) => this.#isOld(topic, segment))?.nextOffset ?? 0);
+    }
     const end = await this.#carryBelow(topic, this.#expiredBelow(topic, machine.firstActive));
     await this.#repack(topic, end, (parcel) => this.#neededIn(parcel));
   }
@@ -242,13 +249,13 @@ export class Carrier {
   /** Carries the jobs of one segment after the other. @returns the offset up to which no job keeps the log. */
   async #carryBelow(topic: CatalogTopic, end: number): Promise<number> {
     const { machine, log } = this.#parts;
-    const { carryAfterMs } = limitsOf(this.#context, topic.name);
     let [from, passed] = [0, log.reads.earliest];
-    for (const { nextOffset, lastAppendTimeMs } of this.#segments) {
+    for (const segment of this.#segments) {
+      const { nextOffset } = segment;
       if (nextOffset > end) break;
       if (nextOffset <= passed) continue;
       for (let page = machine.uncarried(from, nextOffset, PARCEL_JOBS); page.length > 0; ) {
-        const isOld = lastAppendTimeMs + carryAfterMs <= this.#context.removalClock.nowMs();
+        const isOld = this.#isOld(topic, segment);
         // Jobs that are due wait only for a worker, and a backlog of them must not be copied.
         if (!isOld || page.some((offset) => this.#isDue(offset))) return passed;
         await this.#writer.write(this.#writer.fromLog(page));
@@ -257,6 +264,10 @@ export class Carrier {
       [from, passed] = [nextOffset, nextOffset];
     }
     return passed;
+  }
+
+  #isOld({ name }: CatalogTopic, { lastAppendTimeMs }: { readonly lastAppendTimeMs: number }): boolean {
+    return lastAppendTimeMs + limitsOf(this.#context, name).carryAfterMs <= this.#context.removalClock.nowMs();
   }
 
   #isDue(offset: number): boolean {
@@ -321,6 +332,7 @@ export class Carrier {
       yield piece;
     }
     await this.#parts.applyDelays();
+    if (!isReadOnly(topic)) await this.#parts.park(before);
     for (let page = machine.uncarried(0, before, PARCEL_JOBS); page.length > 0; ) {
       await this.#context.nextTick();
       const waiting = page.filter((offset) => !this.#isDue(offset));
