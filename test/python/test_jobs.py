@@ -279,8 +279,9 @@ def test_a_result_that_cannot_be_stored_completes_its_job_and_says_so(either):
                 either.result(topic, "jobs", name=name)
             assert raised.value.message.endswith(f"{name}.")
         assert either.result(topic, "jobs", name="nothing") is None
-        with fails_with("JOB_FAILED"):
+        with fails_with("JOB_FAILED") as raised:
             either.result(topic, "jobs", name="rejected")
+        assert raised.value.message.endswith(f"is dead: {raised.value.details['reason']}")
 
 
 def test_a_queue_limits_its_running_jobs_and_has_no_results_without_history(either):

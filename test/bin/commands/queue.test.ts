@@ -33,7 +33,28 @@ test('create finds a queue by the flags that are given, and set changes them', {
   expect(await resultOf('set', 'orders', 'crm', '--no-paused')).toMatchObject({ perKey: 2, paused: null });
 });
 
+test('rates may be fractions, and completed jobs are counted, paged and cleaned', { tags: 'slow' }, async () => {
+  await logdriveOk(['topic', 'create', 'pages', '-s', node.httpUrl!]);
+  const created = await resultOf('create', 'pages', 'run', '--history', '--rate', '2.5', '--rate-per-key', '3/10m');
+  expect(created).toMatchObject({ ratePerSecond: 2.5, ratePerKey: 0.005 });
+  const { stdout } = await logdrive(['queue', 'ls', 'pages', '-s', node.httpUrl!]);
+  expect(stdout.toString()).toMatch(/150\/m +18\/h/);
+  expect(await resultOf('set', 'pages', 'run', '--rate', '6000/m')).toMatchObject({ ratePerSecond: 100 });
+  await using client = await connect(node.httpUrl!);
+  const pages = client.topic('pages', utf8);
+  pages.queue('run').work(({ value }) => value.length);
+  for (const value of ['a', 'bb', 'ccc']) await pages.queue('run').result((await pages.enqueue({ value })).id);
+  expect(await resultOf('info', 'pages', 'run')).toMatchObject({ completed: 3 });
+  const page = await queue('jobs', 'pages', 'run', '--state', 'completed', '--skip', '1', '-n', '1', '--values');
+  expect([JSON.parse(page.stdout.toString())].flat()).toMatchObject([{ record: { value: 'bb' }, result: 2 }]);
+  expect(await resultOf('clean', 'pages', 'run', '--older-than', '1d')).toMatchObject({ records: 0 });
+  expect(await resultOf('clean', 'pages', 'run', '--all')).toMatchObject({ records: 3 });
+});
+
 test.each([
+  [['set', 'orders', 'crm', '--rate', '0/m'], '--rate must be a rate such as'],
+  [['clean', 'orders', 'crm'], 'give one of --job, --older-than and --all'],
+  [['jobs', 'orders', 'crm', '--skip', '5'], '--newest and --skip need --state'],
   [['set', 'orders', 'crm'], 'a setting to change is missing'],
   [['set', 'orders', 'crm', '--order', 'name'], "--order can only be key, not 'name'"],
   [['drop', 'orders', 'crm'], '--job or --state is missing'],

@@ -64,6 +64,28 @@ test('an idle queue saves up nothing, and a new rate applies at once', async () 
   expect(it.starts.length).toBeLessThan(29);
 });
 
+test('a busy worker wastes no slot, and a worker that does not wait gets one', async () => {
+  const it = await setUp({ ratePerSecond: RATE, holdMs: 3_000 }, 1, { listen: true });
+  await it.calls.enqueue([{ value: 'long' }, { value: 'next' }, { value: 'last' }]);
+  const startsMs: number[] = [];
+  const handler = ({ value }: { readonly value: string }) => {
+    startsMs.push(Date.now());
+    return sleep(value === 'long' ? 1.5 * INTERVAL_MS : 0);
+  };
+  const worker = it.calls.queue('run').work(handler, { concurrency: 1 });
+  await sleep(1.6 * INTERVAL_MS);
+  await worker.drain();
+  expect(startsMs).toHaveLength(2);
+  const take = async (): Promise<unknown> => {
+    const url = new URL('/v1/topics/calls/queues/run/take', it.broker.url!.replace(/^ws/, 'http'));
+    const request = { method: 'POST', body: '{"worker":"cron"}', headers: { 'content-type': 'application/json' } };
+    return await (await fetch(url, request)).json();
+  };
+  expect(await take()).toMatchObject({ jobs: [] });
+  await sleep(INTERVAL_MS);
+  expect(await take()).toMatchObject({ jobs: [{ offset: 2 }] });
+});
+
 test.each([{}, { order: 'key' as const }])('a slow rate per key outlasts elections and restarts: %o', async (rules) => {
   const it = await setUp({ ratePerKey: RATE, ...rules }, 2, { nodes: 3 });
   const jobs = Array.from({ length: 9 }, () => [

@@ -16,9 +16,13 @@ import { FinishedIndex } from './finished-index.ts';
 interface Indexed {
   readonly index: FinishedIndex;
   readonly task: Background;
+  /** When the background task may run again. */
+  dueMs: number;
 }
 
 const POLL_MS = 500;
+/** The pause after a failure, because each read of a damaged entry asks the peers for it. */
+const RETRY_MS = 30_000;
 
 export class FinishedIndexes {
   readonly #context: QueueContext;
@@ -39,7 +43,12 @@ export class FinishedIndexes {
       const steps = topic.queues?.some(({ history }) => history) && host.catalog.topic(stepsTopicOf(topic.name));
       for (const partition of steps ? steps.partitions.flatMap(({ groupId }) => host.get(groupId) ?? []) : []) {
         const indexed = this.#indexOf(partition, topic);
-        indexed.task.run(() => indexed.index.catchUp(), { topic: topic.name });
+        const follow = async (): Promise<void> => {
+          indexed.dueMs = nowMs + RETRY_MS;
+          await indexed.index.catchUp();
+          indexed.dueMs = 0;
+        };
+        if (nowMs >= indexed.dueMs) indexed.task.run(follow, { topic: topic.name });
         needed.set(partition, indexed);
       }
     }
@@ -73,7 +82,7 @@ export class FinishedIndexes {
     if (known?.index.isFor(topic) === true) return known;
     const { env, nextTick } = this.#context;
     const task = new Background(env.logger, 'the history of jobs cannot be indexed; retrying');
-    const indexed = { index: new FinishedIndex(partition.reads, topic, nextTick), task };
+    const indexed = { index: new FinishedIndex(partition.reads, topic, nextTick), task, dueMs: 0 };
     this.#indexes.set(partition, indexed);
     return indexed;
   }

@@ -1,4 +1,6 @@
 /** Finds and counts the finished jobs of one queue, on any node, by asking the leaders of its steps topic. */
+
+import { onLogError } from '../../../base/background.ts';
 import { type Ask, askAll, askOne } from '../../../broker/leader-requests.ts';
 import type { CatalogPartition, CatalogTopic } from '../../../machines/index.ts';
 import { LogError, type MissingPartition, PAGES_LEVEL, stepsTopicOf } from '../../../protocol/index.ts';
@@ -138,5 +140,7 @@ export async function countCompleted(
   const finished = new FinishedJobs(context, topic, queue);
   if (!isPartial) await finished.expectFlushed();
   else if (!(await finished.flush(true))) return undefined;
-  return await finished.count('completed', isPartial);
+  const counting = finished.count('completed', isPartial);
+  // Damage in the steps topic must not hide the other counts from an operator.
+  return await (isPartial ? counting.catch(onLogError(() => undefined)) : counting);
 }

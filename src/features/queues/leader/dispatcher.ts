@@ -472,7 +472,9 @@ export class Dispatcher {
       ? this.candidates.countNew(tail)
       : this.candidates.count(tail, this.#context.env.clock.nowMs());
     const fairShare = Math.max(1, Math.ceil(count / (this.#polls.size + 1)));
-    const max = count === 0 && this.#poisonJobs.isEmpty ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
+    // A worker that only renews its leases must not request a time slot, which would expire unused.
+    const isIdle = recordsMax <= 0 || (count === 0 && this.#poisonJobs.isEmpty);
+    const max = isIdle ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
     const freeHandlers = Math.max(0, Math.min(max, recordsMax - ahead));
     const chosen = this.#choose(worker.id, freeHandlers, max, settings, tail);
     if (chosen.length === 0) return NOTHING;
