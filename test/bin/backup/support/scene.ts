@@ -70,9 +70,10 @@ export async function createJobs(client: Client, values: readonly string[]): Pro
   await client.topic('orders', utf8).appendBatch(values.map((value) => ({ value })));
 }
 
-/** The jobs of that queue by offset. */
+/** The jobs of that queue by offset, without the start times, which a backup lacks. */
 export async function jobsIn({ admin }: Client): Promise<JobInfo[]> {
-  return (await listOf(admin.listJobs('orders', 'mails'))).sort((a, b) => a.offset - b.offset);
+  const jobs = (await listOf(admin.listJobs('orders', 'mails'))).map(({ startedMs: _, ...job }) => job);
+  return jobs.sort((a, b) => a.offset - b.offset);
 }
 
 /** Works on that queue until `count` jobs were handled and their dead letters are written. @returns their values. */
