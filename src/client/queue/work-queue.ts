@@ -4,7 +4,6 @@ import {
   checkedFields,
   type JobCounts,
   type JobDetails,
-  type JobInfo,
   jobCountsOf,
   type ListedJob,
   LogError,
@@ -14,12 +13,13 @@ import {
 } from '../../protocol/index.ts';
 import type {
   Admin,
+  DescribeOptions,
   DropOptions,
-  FinishedJobsOptions,
-  ListJobsOptions,
+  JobPageOptions,
   QueueChanges,
   QueueInfo,
   RedriveOptions,
+  RemoveCompletedOptions,
 } from '../admin.ts';
 import { requiringNewFields } from '../connection/new-fields.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
@@ -37,6 +37,7 @@ import type { Codec, Encoder } from '../records/codec.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
 import type { Job } from './job.ts';
+import { type WithValue, withValue } from './job-value.ts';
 import { awaitResult, type ResultOptions } from './result.ts';
 import type { QueueRef } from './taken-jobs.ts';
 import { CONCURRENCY_MAX, HandlerWorker, JobLoop, type TimeLimit, type Worker } from './worker.ts';
@@ -82,6 +83,11 @@ export interface JobsOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+export interface QueueCounts extends JobCounts {
+  /** The completed jobs in the history. Undefined below feature level 12, and while a partition has no leader. */
+  readonly completed: number | undefined;
+}
+
 type CallOptions = Pick<JobsOptions, 'signal'>;
 
 /**
@@ -119,13 +125,11 @@ export interface WorkQueue<V, K = Uint8Array, In = V> {
   /** Iterates over jobs that the application settles itself. */
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
   /** Counts the jobs of all partitions by state. */
-  counts(options?: CallOptions): Promise<JobCounts>;
-  /** Returns the job with this id or name. @throws LogError NOT_FOUND */
-  getJob(job: string | JobName<K>, options?: CallOptions): Promise<JobDetails>;
-  /** Lists the finished jobs of a queue with `history`, newest first. */
-  listJobs(options: FinishedJobsOptions): AsyncIterable<ListedJob>;
-  /** Lists the waiting, running, postponed and dead jobs. */
-  listJobs(options?: ListJobsOptions): AsyncIterable<JobInfo>;
+  counts(options?: CallOptions): Promise<QueueCounts>;
+  /** Returns the job with this id or name, with its decoded value of up to 64 KiB. @throws LogError NOT_FOUND */
+  getJob(job: string | JobName<K>, options?: CallOptions): Promise<WithValue<JobDetails, V>>;
+  /** Lists the jobs of one state, or all unfinished ones. With `values`, each has its decoded value. */
+  listJobs(options?: JobPageOptions): AsyncIterable<WithValue<ListedJob, V>>;
   /** Finds the jobs of a key in any state. It scans the topic as far as you iterate. */
   findJobs(key: string, options?: CallOptions): AsyncIterable<ListedJob>;
   /** Ends the delay of a postponed job. @returns false if the job is not postponed. */
@@ -134,6 +138,8 @@ export interface WorkQueue<V, K = Uint8Array, In = V> {
   dropJobs(options: Omit<DropOptions, 'key'> & { readonly key?: K | undefined }): Promise<number>;
   /** Redelivers dead jobs with the same `job.id`. @returns the number of jobs. */
   redrive(options?: RedriveOptions): Promise<number>;
+  /** Removes completed jobs from the history, with their results and steps. @returns the number of jobs. */
+  removeCompletedJobs(options: RemoveCompletedOptions): Promise<number>;
   /** Changes the given settings for all workers, such as `paused`. It needs the permission `manage`. */
   set(changes: QueueChanges, options?: CallOptions): Promise<QueueInfo>;
 }
@@ -270,22 +276,26 @@ export class ClientQueue<V, K, In = V> implements WorkQueue<V, K, In> {
     }
   }
 
-  async counts(options: CallOptions = {}): Promise<JobCounts> {
+  async counts(options: CallOptions = {}): Promise<QueueCounts> {
     checkOptions('counts()', options, { signal: true });
-    const { partitions } = await this.#host.admin.describeQueue(this.#ref.topic, this.name, options);
-    return sumOfCounts(partitions.map((partition) => partition.jobs ?? jobCountsOf(partition)));
+    const describe = (how: DescribeOptions): Promise<QueueInfo> =>
+      this.#host.admin.describeQueue(this.#ref.topic, this.name, { ...options, ...how });
+    // Only `completed` may be unknown. A sum without one partition would pass for the whole.
+    const partial = await describe({ completed: true, partial: true });
+    const { partitions, completed } = partial.missing === undefined ? partial : await describe({});
+    return { ...sumOfCounts(partitions.map((partition) => partition.jobs ?? jobCountsOf(partition))), completed };
   }
 
-  async getJob(job: string | JobName<K>, options?: CallOptions): Promise<JobDetails> {
+  async getJob(job: string | JobName<K>, options?: CallOptions): Promise<WithValue<JobDetails, V>> {
     if (typeof job === 'object') checkOptions('getJob()', job, { name: true, key: true });
     const which = typeof job === 'object' ? { name: job.name, key: encodedKeyOf(job.key, this.#keys) } : job;
-    return await this.#host.admin.getJob(this.#ref.topic, this.name, which, options);
+    return await withValue(await this.#host.admin.getJob(this.#ref.topic, this.name, which, options), this.#ref);
   }
 
-  listJobs(options: FinishedJobsOptions): AsyncIterable<ListedJob>;
-  listJobs(options?: ListJobsOptions): AsyncIterable<JobInfo>;
-  listJobs(options?: ListJobsOptions | FinishedJobsOptions): AsyncIterable<ListedJob> {
-    return this.#host.admin.listJobs(this.#ref.topic, this.name, options as ListJobsOptions);
+  async *listJobs(options: JobPageOptions = {}): AsyncGenerator<WithValue<ListedJob, V>> {
+    for await (const job of this.#host.admin.listJobs(this.#ref.topic, this.name, options)) {
+      yield withValue(job, this.#ref);
+    }
   }
 
   findJobs(key: string, options?: CallOptions): AsyncIterable<ListedJob> {
@@ -304,6 +314,10 @@ export class ClientQueue<V, K, In = V> implements WorkQueue<V, K, In> {
 
   redrive(options?: RedriveOptions): Promise<number> {
     return this.#host.admin.redriveQueue(this.#ref.topic, this.name, options);
+  }
+
+  removeCompletedJobs(options: RemoveCompletedOptions): Promise<number> {
+    return this.#host.admin.removeCompletedJobs(this.#ref.topic, this.name, options);
   }
 
   set(changes: QueueChanges, options?: CallOptions): Promise<QueueInfo> {

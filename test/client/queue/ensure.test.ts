@@ -9,6 +9,7 @@ import {
   utf8,
   type WorkQueue,
 } from '../../../src/client/index.ts';
+import { createBroker } from '../../../src/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 
 const DAY_MS = 86_400_000;
@@ -121,6 +122,20 @@ describe('creation', () => {
   });
 });
 
+test('below feature level 12, the defaults are refused, and a queue without them works', async () => {
+  await using broker = await createBroker({ storage: 'memory', featureLevelMax: 11 });
+  await broker.ready();
+  const client = broker.client();
+  await expect(client.queue('mails')).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  await client.queue('mails', { retries: 'job', maxCrashes: null });
+  const mails = await client.queue<number>('mails');
+  const { id } = await mails.enqueue({ value: 1 });
+  expect(await mails.counts()).toMatchObject({ waiting: 1, completed: undefined });
+  mails.work((job) => job.value + 1);
+  expect(await mails.result(id)).toBe(2);
+  expect((await stateOf(client)).topics).toMatchObject(DEFAULTS.topics);
+});
+
 describe('what exists', () => {
   test('keeps its settings, and is found with one request', async () => {
     const { client } = await start();
@@ -195,6 +210,28 @@ describe('the queue', () => {
     await broker.advance(5_000, { stepwise: true });
     expect(seen.at(0)).toEqual(['outbox', undefined]);
     expect(seen.at(-1)).toEqual(['schedule', undefined]);
+  });
+
+  test('decodes the values of listed jobs, and says why it cannot', async () => {
+    const { broker, client } = await start();
+    const mails = await client.queue<string>('mails');
+    const large = 'ä'.repeat(40_000);
+    const [, big] = await mails.enqueue([{ value: 'small' }, { value: large }]);
+    await client.topic('mails').append({ value: Uint8Array.of(0xff) });
+    expect(await all(mails.listJobs({ state: 'waiting', values: true }))).toMatchObject([
+      { value: 'small' },
+      { value: large },
+      { missing: [{ part: 'record', reason: expect.stringContaining('not JSON') }] },
+    ]);
+    expect(await mails.getJob(big!.id)).toMatchObject({ missing: [{ reason: expect.stringContaining('too large') }] });
+    await mails.dropJobs({ job: big!.id.replace(/1$/, '2') });
+    mails.work((job) => job.value.length);
+    await broker.idle();
+    expect(await mails.counts()).toEqual({ waiting: 0, running: 0, postponed: 0, dead: 0, completed: 2 });
+    expect(await mails.removeCompletedJobs({ job: big!.id })).toBe(1);
+    expect(await all(mails.listJobs({ state: 'completed', values: true }))).toMatchObject([
+      { value: 'small', result: 5 },
+    ]);
   });
 
   test('counts, lists, finds and drops the jobs of all partitions', async () => {
