@@ -176,6 +176,21 @@ test('a signal lets programs end that run, and a second one stops them', async (
   expect([code, stdout.toString()]).toEqual([130, expect.not.stringContaining('done')]);
 });
 
+test('after a timeout, a job is retried only when its program has ended', async () => {
+  await withQueue('slow', '--hold 1h --backoff 1ms', ['a']);
+  const file = join(folder, 'stop');
+  const stop = `echo stopping; while ! test -e ${file}; do sleep 0.05; done; exit`;
+  const script = `trap '${stop}' TERM; echo started; while true; do sleep 0.05; done`;
+  const worker = start(words('queue work slow work --job-timeout 1s', '--', 'sh', '-c', script));
+  await eventually(() => worker.stdout.toString().endsWith('stopping\n'), { what: 'the timeout' });
+  expect(await resultOf('queue info slow work')).toMatchObject({ partitions: [{ held: 1 }] });
+  expect(worker.stdout.toString()).toBe('started\nstopping\n');
+  writeFileSync(file, '');
+  await eventually(() => worker.stdout.toString().includes('stopping\nstarted'), { what: 'the retry' });
+  worker.process.kill('SIGINT');
+  await worker.finished();
+});
+
 test('a program that cannot be started ends the command, and loses no job', async () => {
   await withQueue('missing', '', ['a']);
   for (const [program, reason] of [

@@ -66,7 +66,7 @@ test.each([
 
 test.each([
   ['queue ls orders --timeout 30d', "--timeout must be from 1ms to 1d, not '30d'"],
-  ['queue work orders mails --job-timeout 0s -- true', "--job-timeout must be from 1ms to 1d, not '0s'"],
+  ['queue work orders mails --job-timeout 0s -- true', "--job-timeout must be from 1ms to 365d, not '0s'"],
   ['consume orders --group mails --session 500ms', "--session must be from 1s to 1h, not '500ms'"],
   ['queue set orders mails --jitter 0.5', "--jitter must be a whole percentage from 0 to 100, not '0.5'"],
   ['queue set orders mails --hold 500ms', "--hold must be from 1s to 1h, not '500ms'"],
