@@ -1,19 +1,14 @@
 /** A parent job that fans out and collects results: a shipment has each item packed by a child job. */
-import { connect, json } from 'logdrive/client';
+import { connect } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
 // Children have their own queue, so that waiting parents cannot occupy all of their workers.
-for (const topic of ['shipments', 'parcels']) {
-  await client.admin.ensureTopic({ name: topic, retention: { maxAgeMs: 7 * 86_400_000 } });
-  await client.admin.ensureTopic({ name: `${topic}.dead`, retention: { maxAgeMs: 30 * 86_400_000 } });
-  await client.admin.ensureQueue({ topic, name: 'run', history: true });
-}
-const shipments = client.topic('shipments', json());
-const parcels = client.topic('parcels', json());
+const shipments = await client.queue('shipments');
+const parcels = await client.queue('parcels');
 
 const WEIGHTS = { table: 20, chair: 5, lamp: 2 };
 
-parcels.queue('run').work(({ value: item }) => {
+parcels.work(({ value: item }) => {
   console.log(`packed the ${item}`);
   return WEIGHTS[item];
 });
@@ -23,16 +18,16 @@ async function ship(job) {
     job.value.map(async (item, index) => {
       // A retry of the parent finds its children by name. With keepNameMs, it also finds those that have finished.
       const { id } = await parcels.enqueue({ name: `${job.id}~${index}`, keepNameMs: 86_400_000, value: item });
-      return await parcels.queue('run').result(id, { signal: job.signal }); // throws if the child is dead
+      return await parcels.result(id, { signal: job.signal }); // throws if the child is dead
     }),
   );
   if (job.deliveries === 1) throw new Error('the carrier is busy'); // demonstrates such a retry
   return { count: weights.length, kg: weights.reduce((sum, weight) => sum + weight, 0) };
 }
 
-shipments.queue('run').work(ship, { onFailed: (_job, error) => console.log(`will retry: ${error.message}`) });
+shipments.work(ship, { onFailed: (_job, error) => console.log(`will retry: ${error.message}`) });
 
 const { id } = await shipments.enqueue({ value: ['table', 'chair', 'lamp'] });
-const { count, kg } = await shipments.queue('run').result(id);
+const { count, kg } = await shipments.result(id);
 console.log(`shipped ${count} parcels, ${kg} kg`);
 await client.drain();

@@ -1,10 +1,8 @@
 /** Handles each order once, until Ctrl-C. Start it several times: each order goes to one of the workers. */
-import { connect, json, Reject } from 'logdrive/client';
+import { connect, Reject } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'orders', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
-await client.admin.ensureTopic({ name: 'orders.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
-await client.admin.ensureQueue({ topic: 'orders', name: 'invoices', backoffMs: [1_000, 60_000] });
+const orders = await client.queue('orders', { backoffMs: [1_000, 60_000] });
 
 async function writeInvoice({ value, deliveries }) {
   if (!(value.total > 0)) throw new Reject('an order needs a total'); // to the topic orders.dead
@@ -16,7 +14,7 @@ async function writeInvoice({ value, deliveries }) {
 const errors = new Map();
 const onFailed = (_job, { message }) => errors.set(message, (errors.get(message) ?? 0) + 1);
 
-const worker = client.topic('orders', json()).queue('invoices').work(writeInvoice, { onFailed });
+const worker = orders.work(writeInvoice, { onFailed });
 
 // Ends what was begun, and returns the rest. After 8 s it interrupts what still runs: Docker waits for 10 s.
 for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => client.drain({ timeoutMs: 8_000 }));

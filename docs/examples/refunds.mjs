@@ -1,16 +1,13 @@
 /** Refunds in steps. A large one waits for a person. Kill this program at any moment, and start it again. */
-import { connect, json } from 'logdrive/client';
+import { connect } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'refunds', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
-await client.admin.ensureTopic({ name: 'refunds.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
-await client.admin.ensureQueue({ topic: 'refunds', name: 'pay', steps: true });
-const refunds = client.topic('refunds', json());
+const refunds = await client.queue('refunds');
 
-const worker = refunds.queue('pay').work(async (job) => {
+const worker = refunds.work(async (job) => {
   const { order, amount } = job.value;
   if (amount > 100) {
-    const command = `npx logdrive queue answer refunds pay ${job.id} approval true`;
+    const command = `npx logdrive queue answer refunds refunds ${job.id} approval true`;
     await job.step('ask', () => console.log(`order ${order} waits for ${command}`));
     if ((await job.waitFor('approval')) !== true) return;
   }
@@ -24,5 +21,5 @@ async function pay(amount, key) {
 }
 
 process.once('SIGINT', () => client.drain({ timeoutMs: 8_000 }));
-await refunds.appendBatch([20, 500].map((amount, at) => ({ key: 'shop', value: { order: at + 1, amount } })));
+await refunds.enqueue([20, 500].map((amount, at) => ({ key: 'shop', value: { order: at + 1, amount } })));
 await worker.closed;

@@ -3,7 +3,7 @@
  * The module node:sqlite needs Node.js 22.13.
  */
 import { DatabaseSync } from 'node:sqlite';
-import { connect, json } from 'logdrive/client';
+import { connect } from 'logdrive/client';
 
 const REMIND_AFTER_MS = 30_000;
 
@@ -13,10 +13,7 @@ database.exec('CREATE TABLE IF NOT EXISTS orders (id INTEGER PRIMARY KEY, paid I
 const findOrder = (id) => database.prepare('SELECT paid FROM orders WHERE id = ?').get(id);
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'order-reminders', retention: { maxAgeMs: 7 * 86_400_000 } });
-await client.admin.ensureTopic({ name: 'order-reminders.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
-await client.admin.ensureQueue({ topic: 'order-reminders', name: 'send' });
-const reminders = client.topic('order-reminders', json());
+const reminders = await client.queue('order-reminders');
 // If a process dies between prepare() and commit(), another one looks for the order.
 const outbox = client.outbox('order-reminders', { check: (id) => (findOrder(id) ? 'commit' : 'rollback') });
 
@@ -35,12 +32,12 @@ async function place(id) {
 
 async function pay(id) {
   database.prepare('UPDATE orders SET paid = 1 WHERE id = ?').run(id);
-  const dropped = await client.admin.dropJobs('order-reminders', 'send', { name: `order-${id}` });
+  const dropped = await reminders.dropJobs({ name: `order-${id}` });
   console.log(dropped === 0 ? 'there is no reminder to cancel' : 'the reminder is canceled');
 }
 
 async function work() {
-  const worker = reminders.queue('send').work(({ value: { id } }) => {
+  const worker = reminders.work(({ value: { id } }) => {
     // The cancellation is not part of the payment's transaction, so a crash can leave a reminder behind.
     if (!findOrder(id).paid) console.log(`please pay for order ${id}`);
   });

@@ -1,12 +1,9 @@
 /** Updates a search index when products change. A burst of changes to one product causes one update. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect, json } from 'logdrive/client';
+import { connect } from 'logdrive/client';
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'updates', partitions: 2, retention: { maxAgeMs: 86_400_000 } });
-await client.admin.ensureTopic({ name: 'updates.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
-await client.admin.ensureQueue({ topic: 'updates', name: 'index', order: 'key' }); // one at a time for a product
-const updates = client.topic('updates', json());
+const updates = await client.queue('updates', { partitions: 2, order: 'key' }); // one at a time for a product
 
 /** Stand for your database and your search engine. */
 const [prices, index] = [new Map(), new Map()];
@@ -17,7 +14,7 @@ async function setPrice(product, price) {
   await updates.enqueue({ key: product, name: 'update', value: {}, afterMs: 1_000, replace: true });
 }
 
-updates.queue('index').work(async ({ key: product }) => {
+updates.work(async ({ key: product }) => {
   const price = prices.get(product);
   await sleep(50);
   index.set(product, price);
@@ -26,7 +23,7 @@ updates.queue('index').work(async ({ key: product }) => {
 
 const changes = Array.from({ length: 500 }, (_, at) => setPrice(`product ${at % 5}`, at));
 await Promise.all(changes);
-for (const key of prices.keys()) await updates.queue('index').result({ name: 'update', key });
+for (const key of prices.keys()) await updates.result({ name: 'update', key });
 await client.drain();
 console.log(`${changes.length} changes, ${updateCount} updates of the index`);
 console.log(`indexed prices: ${[...index.values()].sort().join(', ')}`);

@@ -122,10 +122,10 @@ example('flow.mjs', async () => {
 
 example('refunds.mjs', async () => {
   const printed = linesOf('refunds.mjs', 3);
-  const queue = client.topic('refunds').queue('pay');
+  const queue = client.topic('refunds').queue('refunds');
   const answered = eventually(
     async () => {
-      for await (const { job } of client.admin.listJobs('refunds', 'pay', { state: 'postponed' })) {
+      for await (const { job } of client.admin.listJobs('refunds', 'refunds', { state: 'postponed' })) {
         await queue.answer(job, 'approval', true);
         return true;
       }
@@ -134,8 +134,8 @@ example('refunds.mjs', async () => {
     { what: 'a refund that waits' },
   );
   const lines = (await Promise.all([printed, answered]))[0].sort();
-  expect(lines[0]).toMatch(/^order 1: 20 euros are paid, key \S+\/pay\/pay$/);
-  expect(lines[1]).toMatch(/^order 2 waits for npx logdrive queue answer refunds pay \S+ approval true$/);
+  expect(lines[0]).toMatch(/^order 1: 20 euros are paid, key \S+\/refunds\/pay$/);
+  expect(lines[1]).toMatch(/^order 2 waits for npx logdrive queue answer refunds refunds \S+ approval true$/);
   expect(lines[2]).toMatch(/^order 2: 500 euros are paid/);
 });
 

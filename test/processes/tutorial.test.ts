@@ -79,7 +79,7 @@ test('the example of the README reads each record, and retries each job after it
 });
 
 test('the worker resumes after a kill without charging again, and survives the loss of a node', async () => {
-  expect(await outputOf('order.mjs', 'book')).toEqual(['stored at offset 0']);
+  expect(await outputOf('order.mjs', 'book')).toEqual([expect.stringMatching(/^stored job \d+-0-0$/)]);
   const first = node('worker.mjs');
   await first.prints('delivery 1');
   expect(first.lines()[0]).toBe('charged for book');
@@ -92,7 +92,7 @@ test('the worker resumes after a kill without charging again, and survives the l
   expect(second.lines()).not.toContain('charged for book');
 
   await broker.kill('leader', 'orders');
-  expect(await outputOf('order.mjs', 'pen')).toEqual(['stored at offset 1']);
+  expect(await outputOf('order.mjs', 'pen')).toEqual([expect.stringMatching(/^stored job \d+-0-1$/)]);
   await second.prints('charged for pen');
 });
 
@@ -102,10 +102,10 @@ test('the Fastify route and the Next.js route handler append the body of a reque
   const requests = `
     import { app } from './app.mjs';
     import { POST } from './route.mjs';
-    console.log((await app.inject({ method: 'POST', url: '/orders', payload: { item: 'book' } })).json().offset);
+    console.log((await app.inject({ method: 'POST', url: '/orders', payload: { item: 'book' } })).json().id.split('-')[2]);
     process.kill(process.pid, 'SIGTERM');
     const response = await POST(new Request('http://localhost/orders', { method: 'POST', body: '{"item":"pen"}' }));
-    console.log((await response.json()).offset);
+    console.log((await response.json()).id.split('-')[2]);
     await (await globalThis.logdrive).close();`;
   expect(await outputOf('--input-type=module', '-e', requests)).toEqual(['0', '1']);
   const { records } = await broker.client().topic('orders', json()).read({ level: 'linearizable' });

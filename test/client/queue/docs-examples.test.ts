@@ -53,9 +53,8 @@ describe('docs/work-queues.md', () => {
         stop = listener;
       },
     };
-    const scope = { connect: () => broker.client(), json, process };
-    const running = example(0, scope, [0, 1, 2, 3, 4, 5]);
-    await eventually(isHandled([0, 1, 2, 3, 4, 5]), { what: 'all orders' });
+    const running = example(0, { connect: () => broker.client(), process, mail: { id: 7 } }, [7]);
+    await eventually(isHandled([7]), { what: 'the mail' });
     stop();
     await running;
   });
@@ -63,16 +62,15 @@ describe('docs/work-queues.md', () => {
   test('shows how to treat the records of each key apart', async () => {
     const client = broker.client();
     await runExample(EXAMPLES[1]!.code, { client });
-    for (const id of [1, 2, 3]) await orders.append({ key: 'a', value: { id } });
-    const worker = orders.queue('billing').work(async ({ key, value }) => {
+    const billing = await client.queue<Order>('billing');
+    for (const id of [1, 2, 3]) await billing.enqueue({ key: 'a', value: { id } });
+    const worker = billing.work(async ({ key, value }) => {
       await new Promise((resolve) => setTimeout(resolve, 5 - value.id));
       if (key === 'a') handled.push(value.id);
     });
     await eventually(() => handled.length === 3, { what: 'the jobs of a key' });
     expect(handled).toEqual([1, 2, 3]);
-    const queues = [];
-    for await (const { name, order, perKey } of client.admin.listQueues('orders')) queues.push({ name, order, perKey });
-    expect(queues).toContainEqual({ name: 'reports', order: undefined, perKey: 2 });
+    expect(await client.admin.describeQueue('reports', 'reports')).toMatchObject({ perKey: 2 });
     await worker.drain();
   });
 
@@ -85,7 +83,7 @@ describe('docs/work-queues.md', () => {
   test('shows a queue that repeats only crashed jobs', async () => {
     const client = broker.client();
     await runExample(EXAMPLES[3]!.code, { client });
-    expect(await client.admin.describeQueue('orders', 'exports')).toMatchObject({ maxDeliveries: 1, maxCrashes: 3 });
+    expect(await client.admin.describeQueue('exports', 'exports')).toMatchObject({ maxDeliveries: 1, maxCrashes: 3 });
   });
 
   test('shows a loop of your own', async () => {
@@ -114,15 +112,9 @@ describe('docs/work-queues.md', () => {
 
   test('shows one worker for two priorities', async () => {
     const client = broker.client();
-    const topics: Record<string, Topic<Order, string>> = {};
-    for (const [id, name] of ['urgent', 'bulk'].entries()) {
-      await client.admin.createTopic({ name });
-      await client.admin.ensureQueue({ topic: name, name: 'send' });
-      topics[name] = client.topic(name, json());
-      await topics[name].append({ value: { id } });
-    }
+    for (const [id, name] of ['urgent', 'bulk'].entries()) await (await client.queue(name)).enqueue({ value: { id } });
     const handler = ({ value }: { readonly value: Order }): void => void handled.push(value.id);
-    await example(6, { client, handler, ...topics }, [0, 1]);
+    await example(6, { client, handler }, [0, 1]);
   });
 
   test('shows how to have the effect of a record once', async () => {

@@ -2,7 +2,7 @@
 /** enqueue() with names, delays and `replace`, the calls that take a name, and named records in an outbox. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { type Job, json, Reject, utf8 } from '../../../src/client/index.ts';
+import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
 import { JobOperations } from '../../../src/features/queues/job-operations.ts';
 import { JOB_HEADER, LogError, type QueueSettings } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
@@ -350,11 +350,11 @@ test('the examples of docs/named-jobs.md leave a receipt and a reminder', async 
   await using broker = await testBroker();
   const client = broker.client();
   const [basics, transaction] = examplesOf('docs/named-jobs.md');
-  await runExample(basics!.code, { client, json });
+  await runExample(basics!.code, { client });
   const outbox = client.outbox('shop', { check: () => 'rollback' });
-  await runExample(transaction!.code, { outbox, mails: client.topic('mails', json()) });
+  await runExample(transaction!.code, { outbox, mails: await client.queue('mails') });
   await sleep(500);
-  expect(await listOf(client.admin.listJobs('mails', 'send'))).toMatchObject([
+  expect(await listOf(client.admin.listJobs('mails', 'mails'))).toMatchObject([
     { state: 'postponed' },
     { key: 'customer-3', state: 'waiting' },
   ]);

@@ -20,7 +20,7 @@ test('only an order that is committed and unpaid gets a reminder', async () => {
   const env = { ...process.env, LOGDRIVE_SERVER: address };
   const run = (...words: string[]) => promisify(execFile)(process.execPath, ['reminder.mjs', ...words], { cwd, env });
   const reminders = client.topic('order-reminders');
-  const jobOf = (name: string) => client.admin.getJob('order-reminders', 'send', { name });
+  const jobOf = (name: string) => client.admin.getJob('order-reminders', 'order-reminders', { name });
 
   await expect(run('place', 'seven')).rejects.toThrow('datatype mismatch');
   expect(await client.admin.listPrepared()).toEqual([]);
@@ -33,8 +33,8 @@ test('only an order that is committed and unpaid gets a reminder', async () => {
   const worker = run('work');
   onTestFinished(() => void worker.child.kill('SIGKILL'));
   await eventually(async () => (await jobOf('order-8')).state === 'postponed', { what: 'the delay' });
-  await client.admin.runJob('order-reminders', 'send', (await jobOf('order-8')).job);
-  await reminders.queue('send').result({ name: 'order-8' });
+  await client.admin.runJob('order-reminders', 'order-reminders', (await jobOf('order-8')).job);
+  await reminders.queue('order-reminders').result({ name: 'order-8' });
   worker.child.kill('SIGINT');
   expect((await worker).stdout).toBe('please pay for order 8\n');
 });
