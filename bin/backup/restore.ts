@@ -97,7 +97,7 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
       const { groups = [], queues = [] } = imported.get(topic.name) ?? {};
       return { ...topic, groups: groups.sort((a, b) => (a.name < b.name ? -1 : 1)), queues };
     });
-  return { ...summary, topics, schedules: imported.get(SCHEDULES_TOPIC)?.schedules ?? 0 };
+  return { ...summary, topics, schedules: [...imported.values()].reduce((sum, one) => sum + one.schedules, 0) };
 }
 
 /** The indexes of the selected topics in the plan, by name. */
@@ -165,7 +165,7 @@ async function fill(
   // The ids keep the import and the promotion away from a topic that has replaced one of the copies.
   const copies = [...created].filter(([, { isCopy }]) => isCopy);
   const conditions = new Map(copies.map(([name, { info }]) => [name, copyCondition(info)]));
-  const prepared = await importState({ ...options, stage: 'prepare', conditions }, items());
+  const prepared = await importState({ ...options, stage: 'prepare', conditions, holdsSchedules: true }, items());
   const demoted = await demoteForDelayed(restoring, new Map(copies));
   const isEarly = ({ feature, topic }: StateItem): boolean => feature === DELAYED && demoted.has(topic);
   const activation = { ...options, stage: 'activate', topicIds } as const;

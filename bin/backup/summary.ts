@@ -3,7 +3,7 @@ import { SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
 import { countOf, formatBytes, groupDigits } from '../cli/render.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import type { SavedGroup, SavedQueue } from '../state/index.ts';
-import { isSummarized, type StateItem, summaryOfItems } from '../state/index.ts';
+import { isSummarized, STORED_SCHEDULES, type StateItem, summaryOfItems } from '../state/index.ts';
 import type { SavedPartition, SavedTopic } from './format.ts';
 import type { BlockSource, WholeBackup } from './reader.ts';
 import { savedItems } from './saved-state.ts';
@@ -73,7 +73,10 @@ export function summaryOf(
     const { groups, queues } = summaryOfItems(items.get(name) ?? [], partitions.length);
     return [{ name, retention, groups, queues, lostRecords: lostRecordsOf(topic, partitions), partitions }];
   });
-  return { file, clusterId, takenAtMs, bytes, topics, schedules: items.get(SCHEDULES_TOPIC)?.length ?? 0 };
+  const isSchedule = ({ feature, topic }: StateItem): boolean =>
+    topic === SCHEDULES_TOPIC || feature === STORED_SCHEDULES;
+  const schedules = [...items.values()].flat().filter(isSchedule).length;
+  return { file, clusterId, takenAtMs, bytes, topics, schedules };
 }
 
 function lostRecordsOf({ partitions, earliestAtStart }: SavedTopic, saved: readonly SavedPartition[]): number {

@@ -19,7 +19,7 @@ export async function prepareForJobs(
     await admin.run('importAdmission', { topic, hasJobOptions, ifCopy });
   } catch (cause) {
     if (!isRefusal(cause, 'UNSUPPORTED')) throw cause;
-    const what = `Topic "${topic}" has job options or carried jobs, which need feature level ${OPTIONS_LEVEL}`;
+    const what = `Topic "${topic}" has job options, carried jobs or stored schedules, which need feature level ${OPTIONS_LEVEL}`;
     throw new LogError('UNSUPPORTED', `${what} in the target. ${cause.message}`, { details: { topic }, cause });
   }
 }

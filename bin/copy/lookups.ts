@@ -6,7 +6,14 @@ import type { Client } from '../../src/client/index.ts';
 import type { FieldsOf, ResultOf } from '../../src/protocol/index.ts';
 import { isUnknownField } from './refusal.ts';
 
-type LookupName = 'listTopics' | 'describeTopic' | 'listQueues' | 'describeGroup' | 'listLater' | 'listStreams';
+type LookupName =
+  | 'listTopics'
+  | 'describeTopic'
+  | 'listQueues'
+  | 'describeGroup'
+  | 'listLater'
+  | 'listStreams'
+  | 'exportSchedules';
 
 export class Lookups {
   readonly #admin: Client['admin'];

@@ -64,6 +64,8 @@ export interface ImportContext {
   readonly topicIds?: ReadonlyMap<string, number>;
   /** Set if delayed records are imported into demoted copies with this mirror epoch, before their promotion. */
   readonly mirrorEpoch?: number;
+  /** Stored schedules are imported paused, because their originals may still be running. */
+  readonly holdsSchedules?: boolean;
   /** Once it has aborted, no further queue is replaced. */
   readonly signal?: AbortSignal | undefined;
   importedIn(topic: string): Imported;

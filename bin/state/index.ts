@@ -31,6 +31,7 @@ import {
 } from './queue-items.ts';
 import { queuesState } from './queues.ts';
 import { SCHEDULES, schedulesState } from './schedules.ts';
+import { STORED_SCHEDULES, storedSchedulesState } from './stored-schedules.ts';
 import type { TopicState } from './summary.ts';
 
 export { isAdmission } from './admission.ts';
@@ -50,6 +51,7 @@ export {
   spansIn,
 } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
+export { STORED_SCHEDULES } from './stored-schedules.ts';
 export type { SavedDeadJobs, SavedGroup, SavedQueue, TopicState } from './summary.ts';
 
 /**
@@ -63,6 +65,7 @@ export const FEATURES: Readonly<Record<string, FeatureState<never> | 'in the rec
   [QUEUES]: queuesState,
   [GROUPS]: groupsState,
   [DELAYED]: laterState,
+  [STORED_SCHEDULES]: storedSchedulesState,
   [SCHEDULES]: schedulesState,
 };
 
@@ -158,7 +161,10 @@ export function isComplete(gaps: readonly Gap[], { feature, topic }: Omit<ItemId
 }
 
 export interface ImportOptions
-  extends Pick<ImportContext, 'client' | 'stage' | 'tails' | 'topicIds' | 'mirrorEpoch' | 'signal' | 'warn'> {
+  extends Pick<
+    ImportContext,
+    'client' | 'stage' | 'tails' | 'topicIds' | 'mirrorEpoch' | 'holdsSchedules' | 'signal' | 'warn'
+  > {
   readonly keepsPositions?: boolean;
   readonly conditions?: CopyConditions;
 }

@@ -37,6 +37,7 @@ import {
 import { Groups } from '../features/groups/index.ts';
 import { DelayedRecords } from '../features/later/index.ts';
 import { Queues } from '../features/queues/index.ts';
+import { type Authors, StoredSchedules } from '../features/stored-schedules/index.ts';
 import { Streams } from '../features/streams/index.ts';
 import { CATALOG_GROUP, type Catalog, type CatalogCommand, type CatalogOutcome } from '../machines/index.ts';
 import {
@@ -81,15 +82,17 @@ import { OperationLog } from './operation-log.ts';
 import { operationTable } from './operations.ts';
 import { Overviews } from './overview/overviews.ts';
 import { ScheduleHealth } from './overview/schedule-health.ts';
+import { ScheduleAuthors } from './schedule-authors.ts';
 
 /** The list of features. They are ticked in this order. */
-function createFeatures(context: Context, stalledMs: Reassignment['stalledMs']): Features {
+function createFeatures(context: Context, stalledMs: Reassignment['stalledMs'], authors: () => Authors): Features {
   const streams = new Streams(context);
   return {
     queues: new Queues(context, streams),
     later: new DelayedRecords(context),
     streams,
     groups: new Groups(context),
+    schedules: new StoredSchedules(context, streams, authors),
     balancing: new Balancing(context, stalledMs),
   };
 }
@@ -280,7 +283,8 @@ export class Broker {
       shedding,
       removalClock,
     };
-    this.features = createFeatures(context, (groupId) => this.#reassignment.stalledMs(groupId));
+    const stalledMs: Reassignment['stalledMs'] = (groupId) => this.#reassignment.stalledMs(groupId);
+    this.features = createFeatures(context, stalledMs, () => authors);
     this.#featureList = Object.values(this.features);
     const mayLead = (peer: string): boolean => gossip.isWilling(peer) && host.catalog.mayLead(peer);
     const scrubber = new Scrubber({ env, metrics, host, scrub: options.scrub });
@@ -347,7 +351,7 @@ export class Broker {
       access: () => host.catalog.access,
       clusterId,
     });
-    this.schedules = new ScheduleHealth(context, this.features.streams);
+    this.schedules = new ScheduleHealth(context, this.features.streams, this.features.schedules);
     const overviews = new Overviews({
       ...node,
       version,
@@ -393,7 +397,9 @@ export class Broker {
       isStopping: () => this.#isStopping,
     };
     const handlers = this.#featureList.map(({ operations }) => operations);
-    this.api = new Guard(api, operationTable(api, handlers), this.#authenticator.owner());
+    const operations = operationTable(api, handlers);
+    const authors: Authors = new ScheduleAuthors(api, operations);
+    this.api = new Guard(api, operations, this.#authenticator.owner());
     this.#invitations = new Invitations(node, this.#bootstrap);
     const callServers = [
       this.#brokerCalls(produce, fetch, levels),

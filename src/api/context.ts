@@ -7,6 +7,7 @@ import type { TopicUsages } from '../broker/topic-usage.ts';
 import type { Groups } from '../features/groups/index.ts';
 import type { DelayedRecords } from '../features/later/index.ts';
 import type { Queues } from '../features/queues/index.ts';
+import type { StoredSchedules } from '../features/stored-schedules/index.ts';
 import type { Streams } from '../features/streams/index.ts';
 import type { Readiness } from '../node/index.ts';
 import type { Access } from './access/access.ts';
@@ -25,6 +26,7 @@ export interface ApiContext extends Context {
     readonly groups: Groups;
     readonly later: DelayedRecords;
     readonly streams: Streams;
+    readonly schedules: StoredSchedules;
   };
   readonly nodes: NodeOperations;
   readonly logEnds: LogEndOperations;

@@ -48,7 +48,7 @@ import { Permissions, type Resources, refusalOf, streamsIn, streamsOf } from './
 import type { Credential, Principal } from './access/principal.ts';
 import { type QuotaRate, requestRateOf } from './access/quotas.ts';
 import { visibleStates } from './access/schedule-secrets.ts';
-import { admitScheduleState } from './access/schedule-states.ts';
+import { admitScheduleState, isNewSchedule } from './access/schedule-states.ts';
 import { VISIBLE, withoutTopic } from './access/visible-results.ts';
 import { AppendOrder } from './append-order.ts';
 import type { BrokerApi } from './broker-api.ts';
@@ -212,6 +212,10 @@ export class Guard implements BrokerApi {
     if (permissions.isLimitedToSchedules(topic)) {
       if (hasJobs(request)) throw new LogError('INVALID', 'The state of a schedule cannot be a job.');
       await admitScheduleState(features.streams, request, streamsIn(request.batch));
+    }
+    if (isNewSchedule(this.#context.routes, request)) {
+      const [name] = streamsIn(request.batch);
+      if (name !== undefined) await features.schedules.expectNotStored(name);
     }
     // Only a restore needs to put records outside the partition of their stream.
     const isAnywhere = request.isAnywhere === true && permissions.mayManage(topic);

@@ -63,7 +63,7 @@ export class OperationLog {
 
 /** Whether callers without any permission to change settings can repeat the operation. */
 function isFrequent({ effect, permission }: OperationRow): boolean {
-  return permission === 'anyone' || (effect === 'idempotent' && (permission === 'append' || permission === 'use'));
+  return permission === 'anyone' || (effect === 'idempotent' && ['append', 'use', 'schedule'].includes(permission));
 }
 
 function redacted(

@@ -27,6 +27,7 @@ import {
 } from '../protocol/index.ts';
 import { OwnLocks } from './access/own-locks.ts';
 import { type Permissions, type Resources, streamsIn, streamsOf } from './access/permissions.ts';
+import { scheduleCaller } from './access/schedule-callers.ts';
 import { deferredStateError } from './access/schedule-states.ts';
 import { isHidden, VISIBLE } from './access/visible-results.ts';
 import type { ApiContext } from './context.ts';
@@ -76,7 +77,7 @@ export function operationTable(context: ApiContext, featureHandlers: readonly Op
 
 function rulesOf(context: ApiContext): Rules {
   const { access, nodes, overviews, logEnds } = context;
-  const { queues, later, streams, groups } = context.features;
+  const { queues, later, streams, groups, schedules } = context.features;
   const ownLocks = new OwnLocks();
   // These change a group without naming its topics. A group also answers to the name of a lock.
   const changesGroup = {
@@ -89,6 +90,9 @@ function rulesOf(context: ApiContext): Rules {
       await catchUp(context);
     },
   };
+  const changesSchedule = (action: 'pause' | 'resume' | 'run' | 'delete'): NonNullable<Rules['pauseSchedule']> => ({
+    handle: ({ schedule }, _signal, caller) => schedules.change(action, schedule, scheduleCaller(caller)),
+  });
   const needsDemotions = { authorize: () => expectDemotionLevel(context) };
   const hiddenTopic = ({ topic, queue }: { topic: string; queue: string }, rights: Rights): string | undefined => {
     const { deadLetters = false } = queues.find(topic, queue) ?? {};
@@ -264,6 +268,22 @@ function rulesOf(context: ApiContext): Rules {
     takeChecks: {
       handle: (fields, signal, caller) => later.outboxes.takeChecks(fields, signal, appendPatternsOf(caller)),
     },
+
+    storeSchedule: {
+      // A stale catalog could bind the schedule to a topic that has been recreated.
+      ...readsCatalog,
+      handle: (fields, _signal, caller) => schedules.store(fields, scheduleCaller(caller)),
+    },
+    listSchedules: { handle: (fields, _signal, { principal }) => schedules.list(fields, principal.rights) },
+    describeSchedule: {
+      handle: ({ schedule }, _signal, caller) => schedules.describe(schedule, scheduleCaller(caller)),
+    },
+    pauseSchedule: changesSchedule('pause'),
+    resumeSchedule: changesSchedule('resume'),
+    runSchedule: changesSchedule('run'),
+    deleteSchedule: changesSchedule('delete'),
+    exportSchedules: { handle: (fields, _signal, { principal }) => schedules.export(fields, principal.rights) },
+    importSchedules: { handle: (fields, _signal, caller) => schedules.import(fields, scheduleCaller(caller)) },
   };
 }
 
@@ -275,15 +295,17 @@ interface NamingFields {
   readonly group?: string | undefined;
   readonly lock?: string | undefined;
   readonly outbox?: string | undefined;
+  readonly schedule?: string | undefined;
 }
 
 /** The default: these field names mean the same in every operation. */
-function namedResources({ topic, stream, topics = [], positions = [], group, lock, outbox }: NamingFields): Resources {
+function namedResources(fields: NamingFields): Resources {
+  const { topic, stream, topics = [], positions = [], group, lock, outbox, schedule } = fields;
   const names = [...(topic === undefined ? [] : [topic]), ...topics, ...positions.map((position) => position.topic)];
   return {
     topics: names.map((name) => ({ name })),
     ...(stream !== undefined && { streams: () => [stream] }),
-    name: group ?? lock ?? outbox,
+    name: group ?? lock ?? outbox ?? schedule,
   };
 }
 

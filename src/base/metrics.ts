@@ -114,6 +114,8 @@ export type MetricName =
   | 'logdrive_later_refused_total'
   | 'logdrive_later_stopped'
   | 'logdrive_later_undecided'
+  | 'logdrive_stored_schedules'
+  | 'logdrive_stored_schedule_runs_total'
   | 'logdrive_schedule_failing'
   | 'logdrive_schedule_overdue'
   | 'logdrive_outbox_open'
@@ -233,6 +235,8 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_later_refused_total: { kind: 'counter', help: 'Batches of delayed records refused because of `limits.delayedBytesMax`.', labels: [] },
   logdrive_later_stopped: { kind: 'gauge', help: 'Partitions whose delayed records are due but cannot be appended.', labels: [] },
   logdrive_later_undecided: { kind: 'gauge', help: 'Partitions whose delayed records were refused or may have been appended, and wait for `logdrive later resolve`.', labels: [] },
+  logdrive_stored_schedules: { kind: 'gauge', help: 'Stored schedules, on the node that runs them.', labels: [] },
+  logdrive_stored_schedule_runs_total: { kind: 'counter', help: 'Runs of stored schedules that this node has completed.', labels: [] },
   logdrive_schedule_failing: { kind: 'gauge', help: '1 for each schedule whose last attempt failed.', labels: ['schedule'] },
   logdrive_schedule_overdue: { kind: 'gauge', help: '1 for each schedule with a due run that no process has worked on for three minutes.', labels: ['schedule'] },
   logdrive_outbox_open: { kind: 'gauge', help: 'Outbox transactions that await a verdict.', labels: [] },

@@ -41,6 +41,7 @@ import {
   type Rights,
   readTopicNameProblem,
   STREAMS_PER_PAGE_MAX,
+  type StoredSchedule,
   shown,
   stepsTopicOf,
   type Timeline,
@@ -56,7 +57,10 @@ import { checkOptions, type OptionNames } from './connection/options.ts';
 import type { RequestOptions, Requests } from './connection/requests.ts';
 import type { TopicDirectory } from './connection/topic-directory.ts';
 import { type JobName, KEY_FIELDS, keyFieldsOf, nameFieldsOf } from './enqueue.ts';
+import type { AnyScheduledRecord, ScheduledRecord } from './schedule/scheduled-record.ts';
+import { type StoredScheduleOptions, storeFieldsOf } from './schedule/stored.ts';
 import { checkSpec } from './spec-options.ts';
+import type { TopicOrName } from './topic-record.ts';
 import {
   differencesOf,
   RETENTION_OPTIONS,
@@ -72,6 +76,12 @@ export interface SnapshotInfo {
   readonly index: number;
   /** The offset after the last one that the snapshot covers. */
   readonly nextOffset: number;
+}
+
+export interface ScheduleFilter extends AdminCallOptions {
+  readonly topic?: string | undefined;
+  /** The beginning of their names. */
+  readonly prefix?: string | undefined;
 }
 
 /** The operations that can leave out partitions without a leader. */
@@ -319,6 +329,26 @@ export interface Admin {
    * @throws LogError DECIDED if they already have the opposite verdict.
    */
   decidePrepared(outbox: string, id: string, verdict: Verdict, options?: AdminCallOptions): Promise<void>;
+  /**
+   * Creates or replaces a schedule whose record the cluster appends, with the caller's permissions and without any
+   * client. A replacement keeps the count of runs and a pause. Needs feature level 12.
+   * @throws LogError WRONG_KIND if a schedule of `client.schedule()` has the name.
+   */
+  storeSchedule<T extends TopicOrName = string>(
+    name: string,
+    options: StoredScheduleOptions,
+    record: ScheduledRecord<T>,
+  ): Promise<StoredSchedule>;
+  /** Lists the stored schedules by name. `client.schedules()` lists the others. */
+  listSchedules(options?: ScheduleFilter): AsyncIterable<StoredSchedule>;
+  /** Returns a stored schedule. @throws LogError NOT_FOUND */
+  describeSchedule(name: string, options?: AdminCallOptions): Promise<StoredSchedule>;
+  /** Pauses a stored schedule. */
+  pauseSchedule(name: string, options?: AdminCallOptions): Promise<StoredSchedule>;
+  /** Resumes a stored schedule, and skips the runs of its pause. */
+  resumeSchedule(name: string, options?: AdminCallOptions): Promise<StoredSchedule>;
+  /** Deletes a stored schedule. @throws LogError NOT_FOUND */
+  deleteSchedule(name: string, options?: AdminCallOptions): Promise<void>;
   /** Deletes a topic and its records. */
   deleteTopic(name: string, options?: AdminCallOptions): Promise<void>;
   /**
@@ -666,6 +696,44 @@ export class ClientAdmin implements Admin {
     checkOptions('resolveLater()', options, { drop: true, ...CALL_OPTIONS });
     const { drop, ...call } = options;
     return (await this.#run('resolveLater', { topic, drop }, call)).records;
+  }
+
+  async storeSchedule(
+    name: string,
+    options: StoredScheduleOptions,
+    record: AnyScheduledRecord,
+  ): Promise<StoredSchedule> {
+    const times = { cron: true, everyMs: true, timeZone: true, missed: true } as const;
+    checkOptions('storeSchedule()', options, { ...times, maxRuns: true, ...CALL_OPTIONS });
+    return await this.#run('storeSchedule', await storeFieldsOf(name, options, record), { signal: options.signal });
+  }
+
+  async *listSchedules(options: ScheduleFilter = {}): AsyncGenerator<StoredSchedule> {
+    checkOptions('listSchedules()', options, { topic: true, prefix: true, ...CALL_OPTIONS });
+    const { topic, prefix, ...call } = options;
+    const filter = { ...(topic !== undefined && { topic }), prefix: prefix || undefined };
+    // The first page is short, because a caller may stop early.
+    for (let page = await this.#run('listSchedules', filter, call); ; ) {
+      yield* page.schedules;
+      if (page.next === undefined) return;
+      page = await this.#run('listSchedules', { ...filter, max: 1_000, after: page.next }, call);
+    }
+  }
+
+  describeSchedule(schedule: string, options?: AdminCallOptions): Promise<StoredSchedule> {
+    return this.#run('describeSchedule', { schedule }, options);
+  }
+
+  pauseSchedule(schedule: string, options?: AdminCallOptions): Promise<StoredSchedule> {
+    return this.#run('pauseSchedule', { schedule }, options);
+  }
+
+  resumeSchedule(schedule: string, options?: AdminCallOptions): Promise<StoredSchedule> {
+    return this.#run('resumeSchedule', { schedule }, options);
+  }
+
+  async deleteSchedule(schedule: string, options?: AdminCallOptions): Promise<void> {
+    await this.#run('deleteSchedule', { schedule }, options);
   }
 
   async listPrepared(options: { readonly outbox?: string } & AdminCallOptions = {}): Promise<readonly PreparedInfo[]> {

@@ -9,6 +9,8 @@ export type {
   JobStep,
   JobWait,
   ListedJob,
+  StoredRecord,
+  StoredSchedule,
 } from '../protocol/index.ts';
 export {
   type Delivery,
@@ -68,6 +70,7 @@ export type {
   RedriveOptions,
   RemoveCompletedOptions,
   Rights,
+  ScheduleFilter,
   SetMirrorOptions,
   SnapshotInfo,
   Timeline,
@@ -119,6 +122,7 @@ export type {
   ScheduleOptions,
   ScheduleStatus,
 } from './schedule/schedule.ts';
+export type { StoredScheduleOptions } from './schedule/stored.ts';
 export type {
   Folded,
   Stream,

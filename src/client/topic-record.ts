@@ -1,9 +1,7 @@
 /** Records that name their topic, as those of outboxes and schedules do. With a handle, its codec applies. */
 import type { NewJob } from './enqueue.ts';
-import { ClientQueue } from './queue/work-queue.ts';
 import type { Encoder } from './records/codec.ts';
 import type { NewRecord } from './records/record.ts';
-import { ClientTopic } from './topic.ts';
 
 /** The name of a topic, or a handle from client.topic() or client.queue(). */
 export type TopicOrName =
@@ -30,9 +28,12 @@ export interface TypedTopic {
   readonly isQueue: boolean;
 }
 
+/** A topic or a queue. Outboxes and schedules encode its records themselves. */
+export abstract class Handle {
+  abstract typedTopic(): TypedTopic;
+}
+
 /** @returns undefined for anything but a handle. */
 export function typedTopicOf(handle: unknown): TypedTopic | undefined {
-  const isQueue = handle instanceof ClientQueue;
-  const topic = isQueue ? ClientQueue.topicOf(handle) : handle;
-  return topic instanceof ClientTopic ? { name: topic.name, codec: ClientTopic.encoderOf(topic), isQueue } : undefined;
+  return handle instanceof Handle ? handle.typedTopic() : undefined;
 }

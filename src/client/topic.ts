@@ -58,6 +58,7 @@ import {
   whenChecked,
 } from './records/record.ts';
 import { ClientStream, type Stream } from './stream/stream.ts';
+import { Handle, type TypedTopic } from './topic-record.ts';
 
 export interface ReadOptions {
   /** The partition to read, which a cursor of one partition implies. Default: 0. */
@@ -221,7 +222,7 @@ const WAIT_MS_LIMIT = 30_000;
 /** Damaged responses before a read fails; each retry uses another node. */
 const FAULTS_MAX = 3;
 
-export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
+export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In> {
   readonly name: string;
   readonly #host: TopicHost;
   readonly #codec: Codec<V, K, In>;
@@ -229,6 +230,7 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
   #keylessAppends: number;
 
   constructor(host: TopicHost, name: string, codec: Codec<V, K, In>) {
+    super();
     const problem = readTopicNameProblem(name);
     if (problem !== undefined) throw new LogError('INVALID', problem);
     this.name = name;
@@ -237,9 +239,8 @@ export class ClientTopic<V, K, In = V> implements Topic<V, K, In> {
     this.#keylessAppends = Math.floor(host.platform.random.next() * 2 ** 31);
   }
 
-  /** Outboxes and schedules encode their records themselves. */
-  static encoderOf<In, K>(topic: ClientTopic<unknown, K, In>): Encoder<In, K> {
-    return topic.#codec;
+  typedTopic(): TypedTopic {
+    return { name: this.name, codec: this.#codec as Encoder<unknown, unknown>, isQueue: false };
   }
 
   async append(record: NewRecord<In, K>, options: AppendOptions = {}): Promise<Ack> {

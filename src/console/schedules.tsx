@@ -2,15 +2,17 @@
 import type { JSX } from 'preact';
 import type { ScheduleInfo } from '../client/browser.ts';
 import { ErrorDetails } from './error-details.tsx';
-import { count, duration } from './format.ts';
+import { count } from './format.ts';
 import { useList } from './polled.ts';
 import { may } from './rights.ts';
 import type { Session } from './session.ts';
+import { StoredSchedules, TIME_COLUMNS } from './stored-schedules.tsx';
 import { Action, Alert, Heading, State, Table, Time } from './ui.tsx';
 
 const ERRORS_MAX = 20;
 
-export function Schedules({ client, caller }: Session): JSX.Element {
+export function Schedules(session: Session): JSX.Element {
+  const { client, caller } = session;
   const { value, problem, refresh } = useList(() => client.schedules(), [client]);
   // Schedules that need attention come first, so that a long list does not hide them.
   const rows = value && [...value].sort((a, b) => Number(needsAttention(b)) - Number(needsAttention(a)));
@@ -22,17 +24,11 @@ export function Schedules({ client, caller }: Session): JSX.Element {
       <Table
         label="Schedules"
         rows={rows}
-        empty="There are no schedules. Create one with client.schedule()."
+        empty="No application runs a schedule. Create one with client.schedule()."
         columns={[
           { title: 'Schedule', cell: ({ name }) => name },
           { title: 'Status', cell: (row) => <Status schedule={row} /> },
-          {
-            title: 'Timing',
-            cell: ({ cron, everyMs, timeZone }) =>
-              cron == null ? `every ${duration(everyMs ?? 0)}` : `${cron} ${timeZone}`,
-          },
-          { title: 'Last run', cell: ({ lastMs }) => <Time ms={lastMs} /> },
-          { title: 'Next run', cell: ({ nextMs }) => <Time ms={nextMs} /> },
+          ...TIME_COLUMNS,
           { title: 'Runs', cell: ({ runs }) => count(runs), isNumber: true },
           { title: 'Last error', cell: ({ failure }) => failure ?? '–' },
           {
@@ -68,6 +64,7 @@ export function Schedules({ client, caller }: Session): JSX.Element {
           ))}
         </section>
       )}
+      <StoredSchedules {...session} />
     </>
   );
 }

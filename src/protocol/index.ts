@@ -34,6 +34,7 @@ export * from './read-token.ts';
 export * from './record-batch.ts';
 export * from './record-batch-builder.ts';
 export * from './records.ts';
+export type * from './stored-schedules.ts';
 export * from './streams.ts';
 export * from './thin-batch.ts';
 export * from './timelines.ts';

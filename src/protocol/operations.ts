@@ -17,6 +17,7 @@ import type { LaterList } from './later.ts';
 import type { Decided, OpenTransactions, PreparedInfo, PreparedList } from './outbox.ts';
 import type { LogEndList, Overview } from './overview.ts';
 import type { Answered, JobExport, JobList, QueueInfo, QueueSettings } from './queues.ts';
+import type { ScheduleExport, ScheduleImport, StoredSchedule, StoredScheduleList } from './stored-schedules.ts';
 import type { StreamInfo, StreamList } from './streams.ts';
 import type { ClusterInfo, MissingPartition, TopicInfo } from './topics.ts';
 
@@ -34,6 +35,7 @@ export type Permission =
   | 'manage'
   | 'use'
   | 'prepare'
+  | 'schedule'
   | 'inspect'
   | 'monitor'
   | 'admin';
@@ -119,6 +121,10 @@ interface ResultTypes {
   readonly preparedList: PreparedList;
   readonly openTransactions: OpenTransactions;
   readonly verdict: Decided;
+  readonly schedule: StoredSchedule;
+  readonly schedules: StoredScheduleList;
+  readonly scheduleExport: ScheduleExport;
+  readonly scheduleImport: ScheduleImport;
   readonly user: UserInfo;
   readonly users: { readonly users: readonly UserInfo[]; readonly versions?: Versions | undefined };
   readonly exportedUser: ExportedUser;
@@ -1024,6 +1030,102 @@ export const OUTBOX_OPERATIONS = {
   },
 } as const;
 
+/** Schedules that the cluster runs itself. */
+export const SCHEDULE_OPERATIONS = {
+  storeSchedule: {
+    http: 'PUT /v1/schedules/:schedule',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'schedule',
+    fields: {
+      schedule: 'text',
+      topic: 'text',
+      record: 'json',
+      cron: 'text?',
+      everyMs: 'count?',
+      timeZone: 'text?',
+      missed: 'text?',
+      maxRuns: 'count?',
+    },
+    secretFields: ['record'],
+    result: 'schedule',
+    level: 12,
+  },
+  listSchedules: {
+    http: 'GET /v1/schedules',
+    status: 200,
+    effect: 'none',
+    permission: 'listed',
+    fields: { topic: 'text?', prefix: 'text?', max: 'count?', after: 'text?' },
+    result: 'schedules',
+    level: 12,
+  },
+  describeSchedule: {
+    http: 'GET /v1/schedules/:schedule',
+    status: 200,
+    effect: 'none',
+    permission: 'inspect',
+    fields: { schedule: 'text' },
+    result: 'schedule',
+    level: 12,
+  },
+  pauseSchedule: {
+    http: 'POST /v1/schedules/:schedule/pause',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'schedule',
+    fields: { schedule: 'text' },
+    result: 'schedule',
+    level: 12,
+  },
+  resumeSchedule: {
+    http: 'POST /v1/schedules/:schedule/resume',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'schedule',
+    fields: { schedule: 'text' },
+    result: 'schedule',
+    level: 12,
+  },
+  runSchedule: {
+    http: 'POST /v1/schedules/:schedule/run',
+    status: 202,
+    effect: 'once',
+    permission: 'schedule',
+    fields: { schedule: 'text' },
+    result: 'schedule',
+    level: 12,
+  },
+  deleteSchedule: {
+    http: 'DELETE /v1/schedules/:schedule',
+    status: 204,
+    effect: 'once',
+    permission: 'schedule',
+    fields: { schedule: 'text' },
+    result: 'done',
+    level: 12,
+  },
+  exportSchedules: {
+    http: 'GET /v1/exports/schedules',
+    status: 200,
+    effect: 'none',
+    permission: 'listed',
+    fields: { after: 'text?', linearizable: 'flag?' },
+    result: 'scheduleExport',
+    level: 12,
+  },
+  importSchedules: {
+    http: 'POST /v1/topics/:topic/schedules/import',
+    status: 200,
+    effect: 'idempotent',
+    permission: 'manage',
+    fields: { topic: 'text', schedules: 'objects?', removed: 'texts?', hold: 'flag?', ifCopy: 'text?' },
+    secretFields: ['schedules', 'removed'],
+    result: 'scheduleImport',
+    level: 12,
+  },
+} as const;
+
 /** Users, their tokens, and issuers of tokens. */
 export const ACCESS_OPERATIONS = {
   setUser: {
@@ -1196,6 +1298,7 @@ type Tables = typeof TOPIC_OPERATIONS &
   typeof STREAM_OPERATIONS &
   typeof LATER_OPERATIONS &
   typeof OUTBOX_OPERATIONS &
+  typeof SCHEDULE_OPERATIONS &
   typeof ACCESS_OPERATIONS;
 
 export type OperationName = keyof Tables;
@@ -1214,6 +1317,7 @@ export const OPERATIONS: { readonly [Name in OperationName]: OperationRow } = {
   ...STREAM_OPERATIONS,
   ...LATER_OPERATIONS,
   ...OUTBOX_OPERATIONS,
+  ...SCHEDULE_OPERATIONS,
   ...ACCESS_OPERATIONS,
 };
 

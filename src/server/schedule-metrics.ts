@@ -1,6 +1,6 @@
 /** The schedules that need attention in a scrape. Healthy schedules have no rows. */
 import type { ScheduleReport } from '../api/index.ts';
-import { limitRows, OTHERS } from './limited-rows.ts';
+import { OTHERS } from './limited-rows.ts';
 import type { PrometheusMetrics } from './prometheus.ts';
 
 const GAUGES = { failing: 'logdrive_schedule_failing', overdue: 'logdrive_schedule_overdue' } as const;
@@ -15,13 +15,8 @@ export function reportSchedules(
     const names = (report?.problems ?? []).flatMap((problem) => (problem.status === status ? problem.schedule : []));
     // The order keeps the same names in their own rows from one scrape to the next.
     const rows = names.sort().map((schedule) => ({ labels: { schedule }, value: 1 }));
-    const merge = (others: readonly unknown[]): (typeof rows)[number] => ({
-      labels: { schedule: OTHERS },
-      value: others.length,
-    });
-    metrics.setRows(
-      metric,
-      limitRows(rows, rowsMax, ({ value }) => value, merge),
-    );
+    const others = Math.max(0, rows.length - rowsMax) + (report?.unlisted?.[status as keyof typeof GAUGES] ?? 0);
+    const merged = others === 0 ? [] : [{ labels: { schedule: OTHERS }, value: others }];
+    metrics.setRows(metric, [...rows.slice(0, rowsMax), ...merged]);
   }
 }

@@ -59,7 +59,16 @@ export async function untilIdle(parts: ActivityParts, timeoutMs: number): Promis
 async function observe(parts: ActivityParts): Promise<readonly Observation[]> {
   const { topics } = await parts.client.admin.run('listTopics', {});
   const ofTopics = await Promise.all(topics.map(({ name }) => observeTopic(parts, name).catch(unlessDeleted)));
-  return [...ofTopics.flat(), ...(await observeTasks(parts))];
+  return [...ofTopics.flat(), ...(await observeTasks(parts)), ...(await observeStoredSchedules(parts))];
+}
+
+/** The retries of a failing schedule are not waited for, because they may never succeed. */
+async function observeStoredSchedules(parts: ActivityParts): Promise<readonly Observation[]> {
+  const schedules = await collect(parts.client.admin.listSchedules());
+  return schedules.map(({ name, runs, nextMs = Infinity, upcomingMs, requestedMs }) => {
+    const state = `stored schedule "${name}" has run ${runs} times, and is due at ${nextMs}`;
+    return dueAt(parts, state, upcomingMs ?? requestedMs ?? nextMs);
+  });
 }
 
 function unlessDeleted(error: unknown): never[] {

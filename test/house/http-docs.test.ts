@@ -11,6 +11,7 @@ import {
   type OperationRow,
   OUTBOX_OPERATIONS,
   QUEUE_OPERATIONS,
+  SCHEDULE_OPERATIONS,
   STREAM_OPERATIONS,
   TOPIC_OPERATIONS,
 } from '../../src/protocol/index.ts';
@@ -38,6 +39,7 @@ test.each([
   ['streams', STREAM_OPERATIONS],
   ['later', LATER_OPERATIONS],
   ['outboxes', OUTBOX_OPERATIONS],
+  ['schedules', SCHEDULE_OPERATIONS],
   ['access', ACCESS_OPERATIONS],
 ])('docs/http.md lists the operations on %s', (name, operations) => {
   expectPart({ document: 'docs/http.md', name, writer: 'src/protocol/operations.ts' }, operationsText(operations));

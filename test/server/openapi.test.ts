@@ -262,6 +262,16 @@ async function useCopies(call: Call): Promise<void> {
   const parcel = encodeRecordBatch([{ value: Buffer.from('waiting') }], { nowMs: 1, crc32c });
   await call('importParcel', { ...copy, partition: 0, batches: Buffer.from(parcel).toString('base64') });
   await call('exportParcels', { ...copy, partition: 0 });
+  const daily = { schedule: 'daily' };
+  await call('storeSchedule', { ...daily, topic, cron: '@daily', maxRuns: 3, record: { value: 'a', priority: 1 } });
+  await call('runSchedule', daily);
+  await call('pauseSchedule', daily);
+  await call('resumeSchedule', daily);
+  await call('describeSchedule', daily);
+  await call('listSchedules', { prefix: 'd' });
+  const { schedules } = await call('exportSchedules');
+  await call('deleteSchedule', daily);
+  await call('importSchedules', { ...copy, schedules, hold: true });
   await call('promoteTopic', copy);
   await call('appendRecords', { topic, records: ONE, deliverAtMs: new Date(Date.now() + 600_000).toISOString() });
   const [{ id, dueMs, batch }] = (await call('listLater', { topic, batches: true })).later;

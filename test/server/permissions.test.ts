@@ -56,6 +56,7 @@ const ALLOWED: Readonly<Record<Permission, readonly string[]>> = {
   manage: ['manage'],
   use: ['member'],
   prepare: ['names', 'member', 'own'],
+  schedule: ['names', 'member', 'own'],
   inspect: ['names', 'member', 'monitor', 'own'],
   monitor: ['monitor'],
   admin: [],
@@ -99,6 +100,8 @@ const FIELDS = {
   grants: [{ monitor: true }],
   outbox: 'billing',
   records: [],
+  schedule: 'billing',
+  record: {},
   later: [],
   verdict: 'commit',
   mirror: { source: 'eu.example', clusterId: 'eu', topicId: 1, epoch: 1 },
@@ -247,8 +250,8 @@ function expectAnswer(permission: Permission, user: string, code: string, fields
   const isOnStream = fields.stream !== undefined && ON_STREAMS.includes(permission);
   const others = [...(needsNamesOnly ? ['names', 'own'] : []), ...(isOnStream ? ['own'] : [])];
   const isAllowed = ['admin', ...ALLOWED[permission], ...others].includes(user);
-  // An operation for administrators is refused before its topic is looked at.
-  const checksTopic = permission !== 'admin' && 'topic' in fields;
+  // An operation for administrators, or on a schedule, is refused before its topic is looked at.
+  const checksTopic = permission !== 'admin' && permission !== 'schedule' && 'topic' in fields;
   const isHidden = permission === 'use' ? user === 'names' && namesTopics : checksTopic && BLIND.includes(user);
   if (isAllowed) expect(['FORBIDDEN', 'UNAUTHENTICATED'], `${user}: ${code}`).not.toContain(code);
   else expect(code, user).toBe(isHidden ? 'TOPIC_NOT_FOUND' : 'FORBIDDEN');

@@ -3,6 +3,7 @@
  * catalog.
  */
 
+import type { Author } from '../../features/stored-schedules/index.ts';
 import type { AccessState, Catalog } from '../../machines/index.ts';
 import type { BrokerOptions, NodeContext } from '../../node/index.ts';
 import { ALL_RIGHTS, LogError, type Rights, TOKEN_BYTES_MAX } from '../../protocol/index.ts';
@@ -33,6 +34,8 @@ const JSON_WEB_TOKEN = /^[^.]+\.[^.]+\.[^.]*$/;
 
 /** The owner of the data: this process, and programs that can read its data directory. */
 const OWNER: Holder = { name: 'owner', kind: 'owner', rightsIn: () => ALL_RIGHTS };
+
+const IN_PROCESS: Credential = { token: undefined, isForwarded: false, address: '', protocol: 'in-process' };
 
 export class Authenticator implements AccessSource {
   readonly #parts: AuthenticatorParts;
@@ -77,7 +80,24 @@ export class Authenticator implements AccessSource {
 
   /** Returns the principal of this process. */
   owner(): Principal {
-    return new Principal(OWNER, { token: undefined, isForwarded: false, address: '', protocol: 'in-process' }, this);
+    return new Principal(OWNER, IN_PROCESS, this);
+  }
+
+  /** Returns the principal as which a stored schedule runs. It has the current permissions of the author. */
+  principalOf(author: Author): Principal {
+    return new Principal(this.#holderOfAuthor(author), IN_PROCESS, this);
+  }
+
+  isRevoked(author: Author): boolean {
+    return author.kind === 'issuer' && this.#parts.issuerTokens.isAuthorRevoked(this.access, author);
+  }
+
+  #holderOfAuthor(author: Author): Holder {
+    if (author.kind === 'issuer') return this.#parts.issuerTokens.holderOfAuthor(author);
+    if (author.kind === 'anonymous') return this.#anonymous(author);
+    if (author.kind === 'owner') return OWNER;
+    const { name } = author;
+    return { name, kind: 'user', rightsIn: ({ users }) => users.find((user) => user.name === name)?.rights };
   }
 
   get access(): AccessState {
@@ -172,7 +192,7 @@ export class Authenticator implements AccessSource {
     }
   }
 
-  #anonymous({ isForwarded }: Credential): Holder {
+  #anonymous({ isForwarded }: Pick<Credential, 'isForwarded'>): Holder {
     const { anonymous } = this.#parts;
     const rightsIn = (): Rights | undefined => {
       if (anonymous === 'yes' || (anonymous === 'local' && !isForwarded)) return ALL_RIGHTS;
@@ -180,7 +200,8 @@ export class Authenticator implements AccessSource {
       this.#warnOfProxy();
       return ALL_RIGHTS;
     };
-    return { name: 'anonymous', kind: 'anonymous', rightsIn };
+    const identity = { name: 'anonymous', kind: 'anonymous' } as const;
+    return { ...identity, rightsIn, authorIn: () => ({ ...identity, isForwarded }) };
   }
 
   /** Whether the cluster never had users. Deleting the last user must not open the node to everybody behind a proxy. */

@@ -7,14 +7,27 @@ const LISTS = [...TOPIC_RIGHTS, 'names'] as const;
 
 /** Returns the permissions of all grants whose conditions the claims meet. */
 export function grantedPermissions(grants: readonly Grant[], claims: Claims): Rights {
-  const fitting = grants.filter(({ when = {} }) =>
-    Object.entries(when).every(([path, text]) => valuesAt(claims, path).includes(text)),
-  );
+  const fitting = fittingGrants(grants, claims);
   if (fitting.some(({ admin }) => admin === true)) return ALL_RIGHTS;
   return {
     ...listsOf((right) => fitting.flatMap((grant) => grant[right] ?? [])),
     ...(fitting.some(({ monitor }) => monitor === true) && { monitor: true }),
   };
+}
+
+/** Returns only those values of the claims that meet the conditions of a grant, by path. They earn the same grants. */
+export function grantingClaims(grants: readonly Grant[], claims: Claims): Readonly<Record<string, readonly string[]>> {
+  const values = new Map<string, readonly string[]>();
+  for (const [path, text] of fittingGrants(grants, claims).flatMap(({ when = {} }) => Object.entries(when))) {
+    values.set(path, [...new Set([...(values.get(path) ?? []), text])]);
+  }
+  return Object.fromEntries(values);
+}
+
+function fittingGrants(grants: readonly Grant[], claims: Claims): readonly Grant[] {
+  return grants.filter(({ when = {} }) =>
+    Object.entries(when).every(([path, text]) => valuesAt(claims, path).includes(text)),
+  );
 }
 
 /** The values of a claim that a condition can match: a string, a boolean, or the items of a list. */

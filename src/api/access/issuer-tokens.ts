@@ -1,6 +1,7 @@
 /** Finds the holder of a token that an issuer signed: a JSON Web Token. */
 import type { Env } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import type { Author } from '../../features/stored-schedules/index.ts';
 import type { AccessState, Revocation } from '../../machines/index.ts';
 import {
   ISSUER_CLOCK_MS,
@@ -14,7 +15,7 @@ import {
   rightsOf,
   shown,
 } from '../../protocol/index.ts';
-import { commonPermissions, grantedPermissions } from './grants.ts';
+import { commonPermissions, grantedPermissions, grantingClaims } from './grants.ts';
 import type { IssuerKeys } from './issuer-keys.ts';
 import type { Holder } from './principal.ts';
 import { headOf, type VerifiedToken, verified } from './signatures.ts';
@@ -38,6 +39,8 @@ interface CheckedToken {
   /** The key that signed the token. */
   readonly key: PublicKey;
 }
+
+type IssuerAuthor = Extract<Author, { readonly kind: 'issuer' }>;
 
 export interface IssuerTokensParts {
   readonly env: Env;
@@ -76,26 +79,53 @@ export class IssuerTokens {
   async holderOf(text: string): Promise<Holder> {
     const digest = digestOf(text).toString('base64');
     const token = this.#find(digest) ?? (await this.#check(text, digest));
-    const { issuer, subject, expiresAtMs } = token;
+    const { issuer, subject, issuedAtMs, expiresAtMs, claims } = token;
+    const name = `${issuer}:${subject}`;
     return {
-      name: `${issuer}:${subject}`,
+      name,
       kind: 'issuer',
       expiresAtMs,
       rightsIn: (access) => this.#rightsIn(access, token),
+      authorIn: ({ issuers }) => {
+        const grants = issuers.find((one) => one.name === issuer)?.grants ?? [];
+        return { name, kind: 'issuer', issuedAtMs, claims: grantingClaims(grants, claims) };
+      },
     };
   }
 
-  /** Returns undefined if the token's key was removed, or the tokens of its subject were revoked. */
-  #rightsIn({ issuers, revocations }: AccessState, token: CheckedToken): Rights | undefined {
-    const { subject, issuedAtMs, claims, wanted } = token;
-    const issuer = issuers.find(({ name }) => name === token.issuer);
-    if (issuer === undefined || !this.#hasKey(issuer, token)) return undefined;
+  /**
+   * The author of a stored schedule outlives its token and the token's key. The permissions that the token has claimed
+   * were checked when the schedule was stored, and cannot change.
+   */
+  holderOfAuthor(author: IssuerAuthor): Holder {
+    const rightsIn = (access: AccessState): Rights | undefined => {
+      const issuer = access.issuers.find(({ name }) => author.name.startsWith(`${name}:`));
+      if (issuer === undefined || this.isAuthorRevoked(access, author)) return undefined;
+      return grantedPermissions(issuer.grants, author.claims);
+    };
+    return { name: author.name, kind: 'issuer', rightsIn };
+  }
+
+  isAuthorRevoked(access: AccessState, { name, issuedAtMs }: IssuerAuthor): boolean {
+    // The name of an issuer contains no colon.
+    const at = name.indexOf(':');
+    return this.#isRevoked(access, { issuer: name.slice(0, at), subject: name.slice(at + 1), issuedAtMs });
+  }
+
+  #isRevoked({ revocations }: AccessState, token: Pick<CheckedToken, 'issuer' | 'subject' | 'issuedAtMs'>): boolean {
     if (revocations !== this.#revocations.list) {
       const bySubject = new Map(revocations.map((row) => [rowOf(row.issuer, row.subject), row]));
       this.#revocations = { list: revocations, bySubject };
     }
-    const revocation = this.#revocations.bySubject.get(rowOf(issuer.name, subject));
-    if (revocation !== undefined && issuedAtMs <= revocation.issuedBeforeMs) return undefined;
+    const revocation = this.#revocations.bySubject.get(rowOf(token.issuer, token.subject));
+    return revocation !== undefined && token.issuedAtMs <= revocation.issuedBeforeMs;
+  }
+
+  /** Returns undefined if the token's key was removed, or the tokens of its subject were revoked. */
+  #rightsIn(access: AccessState, token: CheckedToken): Rights | undefined {
+    const { claims, wanted } = token;
+    const issuer = access.issuers.find(({ name }) => name === token.issuer);
+    if (issuer === undefined || !this.#hasKey(issuer, token) || this.#isRevoked(access, token)) return undefined;
     const granted = grantedPermissions(issuer.grants, claims);
     if (wanted === undefined) return isOwn(issuer) ? NO_RIGHTS : granted;
     return commonPermissions(granted, wanted);

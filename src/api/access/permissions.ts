@@ -45,7 +45,7 @@ export interface Resources {
   readonly isPartial?: boolean;
   /** The names of the topics that the request creates. */
   readonly newTopics?: readonly string[];
-  /** A consumer group, a lock or an outbox. */
+  /** A consumer group, a lock, an outbox or a schedule. */
   readonly name?: string | undefined;
 }
 
@@ -124,6 +124,7 @@ export class Permissions {
         for (const topic of topics) this.#expectOnTopic('read', topic, rights);
         return;
       case 'prepare':
+      case 'schedule':
         this.#expectName(name, rights);
         return;
       case 'inspect':

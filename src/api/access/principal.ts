@@ -4,6 +4,7 @@
  * or their keys change.
  */
 import type { Identity } from '../../broker/api.ts';
+import type { Author } from '../../features/stored-schedules/index.ts';
 import type { AccessState, StoredSession, StoredToken } from '../../machines/index.ts';
 import { type CallerInfo, LogError, NO_RIGHTS, type Rights } from '../../protocol/index.ts';
 
@@ -22,6 +23,8 @@ export interface Holder {
   readonly expiresAtMs?: number | undefined;
   /** The stored token or session, if the holder is a user. */
   readonly token?: StoredToken | StoredSession;
+  /** What a stored schedule keeps of the holder, if that is more than its name and kind. */
+  authorIn?(access: AccessState): Author;
   /** Returns undefined if the credential is no longer accepted. */
   rightsIn(access: AccessState): Rights | undefined;
 }
@@ -58,6 +61,12 @@ export class Principal {
 
   get expiresAtMs(): number | undefined {
     return this.#holder.expiresAtMs;
+  }
+
+  /** The caller as the author of a stored schedule. */
+  get author(): Author {
+    const { name, kind } = this.#holder;
+    return this.#holder.authorIn?.(this.#source.access) ?? { name, kind: kind === 'owner' ? 'owner' : 'user' };
   }
 
   /** Undefined if the caller is not a user. */

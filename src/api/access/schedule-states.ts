@@ -5,6 +5,7 @@
 
 import type { AppendRequest } from '../../broker/api.ts';
 import type { Streams } from '../../features/streams/index.ts';
+import type { Routes } from '../../node/index.ts';
 import { LogError, SCHEDULES_TOPIC } from '../../protocol/index.ts';
 
 const BATCH_BYTES_MAX = 16 * 1024;
@@ -35,6 +36,11 @@ export async function admitScheduleState(
       if (!LogError.is(error) || error.code !== 'NOT_FOUND') throw error;
     }
   }
+}
+
+/** Whether the append creates the schedule of a client. */
+export function isNewSchedule(routes: Pick<Routes, 'nameOf'>, { topic, ifVersion }: AppendRequest): boolean {
+  return ifVersion === 'new' && ('name' in topic ? topic.name : routes.nameOf(topic.id)) === SCHEDULES_TOPIC;
 }
 
 /** The error for a delayed or prepared record in `.schedules`, which would bypass these limits. */

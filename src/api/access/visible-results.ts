@@ -17,11 +17,14 @@ import {
 
 type QueueOperation = 'createQueue' | 'setQueue' | 'listQueues' | 'describeQueue' | 'getJob' | 'exportJobs';
 
+/** Their leader gets the caller's permissions, so that it fills each page with what the caller may see. */
+type FilteredByLeader = 'listSchedules' | 'describeSchedule' | 'exportSchedules';
+
 /** Matches the names of topics in an error message. */
 const TOPIC_NAMES = /(?<=topic ")[^"]*/gi;
 
 export const VISIBLE: {
-  readonly [Name in OperationsWith<'find' | 'listed' | 'inspect'> | QueueOperation]: (
+  readonly [Name in Exclude<OperationsWith<'find' | 'listed' | 'inspect'>, FilteredByLeader> | QueueOperation]: (
     result: ResultOf<Name>,
     rights: Rights,
     fields: FieldsOf<Name>,

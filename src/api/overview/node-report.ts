@@ -13,6 +13,6 @@ export interface NodeReport extends NodeOverview {
   /** The consumer groups with the highest lag. */
   readonly lags: readonly GroupLag[];
   readonly queues: readonly QueueUse[];
-  /** Only the leader of `.schedules` reports schedules, from version 0.4.0 on. */
+  /** Only the leaders of `.schedules` and of the stored schedules report them, from version 0.4.0 on. */
   readonly schedules?: ScheduleReport | undefined;
 }

@@ -159,10 +159,12 @@ function stallProblems({ queues }: Facts): readonly Problem[] {
 }
 
 function scheduleProblems({ reports }: Facts): readonly Problem[] {
-  // After an election, two nodes may briefly report as the leader.
-  const { problems = [], missing } = reports.find(({ schedules }) => schedules !== undefined)?.schedules ?? {};
+  const all = reports.flatMap(({ schedules }) => schedules ?? []);
+  // Each kind of schedule has its leader. After an election, two nodes may briefly report as the same one.
+  const problems = [...new Map(all.flatMap(({ problems }) => problems.map((one) => [one.schedule, one]))).values()];
+  const missing = all.find((report) => report.missing !== undefined)?.missing;
   const known = problems.map(({ schedule, status, reason }): Problem => {
-    const what = status === 'failing' ? `is failing: ${reason}` : 'is overdue: no process is working on its run.';
+    const what = `is ${status}: ${reason ?? 'no process is working on its run.'}`;
     return { severity: 'warning', kind: `schedule-${status}`, text: `Schedule ${schedule} ${what}`, schedule };
   });
   if (missing === undefined) return known;

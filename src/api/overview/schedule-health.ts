@@ -1,6 +1,7 @@
 /**
  * Finds the schedules that are failing or overdue. The leader of `.schedules` reports them, because their own processes
- * may be dead. It reads a state again only after it has changed, and only when somebody asks.
+ * may be dead. It reads a state again only after it has changed, and only when somebody asks. The leader of the stored
+ * schedules reports those.
  */
 import { onLogError } from '../../base/background.ts';
 import { captureError, shortReason, summarizeError } from '../../base/error-info.ts';
@@ -8,6 +9,7 @@ import { sleep } from '../../base/sleep.ts';
 import type { Caller } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
 import { recordsOf } from '../../broker/stored-records.ts';
+import type { StoredSchedules } from '../../features/stored-schedules/index.ts';
 import type { Streams } from '../../features/streams/index.ts';
 import { SCHEDULES_TOPIC, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';
 import { decodeState, type ScheduleState, type ScheduleStatus, statusOf } from '../../protocol/schedule/index.ts';
@@ -21,6 +23,8 @@ export interface ScheduleProblem {
 
 export interface ScheduleReport {
   readonly problems: readonly ScheduleProblem[];
+  /** How many more stored schedules have a problem. */
+  readonly unlisted?: Readonly<Record<ScheduleProblem['status'], number>> | undefined;
   /** Why the problems may be incomplete. */
   readonly missing?: string | undefined;
 }
@@ -38,6 +42,7 @@ const REASON_CHARS_MAX = 500;
 export class ScheduleHealth {
   readonly #context: Pick<Context, 'env' | 'host' | 'fetch'>;
   readonly #streams: Pick<Streams, 'listStreams'>;
+  readonly #stored: Pick<StoredSchedules, 'problems'>;
   readonly #caller: Caller = { name: 'schedules', address: '', protocol: 'in-process', inflightBytes: 0 };
   readonly #known = new Map<string, Known>();
   /** The tail of `.schedules` when the last complete refresh began. Every write and every deletion moves the tail. */
@@ -45,13 +50,24 @@ export class ScheduleHealth {
   /** Resolves with the reason if the refresh fails. */
   #refreshing: Promise<string | undefined> | undefined;
 
-  constructor(context: Pick<Context, 'env' | 'host' | 'fetch'>, streams: Pick<Streams, 'listStreams'>) {
+  constructor(
+    context: Pick<Context, 'env' | 'host' | 'fetch'>,
+    streams: Pick<Streams, 'listStreams'>,
+    stored: Pick<StoredSchedules, 'problems'>,
+  ) {
     this.#context = context;
     this.#streams = streams;
+    this.#stored = stored;
   }
 
-  /** @returns undefined unless this node leads `.schedules`. */
+  /** @returns undefined unless this node leads `.schedules` or the stored schedules. */
   async report(): Promise<ScheduleReport | undefined> {
+    const [ofClients, stored] = await Promise.all([this.#ofClients(), this.#stored.problems()]);
+    if (stored === undefined) return ofClients;
+    return { ...ofClients, problems: [...(ofClients?.problems ?? []), ...stored.problems], unlisted: stored.unlisted };
+  }
+
+  async #ofClients(): Promise<ScheduleReport | undefined> {
     const { env, host } = this.#context;
     const groupId = host.catalog.topic(SCHEDULES_TOPIC)?.partitions[0]?.groupId;
     const partition = groupId === undefined ? undefined : host.get(groupId);

@@ -35,6 +35,7 @@ import {
 } from '../enqueue.ts';
 import type { Codec, Encoder } from '../records/codec.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import { Handle, type TypedTopic, typedTopicOf } from '../topic-record.ts';
 import { continueTrace } from '../trace.ts';
 import type { Job } from './job.ts';
 import { type WithValue, withValue } from './job-value.ts';
@@ -167,7 +168,7 @@ interface QueueHost extends StreamHost {
 
 type QueueTopic<K, In> = Pick<WorkQueue<never, K, In>, 'name' | 'enqueue'>;
 
-export class ClientQueue<V, K, In = V> implements WorkQueue<V, K, In> {
+export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K, In> {
   readonly name: string;
   readonly #topic: QueueTopic<K, In>;
   readonly #host: QueueHost;
@@ -176,6 +177,7 @@ export class ClientQueue<V, K, In = V> implements WorkQueue<V, K, In> {
   readonly #limit: TimeLimit;
 
   constructor(host: QueueHost, topic: QueueTopic<K, In>, codec: Codec<V, K, In>, name: string, limit: TimeLimit) {
+    super();
     const problem = nameProblem('queue', name);
     if (problem !== undefined) throw new LogError('INVALID', problem);
     this.name = name;
@@ -186,9 +188,8 @@ export class ClientQueue<V, K, In = V> implements WorkQueue<V, K, In> {
     this.#limit = limit;
   }
 
-  /** The handle of the queue's topic, for outboxes and schedules. */
-  static topicOf(queue: ClientQueue<unknown, unknown>): unknown {
-    return queue.#topic;
+  typedTopic(): TypedTopic {
+    return { ...typedTopicOf(this.#topic)!, isQueue: true };
   }
 
   enqueue(jobs: readonly NewJob<In, K>[], options?: EnqueueOptions): Promise<Enqueued[]>;

@@ -12,9 +12,12 @@ import {
   begun,
   charged,
   done,
+  FAILURE_CHARS_MAX,
   HEARTBEAT_MS,
   isSettled,
   nextStep,
+  RETRY_MS_MAX,
+  RETRY_MS_MIN,
   requestedMsOf,
   runAfter,
   type ScheduleState,
@@ -61,11 +64,8 @@ type Outcome = 'continue' | 'retry';
 
 /** The longest sleep, because the clock may be set and the machine suspended. */
 const SLEEP_MS_MAX = 60_000;
-const RETRY_MS_MIN = 1_000;
-const RETRY_MS_MAX = 60_000;
 /** A handler without a time limit is reported when it holds up the next run and has run for this long. */
 const OVERRUN_MS_MIN = 600_000;
-const FAILURE_CHARS_MAX = 500;
 /** Half of what a user may append to `.schedules` at a time. */
 const ERROR_BYTES_MAX = 8 * 1024;
 

@@ -18,6 +18,7 @@ import {
   nextDueMs,
   requested,
   requestedMsOf,
+  runAfter,
   type ScheduleState,
   type ScheduleStatus,
   statusOf,
@@ -66,6 +67,8 @@ export interface ScheduleInfo extends Times, Pick<ScheduleState, 'runs' | 'lastM
   readonly name: string;
   /** When the next run is due. A past time means that it is running or failing, or that no process is alive. */
   readonly nextMs: number;
+  /** While it is failing: the first scheduled time in the future. */
+  readonly upcomingMs?: number;
   /** The status by the cluster's clock. */
   readonly status: ScheduleStatus;
   /** The whole error behind `failure`. */
@@ -149,7 +152,12 @@ export async function requestRun(host: RunnerHost, name: string): Promise<void> 
   const request = (state: ScheduleState): ScheduleState =>
     state.runs === known?.state.runs ? requested(state, nowMs) : state;
   const stored = known && (await store.update(known, request));
-  if (stored === undefined) throw new LogError('NOT_FOUND', `There is no schedule "${name}".`);
+  if (stored !== undefined) return;
+  await host.requests.run('runSchedule', { schedule: name }).catch((error: unknown) => {
+    // Nodes before 0.6.0 store no schedules.
+    if (!LogError.is(error) || (error.code !== 'NOT_FOUND' && error.code !== 'UNSUPPORTED')) throw error;
+    throw new LogError('NOT_FOUND', `There is no schedule "${name}".`);
+  });
 }
 
 function checkName(name: string): void {
@@ -185,7 +193,7 @@ function infoOf(name: string, state: ScheduleState, nowMs: number): ScheduleInfo
     runs,
     ...(lastMs !== undefined && { lastMs }),
     ...(abandoned !== undefined && { abandoned }),
-    ...(failure !== undefined && { failure }),
+    ...(failure !== undefined && { failure, upcomingMs: runAfter(state, nowMs) }),
     ...(lastError?.runs === runs && { error: captureError(lastError.error), failedAtMs: lastError.atMs }),
     ...(requestedMs !== undefined && { requestedMs }),
     nextMs: nextDueMs(state),

@@ -2,20 +2,19 @@
  * Appends the record of a run. Every process sends it to the stored partition, as the same producer and with the due
  * time as its epoch. The partition appends the first copy and acknowledges the others.
  */
-import {
-  encodeRecordBatch,
-  isBytes,
-  type JobOptions,
-  LogError,
-  partitionOfKey,
-  routingKeyOf,
-  type TopicInfo,
-} from '../../protocol/index.ts';
-import type { Target } from '../../protocol/schedule/index.ts';
-import { jobOptionsOf, type NewJobOptions, withNameRule } from '../enqueue.ts';
+import { encodeRecordBatch, isBytes, LogError, routingKeyOf, type TopicInfo } from '../../protocol/index.ts';
+import { epochOf, newTarget, optionsOfRun, type Target } from '../../protocol/schedule/index.ts';
+import { jobOptionsOf, type NewJobOptions } from '../enqueue.ts';
 import { encodeJobList } from '../job-list.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
-import { encodeContent, encodeHeaders, type NewRecord, newScratch, typeNameOf } from '../records/record.ts';
+import {
+  encodeContent,
+  encodeHeaders,
+  type NewRecord,
+  newScratch,
+  type RecordScratch,
+  typeNameOf,
+} from '../records/record.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from '../topic-record.ts';
 
 /**
@@ -51,6 +50,25 @@ const TEXT = new TextEncoder();
  */
 export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecord): Promise<EncodedRecord> {
   const { platform, pool } = host;
+  const { topic, record } = contentOf(given);
+  record.ownHeaders = record.headers.length;
+  record.timestampMs = platform.clock.nowMs();
+  const options = optionsOfRun(jobOptionsOf(given, record.key, record.timestampMs));
+  const isJobList = Object.keys(options).length > 0;
+  const batch = isJobList
+    ? encodeJobList(host, [{ record, options }])
+    : encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c: platform.crc32c });
+  await record.checked;
+  const limitBytes = pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
+  const routingKey = routingKeyOf({ ...options, key: record.key });
+  if (batch.length <= limitBytes) return { topic, key: record.key, routingKey, batch, isJobList };
+  throw new LogError('TOO_LARGE', `A scheduled record takes ${batch.length} bytes; the limit is ${limitBytes}.`, {
+    details: { limitBytes, actualBytes: batch.length },
+  });
+}
+
+/** @throws LogError INVALID */
+export function contentOf(given: AnyScheduledRecord): { readonly topic: string; readonly record: RecordScratch } {
   const { key, value, headers } = given;
   const typed = typedTopicOf(given.topic);
   const record = newScratch();
@@ -63,27 +81,7 @@ export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecor
     throw new LogError('INVALID', `${what} For JSON, pass client.topic(name, json()) as the topic.`);
   }
   record.headers = encodeHeaders(headers ?? []);
-  record.ownHeaders = record.headers.length;
-  record.timestampMs = platform.clock.nowMs();
-  const job = typed?.isQueue === true ? withNameRule(given) : given;
-  const options = optionsOfRun(jobOptionsOf(job, record.key, record.timestampMs));
-  const isJobList = Object.keys(options).length > 0;
-  const batch = isJobList
-    ? encodeJobList(host, [{ record, options }])
-    : encodeRecordBatch([record], { nowMs: record.timestampMs, crc32c: platform.crc32c });
-  await record.checked;
-  const limitBytes = pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
-  const topic = typed?.name ?? (given.topic as string);
-  const routingKey = routingKeyOf({ ...options, key: record.key });
-  if (batch.length <= limitBytes) return { topic, key: record.key, routingKey, batch, isJobList };
-  throw new LogError('TOO_LARGE', `A scheduled record takes ${batch.length} bytes; the limit is ${limitBytes}.`, {
-    details: { limitBytes, actualBytes: batch.length },
-  });
-}
-
-/** On a topic with streams, a name without `keepNameMs` would stay taken, and only the first run would add a job. */
-function optionsOfRun(options: JobOptions): JobOptions {
-  return options.name === undefined ? options : { keepNameMs: 0, ...options };
+  return { topic: typed?.name ?? (given.topic as string), record };
 }
 
 /** The partition for a run: the stored one, unless that is of another run, another topic or a deleted topic. */
@@ -96,8 +94,7 @@ export function targetOf(
   const isSameRun = stored?.dueMs === dueMs && stored.clusterId === clusterId;
   // Topic ids grow, and the metadata of this process may be older than that of the process that chose.
   if (isSameRun && stored.topic === topic.name && stored.topicId >= topic.id) return stored;
-  const partition = partitionOfKey(isBytes(key) ? key : TEXT.encode(key), topic.partitions.length);
-  return { dueMs, clusterId, topic: topic.name, topicId: topic.id, partition };
+  return newTarget({ dueMs, clusterId }, topic, key);
 }
 
 /**
@@ -108,14 +105,14 @@ export function isMisplaced(error: LogError): boolean {
   return error.code === 'INVALID' && error.outcome === 'none' && error.details.records !== undefined;
 }
 
-/** Two runs are never due in the same second, so each has an epoch of its own. */
 export async function appendOnce(
   host: SenderHost,
   { batch: bytes, isJobList }: EncodedRecord,
   producerId: string,
-  { dueMs, topic, topicId, partition }: Target,
+  target: Target,
 ): Promise<void> {
-  const producer = { producerId, epoch: Math.floor(dueMs / 1_000) };
+  const { topic, topicId, partition } = target;
+  const producer = { producerId, epoch: epochOf(target) };
   const sender = new PartitionSender(host, { topic, topicId, partition }, producer, 1, () => undefined);
   try {
     await new Promise<void>((resolve, reject) => {

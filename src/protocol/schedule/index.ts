@@ -1,4 +1,5 @@
-/** The stored state of schedules. Clients write it, and nodes read it to report problems. */
+/** The rules and the state of schedules, for those that clients run and those that the cluster runs. */
+export * from './attempt.ts';
 export * from './cron.ts';
 export * from './cron-expression.ts';
 export * from './format.ts';

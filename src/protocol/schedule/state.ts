@@ -101,8 +101,9 @@ export function isSettled(state: ScheduleState, dueMs: number): boolean {
   return dueMs < nextDueMs(state);
 }
 
-export function isBegun(state: ScheduleState): boolean {
-  return state.failedMs !== undefined && !isSettled(state, state.failedMs);
+/** @param nextMs The result of nextDueMs(), if the caller has it. */
+export function isBegun(state: ScheduleState, nextMs?: number): boolean {
+  return state.failedMs !== undefined && state.failedMs >= (nextMs ?? nextDueMs(state));
 }
 
 /** When a run was requested, if that request is still open. */
@@ -174,6 +175,12 @@ export function settledUntil(state: ScheduleState, dueMs: number): ScheduleState
     firstFailure: undefined,
     target: undefined,
   };
+}
+
+/** Settles all runs that are due at a time, without attempting them. */
+export function skippedUntil(state: ScheduleState, atMs: number): ScheduleState {
+  const dueMs = latestDueMs(state, atMs);
+  return dueMs === undefined ? state : settledUntil(state, dueMs);
 }
 
 /** An interval counts from its cursor, so a run that precedes the series, such as an extra one, must not move it. */

@@ -14,11 +14,11 @@ export const HEARTBEAT_MS = 60_000;
 const OVERDUE_MS = 3 * HEARTBEAT_MS;
 
 /** Returns the status as a function of time, which is cheap to call while the state stays the same. */
-export function statusOf(state: ScheduleState): (nowMs: number) => ScheduleStatus {
+export function statusOf(state: ScheduleState, nextMs: number = nextDueMs(state)): (nowMs: number) => ScheduleStatus {
   if (state.failure !== undefined) return () => 'failing';
-  const dueMs = Math.min(nextDueMs(state), requestedMsOf(state) ?? Number.POSITIVE_INFINITY);
+  const dueMs = Math.min(nextMs, requestedMsOf(state) ?? Number.POSITIVE_INFINITY);
   const overdueMs = Math.max(dueMs, state.activeMs ?? 0) + OVERDUE_MS;
-  const status = isBegun(state) ? 'running' : 'waiting';
+  const status = isBegun(state, nextMs) ? 'running' : 'waiting';
   return (nowMs) => (nowMs > overdueMs ? 'overdue' : status);
 }
 

@@ -54,6 +54,7 @@ export const METHODS: readonly PeerMethod[] = [
   'inventory',
   'attempts',
   'catalog-peers',
+  'schedules',
 ];
 
 interface PendingCall {

@@ -78,6 +78,11 @@ export const SECTIONS: readonly Section[] = [
     items: 'Client.schedule Client.schedules Client.runSchedule Client.lock Client.outbox',
   },
   {
+    title: 'Storing schedules',
+    introduction: 'The cluster appends the runs of a [stored schedule](stored-schedules.md), without any client.',
+    items: admin('storeSchedule describeSchedule listSchedules pauseSchedule resumeSchedule deleteSchedule'),
+  },
+  {
     title: 'Managing topics',
     introduction: 'Administrative methods belong to `client.admin`.',
     items: `Admin ${admin('createTopic ensureTopic listTopics describeTopic deleteTopic setRetention trim setPartitions setReplicas reduceReplicas enableStreams listStreams')}`,

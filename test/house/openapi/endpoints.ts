@@ -40,6 +40,7 @@ const TABLES = {
   streams: protocol.STREAM_OPERATIONS,
   later: protocol.LATER_OPERATIONS,
   outboxes: protocol.OUTBOX_OPERATIONS,
+  schedules: protocol.SCHEDULE_OPERATIONS,
   access: protocol.ACCESS_OPERATIONS,
 };
 

@@ -27,6 +27,7 @@ import { RECLAIMING_MUTANTS, TESTED_RECLAIMING_MUTANTS } from './list/reclaiming
 import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
 import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
+import { STORED_SCHEDULE_MUTANTS } from './list/stored-schedules.ts';
 import { STREAM_MUTANTS } from './list/streams.ts';
 import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
 import { WAIT_MUTANTS } from './list/waits.ts';
@@ -74,6 +75,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAM_MUTANTS,
   ...DELIVERY_MUTANTS,
   ...JOB_MUTANTS,
+  ...STORED_SCHEDULE_MUTANTS,
   ...OPEN_JOB_MUTANTS,
   ...NAME_MUTANTS,
   ...OPTION_MUTANTS,

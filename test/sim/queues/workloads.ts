@@ -1,5 +1,6 @@
 import { NAMED_JOBS } from '../names/workload.ts';
 import { JOB_OPTIONS } from '../options/workload.ts';
+import { STORED_SCHEDULES } from '../schedules/stored-workload.ts';
 import { SCHEDULES } from '../schedules/workload.ts';
 import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
@@ -36,4 +37,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   HELD_JOBS,
   CROWDED_QUEUE,
   JOB_OPTIONS,
+  STORED_SCHEDULES,
 ];

@@ -21,7 +21,7 @@ const ROUNDING_MS = 1_000;
 
 export class RunOracle {
   readonly timetable: Timetable;
-  readonly #clock: FastClock;
+  readonly #clock: Pick<FastClock, 'nowMs'>;
   readonly #fail: (error: unknown) => void;
   /** Whether a run has succeeded, by its time. */
   readonly #runs = new Map<number, boolean>();
@@ -38,7 +38,7 @@ export class RunOracle {
   #requests = 0;
   #phaseMs: number | undefined;
 
-  constructor(timetable: Timetable, clock: FastClock, fail: (error: unknown) => void) {
+  constructor(timetable: Timetable, clock: Pick<FastClock, 'nowMs'>, fail: (error: unknown) => void) {
     this.timetable = timetable;
     this.#clock = clock;
     this.#fail = fail;
@@ -79,8 +79,8 @@ export class RunOracle {
     return this.#runs.has(dueMs);
   }
 
-  defined(): void {
-    this.#definedMs ??= this.#clock.nowMs();
+  defined(atMs: number = this.#clock.nowMs()): void {
+    this.#definedMs ??= atMs;
   }
 
   /** schedules() has shown this run as the last one. */
@@ -124,12 +124,15 @@ export class RunOracle {
     return hasFailed;
   }
 
-  /** The run that the schedule still owes, if any. @param sinceMs A run at this time or later must not be missed. */
-  owed(sinceMs: number = Number.POSITIVE_INFINITY): string | undefined {
+  /**
+   * The run that the schedule still owes, if any.
+   * @param sinceMs A run at this time or later must not be missed.
+   * @param nowMs For a schedule that has finished, the time of its last run.
+   */
+  owed(sinceMs: number = Number.POSITIVE_INFINITY, nowMs: number = this.#clock.nowMs()): string | undefined {
     const { name, periodMs, hasExtraRuns, missed, versions } = this.timetable;
     const what = `schedule ${name} ${JSON.stringify(versions)}`;
     if (this.#definedMs === undefined) return `${what} is not defined`;
-    const nowMs = this.#clock.nowMs();
     const times = [...this.#runs.keys(), this.#definedMs].sort((a, b) => a - b);
     const gap = times.findIndex((atMs, at) => (times[at + 1] ?? nowMs) - atMs > periodMs + ROUNDING_MS);
     if (missed === 'all' && gap >= 0) return `${what} has left out the run after ${timeOf(times[gap]!)}`;

@@ -3,6 +3,7 @@ import type { Application, ApplicationContext } from './application.ts';
 import { Billing } from './billing.ts';
 import { Campaigns } from './campaigns.ts';
 import { Chats } from './chats.ts';
+import { Digests } from './digests.ts';
 import { Feeds } from './feeds.ts';
 import { Mails } from './mails.ts';
 import { namedJobs } from './named-jobs.ts';
@@ -26,4 +27,5 @@ export const APPLICATIONS: Readonly<Record<string, (context: ApplicationContext)
   'job-history': (context) => new Refunds(context),
   cursors: (context) => new Feeds(context),
   'job-options': (context) => new Campaigns(context),
+  'stored-schedules': (context) => new Digests(context),
 };

@@ -1,0 +1,129 @@
+/** `logdrive schedule store | pause | resume | resume-restored`: schedules that the cluster runs itself. */
+import type { Client, StoredSchedule } from '../../src/client/index.ts';
+import { LogError, STORED_RECORD_BYTES_MAX } from '../../src/protocol/index.ts';
+import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../cli/command.ts';
+import { UsageError } from '../cli/exit.ts';
+import { withClient } from '../cli/open-client.ts';
+import { countOf, renderDocument } from '../cli/render.ts';
+import { parseCount, parseDurationMs, parseHeader } from '../cli/values.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { ignoring } from '../copy/refusal.ts';
+import { JOB_FLAGS, jobPlanOf } from '../produce/enqueue.ts';
+import { describeSchedule } from './schedule.ts';
+
+const POLICIES = ['one', 'all', 'none'] as const;
+
+/** The flags of `produce`, with descriptions for a record that is appended many times. */
+const RECORD_FLAGS: Flags = Object.fromEntries(
+  Object.entries({
+    key: 'The key of the record.',
+    name: 'The name of the job. A run adds no job while the name is taken.',
+    'keep-name': JOB_FLAGS['keep-name']!.description,
+    replace: JOB_FLAGS.replace!.description,
+    after: 'The job of each run starts after this delay.',
+    priority: 'The priority of the job. Higher ones start first.',
+    'max-deliveries': 'The number of attempts of the job.',
+    backoff: 'The delays between the attempts of the job, separated by commas.',
+    at: 'No job starts before this time.',
+  }).map(([flag, description]) => [flag, { ...JOB_FLAGS[flag]!, description }]),
+);
+
+export const scheduleStore: Command = {
+  flags: {
+    ...CLIENT_FLAGS,
+    cron: { kind: 'text', description: 'Run at the times of this cron expression.', placeholder: 'EXPRESSION' },
+    every: { kind: 'text', description: 'Run at this interval, instead of --cron.', placeholder: 'DURATION' },
+    'time-zone': { kind: 'text', description: 'The time zone of --cron.', placeholder: 'ZONE', defaultText: 'UTC' },
+    missed: {
+      kind: 'text',
+      description: 'Which missed runs to catch up on: the latest one, all or none.',
+      placeholder: 'one|all|none',
+      defaultText: 'one',
+    },
+    'max-runs': { kind: 'text', description: 'Finish after this many runs in all.', placeholder: 'N' },
+    value: { kind: 'text', description: 'The value of the record. Default: all of stdin.', placeholder: 'TEXT' },
+    header: { kind: 'list', short: 'H', description: 'A header of the record. Repeatable.', placeholder: 'NAME=VALUE' },
+    ...RECORD_FLAGS,
+  },
+  examples: [
+    [`$0 schedule store digest mails --cron '0 7 * * mon' --value '{"to":"ada"}'`, 'a job every Monday'],
+    ['$0 schedule store nudge-7 mails --every 1d --max-runs 3 < mail.json', 'three daily reminders'],
+  ],
+  run: async (invocation) => {
+    const [cron, every, timeZone, policy, runs] = ['cron', 'every', 'time-zone', 'missed', 'max-runs'].map((flag) =>
+      invocation.text(flag),
+    );
+    if ((cron === undefined) === (every === undefined)) throw new UsageError('give either --cron or --every');
+    const missed = POLICIES.find((known) => known === (policy ?? 'one'));
+    if (missed === undefined) throw new UsageError(`--missed must be one, all or none, not '${policy}'`);
+    const everyMs = every === undefined ? undefined : parseDurationMs('--every', every);
+    const maxRuns = runs === undefined ? undefined : parseCount('--max-runs', runs, 1);
+    const options = { cron, everyMs, missed, maxRuns, timeZone: timeZone ?? 'UTC' };
+    const headers = invocation.list('header').map(parseHeader);
+    const record = { ...jobPlanOf(invocation), headers, value: await recordValue(invocation) };
+    await withClient(invocation, async (client) => {
+      const topic = client.topic(invocation.argument('topic'));
+      show(
+        invocation,
+        await client.admin.storeSchedule(invocation.argument('schedule'), options, { topic, ...record }),
+      );
+    });
+  },
+};
+
+async function recordValue(invocation: Invocation): Promise<Uint8Array> {
+  const text = invocation.text('value');
+  if (text !== undefined) return Buffer.from(text);
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of invocation.process.stdin) {
+    bytes += chunk.length;
+    if (bytes > STORED_RECORD_BYTES_MAX) {
+      throw new LogError('TOO_LARGE', `The record of a stored schedule has at most ${STORED_RECORD_BYTES_MAX} bytes.`);
+    }
+    chunks.push(Buffer.from(chunk));
+  }
+  if (bytes === 0) throw new UsageError('give the value of the record with --value, or on standard input');
+  return Buffer.concat(chunks);
+}
+
+export const schedulePause: Command = {
+  flags: CLIENT_FLAGS,
+  run: (invocation) =>
+    withClient(invocation, async ({ admin }) => {
+      show(invocation, await admin.pauseSchedule(invocation.argument('schedule')));
+    }),
+};
+
+export const scheduleResume: Command = {
+  flags: CLIENT_FLAGS,
+  run: (invocation) =>
+    withClient(invocation, async ({ admin }) => {
+      show(invocation, await admin.resumeSchedule(invocation.argument('schedule')));
+    }),
+};
+
+export const scheduleResumeRestored: Command = {
+  flags: CLIENT_FLAGS,
+  run: (invocation) =>
+    withClient(invocation, async (client) => {
+      const resumed = await resumeRestored(client);
+      const text = `Resumed ${countOf(resumed, 'schedule')}.\n`;
+      invocation.terminal.out.writeText(renderDocument(invocation.output, { resumed }, () => text));
+    }),
+};
+
+/** @returns their number. */
+async function resumeRestored({ admin }: Client): Promise<number> {
+  const names: string[] = [];
+  for await (const { name, pausedBy } of admin.listSchedules()) if (pausedBy === 'restore') names.push(name);
+  let resumed = 0;
+  await concurrently(names, async (name) => {
+    if (await admin.resumeSchedule(name).catch(ignoring('NOT_FOUND'))) resumed += 1;
+  });
+  return resumed;
+}
+
+function show({ terminal, output }: Invocation, schedule: StoredSchedule): void {
+  terminal.out.writeText(renderDocument(output, schedule, () => describeSchedule(schedule)));
+}

@@ -1,0 +1,42 @@
+/** Lets the runs of stored schedules pass the guard of their author, like the appends of a connected client. */
+import type { AppendRequest } from '../broker/api.ts';
+import type { Author, Authors, RunResources } from '../features/stored-schedules/index.ts';
+import { LogError } from '../protocol/index.ts';
+import { Permissions } from './access/permissions.ts';
+import { expectMayRun } from './access/schedule-callers.ts';
+import type { ApiContext } from './context.ts';
+import { Guard } from './guard.ts';
+import type { OperationTable } from './operations.ts';
+
+export class ScheduleAuthors implements Authors {
+  readonly #context: ApiContext;
+  readonly #operations: OperationTable;
+
+  constructor(context: ApiContext, operations: OperationTable) {
+    this.#context = context;
+    this.#operations = operations;
+  }
+
+  expectMayRun(author: Author, run: RunResources): void {
+    try {
+      expectMayRun(new Permissions(this.#context, this.#context.authenticator.principalOf(author)), run);
+    } catch (cause) {
+      if (!LogError.is(cause)) throw cause;
+      // The usual messages speak of a token, or hide the topic.
+      if (cause.code === 'UNAUTHENTICATED') {
+        throw new LogError('FORBIDDEN', `The cluster no longer accepts "${author.name}", who stored it.`, { cause });
+      }
+      if (cause.code !== 'TOPIC_NOT_FOUND') throw cause;
+      const what = `User "${author.name}" needs the permission \`append\` on topic "${run.topic}".`;
+      throw new LogError('FORBIDDEN', what, { cause });
+    }
+  }
+
+  isRevoked(author: Author): boolean {
+    return this.#context.authenticator.isRevoked(author);
+  }
+
+  append(author: Author, request: AppendRequest): Promise<unknown> {
+    return new Guard(this.#context, this.#operations, this.#context.authenticator.principalOf(author)).append(request);
+  }
+}

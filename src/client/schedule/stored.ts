@@ -1,0 +1,37 @@
+/** The request that stores a schedule in the cluster. */
+import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '../../protocol/index.ts';
+import type { Times } from '../../protocol/schedule/index.ts';
+import { checkOptions, type OptionNames } from '../connection/options.ts';
+import { jobOptionsOf } from '../enqueue.ts';
+import { base64Of } from '../records/record.ts';
+import { type AnyScheduledRecord, contentOf } from './scheduled-record.ts';
+
+/** The times are those of `schedule()`. */
+export interface StoredScheduleOptions extends Partial<Times> {
+  /** The schedule is finished after this many runs in all. Default: no limit. */
+  readonly maxRuns?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** @throws LogError INVALID */
+export async function storeFieldsOf(
+  schedule: string,
+  { cron, everyMs, timeZone, missed, maxRuns }: StoredScheduleOptions,
+  given: AnyScheduledRecord,
+): Promise<FieldsOf<'storeSchedule'>> {
+  const names = Object.fromEntries(
+    ['topic', 'key', 'value', 'headers', ...JOB_OPTION_NAMES].map((name) => [name, true]),
+  );
+  checkOptions('The record of storeSchedule()', given, names as OptionNames<AnyScheduledRecord>);
+  const { topic, record } = contentOf(given);
+  if (typeof topic !== 'string') throw new LogError('INVALID', `The topic of a record is ${shown(topic)}.`);
+  const { key, value, headers } = record;
+  const json = {
+    ...jobOptionsOf(given, key, TIME_MS_MAX),
+    keyBase64: key && base64Of(key),
+    valueBase64: base64Of(value),
+    headers: headers.map((header) => ({ key: header.key, valueBase64: base64Of(header.value) })),
+  };
+  await record.checked;
+  return { schedule, topic, cron, everyMs, timeZone, missed, maxRuns, record: json };
+}

@@ -1,0 +1,78 @@
+/** The record of a stored schedule: its checks, and the batch that a run appends. */
+import { recordOfJson, withContent } from '../../base/json.ts';
+import type { AppendRequest } from '../../broker/api.ts';
+import type { Context } from '../../broker/feature.ts';
+import { jobRecord, type NewJob } from '../../broker/job-record.ts';
+import { checkBatch, checkRecordSize } from '../../broker/record-check.ts';
+import type { CatalogTopic } from '../../machines/index.ts';
+import { crc32c } from '../../partition/index.ts';
+import {
+  checkedJobOptions,
+  encodeRecordBatch,
+  enqueueHeaderOf,
+  isCovered,
+  isStreamCovered,
+  JOB_OPTION_NAMES,
+  LogError,
+  objectOf,
+  RECORD_BYTES_MAX,
+  type Rights,
+  STORED_RECORD_BYTES_MAX,
+  type StoredRecord,
+  shown,
+  TIME_MS_MAX,
+  type TopicRight,
+  withoutJobOptions,
+} from '../../protocol/index.ts';
+import { optionsOfRun } from '../../protocol/schedule/index.ts';
+
+const FIELDS = ['key', 'keyBase64', 'value', 'valueBase64', 'headers', ...JOB_OPTION_NAMES];
+/** Nodes act on these headers, and what they permit depends on the caller. */
+const RESERVED_HEADER = /^logdrive[.-]/;
+
+/** @param nowMs The time from which the limit of `at` counts. @throws LogError INVALID */
+export function jobOf(json: unknown, nowMs: number = TIME_MS_MAX): NewJob {
+  const fields = objectOf(json, FIELDS, 'the record');
+  const record = recordOfJson(withoutJobOptions(fields));
+  return { record, options: checkedJobOptions({ ...fields, key: record.key }, nowMs) };
+}
+
+/** Returns the form in which a record is stored. @throws LogError INVALID, TOO_LARGE */
+export function storedRecordOf({ record: { key, value, headers = [] }, options }: NewJob): StoredRecord {
+  const reserved = headers.find((header) => RESERVED_HEADER.test(header.key));
+  if (reserved !== undefined) {
+    throw new LogError('INVALID', `The record of a stored schedule cannot have the header ${shown(reserved.key)}.`);
+  }
+  const content: StoredRecord = withContent({ ...options }, { key, value, headers });
+  const stored = { ...content, key: content.key ?? undefined };
+  const [actualBytes, limitBytes] = [Buffer.byteLength(JSON.stringify(stored)), STORED_RECORD_BYTES_MAX];
+  if (actualBytes <= limitBytes) return stored;
+  const what = `The record of a stored schedule takes ${actualBytes} bytes as JSON; the limit is ${limitBytes}.`;
+  throw new LogError('TOO_LARGE', what, { details: { limitBytes, actualBytes } });
+}
+
+/** Refuses now what the topic would refuse at each run. @throws LogError INVALID, TOO_LARGE */
+export function expectAppendable({ env, options }: Context, topic: CatalogTopic, job: NewJob): void {
+  const nowMs = env.clock.nowMs();
+  checkRecordSize(job.record, options.recordBytesMax ?? RECORD_BYTES_MAX);
+  jobRecord(topic, job, 'list', nowMs);
+  checkBatch({ topic, partition: topic.partitions[0]! }, batchOf(job, nowMs).batch, options);
+}
+
+/** A record with options is a list of one job, which counts as appended even if its name is taken. */
+export function batchOf({ record, options }: NewJob, nowMs: number): Pick<AppendRequest, 'batch' | 'isJobList'> {
+  const isJobList = Object.keys(options).length > 0;
+  const headers = [...(record.headers ?? []), ...(isJobList ? [enqueueHeaderOf(optionsOfRun(options))] : [])];
+  return { batch: encodeRecordBatch([{ ...record, headers }], { nowMs, crc32c }), isJobList };
+}
+
+/** Whether a caller has one of these permissions on the topic, or on the stream of the record. */
+export function isRecordCovered(
+  rights: Rights,
+  wanted: readonly TopicRight[],
+  { topic, record }: { readonly topic: string; readonly record: StoredRecord },
+): boolean {
+  const covers = (right: TopicRight): boolean =>
+    record.key === undefined ? isCovered(rights[right], topic) : isStreamCovered(rights[right], topic, record.key);
+  return rights.admin === true || wanted.some(covers);
+}

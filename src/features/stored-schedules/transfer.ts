@@ -1,0 +1,90 @@
+/** The form in which backups and mirrors carry a stored schedule. An import trusts none of it. */
+import { parseJson } from '../../base/json.ts';
+import {
+  type ExportedSchedule,
+  FIELD_CHECKS,
+  LogError,
+  objectOf,
+  TIME_MS_MAX,
+  TOKEN_BYTES_MAX,
+} from '../../protocol/index.ts';
+import { decodeState, encodeState } from '../../protocol/schedule/index.ts';
+import type { Author, Definition, Row } from './machine/index.ts';
+import type { NewProgress } from './rows.ts';
+import { jobOf, storedRecordOf } from './stored-record.ts';
+
+export interface Carried {
+  readonly definition: Omit<Definition, 'topic' | 'groupId'>;
+  readonly progress: NewProgress;
+}
+
+const FIELDS = [
+  'record',
+  'maxRuns',
+  'author',
+  'importer',
+  'state',
+  'pausedBy',
+  'skipUntilMs',
+  'isRevoked',
+  'finishedMs',
+];
+const STATE_CHARS_MAX = 16 * 1024;
+
+/** The producer id is a secret, and the target means nothing in another cluster. */
+export function exported({ name, definition, progress }: Row): ExportedSchedule {
+  const { topic, groupId: _, ...defined } = definition;
+  const { nextMs: _next, state, ...others } = progress;
+  const text = Buffer.from(encodeState({ ...state, id: '', target: undefined })).toString();
+  const content = JSON.stringify({ ...defined, ...others, state: text });
+  return { name, topic, isInFlight: state.target !== undefined, content };
+}
+
+/** @throws LogError INVALID, TOO_LARGE */
+export function carriedIn(content: string, producerId: string): Carried {
+  const given = objectOf(parseJson(Buffer.from(content), 'a schedule'), FIELDS, 'a schedule');
+  const optional = <T>(field: string, check: (value: unknown, name: string) => T): T | undefined =>
+    given[field] === undefined ? undefined : check(given[field], field);
+  const { state: text, pausedBy } = given;
+  const state = typeof text === 'string' && text.length <= STATE_CHARS_MAX ? decodeState(Buffer.from(text)) : undefined;
+  if (state === undefined) throw new LogError('INVALID', 'state is not the state of a schedule');
+  if (pausedBy !== undefined && pausedBy !== 'user' && pausedBy !== 'restore') {
+    throw new LogError('INVALID', 'pausedBy must be user or restore');
+  }
+  const { cron, everyMs, timeZone = 'UTC', missed = 'one', afterMs, runs, lastMs, abandoned, failedMs, owed } = state;
+  const times = { cron, everyMs, timeZone, missed };
+  return {
+    definition: {
+      record: storedRecordOf(jobOf(given.record)),
+      maxRuns: optional('maxRuns', FIELD_CHECKS.count),
+      author: authorOf(given.author, 'author'),
+      importer: optional('importer', authorOf),
+    },
+    progress: {
+      state: { ...times, id: producerId, afterMs, runs, lastMs, abandoned, failedMs, owed },
+      pausedBy,
+      skipUntilMs: optional('skipUntilMs', timeOf),
+      isRevoked: optional('isRevoked', FIELD_CHECKS.flag) || undefined,
+      finishedMs: optional('finishedMs', timeOf),
+    },
+  };
+}
+
+function timeOf(value: unknown, name: string): number {
+  // Cron expressions are evaluated up to 41 years beyond it.
+  if (typeof value === 'number' && value >= 0 && value <= TIME_MS_MAX / 100) return value;
+  throw new LogError('INVALID', `${name} must be a time in ms since the epoch`);
+}
+
+function authorOf(value: unknown, field: string): Author {
+  const { kind, name, ...given } = objectOf(value, ['kind', 'name', 'isForwarded', 'issuedAtMs', 'claims'], field);
+  if (typeof name !== 'string' || name.length > TOKEN_BYTES_MAX) throw new LogError('INVALID', `${field} has no name`);
+  if (kind === 'owner' || kind === 'user') return { kind, name };
+  if (kind === 'anonymous') return { kind, name, isForwarded: FIELD_CHECKS.flag(given.isForwarded, 'isForwarded') };
+  if (kind !== 'issuer') throw new LogError('INVALID', `${field} is of an unknown kind`);
+  const lists = Object.entries(Object(given.claims) as object);
+  const claims = Object.fromEntries(lists.map(([path, texts]) => [path, FIELD_CHECKS.texts(texts, 'claims')]));
+  if (JSON.stringify(claims).length > 4 * TOKEN_BYTES_MAX)
+    throw new LogError('INVALID', `${field} has too many claims`);
+  return { kind, name, issuedAtMs: timeOf(given.issuedAtMs, 'issuedAtMs'), claims };
+}

@@ -1,0 +1,30 @@
+/** How a run is attempted, whether by a process of an application or by the cluster. */
+import type { JobOptions } from '../job-options.ts';
+import { partitionOfKey } from '../key-partition.ts';
+import type { Target } from './state.ts';
+
+/** The delay after a failed attempt doubles between these bounds. */
+export const RETRY_MS_MIN = 1_000;
+export const RETRY_MS_MAX = 60_000;
+export const FAILURE_CHARS_MAX = 500;
+
+/** On a topic with streams, a name without `keepNameMs` would stay taken, and only the first run would add a job. */
+export function optionsOfRun(options: JobOptions): JobOptions {
+  return options.name === undefined ? options : { keepNameMs: 0, ...options };
+}
+
+/** @param key The routing key of the record, or else the name of the schedule. */
+export function newTarget(
+  { dueMs, clusterId }: Pick<Target, 'dueMs' | 'clusterId'>,
+  topic: { readonly name: string; readonly id: number; readonly partitions: readonly unknown[] },
+  key: string | Uint8Array,
+): Target {
+  const bytes = typeof key === 'string' ? new TextEncoder().encode(key) : key;
+  const partition = partitionOfKey(bytes, topic.partitions.length);
+  return { dueMs, clusterId, topic: topic.name, topicId: topic.id, partition };
+}
+
+/** The producer epoch of a run's record. Two runs are never due in the same second, so each has an epoch of its own. */
+export function epochOf({ dueMs }: Target): number {
+  return Math.floor(dueMs / 1_000);
+}
