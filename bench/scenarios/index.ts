@@ -36,6 +36,7 @@ import { reminders } from './reminders.ts';
 import { singles } from './singles.ts';
 import { snapshot } from './snapshot.ts';
 import { start } from './start.ts';
+import { storedSchedules } from './stored-schedules.ts';
 import { streams } from './streams.ts';
 import { takeover } from './takeover.ts';
 import { tls } from './tls.ts';
@@ -71,6 +72,7 @@ export const SCENARIOS: readonly Scenario[] = [
   work,
   names,
   reminders,
+  storedSchedules,
   urgent,
   turns,
   job,

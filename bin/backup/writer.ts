@@ -4,7 +4,7 @@
  *
  * A backup can also be written as a stream, which is neither read back nor resumed.
  */
-import { isJobLevel } from '../state/index.ts';
+import { needsLevel12 } from '../state/index.ts';
 import { type File, type Files, NODE_FILES } from './files.ts';
 import {
   type BackupPlan,
@@ -112,7 +112,7 @@ export class BackupWriter {
     // The header has the lowest version that can hold the blocks, so that older releases can read the file.
     if (destination.setVersion === undefined) {
       if (this.#blocks === 0) chunks.unshift(encodeFileHeader(VERSION_MAX));
-    } else if (block.kind === 'state' && block.state.items.some(isJobLevel)) {
+    } else if (block.kind === 'state' && block.state.items.some(needsLevel12)) {
       await destination.setVersion(JOB_OPTIONS_VERSION);
     } else if (this.#check.stateLocations.length === 0 && ['state', 'plan', 'trim'].includes(block.kind)) {
       await destination.setVersion(block.kind === 'plan' ? versionOf(block.plan) : STATE_VERSION);

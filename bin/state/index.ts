@@ -215,6 +215,11 @@ export function isJobLevel({ feature }: Pick<ItemId, 'feature'>): boolean {
   return feature === JOB_LEVEL;
 }
 
+/** Whether a backup with this item has the format version of feature level 12. */
+export function needsLevel12(id: Pick<ItemId, 'feature'>): boolean {
+  return isJobLevel(id) || id.feature === STORED_SCHEDULES;
+}
+
 /** The other topics whose records an item relies on, such as the dead-letter topic of a queue. */
 export function dependenciesOf(item: StateItem): readonly string[] {
   return deadLetterTopicsOf(item).filter((name) => name !== HIDDEN_TOPIC);

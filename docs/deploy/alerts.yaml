@@ -168,8 +168,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: No process runs a schedule.
-          description: 'Start its application, or delete it with `logdrive schedule rm`.'
+          summary: Nothing runs a schedule that is due.
+          description: 'Start its application, run `logdrive schedule resume-restored` after a restore, or delete it with `logdrive schedule rm`.'
 
       - alert: LogdriveSchedulesLate
         expr: logdrive_later_overdue_seconds > 60

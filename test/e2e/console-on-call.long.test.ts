@@ -397,10 +397,28 @@ describe.skipIf(executablePath === undefined)('the console for on-call', () => {
     await page.getByRole('button', { name: 'Run now' }).click();
     await page.getByRole('dialog').getByRole('button', { name: 'Run now' }).click();
     await page.getByRole('row', { name: 'payouts' }).getByText('failing').waitFor();
+    await page.getByRole('row', { name: 'payouts' }).getByText('still due').waitFor();
     await page.getByRole('link', { name: 'Overview' }).click();
     await page.getByRole('link', { name: 'View schedules' }).click();
     await page.getByText('Caused by: RangeError: file too large').waitFor();
     await expectUsable(page);
+  });
+
+  test('finds, pauses and deletes a stored schedule', async () => {
+    await client.admin.createTopic({ name: 'digests' });
+    const record = { topic: 'digests', value: 'digest' };
+    for (const name of ['ada', 'bob']) await client.admin.storeSchedule(name, { cron: '@yearly', maxRuns: 3 }, record);
+    const page = await open('schedules');
+    const row = page.getByRole('row', { name: /^ada/ });
+    await page.getByRole('row', { name: /^bob/ }).getByText('0 of 3').waitFor();
+    await page.getByLabel('Names that begin with').fill('ad');
+    await page.getByRole('row', { name: /^bob/ }).waitFor({ state: 'detached' });
+    await row.getByRole('button', { name: 'Pause' }).click();
+    await row.getByRole('button', { name: 'Resume' }).waitFor();
+    await expectUsable(page);
+    await row.getByRole('button', { name: 'Delete' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+    await page.getByText('None found.').waitFor();
   });
 
   test('commits one transaction of an outbox and rolls back another', async () => {

@@ -22,6 +22,7 @@ from ._queues import JobRef, OnProgress
 from ._readers import Limits, Reader, Start, partition_reader
 from ._records import Headers, Json, Key, Record
 from ._runners import ExecutorRunner, ThreadRunner
+from ._schedules import ScheduleCalls
 from ._signals import on_stop_signal
 from ._streams import BaseStream, StreamAck, Version
 from ._subscription import Subscription
@@ -93,7 +94,7 @@ class Stream(BaseStream):
         run(self._close())
 
 
-class Client:
+class Client(ScheduleCalls):
     """A client of one cluster. It connects on first use, and may be shared by threads and across `fork()`.
 
     Args:

@@ -73,7 +73,7 @@ def encode_jobs(jobs: Iterable[Any]) -> list[EncodedJob]:
     encoded = []
     for index, item in enumerate(items):
         try:
-            job = encode_job(_job_of(item))
+            job = encode_job(job_of(item))
             # Otherwise a lone surrogate would be found only when its partition's turn has come.
             to_json_bytes(job.record)
         except LogError as error:
@@ -93,7 +93,7 @@ def about_job(index: int, error: LogError) -> LogError:
     return LogError(error.code, message, outcome=error.outcome, retriable=error.retriable, details=details)
 
 
-def _job_of(item: Any) -> NewJob:
+def job_of(item: Any) -> NewJob:
     if isinstance(item, NewRecord):
         return NewJob(item.value, key=item.key, headers=item.headers)
     return item if isinstance(item, NewJob) else NewJob(item)

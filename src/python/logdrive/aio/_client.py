@@ -26,6 +26,7 @@ from ._handover import Handover
 from ._iterator import Records
 from ._results import Results
 from ._runtime import AsyncioRuntime
+from ._schedules import ScheduleCalls
 from ._slots import AppendSlots
 from ._subscription import Subscription
 from ._tasks import Supervisor, TaskRunner
@@ -97,7 +98,7 @@ class Stream(BaseStream):
         await self._close()
 
 
-class Client:
+class Client(ScheduleCalls):
     """A client of one cluster. It connects on first use, and then belongs to that event loop.
 
     Its arguments and calls are those of `logdrive.Client`, which describes them. `token` may also be an `async def`
