@@ -18,6 +18,7 @@ import { growth } from './growth.ts';
 import { http } from './http.ts';
 import { idle } from './idle.ts';
 import { job } from './job.ts';
+import { jobList } from './job-list.ts';
 import { jobResult } from './job-result.ts';
 import { jobStart } from './job-start.ts';
 import { latency } from './latency.ts';
@@ -87,4 +88,5 @@ export const SCENARIOS: readonly Scenario[] = [
   durableStreams,
   peers,
   takeover,
+  jobList,
 ];
