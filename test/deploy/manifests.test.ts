@@ -14,6 +14,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { expectAccepted } from '../support/tools.ts';
+import { Kube } from './support/kube.ts';
 
 const DEPLOY = 'docs/deploy';
 const BIN = resolve('node_modules/.bin');
@@ -115,7 +116,7 @@ test('the certificates for Kubernetes have the names of the pods and of the serv
   tags: 'slow',
 }, async (context) => {
   const folder = await folderOf(context);
-  const [, argument] = /cert create '(logdrive=\S+)'/.exec(readFileSync('docs/operations.md', 'utf8'))!;
+  const [, argument] = /cert create '(logdrive=\S+)'/.exec(readFileSync('docs/kubernetes.md', 'utf8'))!;
   await logdriveOk(['cert', 'create', argument!, '--out', folder]);
   const certificate = new X509Certificate(readFileSync(join(folder, 'logdrive/tls.crt')));
   const services = ['', '.default', '.default.svc', '.default.svc.cluster.local'].map((end) => `logdrive-http${end}`);
@@ -145,7 +146,7 @@ describe.each(['base', 'secure'])('the objects for Kubernetes: %s', (name) => {
   test('have the fields of their types', { tags: 'slow' }, async (context) => {
     const types = resolve('node_modules/kubernetes-types');
     if (!existsSync(types)) context.skip('kubernetes-types is not installed');
-    const manifests = expectAccepted(context, 'kubectl', ['kustomize', `${DEPLOY}/kubernetes/${name}`]);
+    const manifests = await (await Kube.offline(context)).ok('kubectl', ['kustomize', `${DEPLOY}/kubernetes/${name}`]);
     const objects = parseAllDocuments(manifests).map((each) => each.toJS());
     expect(objects.map(({ kind }) => kind)).toEqual(['Service', 'Service', 'StatefulSet', 'PodDisruptionBudget']);
     const lines = objects.map((object, at) => {

@@ -1,103 +1,157 @@
-/**
- * docs/deploy/kubernetes: the pods that Kubernetes would start form a cluster, and survive restarts and a lost disk.
- * With TLS, the commands of docs/operations.md lead to a first user and a first record.
- */
-import { readFileSync } from 'node:fs';
-import { cp } from 'node:fs/promises';
+/** The commands of docs/kubernetes.md, on real processes that run the pods of the chart. */
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { parseAllDocuments } from 'yaml';
-import { logdriveOk } from '../support/command.ts';
+import { blocksOf, valuesOfManual, wordsOf } from '../deploy/support/manual.ts';
 import { eventually } from '../support/eventually.ts';
-import { expectAccepted } from '../support/tools.ts';
-import { runProgram } from './support/command-line.ts';
-import { Pods, type Service, type StatefulSet } from './support/pods.ts';
+import { HANG_MS } from '../support/real-time.ts';
+import { startSeaweed } from '../support/seaweedfs.ts';
+import { skipWithout } from '../support/tools.ts';
+import { Operator } from './support/operator.ts';
+import { Pod, type PodSpec, WAIT_MS } from './support/pod.ts';
 
-const BASE = 'docs/deploy/kubernetes/base';
+const block = (heading: string, at = 0): string => blocksOf('kubernetes', heading, 'sh')[at]!;
+const [CERTIFICATE, TOKEN, INSTALL, WRITE] = blocksOf('kubernetes', 'TLS and tokens', 'sh') as [
+  string,
+  string,
+  string,
+  string,
+];
+const [UP, DOWN] = [block('From three nodes to five'), block('From five nodes to three')];
+/** With many restarts, the pods need not wait for a load balancer. */
+const QUICK = { settings: { LOGDRIVE_SHUTDOWN__LINGER_MS: 0 } };
+const EXEC = 'kubectl exec logdrive-0 -- logdrive';
 
-interface ClusterAnswer {
-  readonly nodes: readonly { readonly id: string; readonly up: boolean; readonly url: string }[];
+async function installWithTls(operator: Operator): Promise<string> {
+  operator.createToken();
+  await operator.type(`${CERTIFICATE}\n${TOKEN}\n${INSTALL}`);
+  return readFileSync(join(operator.dir, 'token'), 'utf8').trim();
 }
 
-function podsOf(manifests: string): Promise<Pods> {
-  const objects: readonly (StatefulSet | Service)[] = parseAllDocuments(manifests).map((each) => each.toJS());
-  const set = objects.find((each): each is StatefulSet => each.kind === 'StatefulSet')!;
-  const service = objects.find(({ metadata }) => metadata.name === set.spec.serviceName) as Service;
-  return Pods.create(set, service);
+/** Step 4 of the manual. */
+async function writeAndRead({ pods }: Operator, token: string): Promise<void> {
+  const [exported, produce, consume] = WRITE.replace('ld_...', token).split('\n').map(wordsOf) as [
+    string[],
+    string[],
+    string[],
+  ];
+  const env = Object.fromEntries(exported.slice(1).map((word) => word.split('=')));
+  const pod = pods.pod('logdrive-0');
+  const isKnown = async (): Promise<boolean> => (await pod.exec(['user', 'whoami'], { env })).code === 0;
+  await eventually(isKnown, { what: 'the token to be valid', timeoutMs: WAIT_MS });
+  const produced = await pod.exec(produce.slice(4), { env, stdin: `${produce[1]}\n` });
+  expect(produced.code, produced.stderr).toBe(0);
+  const consumed = await pod.exec(consume.slice(1), { env });
+  expect(consumed.stdout.toString(), consumed.stderr).toBe('hello\n');
+}
+
+/** Waits until exactly these nodes are members and up, and checks that each has replicas and the record is there. */
+async function expectMembers(operator: Operator, ordinals: readonly string[]): Promise<void> {
+  const ids = ordinals.map((each) => `logdrive-${each}`);
+  const areMembers = async (): Promise<boolean> => {
+    const info = await operator.type(`${EXEC} cluster info --output json`);
+    const { nodes, balance } = JSON.parse(info);
+    expect(nodes, info).toMatchObject(ids.map((id) => ({ id, state: 'member', isUp: true })));
+    expect(balance.nodes.filter(({ replicas }: { replicas: number }) => replicas > 0)).toHaveLength(ids.length);
+    return true;
+  };
+  await eventually(areMembers, { what: `the members ${ids}`, timeoutMs: WAIT_MS, pollMs: 500 });
+  expect(await operator.type(`${EXEC} consume greetings -o earliest -e --quiet`)).toBe('hello\n');
 }
 
 // Other systems have one loopback address.
-describe.runIf(process.platform === 'linux')('docs/deploy/kubernetes', { timeout: 120_000 }, () => {
-  test('base forms a cluster. A pod can return with another address, and with an empty disk', async () => {
-    const files = ['services.yaml', 'statefulset.yaml'].map((name) => readFileSync(join(BASE, name), 'utf8'));
-    await using cluster = await podsOf(files.join('\n---\n'));
-    await cluster.start();
-    const [first, second, third] = cluster.pods;
-    for (const pod of cluster.pods) {
-      expect(await pod.answers('startupProbe')).toBe(true);
-      expect(await pod.answers('livenessProbe')).toBe(true);
-    }
-    const records = '/v1/topics/greetings/records';
-    const json = { method: 'POST', headers: { 'content-type': 'application/json' } };
-    expect((await fetch(first!.url('/v1/topics'), { ...json, body: '{"name":"greetings"}' })).status).toBe(201);
-    expect((await fetch(second!.url(records), { method: 'POST', body: 'hello' })).status).toBe(200);
+describe.runIf(process.platform === 'linux')('docs/kubernetes.md', { timeout: HANG_MS }, () => {
+  test('three nodes with TLS replace a lost volume, and scale to five, to three and to five', async (context) => {
+    await using operator = await Operator.create(context, QUICK);
+    await writeAndRead(operator, await installWithTls(operator));
+    await operator.type(`${EXEC} topic create orders --partitions 4`);
 
-    const stopped = second!.stop();
-    await eventually(async () => !(await second!.answers('readinessProbe')), { what: 'the pod to leave its service' });
-    expect((await fetch(second!.url(`${records}?offset=0`))).status).toBe(200);
-    expect(await stopped).toBe(0);
+    const [claim, pod, replace, rollout] = block('Disks').split('\n') as [string, string, string, string];
+    await operator.type(`${claim}\n${pod}`);
+    const isExplained = async (): Promise<boolean> =>
+      (await operator.type(`${EXEC} cluster info`)).includes(`run \`${replace.split(' -- ')[1]}\``);
+    await eventually(isExplained, { what: 'the remedy', timeoutMs: WAIT_MS, pollMs: 500 });
+    await operator.type(`${replace}\n${rollout}`);
+    await expectMembers(operator, ['0', '1.2', '2']);
 
-    const { address } = second!;
-    second!.start();
-    expect(second!.address).not.toBe(address);
-    await cluster.publish();
-    await second!.ready();
-    const nodes = async (): Promise<ClusterAnswer['nodes']> =>
-      ((await (await fetch(first!.url('/v1/cluster'))).json()) as ClusterAnswer).nodes;
-    await eventually(async () => (await nodes()).every(({ up }) => up), { what: 'all nodes to be up' });
-    const urls = cluster.pods.map(({ name }) => `ws://${name}.logdrive.default.svc:4437/v1/ws`);
-    expect((await nodes()).map(({ url }) => url)).toEqual(urls);
-
-    await third!.loseDisk();
-    await cluster.publish();
-    await eventually(() => third!.log.includes('"node":"logdrive-2.2"'), { what: 'the pod to take its next id' });
-    const server = ['-s', `${first!.address}:4437`, '--timeout', '30s'];
-    await logdriveOk(['cluster', 'replace', 'logdrive-2', 'logdrive-2.2', ...server]);
-    await third!.ready();
-    expect((await fetch(third!.url(`${records}?offset=0`))).status).toBe(200);
-    await eventually(async () => (await nodes()).length === 3, { what: 'the lost node to be forgotten' });
-    expect((await nodes()).map(({ id, url }) => [id, url])).toEqual([
-      ['logdrive-0', urls[0]],
-      ['logdrive-1', urls[1]],
-      ['logdrive-2.2', urls[2]],
-    ]);
+    await operator.type(UP);
+    await expectMembers(operator, ['0', '1.2', '2', '3', '4']);
+    await operator.type(DOWN);
+    await expectMembers(operator, ['0', '1.2', '2']);
+    await operator.type(UP.replaceAll(/add logdrive-\d/g, '$&.2'));
+    await expectMembers(operator, ['0', '1.2', '2', '3.2', '4.2']);
   });
 
-  test('secure serves a first user, as the manual says', async (context) => {
-    const manifests = expectAccepted(context, 'kubectl', ['kustomize', 'docs/deploy/kubernetes/secure']);
-    const manual = readFileSync('docs/operations.md', 'utf8').split('### On Kubernetes\n')[1]!.split('\n### ')[0]!;
-    const [, certificate] = /logdrive cert create '(\S+)' --out tls/.exec(manual)!;
-    const [, user] = /kubectl exec logdrive-0 -- logdrive (.+)/.exec(manual)!;
-    const [, server] = /LOGDRIVE_SERVER=(\S+)/.exec(manual)!;
-    const [, produce] = /echo hello \| logdrive (.+)/.exec(manual)!;
-    const [, consume] = /\nlogdrive (consume .+)/.exec(manual)!;
+  test('one node scales to three, and back', async (context) => {
+    await using operator = await Operator.create(context, { ...QUICK, replicas: 1 });
+    const smaller = (lines: string): string =>
+      lines.replaceAll(/(?<=logdrive-|replicas=)[345]/g, (number) => String(Number(number) - 2));
+    await operator.type(block('Kubernetes'));
+    await operator.pods.pod('logdrive-0').exec(['produce', 'greetings', '--create'], { stdin: 'hello\n' });
+    await operator.type(`${smaller(UP)}\n${EXEC} topic replicas greetings 3`);
+    await expectMembers(operator, ['0', '1', '2']);
+    await operator.type(smaller(DOWN));
+    await expectMembers(operator, ['0']);
+  });
 
-    await using cluster = await podsOf(manifests);
-    const tls = join(cluster.dir, 'tls');
-    await logdriveOk(['cert', 'create', certificate!, '--out', tls]);
-    await cp(join(tls, 'logdrive'), join(cluster.dir, 'logdrive-tls'), { recursive: true });
-    await cluster.start();
+  test('`secure` of Kustomize serves a first user, and a stopping pod serves until it has left its service', async (context) => {
+    await using operator = await Operator.create(context);
+    const output = await operator.type(`${CERTIFICATE}\n${block('Kustomize')}`);
+    const [token] = /^ld_\S+$/m.exec(output)!;
+    await writeAndRead(operator, token);
 
-    const [first] = cluster.pods;
-    const added = await runProgram(user!.split(' '), { env: first!.env });
-    const token = /^ld_\S+$/m.exec(added.stdout.toString())?.[0];
-    expect(token, added.stderr).toBeDefined();
-    const { NODE_OPTIONS, POD_ADDRESS, POD_NAMES } = first!.env as Record<string, string>;
-    const client = { LOGDRIVE_SERVER: server!, LOGDRIVE_CA: join(tls, 'ca.crt'), LOGDRIVE_TOKEN: token! };
-    const env = { NODE_OPTIONS: NODE_OPTIONS!, POD_ADDRESS: POD_ADDRESS!, POD_NAMES: POD_NAMES!, ...client };
-    const produced = await runProgram(produce!.split(' '), { env, stdin: 'hello\n' });
-    expect(produced.code, produced.stderr).toBe(0);
-    const consumed = await runProgram(consume!.split(' '), { env });
-    expect(consumed.stdout.toString(), consumed.stderr).toBe('hello\n');
+    const pod = operator.pods.pod('logdrive-1');
+    for (const probe of ['startupProbe', 'livenessProbe'] as const) expect(await pod.answers(probe)).toBe(true);
+    const deleted = operator.pods.deletePod(pod.name);
+    await eventually(() => pod.log.includes('still serving clients'), { what: 'the drain', timeoutMs: WAIT_MS });
+    const headers = { authorization: `Bearer ${token}` };
+    const statuses = [await pod.get('readinessProbe'), await pod.get('livenessProbe', '/v1/topics', headers)];
+    // After a stall of the test, the pod may be gone.
+    if (!statuses.includes(0)) expect(statuses).toEqual([503, 200]);
+    await deleted;
+    expect(pod.log).toContain('node stopped');
+    await operator.pods.rolledOut();
+    expect(operator.pods.pod(pod.name).address).not.toBe(pod.address);
+  });
+
+  test('with every option, the ingress and Prometheus are served, and the backup pod fills its bucket', async (context) => {
+    skipWithout(context, 'weed');
+    await using operator = await Operator.create(context, { ...valuesOfManual(), ...QUICK, replicas: 1 });
+    await using bucket = await startSeaweed();
+    // Within a pod, 127.0.0.1 is the pod.
+    operator.pods.hosts['bucket.test'] = '127.0.0.1';
+    mkdirSync(join(operator.dir, 'bucket'));
+    for (const [name, value] of Object.entries(bucket.env)) {
+      writeFileSync(join(operator.dir, 'bucket', name), value.replace('127.0.0.1', 'bucket.test'));
+    }
+    const token = await installWithTls(operator);
+    await writeAndRead(operator, token);
+
+    const node = operator.pods.pod('logdrive-0');
+    const statusOf = (path: string, host: string, bearer: string): Promise<number> =>
+      node.get('livenessProbe', path, { host, authorization: `Bearer ${bearer}` });
+    expect(await statusOf('/v1/topics', 'log.example.com', token)).toBe(200);
+    expect(await statusOf('/v1/topics', 'other.example.com', token)).toBe(403);
+    const [monitor] = /^ld_\S+$/m.exec(await operator.type(block('Monitoring').split(' > ')[0]!))!;
+    expect(await statusOf('/metrics', `${node.address}:4437`, monitor)).toBe(200);
+
+    const own = (text: string): string => text.replace('s3://backups/', `s3://${bucket.bucket}/`);
+    const deployment = operator.objects.find(({ kind }) => kind === 'Deployment')!;
+    const { template }: { template: { spec: PodSpec } } = JSON.parse(own(JSON.stringify(deployment.spec)));
+    const backup = new Pod('logdrive-backup', template.spec, operator.dir);
+    try {
+      backup.start();
+      await backup.passes('livenessProbe');
+      const inspect = wordsOf(own(block('Backups')).split(' -- logdrive ')[1]!);
+      const isSaved = async (): Promise<boolean> => {
+        const { code, stdout, stderr } = await backup.exec(inspect);
+        expect([code, `${stdout}`], stderr + backup.log).toEqual([0, expect.stringMatching(/\d{4}-\d\d-\d\d/)]);
+        return true;
+      };
+      await eventually(isSaved, { what: 'a recovery point', timeoutMs: WAIT_MS, pollMs: 500 });
+      expect(await backup.delete()).toBe(0);
+    } finally {
+      await backup.delete('SIGKILL');
+    }
   });
 });

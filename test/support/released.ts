@@ -100,6 +100,10 @@ const RELEASES: Readonly<Record<Version, Release>> = {
 /** Oldest first. */
 export const VERSIONS = Object.keys(RELEASES) as readonly Version[];
 
+export function commitOf(version: Version): string {
+  return RELEASES[version].commit;
+}
+
 /** For test.runIf(). False in a clone without history (`git clone --depth 1`), and where git is not installed. */
 export const hasReleased: boolean = ((): boolean => {
   try {

@@ -1,3 +1,13 @@
+# Generated from the chart in docs/deploy. To change it, patch it in a kustomization of your own.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: logdrive
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: logdrive }
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -19,12 +29,3 @@ spec:
   selector: { app: logdrive }
   ports:
     - { name: clients, port: 4437 }
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: logdrive
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app: logdrive }

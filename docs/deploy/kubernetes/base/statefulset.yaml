@@ -1,3 +1,4 @@
+# Generated from the chart in docs/deploy. To change it, patch it in a kustomization of your own.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -23,7 +24,6 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
-      # One node a host. For a trial on a single host, leave this out.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -33,7 +33,7 @@ spec:
       containers:
         - name: logdrive
           image: logdrive
-          imagePullPolicy: IfNotPresent # also an image that was loaded into the host
+          imagePullPolicy: IfNotPresent
           args: [serve]
           env:
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
@@ -42,17 +42,15 @@ spec:
             - { name: LOGDRIVE_DATA_DIR, value: /data }
             - { name: LOGDRIVE_LISTEN, value: '0.0.0.0:4437' }
             - { name: LOGDRIVE_PEER_LISTEN, value: '0.0.0.0:4438' }
-            - { name: LOGDRIVE_ADVERTISE, value: $(LOGDRIVE_NODE_ID).logdrive.$(POD_NAMESPACE).svc:4437 }
+            - { name: LOGDRIVE_ADVERTISE, value: '$(LOGDRIVE_NODE_ID).logdrive.$(POD_NAMESPACE).svc:4437' }
             - name: LOGDRIVE_PEERS
               value: >-
                 logdrive-0=logdrive-0.logdrive.$(POD_NAMESPACE).svc:4438,
                 logdrive-1=logdrive-1.logdrive.$(POD_NAMESPACE).svc:4438,
                 logdrive-2=logdrive-2.logdrive.$(POD_NAMESPACE).svc:4438
-            - { name: LOGDRIVE_BOOTSTRAP, value: 'true' }
-            - { name: LOGDRIVE_INSECURE, value: 'true' }
-            - { name: LOGDRIVE_SHUTDOWN__LINGER_MS, value: 10s }
-            # Compresses old segments. A downgrade to 0.3.0 then needs `logdrive wal unpack`.
-            # - { name: LOGDRIVE_WAL__PACK_AFTER_MS, value: 10m }
+            - { name: LOGDRIVE_BOOTSTRAP, value: "true" }
+            - { name: LOGDRIVE_INSECURE, value: "true" }
+            - { name: LOGDRIVE_SHUTDOWN__LINGER_MS, value: "10s" }
           ports:
             - { name: clients, containerPort: 4437 }
             - { name: peers, containerPort: 4438 }
@@ -68,10 +66,12 @@ spec:
           readinessProbe:
             httpGet: { path: /readyz, port: clients }
             periodSeconds: 3
-          # Without a limit for the processor: a node that is paused loses its leaderships.
           resources:
-            requests: { cpu: '1', memory: 1Gi }
-            limits: { memory: 1Gi }
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: "1"
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

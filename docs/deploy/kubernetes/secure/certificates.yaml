@@ -1,12 +1,5 @@
-# With cert-manager: an authority for the nodes, and their certificate in the secret `logdrive-tls`, which cert-manager renews.
-# Write the namespace of the nodes in place of `default`.
-apiVersion: cert-manager.io/v1
-kind: Issuer
-metadata:
-  name: logdrive-self-signed
-spec:
-  selfSigned: {}
----
+# Generated from the chart in docs/deploy. To change it, patch it in a kustomization of your own.
+# For cert-manager. Write the namespace of the nodes in place of `default`.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -20,18 +13,11 @@ spec:
   issuerRef: { name: logdrive-self-signed }
 ---
 apiVersion: cert-manager.io/v1
-kind: Issuer
-metadata:
-  name: logdrive
-spec:
-  ca: { secretName: logdrive-authority }
----
-apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: logdrive
 spec:
-  secretName: logdrive-tls
+  secretName: "logdrive-tls"
   duration: 8760h
   renewBefore: 1440h
   privateKey: { algorithm: ECDSA, rotationPolicy: Always }
@@ -44,3 +30,17 @@ spec:
     - logdrive-http.default.svc
     - logdrive-http.default.svc.cluster.local
   issuerRef: { name: logdrive }
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  name: logdrive-self-signed
+spec:
+  selfSigned: {}
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  name: logdrive
+spec:
+  ca: { secretName: logdrive-authority }

@@ -1,3 +1,4 @@
+# Generated from the chart in docs/deploy. To change it, patch it in a kustomization of your own.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,16 +9,25 @@ spec:
       containers:
         - name: logdrive
           env:
-            - { name: LOGDRIVE_TLS__DIR, value: /tls }
-            - { name: LOGDRIVE_INSECURE, $patch: delete }
+            - name: LOGDRIVE_TLS__DIR
+              value: /tls
+            - name: LOGDRIVE_INSECURE
+              $patch: delete
           startupProbe:
-            httpGet: { scheme: HTTPS }
+            httpGet:
+              scheme: HTTPS
           livenessProbe:
-            httpGet: { scheme: HTTPS }
+            httpGet:
+              scheme: HTTPS
           readinessProbe:
-            httpGet: { scheme: HTTPS }
+            httpGet:
+              scheme: HTTPS
           volumeMounts:
-            - { name: tls, mountPath: /tls, readOnly: true }
+            - name: tls
+              mountPath: /tls
+              readOnly: true
       volumes:
         - name: tls
-          secret: { secretName: logdrive-tls, defaultMode: 0440 }
+          secret:
+            secretName: logdrive-tls
+            defaultMode: 288

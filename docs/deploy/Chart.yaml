@@ -1,0 +1,8 @@
+# This folder is a Helm chart: helm install logdrive ./docs/deploy
+# It is the root of the chart so that the templates can include alerts.yaml and dashboard.json.
+apiVersion: v2
+name: logdrive
+description: A durable, replicated log with job queues, on one, three or five nodes.
+type: application
+version: 0.6.0
+appVersion: 0.6.0

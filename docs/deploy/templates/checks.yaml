@@ -1,0 +1,27 @@
+{{- /* Rules between values. They are not in values.schema.json, whose messages cannot name a remedy. */}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" .Release.Name) }}
+  {{- fail "The release name becomes part of host names: begin it with a letter, and use at most 40 letters, digits and dashes." }}
+{{- end }}
+{{- with .Values }}
+  {{- if and (not .tls.enabled) (or .tls.certManager .tls.secretName .auth.firstTokenSecret .monitoring.tokenSecret .backup.tokenSecret) }}
+    {{- fail "A certificate or a token is set, but without tls.enabled the nodes accept everyone: set tls.enabled=true." }}
+  {{- end }}
+  {{- if .ingress.enabled }}
+    {{- if or (not .tls.enabled) (hasKey .settings "LOGDRIVE_INSECURE") }}
+      {{- fail "An ingress would let everyone read and write: set tls.enabled=true, and remove settings.LOGDRIVE_INSECURE." }}
+    {{- end }}
+    {{- $_ := required "An ingress needs ingress.host." .ingress.host }}
+  {{- end }}
+  {{- if and .monitoring.enabled .tls.enabled }}
+    {{- $_ := required "With TLS, Prometheus needs a token: set monitoring.tokenSecret." .monitoring.tokenSecret }}
+  {{- end }}
+  {{- if .backup.enabled }}
+    {{- $_ := required "Backups need backup.repository, such as s3://bucket/logdrive/." .backup.repository }}
+    {{- $_ := required "Backups need the keys of the bucket: set backup.credentialsSecret." .backup.credentialsSecret }}
+    {{- if and .tls.enabled (not (or .backup.tokenSecret .auth.firstTokenSecret)) }}
+      {{- fail "With TLS, backups need a token: set backup.tokenSecret or auth.firstTokenSecret." }}
+    {{- end }}
+  {{- else if .backup.repository }}
+    {{- fail "backup.repository is set, but no backup would run: set backup.enabled=true, or remove the repository." }}
+  {{- end }}
+{{- end }}

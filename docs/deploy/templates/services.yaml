@@ -1,0 +1,34 @@
+{{- $name := .Release.Name -}}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true # nodes must find each other before any of them is ready
+  selector: { app: {{ $name }} }
+  ports:
+    - { name: clients, port: 4437 }
+    - { name: peers, port: 4438 }
+---
+# For HTTP clients: any node that is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-http
+  {{- with .Values.serviceAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  selector: { app: {{ $name }} }
+  ports:
+    - { name: clients, port: 4437{{ if .Values.ingress.enabled }}, appProtocol: https{{ end }} }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: {{ $name }} }

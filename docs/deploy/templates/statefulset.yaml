@@ -1,0 +1,102 @@
+{{- /* Kubernetes refuses a change of serviceName, podManagementPolicy, selector or volumeClaimTemplates. */}}
+{{- $name := .Release.Name }}
+{{- $scheme := .Values.tls.enabled | ternary ", scheme: HTTPS" "" -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ .Values.replicas }}
+  podManagementPolicy: Parallel # the first node is ready only when the others answer
+  minReadySeconds: 10
+  selector:
+    matchLabels: { app: {{ $name }} }
+  template:
+    metadata:
+      labels: { app: {{ $name }} }
+      {{- with .Values.podAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    spec:
+      {{- include "logdrive.pod" . | nindent 6 }}
+      {{- if .Values.spread.hosts }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app: {{ $name }} }
+      {{- end }}
+      {{- if .Values.spread.zones }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: { app: {{ $name }} }
+      {{- end }}
+      containers:
+        - name: logdrive
+          {{- include "logdrive.image" . | nindent 10 }}
+          args: [serve]
+          env:
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: LOGDRIVE_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: LOGDRIVE_NODE_ID_RENEW, value: 'true' } # a pod that lost its disk returns under another id
+            - { name: LOGDRIVE_DATA_DIR, value: /data }
+            - { name: LOGDRIVE_LISTEN, value: '0.0.0.0:4437' }
+            - { name: LOGDRIVE_PEER_LISTEN, value: '0.0.0.0:4438' }
+            - { name: LOGDRIVE_ADVERTISE, value: '$(LOGDRIVE_NODE_ID).{{ $name }}.$(POD_NAMESPACE).svc:4437' }
+            - name: LOGDRIVE_PEERS
+              value: >-
+                {{- range $at := until (int .Values.replicas) }}{{ if $at }},{{ end }}
+                {{ $name }}-{{ $at }}={{ $name }}-{{ $at }}.{{ $name }}.$(POD_NAMESPACE).svc:4438
+                {{- end }}
+            {{- include "logdrive.settings" . | trim | nindent 12 }}
+            {{- if not .Values.spread.hosts }}
+            - { name: LOGDRIVE_MACHINE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
+            {{- end }}
+            {{- if .Values.spread.zones }}
+            - { name: LOGDRIVE_ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
+            {{- end }}
+            {{- if .Values.tls.enabled }}
+            - { name: LOGDRIVE_TLS__DIR, value: /tls }
+            {{- end }}
+            {{- with .Values.auth.firstTokenSecret }}
+            - { name: LOGDRIVE_FIRST_TOKEN, valueFrom: { secretKeyRef: { name: {{ quote . }}, key: token } } }
+            {{- end }}
+          ports:
+            - { name: clients, containerPort: 4437 }
+            - { name: peers, containerPort: 4438 }
+          startupProbe:
+            httpGet: { path: /startupz, port: clients{{ $scheme }} }
+            periodSeconds: 5
+            failureThreshold: 120
+          livenessProbe:
+            httpGet: { path: /livez, port: clients{{ $scheme }} }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: clients{{ $scheme }} }
+            periodSeconds: 3
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          {{- include "logdrive.containerSecurity" . | nindent 10 }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+      {{- if .Values.tls.enabled }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+      volumes:
+        - name: tls
+          secret: { secretName: {{ include "logdrive.tlsSecret" . | quote }}, defaultMode: 288 } # 0440
+      {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources: { requests: { storage: {{ .Values.storage.size }} } }

@@ -1,0 +1,133 @@
+/** The chart and the files for Kustomize on a real API server, whose namespaces have the level `restricted`. */
+// @module-tag slow
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { commitOf, hasReleased } from '../support/released.ts';
+import { CHART, Kube, type KubeObject, objectsIn } from './support/kube.ts';
+import { blocksOf, valuesOfManual, wordsOf } from './support/manual.ts';
+
+const KUSTOMIZE = 'docs/deploy/kubernetes';
+/** The API server only warns of a template whose pods it would refuse. */
+const APPLY = ['apply', '--validate=strict', '--warnings-as-errors'];
+const DRY_RUN = [...APPLY, '--dry-run=server', '-f', '-'];
+
+async function restrict(kube: Kube, name: string): Promise<void> {
+  const labels = Object.fromEntries(
+    ['enforce', 'warn'].map((mode) => [`pod-security.kubernetes.io/${mode}`, 'restricted']),
+  );
+  const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels } };
+  await kube.ok('kubectl', ['apply', '--server-side', '-f', '-'], JSON.stringify(namespace));
+}
+
+/** The objects that need no operator, and the pods that their controllers would create. */
+function listOf(manifests: string): string {
+  const objects = objectsIn(manifests).filter(({ apiVersion }) => !/cert-manager|coreos/.test(apiVersion));
+  const pods = objects.flatMap(({ metadata, spec }): KubeObject[] => {
+    const { template } = (spec ?? {}) as { template?: { spec: { volumes?: object[] } } };
+    if (template === undefined) return [];
+    const volumes = [...(template.spec.volumes ?? []), { name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
+    return [{ apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...template.spec, volumes } }];
+  });
+  return JSON.stringify({ apiVersion: 'v1', kind: 'List', items: [...objects, ...pods] });
+}
+
+async function acceptsEveryOption(kube: Kube): Promise<void> {
+  const others = {
+    replicas: 5,
+    image: { repository: 'registry.example:5000/team/logdrive', tag: '0.6.0', pullSecrets: ['registry'] },
+    storage: { size: '1.5Ti', className: 'fast' },
+    spread: { hosts: false, zones: true },
+    nodeSelector: { disk: 'nvme' },
+    tolerations: [{ key: 'dedicated', operator: 'Exists' }],
+    podAnnotations: { team: 'shop' },
+    serviceAnnotations: { team: 'shop' },
+    ingress: { enabled: true, host: 'log.example.com', annotations: { team: 'shop' } },
+  };
+  const { backup } = valuesOfManual();
+  for (const values of [{}, { replicas: 1, backup }, valuesOfManual(), { ...valuesOfManual(), ...others }]) {
+    await kube.ok('kubectl', DRY_RUN, listOf(await kube.render([], values)));
+  }
+}
+
+async function refusesMistakes(kube: Kube): Promise<void> {
+  const list = listOf(await kube.render());
+  for (const [right, wrong, reason] of [
+    [
+      '"allowPrivilegeEscalation":false',
+      '"allowPrivilegeEscalation":true',
+      /forbidden: violates PodSecurity "restricted/,
+    ],
+    ['"readinessProbe"', '"readynessProbe"', /unknown field .*readynessProbe/],
+  ] as const) {
+    const { code, all } = await kube.run('kubectl', DRY_RUN, list.replaceAll(right, wrong));
+    expect([code, all]).toEqual([1, expect.stringMatching(reason)]);
+  }
+}
+
+/** Runs the manual's Helm commands, and those of its other commands that need no controller. */
+async function installsAndUpgrades(kube: Kube): Promise<void> {
+  const run = async (heading: string): Promise<void> => {
+    for (const line of blocksOf('kubernetes', heading, 'sh').join('\n').split('\n')) {
+      if (line.startsWith('helm ')) await kube.ok('helm', wordsOf(line).slice(1));
+      // Orphaning pods is the work of a controller.
+      if (line.startsWith('kubectl delete statefulset'))
+        await kube.ok('kubectl', ['delete', 'statefulset', 'logdrive']);
+    }
+  };
+  const state = (): Promise<string> => {
+    const fields = [
+      'replicas',
+      'volumeClaimTemplates[0].spec.resources.requests.storage',
+      'template.spec.volumes[0].name',
+    ];
+    return kube.ok('kubectl', [
+      'get',
+      'statefulset/logdrive',
+      '-o',
+      `jsonpath=${fields.map((each) => `{.spec.${each}}`)}`,
+    ]);
+  };
+  await run('Kubernetes');
+  expect(await state()).toBe('3,100Gi,');
+  await kube.ok('helm', ['uninstall', 'logdrive']);
+  await run('TLS and tokens');
+  await run('From three nodes to five');
+  expect(await state()).toBe('5,100Gi,tls');
+  await run('From five nodes to three');
+  await run('Disks');
+  expect(await state()).toBe('3,200Gi,tls');
+  const { backup, ingress } = valuesOfManual();
+  const upgrade = ['upgrade', 'logdrive', CHART, '--reset-then-reuse-values', '--values', '-'];
+  await kube.ok('helm', upgrade, JSON.stringify({ backup, ingress }));
+  await kube.ok('kubectl', ['get', 'deployment/logdrive-backup', 'ingress/logdrive']);
+}
+
+async function appliesOverRelease(kube: Kube, name: string): Promise<void> {
+  await restrict(kube, name);
+  execFileSync('tar', ['-x', '-C', kube.dir], {
+    input: execFileSync('git', ['archive', commitOf('0.5.0'), KUSTOMIZE]),
+  });
+  const kubectl = (...args: string[]): Promise<string> => kube.ok('kubectl', ['--namespace', name, ...args]);
+  const objects = (): Promise<string> =>
+    kubectl('get', 'statefulsets,services,pdb', '-o', 'jsonpath={.items[*].metadata.uid}');
+  await kubectl(...APPLY, '-k', join(kube.dir, KUSTOMIZE, name));
+  const before = await objects();
+  await kubectl(...APPLY, '-k', join(KUSTOMIZE, name));
+  expect([await objects(), before.split(' ').length]).toEqual([before, 4]);
+
+  const changed = (await kubectl('kustomize', join(KUSTOMIZE, name))).replaceAll('app: logdrive', 'app: other');
+  const { code, all } = await kube.run('kubectl', ['--namespace', name, ...DRY_RUN], changed);
+  expect([code, all]).toEqual([1, expect.stringContaining('updates to statefulset spec')]);
+}
+
+// One test, because the server takes longer to start than all the checks.
+test('accepts the chart with every option, installs and upgrades it, and applies Kustomize over 0.5.0', async (context) => {
+  context.skip(!hasReleased, 'this clone lacks the history');
+  const kube = await Kube.withApiServer(context);
+  await restrict(kube, 'default');
+  await acceptsEveryOption(kube);
+  await refusesMistakes(kube);
+  await installsAndUpgrades(kube);
+  for (const name of ['base', 'secure']) await appliesOverRelease(kube, name);
+});

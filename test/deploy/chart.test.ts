@@ -1,0 +1,151 @@
+/**
+ * The Helm chart, as far as that goes without a cluster. api-server.test.ts installs it, and
+ * test/processes/kubernetes.long.test.ts runs its pods. `UPDATE_DOCS=1` rewrites the settings in values.schema.json.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
+import { CONFIG_KEYS } from '../../src/config/keys.ts';
+import { VERSION } from '../../src/server/version.ts';
+import { expectAccepted } from '../support/tools.ts';
+import { CHART, Kube, type KubeObject, objectsIn } from './support/kube.ts';
+import { blocksOf, valuesOfManual } from './support/manual.ts';
+
+/** Keys that follow from other values, or would make the pods contradict their manifest. */
+const SET_BY_CHART =
+  /^(nodeId|nodeIdRenew|zone|machine|dataDir|storage|listen|peerListen|advertise|peers|tls\..*|auth\..*)$/;
+
+test('the chart has the version of the package', () => {
+  expect(parse(readFileSync(`${CHART}/Chart.yaml`, 'utf8'))).toMatchObject({ version: VERSION, appVersion: VERSION });
+});
+
+test('the schema lists the settings of a node', () => {
+  const path = `${CHART}/values.schema.json`;
+  const schema = JSON.parse(readFileSync(path, 'utf8'));
+  const { propertyNames } = schema.properties.settings;
+  const due = CONFIG_KEYS.filter(({ key }) => !SET_BY_CHART.test(key)).map(({ env }) => env);
+  if (process.env.UPDATE_DOCS === '1') {
+    propertyNames.enum = due;
+    writeFileSync(path, `${JSON.stringify(schema, undefined, 2)}\n`);
+  }
+  expect(propertyNames.enum, `UPDATE_DOCS=1 updates ${path}`).toEqual(due);
+});
+
+describe('Helm', { tags: 'slow' }, () => {
+  test('3 and 4 find no fault, and render the same objects', async (context) => {
+    const kube = await Kube.offline(context);
+    const values = JSON.stringify({ ...valuesOfManual(), tls: { enabled: true, certManager: true } });
+    const rendered: KubeObject[][] = [];
+    for (const program of ['helm', 'helm3'] as const) {
+      await kube.ok(program, ['lint', '--strict', CHART]);
+      await kube.ok(program, ['lint', '--strict', CHART, '--values', '-'], values);
+      rendered.push(objectsIn(await kube.ok(program, ['template', 'logdrive', CHART, '--values', '-'], values)));
+    }
+    expect(rendered[0]).toEqual(rendered[1]);
+  });
+
+  const TLS = 'tls.enabled=true';
+  const BACKUP = 'backup.enabled=true,backup.repository=s3://b/p/,backup.credentialsSecret=keys';
+  test.for([
+    ['replicas=2', 'replicas'],
+    ['replicaCount=3', 'replicaCount'],
+    ['tls.enable=true', 'enable'],
+    ['tls=true', 'tls'],
+    ['storage.size=100', 'size'],
+    ['image.repository=logdrive:1', 'repository'],
+    ['resources.limit.memory=1Gi', 'limit'],
+    ['settings.LOGDRIVE_LOG_LEVEL=debug', 'LOGDRIVE_LOG_LEVEL'],
+    ['settings.LOGDRIVE_DATA_DIR=/tmp', 'LOGDRIVE_DATA_DIR'],
+    ['tls.certManager=true', 'set tls.enabled=true'],
+    ['auth.firstTokenSecret=admin', 'set tls.enabled=true'],
+    ['ingress.enabled=true,ingress.host=log.example.com', 'would let everyone read and write'],
+    [`${TLS},ingress.enabled=true,ingress.host=a.example,settings.LOGDRIVE_INSECURE=true`, 'would let everyone'],
+    [`${TLS},ingress.enabled=true`, 'needs ingress.host'],
+    [`${TLS},ingress.enabled=true,ingress.host=https://log.example.com`, 'host'],
+    [`${TLS},monitoring.enabled=true`, 'set monitoring.tokenSecret'],
+    ['backup.enabled=true', 'need backup.repository'],
+    ['backup.enabled=true,backup.repository=s3://b/p/', 'set backup.credentialsSecret'],
+    ['backup.repository=s3://b/p/', 'no backup would run'],
+    [`${BACKUP},backup.repository=/backups/`, 'repository'],
+    [`${BACKUP},backup.keep=14`, 'keep'],
+    [`${BACKUP},${TLS}`, 'backups need a token'],
+  ])('refuses %s', async ([values, reason], context) => {
+    const kube = await Kube.offline(context);
+    const { code, all } = await kube.run('helm', ['template', 'logdrive', CHART, '--set', values!]);
+    expect([code, all]).toEqual([1, expect.stringContaining(reason!)]);
+  });
+
+  test('gives two releases in one namespace nothing in common', async (context) => {
+    const kube = await Kube.offline(context);
+    const values = JSON.stringify({ ...valuesOfManual(), tls: { enabled: true, certManager: true } });
+    const manifests = await kube.ok('helm', ['template', 'jobs', CHART, '-n', 'shop', '--values', '-'], values);
+    const objects = objectsIn(manifests).filter(({ kind }) => kind !== 'PrometheusRule' && kind !== 'ConfigMap');
+    // The rest is given by the values, or is a name within a pod or Prometheus.
+    expect([...new Set(JSON.stringify(objects).match(/[\w/-]*(logdrive|default\b)[\w/-]*/g))].sort()).toEqual([
+      '//backups/logdrive/',
+      'logdrive',
+      'logdrive-admin',
+      'logdrive-backup/shop/jobs',
+      'logdrive-monitor',
+      'logdrive/shop/jobs',
+    ]);
+    expect(
+      JSON.stringify(objects)
+        .match(/"\w+":"logdrive"/g)!
+        .sort(),
+    ).toEqual(['"image":"logdrive"', '"image":"logdrive"', '"name":"logdrive"']);
+  });
+
+  test('passes settings on as text, and adds the host of the ingress to the origins', async (context) => {
+    const kube = await Kube.offline(context);
+    const settings = {
+      LOGDRIVE_STREAMS__MEMORY_BYTES: 536_870_912,
+      LOGDRIVE_BOOTSTRAP: false,
+      LOGDRIVE_HTTP__ORIGINS: 'https://app.example',
+    };
+    const [set] = objectsIn(await kube.render(['-s', 'templates/statefulset.yaml'], { ...valuesOfManual(), settings }));
+    const env = expect.arrayContaining([
+      { name: 'LOGDRIVE_STREAMS__MEMORY_BYTES', value: '536870912' },
+      { name: 'LOGDRIVE_BOOTSTRAP', value: 'false' },
+      { name: 'LOGDRIVE_HTTP__ORIGINS', value: 'https://app.example,https://log.example.com' },
+    ]);
+    expect(set!.spec).toMatchObject({ template: { spec: { containers: [{ env }] } } });
+  });
+
+  test('installs the alerts and the dashboard as they are', async (context) => {
+    const objects = objectsIn(await (await Kube.offline(context)).render([], valuesOfManual()));
+    const [rules, dashboard] = ['PrometheusRule', 'ConfigMap'].map((of) => objects.find(({ kind }) => kind === of));
+    expect(rules!.spec).toEqual(parse(readFileSync(`${CHART}/alerts.yaml`, 'utf8')));
+    expect(dashboard).toMatchObject({ data: { 'logdrive.json': readFileSync(`${CHART}/dashboard.json`, 'utf8') } });
+  });
+
+  test('names a job whose query counts the due jobs of one queue, for scaling its workers', async (context) => {
+    const kube = await Kube.offline(context);
+    const { query } = parse(readFileSync(`${CHART}/kubernetes/workers.yaml`, 'utf8')).spec.triggers[0].metadata;
+    expect(blocksOf('kubernetes', 'Workers', 'promql')).toEqual([query]);
+    const monitor = await kube.render(['--set', 'monitoring.enabled=true']);
+    const [, job] = /targetLabel: job, replacement: (\S+)/.exec(monitor)!;
+    const series = (labels: string, values: string, of = job): object => ({
+      series: `logdrive_queue_waiting{job="${of}", topic="mails", ${labels}}`,
+      values,
+    });
+    const expected = (minute: number, ...values: number[]): object => ({
+      expr: query,
+      eval_time: `${minute}m`,
+      exp_samples: values.map((value) => ({ labels: '{}', value })),
+    });
+    const input_series = [
+      // The partition of the first node moves to the third, the queue empties, and then no node answers.
+      series('queue="send", instance="0"', '200 stale'),
+      series('queue="send", instance="1"', '50 50 0 stale'),
+      series('queue="send", instance="2"', '_ 300 0 stale'),
+      series('queue="archive", instance="0"', '7x3'),
+      series('queue="send", instance="0"', '9x3', 'logdrive/staging/logdrive'),
+    ];
+    const promql_expr_test = [expected(0, 250), expected(1, 350), expected(2, 0), expected(3)];
+    const file = join(kube.dir, 'cases.yaml');
+    writeFileSync(file, JSON.stringify({ tests: [{ interval: '1m', input_series, promql_expr_test }] }));
+    expectAccepted(context, 'promtool', ['test', 'rules', file]);
+  });
+});
