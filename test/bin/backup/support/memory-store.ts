@@ -62,13 +62,16 @@ export class MemoryObjects {
     await link({ kind: 'create', name }, () => void this.partials.add(partial));
     return {
       write: (bytes) => link({ kind: 'write', name }, () => void chunks.push(bytes)),
-      commit: () =>
-        link({ kind: 'commit', name }, () => {
-          if (!this.partials.has(partial)) throw new StoreError('unavailable', `the upload of ${name} was aborted`);
+      commit: () => {
+        // As with a PUT, no abort stops a commit that is under way.
+        const isAborted = !this.partials.has(partial);
+        return link({ kind: 'commit', name }, () => {
+          if (isAborted) throw new StoreError('unavailable', `the upload of ${name} was aborted`);
           if (this.objects.has(name)) throw new StoreError('exists', `memory/${name} exists`);
           this.objects.set(name, Buffer.concat(chunks));
           this.partials.delete(partial);
-        }),
+        });
+      },
       abort: () => link({ kind: 'abort', name }, () => void this.partials.delete(partial)),
     };
   }
