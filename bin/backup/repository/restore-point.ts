@@ -7,6 +7,7 @@ import { restoreFrom, type SourceOptions } from '../restore.ts';
 import type { Store } from '../store.ts';
 import { type BackupSummary, describeSummary, type Report, readSummarizedItems, summaryOf } from '../summary.ts';
 import { verifyChain } from './chain.ts';
+import { manifestName } from './manifest.ts';
 import { isoTime, listExisting, type PointManifest, pointAt } from './points.ts';
 
 /** Selects the users and issuers in a list of topics. No topic of a user has such a name. */
@@ -73,6 +74,11 @@ async function openPoint(
 ): Promise<{ readonly manifest: PointManifest; readonly source: BackupSource }> {
   const listing = await listExisting(store);
   const manifest = await pointAt(store, listing, atMs);
+  const next = listing.head + 1;
+  for (const { name, takenAtMs } of listing.entries.get(next)?.files ?? []) {
+    const what = `${store.location}${manifestName(next)} is missing, so ${name} is not a recovery point`;
+    if (takenAtMs <= atMs) report.warn(`${what}. Its backup may have been interrupted`);
+  }
   report.progress(`verifying recovery point ${manifest.number}`);
   return { manifest, source: await verifyChain(store, listing, manifest, report) };
 }

@@ -394,6 +394,15 @@ describe('a missing or altered file', () => {
     expect(await site.restored()).toEqual(['a', 'b', 'c', 'd']);
   });
 
+  test('that is the last manifest is named, although its backup looks interrupted', async () => {
+    await using site = await Site.start();
+    for (const value of ['a', 'b']) await site.save(value);
+    const name = site.names.at(-1)!;
+    site.memory.objects.delete(name);
+    expect(await site.restored()).toEqual(['a']);
+    expect(site.scene.lines).toContainEqual(expect.stringContaining(`${name} is missing`));
+  });
+
   test('leaves the recovery points before it', async () => {
     await using site = await Site.start();
     const { endedAtMs } = await site.save('a');
