@@ -60,7 +60,7 @@ export function s3SettingsOf(location: string, invocation: Pick<Invocation, 'tex
   if (!/^[\w-]+$/.test(region)) throw new UsageError(`'${region}' is not the name of a region, such as eu-west-1`);
   const endpoint = invocation.text('s3-endpoint') ?? variable('AWS_ENDPOINT_URL_S3') ?? variable('AWS_ENDPOINT_URL');
   const bucketUrl = bucketUrlOf(endpoint ?? amazonEndpoint(bucket, region), bucket);
-  const bundle = variable('AWS_CA_BUNDLE');
+  const bundle = bucketUrl.startsWith('https:') ? variable('AWS_CA_BUNDLE') : undefined;
   const ca = bundle && readCertificates(bundle, 'AWS_CA_BUNDLE').join('');
   const credentials = credentialsOf(invocation.text('s3-credentials'), variable);
   // Missing keys are a usage error now, and not a failure of each backup later.

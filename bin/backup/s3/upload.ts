@@ -1,5 +1,5 @@
 /**
- * Writes one object: with one request if it fits into a part, and otherwise as a multipart upload. Either way it appears
+ * Writes one object: with one request if it fits into a part, and otherwise as a multipart upload. It appears
  * at once with the last request, which fails if the name is taken. A kill leaves at most an unfinished upload.
  */
 import { type ObjectWriter, StoreError } from '../store.ts';
