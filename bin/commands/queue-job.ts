@@ -106,6 +106,7 @@ function describeJob(job: JobDetails): string {
     ['Backoff', job.backoffMs?.map(formatDuration).join(', ')],
     ['Started', job.startedMs === undefined ? undefined : timeOf(job.startedMs)],
     ['Finished', job.finishedMs === undefined ? undefined : `${timeOf(job.finishedMs)}, ${job.outcome}`],
+    ['Dropped by', job.isReplaced ? 'a newer job with its name' : job.canceledBy],
     ['Progress', JSON.stringify(job.progress)],
     ['Result', job.resultOmitted === undefined ? JSON.stringify(job.result) : `(${job.resultOmitted})`],
     ['Worker', worker],

@@ -196,7 +196,11 @@ function rulesOf(context: ApiContext): Rules {
         return admin === true || isCovered(work, topic) || isCovered(jobs, topic) ? status : withoutError;
       },
     },
-    dropJobs: { permission: ({ job, name }) => ((job ?? name) === undefined ? 'work' : 'jobs') },
+    dropJobs: {
+      permission: ({ job, name }) => ((job ?? name) === undefined ? 'work' : 'jobs'),
+      handle: (fields, _signal, caller) => queues.dropJobs(fields, userOf(caller)),
+    },
+    answerJob: { handle: (fields, _signal, caller) => queues.answerJob(fields, userOf(caller)) },
     findJobs: { hiddenTopic },
     importJobs: {
       // The queue may have another dead-letter topic than this node knows.
@@ -364,6 +368,10 @@ function base64BytesIn(rows: readonly { readonly batch?: unknown }[]): number {
 /** Undefined if the caller may append everywhere. */
 function appendPatternsOf({ principal: { rights } }: Permissions): readonly string[] | undefined {
   return rights.admin === true ? undefined : (rights.append ?? []);
+}
+
+function userOf({ principal }: Permissions): string | undefined {
+  return principal.kind === 'anonymous' ? undefined : principal.identity.name;
 }
 
 function mayManage({ admin, manage }: Rights, topic: string): boolean {

@@ -86,12 +86,17 @@ function eventsOf(job: JobDetails): readonly TimelineEvent[] {
   if (record !== undefined) events.unshift({ timeMs: record.timestampMs, text: 'Created' });
   if (deadSinceMs != null) events.push({ timeMs: deadSinceMs, text: 'Dead-lettered', tone: 'bad' });
   if (outcome != null && finishedMs != null)
-    events.push({ timeMs: finishedMs, text: capitalized(outcome), tone: OUTCOME_TONES[outcome] });
+    events.push({ timeMs: finishedMs, text: endOf(job) ?? capitalized(outcome), tone: OUTCOME_TONES[outcome] });
   return events;
 }
 
+function endOf({ canceledBy, isReplaced }: JobDetails): string | undefined {
+  if (canceledBy != null) return `Canceled by ${canceledBy}`;
+  return isReplaced ? 'Replaced by a newer job with its name' : undefined;
+}
+
 function eventOf(
-  { kind, timeMs, name, delivery, untilMs, end, result, isCut }: JobStep,
+  { kind, timeMs, name, answeredBy, delivery, untilMs, end, result, isCut }: JobStep,
   earlier: readonly JobStep[],
 ): TimelineEvent {
   const detail = isCut ? `${result}… (truncated)` : result;
@@ -102,7 +107,12 @@ function eventOf(
     case 'step':
       return { timeMs, text: `Step “${name}” completed`, tone: 'good', detail };
     case 'answer':
-      return { timeMs, text: `Answer to “${name}” received`, tone: 'good', detail };
+      return {
+        timeMs,
+        text: `Answer to “${name}” received${answeredBy == null ? '' : ` from ${answeredBy}`}`,
+        tone: 'good',
+        detail,
+      };
     case 'sleep':
       return end == null
         ? { timeMs, text: `Sleeping in “${name}”${until}`, tone: 'fair' }

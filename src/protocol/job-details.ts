@@ -22,7 +22,15 @@ export interface FoundJobs {
   readonly next?: string | undefined;
 }
 
-export interface JobDetails extends ListedJob {
+/** Why a job was dropped. Only its history stores this. */
+export interface DropCause {
+  /** The user who canceled the job. */
+  readonly canceledBy?: string | undefined;
+  /** A newer job with its name has replaced it. */
+  readonly isReplaced?: true | undefined;
+}
+
+export interface JobDetails extends ListedJob, DropCause {
   /** The options that the job was enqueued with. Each is absent if it was not given, or if the record is gone. */
   readonly name?: string | undefined;
   /** The job's priority. Until the job is finished, one that `retry()` or `postpone()` has set takes precedence. */
@@ -82,6 +90,8 @@ export interface JobStep {
   readonly name?: string | undefined;
   /** The number of the delivery that began an attempt. */
   readonly delivery?: number | undefined;
+  /** The user who sent an answer. */
+  readonly answeredBy?: string | undefined;
   /** When a sleep ends or a wait times out. */
   readonly untilMs?: number | undefined;
   /** How a sleep or a wait has ended. Absent in the event with which it began. */

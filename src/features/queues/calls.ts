@@ -2,6 +2,7 @@
 import { type CallTable, defineCalls, type FieldCheck } from '../../cluster/index.ts';
 import type {
   AdmissionExport,
+  DropCause,
   ExportedJob,
   JobExport,
   JobInfo,
@@ -28,7 +29,8 @@ export interface PartitionJob extends Omit<JobInfo, 'job' | 'partition' | 'deadL
 export interface InspectedJob
   extends Omit<PartitionJob, 'state'>,
     Pick<ListedJob, 'state' | 'outcome' | 'finishedMs'>,
-    JobOutput {
+    JobOutput,
+    DropCause {
   readonly waitsFor?: JobWait | undefined;
   /** The priority that retry() or postpone() has set. */
   readonly priority?: number | undefined;
@@ -58,6 +60,8 @@ export interface JobChange {
   readonly newerThanMs?: number | undefined;
   /** Reopens a postponed job even if it has no answer. A leader of 0.3.0 always does. */
   readonly isForced?: boolean | undefined;
+  /** The user who drops the jobs. */
+  readonly by?: string | undefined;
   /** The offset at which the scan starts. */
   readonly from: number;
   readonly max: number;

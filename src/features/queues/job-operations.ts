@@ -27,7 +27,7 @@ import { listFinished } from './history/list.ts';
 import { canonicalJobId, expectJob } from './job-ids.ts';
 import { findJobsNamed, jobIdIn, jobNameIn } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
-import { recordsIn } from './job-timeline.ts';
+import { ANSWERED_BY_HEADER, recordsIn } from './job-timeline.ts';
 import { checkAgeFilter, hasAgeFilter } from './leader/job-changes.ts';
 import { isPaged, listPage } from './pages/list.ts';
 import { expectQueue } from './settings.ts';
@@ -75,7 +75,8 @@ export class JobOperations {
     throw new LogError('INVALID', what, { details: { offset } });
   }
 
-  async drop(fields: FieldsOf<'dropJobs'>): Promise<ResultOf<'dropJobs'>> {
+  /** @param by The caller, for the timeline. */
+  async drop(fields: FieldsOf<'dropJobs'>, by: string | undefined): Promise<ResultOf<'dropJobs'>> {
     const topic = this.#context.routes.topic({ name: fields.topic });
     expectQueue(topic, fields.queue);
     const state = fields.state === undefined ? undefined : parseState(fields.state);
@@ -86,7 +87,7 @@ export class JobOperations {
     }
     checkAgeFilter(fields, state);
     // A leader of 0.3.0 would treat a job that is not dead as zero seconds old.
-    const wanted = { state: hasAgeFilter(fields) ? 'dead' : state } as const;
+    const wanted = { state: hasAgeFilter(fields) ? 'dead' : state, by } as const;
     if (name === undefined) return await this.#changeAll(topic, fields, wanted);
     const [latest, ...running] = await findJobsNamed(this.#context, topic, name, fields.queue);
     if (latest === undefined) return { records: 0, more: false };
@@ -151,7 +152,7 @@ export class JobOperations {
    * Each answer is stored in its own stream, whose first record counts, even if that is a timeout. It is stored before
    * the job is woken. If this node dies in between, the leader finds the answer by itself.
    */
-  async answer(fields: FieldsOf<'answerJob'>): Promise<Answered> {
+  async answer(fields: FieldsOf<'answerJob'>, by: string | undefined): Promise<Answered> {
     const { topic: name, queue, name: question, value } = fields;
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
@@ -175,7 +176,8 @@ export class JobOperations {
     const result = { topic: name, queue, job, name: question, wasWaiting: awaits?.includes(question) };
     const answer = Buffer.from(JSON.stringify(value));
     const stream = answerStreamOf(queue, job, question);
-    const isFirst = await this.#context.streams.append(stepsTopicOf(name), stream, { value: answer }, 'new');
+    const headers = by === undefined ? [] : [{ key: ANSWERED_BY_HEADER, value: Buffer.from(by) }];
+    const isFirst = await this.#context.streams.append(stepsTopicOf(name), stream, { value: answer, headers }, 'new');
     // A repeated answer wakes the job too, because the node that stored the first one may have died.
     const after = await wake(1);
     if (after.state === 'running') void this.#wakeWhenPostponed(() => wake(1));
@@ -240,7 +242,7 @@ export class JobOperations {
   async #changeAll(
     topic: CatalogTopic,
     fields: FieldsOf<'dropJobs'>,
-    wanted: Pick<JobChange, 'to' | 'state' | 'copy' | 'isForced'>,
+    wanted: Pick<JobChange, 'to' | 'state' | 'copy' | 'isForced' | 'by'>,
   ): Promise<ResultOf<'dropJobs'>> {
     const { queue, job, count = NUMBER_MAX, reason, olderThanMs, newerThanMs, after, partial = false } = fields;
     await this.#context.jobsLevel.raise();

@@ -55,7 +55,7 @@ export function visitRecords(batch: Uint8Array, visit: (record: KeyedRecord) => 
 /** A job as lists show it. */
 export function summaryOf(job: InspectedJob): InspectedJob {
   const { waitsFor: _waitsFor, progress: _progress, result: _result, resultOmitted: _omitted, ...rest } = job;
-  const { priority: _priority, ...summary } = rest;
+  const { priority: _priority, canceledBy: _by, isReplaced: _isReplaced, ...summary } = rest;
   return summary;
 }
 

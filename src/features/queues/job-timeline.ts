@@ -8,6 +8,7 @@ import {
   markerOf,
   originalOf,
   partitionOfKey,
+  type RecordHeader,
   STREAM_NAME_BYTES_MAX,
   stepsStreamOf,
   stepsTopicOf,
@@ -23,10 +24,14 @@ export interface Timeline {
   readonly omission?: string | undefined;
 }
 
+/** The header of an answer that names the user who sent it. */
+export const ANSWERED_BY_HEADER = 'logdrive-answered-by';
+
 const ENDS = ['answered', 'timed-out', 'elapsed'] as const;
 const EVENTS_MAX = 250;
 const RESULT_CHARS_MAX = 2_000;
 const NAME_CHARS_MAX = 100;
+const USER_CHARS_MAX = 200;
 /** How many names are checked for an answer. Each has a stream of its own. */
 const ANSWERS_MAX = 50;
 const READ_BYTES = 1024 * 1024;
@@ -35,6 +40,7 @@ const STREAM_BYTES_MAX = 32 * READ_BYTES;
 
 interface Stored {
   readonly value: Uint8Array;
+  readonly headers: readonly RecordHeader[];
   readonly timeMs: number;
 }
 
@@ -64,9 +70,11 @@ export async function readTimeline(
   if (names.length > ANSWERS_MAX) omission ??= `only ${ANSWERS_MAX} names were checked for an answer`;
   const answers = names.slice(0, ANSWERS_MAX).map(async (name): Promise<readonly JobStep[]> => {
     // The first answer counts.
-    for await (const { value, timeMs } of recordsIn(context, stepsTopic, answerStreamOf(queue, job, name))) {
+    for await (const { value, headers, timeMs } of recordsIn(context, stepsTopic, answerStreamOf(queue, job, name))) {
       const json = Buffer.from(value).toString();
-      return json === TIMED_OUT ? [] : [{ kind: 'answer', name, timeMs, ...resultField(json) }];
+      const user = headers.find(({ key }) => key === ANSWERED_BY_HEADER)?.value;
+      const by = user && { answeredBy: firstChars(Buffer.from(user).toString(), USER_CHARS_MAX) };
+      return json === TIMED_OUT ? [] : [{ kind: 'answer', name, timeMs, ...by, ...resultField(json) }];
     }
     return [];
   });
@@ -132,7 +140,8 @@ export async function* recordsIn(context: QueueContext, topic: CatalogTopic, str
         // An interrupted relocation leaves copies behind their originals.
         if ((original ?? record).offset <= lastOriginal) continue;
         lastOriginal = (original ?? record).offset;
-        yield { value: record.value, timeMs: original?.appendTimeMs ?? appendTimes?.[at] ?? record.timestampMs };
+        const timeMs = original?.appendTimeMs ?? appendTimes?.[at] ?? record.timestampMs;
+        yield { value: record.value, headers: record.headers, timeMs };
       }
     }
     if (nextOffset >= tail || nextOffset === offset) return;

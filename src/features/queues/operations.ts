@@ -178,8 +178,8 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     return this.#jobs.run(fields);
   }
 
-  dropJobs(fields: FieldsOf<'dropJobs'>): Promise<ResultOf<'dropJobs'>> {
-    return this.#jobs.drop(fields);
+  dropJobs(fields: FieldsOf<'dropJobs'>, _signal?: AbortSignal, by?: string): Promise<ResultOf<'dropJobs'>> {
+    return this.#jobs.drop(fields, by);
   }
 
   removeCompletedJobs(fields: FieldsOf<'removeCompletedJobs'>): Promise<ResultOf<'removeCompletedJobs'>> {
@@ -210,8 +210,8 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     return importParcel(this.#context, fields);
   }
 
-  answerJob(fields: FieldsOf<'answerJob'>): Promise<ResultOf<'answerJob'>> {
-    return this.#jobs.answer(fields);
+  answerJob(fields: FieldsOf<'answerJob'>, _signal?: AbortSignal, by?: string): Promise<ResultOf<'answerJob'>> {
+    return this.#jobs.answer(fields, by);
   }
 
   /** @returns the settings of the new or existing queue, or undefined after a conflict with another caller. */

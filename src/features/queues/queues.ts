@@ -21,6 +21,7 @@ import {
   type JobRange,
   type JobSource,
   jobCountsOf,
+  jobsTopicOf,
   LogError,
   OPTIONS_LEVEL,
   ORIGIN_HEADER,
@@ -28,6 +29,7 @@ import {
   QUEUE_OPERATIONS,
   type QueueInfo,
   READ_BYTES_MAX,
+  type ResultOf,
   splitBatches,
   sumOfCounts,
   type TakeBody,
@@ -47,6 +49,7 @@ import { liveStreamsAmong } from './history/steps-topic.ts';
 import { checkPriorities, isDelay } from './intents.ts';
 import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
+import { ANSWERED_BY_HEADER } from './job-timeline.ts';
 import { JobsLevel } from './jobs-level.ts';
 import { checkReports } from './leader/job-reports.ts';
 import { LimitUse } from './leader/limit-use.ts';
@@ -274,18 +277,28 @@ export class Queues implements Feature {
     return this.#operations.setQueue(fields, undefined, mayCreate);
   }
 
+  /** @param by The user whom the job's timeline names. */
+  dropJobs(fields: FieldsOf<'dropJobs'>, by: string | undefined): Promise<ResultOf<'dropJobs'>> {
+    return this.#operations.dropJobs(fields, undefined, by);
+  }
+
+  answerJob(fields: FieldsOf<'answerJob'>, by: string | undefined): Promise<ResultOf<'answerJob'>> {
+    return this.#operations.answerJob(fields, undefined, by);
+  }
+
   /** See QueueOperations.findQueue(). */
   findQueue(fields: FieldsOf<'createQueue'>): Promise<QueueInfo> {
     return this.#operations.findQueue(fields);
   }
 
-  /** The headers that only nodes may write in this topic, because they mark dead letters or redriven jobs. */
+  /** The headers that only nodes may write in this topic, because they mark dead letters, redriven jobs or answers. */
   headersOfNodes({ name, queues }: CatalogTopic): readonly string[] {
     const isFor = ({ deadLetters }: { readonly deadLetters: string | false }): boolean => deadLetters === name;
     const hasDeadLetters = this.#context.host.catalog.topics().some((topic) => topic.queues?.some(isFor) === true);
     return [
       ...(queues === undefined ? [] : [ORIGIN_HEADER, QUEUE_HEADER]),
       ...(hasDeadLetters ? [DEAD_LETTER_HEADER] : []),
+      ...(jobsTopicOf(name) === undefined ? [] : [ANSWERED_BY_HEADER]),
     ];
   }
 

@@ -126,6 +126,14 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
         return job;
       },
     },
+    {
+      parameter: 'causes',
+      description: 'Adds `canceledBy` or `isReplaced` to a dropped job, and `answeredBy` to its answers.',
+      omit(result) {
+        const { canceledBy: _by, isReplaced: _isReplaced, ...job } = result as JobDetails;
+        return { ...job, steps: job.steps?.map(({ answeredBy: _, ...step }) => step) };
+      },
+    },
   ],
   overview: [
     {

@@ -1,5 +1,6 @@
 /** The permission `jobs`: a web server follows single jobs, and cannot act as a worker. */
 // @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { commonPermissions } from '../../../src/api/access/grants.ts';
 import { json } from '../../../src/client/index.ts';
@@ -40,6 +41,32 @@ test('it allows canceling one job, by id and by name', async () => {
   expect(await web.admin.dropJobs('mails', 'send', { job: first!.id })).toBe(1);
   expect(await web.admin.dropJobs('mails', 'send', { name: 'second', state: 'waiting' })).toBe(1);
   expect(await owner.admin.dropJobs('mails', 'send', { state: 'waiting' })).toBe(1);
+});
+
+test('the timeline says who answered or canceled a job, or that it was replaced', async () => {
+  const { owner, web, mails } = await setUp();
+  const job = (id: string) => owner.admin.getJob('mails', 'send', id);
+  const replaced = await mails.enqueue({ value: 1, name: 'one' });
+  const { id } = await mails.enqueue({ value: 2, name: 'one', replace: true });
+  const worker = owner
+    .topic('mails')
+    .queue('send')
+    .work((each) => each.waitFor('approval').then(() => each.waitFor('more')));
+  await mails.queue('send').answer(id, 'approval', 'yes');
+  await expect.poll(async () => (await job(id)).waitsFor, { timeout: 10_000 }).toMatchObject({ names: ['more'] });
+  await worker.drain();
+  await web.admin.dropJobs('mails', 'send', { job: id });
+  // The first read finds the pending rows, and the second one the steps topic.
+  for (const waitMs of [0, 2_000]) {
+    await sleep(waitMs);
+    expect(await job(replaced.id)).toMatchObject({ outcome: 'dropped', isReplaced: true });
+    const { canceledBy, isReplaced, steps } = await job(id);
+    const answer = steps!.find(({ kind }) => kind === 'answer');
+    expect([canceledBy, isReplaced, answer?.answeredBy]).toEqual(['web', undefined, 'web']);
+  }
+  for await (const row of owner.admin.listJobs('mails', 'send', { state: 'finished' })) {
+    expect(Object.keys(row)).not.toEqual(expect.arrayContaining([expect.stringMatching(/canceledBy|isReplaced/)]));
+  }
 });
 
 test('it allows nothing else, and nothing on another topic', async () => {

@@ -58,7 +58,16 @@ test('set changes what its flags name, and leaves the rest', async () => {
   await run(['user', 'add', 'ann', '--read', 'a', '--read', 'b', '--monitor', '--connections-max', '5', '--admin']);
   const set = (...flags: string[]) => resultOf(['user', 'set', 'ann', ...flags]);
   const quota = { connectionsMax: 5, appendBytesPerSecond: null, readBytesPerSecond: null, requestsPerSecond: null };
-  const rights = { append: null, read: ['a', 'b'], work: null, jobs: null, manage: null, names: null, monitor: true, admin: true };
+  const rights = {
+    append: null,
+    read: ['a', 'b'],
+    work: null,
+    jobs: null,
+    manage: null,
+    names: null,
+    monitor: true,
+    admin: true,
+  };
   const kept = { name: 'ann', ...rights, quota, tokens: [expect.objectContaining({ expiresAtMs: null })] };
   expect(await set('--append', 'c')).toEqual([{ ...kept, append: ['c'] }]);
   const fewer = await set(

@@ -13,7 +13,7 @@ import { type Invariant, Violation } from './view.ts';
 /** Encoding the state takes longer than applying an entry. */
 const COMPARED_EVERY = 8;
 /** The changes that may settle a record which was never given out. */
-const SKIPPING: readonly QueueChange['kind'][] = ['trim', 'skip', 'import', 'drop', 'admit', 'readmit'];
+const SKIPPING: readonly QueueChange['kind'][] = ['trim', 'skip', 'import', 'drop', 'cancel', 'admit', 'readmit'];
 const DEFERRING: readonly QueueChange['kind'][] = ['defer', 'admit', 'readmit'];
 
 /** Replicas of a partition have equal bytes in their queues at equal indexes. */
@@ -205,6 +205,7 @@ function maySettle(before: Queue, offset: number, { grant, reason, worker }: Ope
     }
     case 'skip':
     case 'drop':
+    case 'cancel':
       return isIn(offset, change.ranges);
     case 'trim':
       return offset < change.logStart && reason === undefined;

@@ -169,7 +169,8 @@ class Renders implements WorkloadRun {
     for (let offset = 0; change.kind === 'trim' && offset < change.logStart; offset += 1) {
       if (!before.isSettled(offset)) this.#failed.add(offset);
     }
-    if (change.kind !== 'settle' && change.kind !== 'skip' && change.kind !== 'drop') return;
+    if (change.kind !== 'settle' && change.kind !== 'skip' && change.kind !== 'drop' && change.kind !== 'cancel')
+      return;
     for (const offset of offsetsOf(change.ranges).filter((each) => !before.isDecided(each))) {
       if (change.kind === 'settle' && before.find(offset)?.grant !== change.grant) continue;
       if (change.kind !== 'settle' || 'reason' in change.settlement) this.#failed.add(offset);

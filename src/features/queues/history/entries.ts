@@ -1,5 +1,6 @@
 /** The history of one finished job, as a JSON record in its stream of the steps topic. */
 import {
+  type DropCause,
   firstChars,
   isOmission,
   JOB_OUTCOMES,
@@ -12,7 +13,7 @@ import {
 } from '../../../protocol/index.ts';
 import { ERROR_CHARS_MAX, type PendingJobs } from '../machine/index.ts';
 
-export interface HistoryEntry extends JobOutput {
+export interface HistoryEntry extends JobOutput, DropCause {
   readonly outcome: JobOutcome;
   readonly startedMs?: number | undefined;
   readonly finishedMs: number;
@@ -32,9 +33,11 @@ const ENDING_BYTES = 64;
 
 /** The result and the progress are embedded as they are, because they were checked on admission. */
 export function encodeEntry(jobs: PendingJobs): string {
-  const { outcome, timeMs, startedMs, deliveries, error, result, progress } = jobs;
+  const { outcome, timeMs, startedMs, deliveries, error, result, progress, canceledBy, isReplaced } = jobs;
   let json = `{"outcome":"${outcome}","finishedMs":${timeMs},"deliveries":${deliveries}`;
   if (startedMs !== undefined) json += `,"startedMs":${startedMs}`;
+  if (canceledBy !== undefined) json += `,"canceledBy":${JSON.stringify(canceledBy)}`;
+  if (isReplaced) json += ',"isReplaced":true';
   if (error !== '') json += `,"error":${JSON.stringify(error)}`;
   if (progress !== '') json += `,"progress":${progress}`;
   if (result !== '') json += isOmission(result) ? `,"resultOmitted":"${result}"` : `,"result":${result}`;
@@ -45,7 +48,7 @@ export function encodeEntry(jobs: PendingJobs): string {
 export function decodeEntry(json: string): HistoryEntry | undefined {
   const given = json.length > RESULT_BYTES_MAX + OVERHEAD_BYTES ? undefined : parsed(json, DEPTH_MAX + 1);
   const fields = (given ?? {}) as Readonly<Record<string, unknown>>;
-  const { startedMs, finishedMs, deliveries, error, result, resultOmitted, progress } = fields;
+  const { startedMs, finishedMs, deliveries, error, result, resultOmitted, progress, canceledBy } = fields;
   const outcome = JOB_OUTCOMES.find((known) => known === fields.outcome);
   if (outcome === undefined || typeof deliveries !== 'number') return undefined;
   if (typeof finishedMs !== 'number' || Math.abs(finishedMs) > TIME_MS_MAX) return undefined;
@@ -54,6 +57,8 @@ export function decodeEntry(json: string): HistoryEntry | undefined {
     ...(typeof startedMs === 'number' && Math.abs(startedMs) <= TIME_MS_MAX && { startedMs }),
     finishedMs,
     deliveries,
+    ...(typeof canceledBy === 'string' && { canceledBy }),
+    ...(fields.isReplaced === true && { isReplaced: true as const }),
     ...(typeof error === 'string' && { error: firstChars(error, ERROR_CHARS_MAX) }),
     ...outputOf({ result, progress, resultOmitted: isOmission(resultOmitted) ? resultOmitted : undefined }),
   };

@@ -24,6 +24,7 @@ import {
   offsetsOf,
   type ParkedJob,
   type Queue,
+  READY_TIMES_LEVEL,
   type WantedRange,
 } from '../machine/index.ts';
 import { RateLimit } from '../rate.ts';
@@ -337,15 +338,17 @@ export class Dispatcher {
       await this.#log.propose({ kind: 'park', queue: this.#queue.name, jobs });
   }
 
-  /** Drops jobs in any state. */
-  drop(ranges: readonly OffsetRange[]): Promise<void> {
-    return this.#remove(this.#log.hasHistory ? 'drop' : 'skip', ranges);
+  /** Drops jobs in any state. @param by The user who asks for it. */
+  drop(ranges: readonly OffsetRange[], by?: string): Promise<void> {
+    if (!this.#log.hasHistory) return this.#remove('skip', ranges);
+    return this.#remove('drop', ranges, (this.#log.state?.level ?? 0) >= READY_TIMES_LEVEL ? by : undefined);
   }
 
   /** Settles records without a worker, and unblocks their keys. */
-  async #remove(kind: 'drop' | 'skip', ranges: readonly OffsetRange[]): Promise<void> {
+  async #remove(kind: 'drop' | 'skip', ranges: readonly OffsetRange[], by?: string): Promise<void> {
     const settled = this.candidates.settling(ranges);
-    await this.#log.propose({ kind, queue: this.#queue.name, ranges });
+    const queue = this.#queue.name;
+    await this.#log.propose(by === undefined ? { kind, queue, ranges } : { kind: 'cancel', queue, ranges, by });
     settled();
   }
 

@@ -66,8 +66,8 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
   };
 }
 
-/** Earlier releases refuse to import a start time. */
-function exportedRow({ startedMs: _, ...row }: PendingJobs): FinishedJobs {
+/** Earlier releases refuse to import these fields. */
+function exportedRow({ startedMs: _ms, canceledBy: _by, isReplaced: _is, ...row }: PendingJobs): FinishedJobs {
   return row;
 }
 

@@ -333,7 +333,7 @@ export class PartitionLeader implements Leader {
         nextTick,
         change: async (offsets) => {
           if (to === undefined) {
-            await leader.drop(rangesOf(offsets));
+            await leader.drop(rangesOf(offsets), change.by);
             return offsets.length;
           }
           if (change.isForced === true) return await this.#reopen(leader, offsets, to, name);

@@ -383,10 +383,10 @@ export class QueueLeader {
   }
 
   /** Drops jobs in any state, for an operator. */
-  async drop(ranges: readonly OffsetRange[]): Promise<void> {
+  async drop(ranges: readonly OffsetRange[], by?: string): Promise<void> {
     this.#dispatcher.flushAcks();
     const canceled = offsetsOf(ranges).filter((offset) => this.#log.state?.dead.has(offset) !== true).length;
-    await this.#dispatcher.drop(ranges);
+    await this.#dispatcher.drop(ranges, by);
     this.history.schedule();
     if (canceled > 0) this.#context.metrics.add('logdrive_queue_settled_total', canceled, { how: 'cancel' });
     // Ending the long polls tells the workers at once which jobs they have lost.

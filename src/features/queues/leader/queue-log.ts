@@ -19,6 +19,9 @@ import { queueIn } from '../settings.ts';
 import type { Admission } from './admission.ts';
 import type { KeyRules } from './keyed-candidates.ts';
 
+/** The commands that can add to the history. */
+const SETTLING: readonly QueueCommand['kind'][] = ['settle', 'skip', 'drop', 'cancel'];
+
 export interface QueuePartition {
   readonly topicId: number;
   readonly topic: string;
@@ -121,7 +124,7 @@ export class QueueLog {
   async propose(command: QueueCommand): Promise<{ readonly outcome: QueueOutcome; readonly index: number }> {
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     if (command.kind === 'settle' && 'reason' in command.settlement) this.#storeLetterTopic();
-    if (command.kind === 'settle' || command.kind === 'skip' || command.kind === 'drop') void this.configure();
+    if (SETTLING.includes(command.kind)) void this.configure();
     if (command.kind === 'take') this.#storeKeyInterval();
     const proposed = this.#queue.log.propose(encodeQueueCommand(command));
     this.#pending.add(proposed);

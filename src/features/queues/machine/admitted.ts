@@ -242,7 +242,7 @@ export class Admitted {
     const ranges = rangesOf(undecided.filter((offset) => !isRunning(offset)));
     if (ranges.length === 0) return;
     const dropped = this.observer?.dropping(queue.name, ranges);
-    queue.skip(ranges, nowMs, true);
+    queue.skip(ranges, nowMs, true, { isReplaced: true });
     dropped?.();
   }
 

@@ -89,8 +89,8 @@ function oneOf<T>(values: readonly T[], problem: string): Layout<T> {
   };
 }
 
-/** The bit of a pending row's outcome that announces its start time. Only feature level 12 sets it. */
-const HAS_START = 0x80;
+/** The bits of a pending row's outcome that announce its optional fields. Only feature level 12 sets them. */
+const [HAS_START, HAS_USER, IS_REPLACED] = [0x80, 0x40, 0x20];
 const FINISHED_REST = struct<Omit<FinishedJobs, 'first' | 'last' | 'outcome'>>({
   timeMs: varint,
   deliveries: varint,
@@ -103,16 +103,25 @@ export const FINISHED_JOBS: Layout<PendingJobs> = {
   write(writer, row) {
     writer.varint(row.first);
     writer.varint(row.last);
-    writer.u8(JOB_OUTCOMES.indexOf(row.outcome) | (row.startedMs === undefined ? 0 : HAS_START));
+    const cause = (row.canceledBy === undefined ? 0 : HAS_USER) | (row.isReplaced ? IS_REPLACED : 0);
+    writer.u8(JOB_OUTCOMES.indexOf(row.outcome) | (row.startedMs === undefined ? 0 : HAS_START) | cause);
     FINISHED_REST.write(writer, row);
     if (row.startedMs !== undefined) writer.varint(row.startedMs);
+    if (row.canceledBy !== undefined) text.write(writer, row.canceledBy);
   },
   read(reader) {
     const [first, last, bits] = [reader.varint(), reader.varint(), reader.u8()];
-    const outcome = JOB_OUTCOMES[bits & ~HAS_START];
+    const outcome = JOB_OUTCOMES[bits & ~(HAS_START | HAS_USER | IS_REPLACED)];
     if (outcome === undefined) throw new MalformedBytes('a finished job with an unknown outcome');
-    const row = { first, last, outcome, ...FINISHED_REST.read(reader) };
-    return (bits & HAS_START) === 0 ? row : { ...row, startedMs: reader.varint() };
+    return {
+      first,
+      last,
+      outcome,
+      ...FINISHED_REST.read(reader),
+      ...((bits & HAS_START) !== 0 && { startedMs: reader.varint() }),
+      ...((bits & HAS_USER) !== 0 && { canceledBy: text.read(reader) }),
+      ...((bits & IS_REPLACED) !== 0 && { isReplaced: true as const }),
+    };
   },
 };
 
@@ -213,6 +222,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   'import-admitted': [94, { rows: OPTION_ROWS, skipped: RANGES }],
   configure: [25, { queue: text, hasHistory: flag, catalogIndex: varint }],
   drop: [26, { queue: text, ranges: RANGES }],
+  cancel: [110, { queue: text, ranges: RANGES, by: text }],
   recorded: [27, { queue: text, before: varint }],
   'import-outcomes': [
     28,

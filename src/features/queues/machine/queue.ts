@@ -4,7 +4,7 @@
  */
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
-import { firstChars } from '../../../protocol/index.ts';
+import { type DropCause, firstChars } from '../../../protocol/index.ts';
 import type { CarriedJobs } from './carried.ts';
 import { RANGES } from './commands.ts';
 import { type JobRow, JobTable } from './job-table.ts';
@@ -325,6 +325,11 @@ export class Queue {
     }
   }
 
+  /** Settles jobs for the leader, which drops replaced jobs apart from others. */
+  drop(ranges: readonly OffsetRange[], nowMs: number): void {
+    this.skip(ranges, nowMs, true, this.replaced.has(ranges[0]?.first ?? -1) ? { isReplaced: true } : {});
+  }
+
   /** Adds replaced jobs, and forgets those that are settled by now. */
   replace(ranges: readonly OffsetRange[]): void {
     const unsettled = [...this.replaced, ...offsetsOf(ranges)].filter((offset) => !this.isSettled(offset));
@@ -415,7 +420,7 @@ export class Queue {
   }
 
   /** Notes that open, postponed or dead jobs are about to leave the queue without success. */
-  #noteDropped(offsets: readonly number[], timeMs: number): void {
+  #noteDropped(offsets: readonly number[], timeMs: number, cause: DropCause = {}): void {
     if (!this.outcomes.isTracked) return;
     const sorted = offsets.toSorted((a, b) => a - b);
     this.#markDropped(rangesOf(sorted));
@@ -439,6 +444,7 @@ export class Queue {
         deliveries,
         error,
         ...(startedMs !== undefined && { startedMs }),
+        ...cause,
       });
     }
     for (const row of rows) this.outcomes.addPending(row);
@@ -487,13 +493,14 @@ export class Queue {
    * Settles the records, including postponed and dead jobs.
    * @param areJobs Whether the undispatched records get a history. Otherwise they are markers, or have been erased.
    */
-  skip(ranges: readonly OffsetRange[], nowMs = 0, areJobs = false): void {
+  skip(ranges: readonly OffsetRange[], nowMs = 0, areJobs = false, given: DropCause = {}): void {
+    const cause = this.#hasReadyTimes ? given : {};
     const jobs = ranges.flatMap((range) => [...this.unsettledIn(range), ...this.#dead.offsetsIn(range)]);
     const undispatched = ranges.flatMap((range) => this.#undispatchedIn(range));
-    this.#noteDropped(jobs, nowMs);
+    this.#noteDropped(jobs, nowMs, cause);
     this.#markDropped(undispatched);
     for (const range of areJobs ? undispatched : [])
-      this.outcomes.addPending({ ...NEVER_STARTED, ...range, timeMs: nowMs });
+      this.outcomes.addPending({ ...NEVER_STARTED, ...range, timeMs: nowMs, ...cause });
     for (const range of ranges) {
       this.#markDispatched(range);
       for (const offset of this.#openIn(range)) this.#remove(offset);

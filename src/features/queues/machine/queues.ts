@@ -191,8 +191,13 @@ export class Queues implements StateMachine {
         return { kind: 'settled', notHeld: queue.settle(ranges, grant, settlement, appendTimeMs) };
       }
       case 'skip':
+        queue.skip(command.ranges, appendTimeMs);
+        return DONE;
       case 'drop':
-        queue.skip(command.ranges, appendTimeMs, command.kind === 'drop');
+        queue.drop(command.ranges, appendTimeMs);
+        return DONE;
+      case 'cancel':
+        queue.skip(command.ranges, appendTimeMs, true, { canceledBy: command.by });
         return DONE;
       case 'lose':
         queue.lose(command.worker);

@@ -1,5 +1,5 @@
 /** State and commands of the work queues of a partition. Records in the state are replaced, never mutated. */
-import type { ExportedState, FinishedJobs } from '../../../protocol/index.ts';
+import type { DropCause, ExportedState, FinishedJobs } from '../../../protocol/index.ts';
 import type { AdmissionCommand } from './admission-commands.ts';
 import type { EnqueueCommand } from './enqueues.ts';
 import type { OffsetRange } from './offset-set.ts';
@@ -34,7 +34,7 @@ export interface OpenRecord {
 }
 
 /** A row of the history that waits to be written. */
-export interface PendingJobs extends FinishedJobs {
+export interface PendingJobs extends FinishedJobs, DropCause {
   /** See OpenRecord. */
   readonly startedMs?: number | undefined;
 }
@@ -285,6 +285,8 @@ export type QueueCommand =
   /** Stores the `history` setting, and starts the tracking of outcomes. Needs feature level 11. */
   | { readonly kind: 'configure'; readonly queue: string; readonly hasHistory: boolean; readonly catalogIndex: number }
   /** Like `skip`, but the undispatched records are jobs, and get a history. Needs feature level 11. */
+  /** Like `drop`, and names the user who asked for it. Feature level 12. */
+  | { readonly kind: 'cancel'; readonly queue: string; readonly ranges: readonly OffsetRange[]; readonly by: string }
   | { readonly kind: 'drop'; readonly queue: string; readonly ranges: readonly OffsetRange[] }
   /** The steps topic has the pending rows below this sequence number. Needs feature level 11. */
   | { readonly kind: 'recorded'; readonly queue: string; readonly before: number }

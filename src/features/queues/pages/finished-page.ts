@@ -58,8 +58,9 @@ function listed({ topic, hasValues }: PageRequest, job: FinishedJob, history: St
     const reason = LogError.is(history) ? `cannot be read now (${history.code})` : 'is malformed';
     return { ...row, deliveries: 0, finishedMs: place[0], missing: [{ part: 'history', reason }] };
   }
-  if (hasValues) return { ...row, ...entry };
-  const { result: _result, progress: _progress, resultOmitted: _omitted, ...summary } = entry;
+  const { canceledBy: _by, isReplaced: _isReplaced, ...whole } = entry;
+  if (hasValues) return { ...row, ...whole };
+  const { result: _result, progress: _progress, resultOmitted: _omitted, ...summary } = whole;
   return { ...row, ...summary };
 }
 

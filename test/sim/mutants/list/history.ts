@@ -5,7 +5,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   {
     id: 'dropped-job-completed',
     mistake: 'A dropped job reads as completed.',
-    edits: [{ file: 'src/features/queues/machine/queue.ts', from: 'this.#noteDropped(jobs, nowMs);', to: '' }],
+    edits: [{ file: 'src/features/queues/machine/queue.ts', from: 'this.#noteDropped(jobs, nowMs, cause);', to: '' }],
   },
   {
     id: 'trimmed-job-completed',
