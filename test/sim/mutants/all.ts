@@ -4,6 +4,7 @@ import { BALANCING_MUTANTS, TESTED_BALANCING_MUTANTS } from './list/balancing.ts
 import { BROKER_MUTANTS } from './list/broker.ts';
 import { CATALOG_MUTANTS, TESTED_CATALOG_MUTANTS } from './list/catalog.ts';
 import { COMPACTION_MUTANTS } from './list/compaction.ts';
+import { CONTROL_MUTANTS } from './list/controls.ts';
 import { CURSOR_MUTANTS, TESTED_CURSOR_MUTANTS } from './list/cursors.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
@@ -79,6 +80,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...OPEN_JOB_MUTANTS,
   ...NAME_MUTANTS,
   ...OPTION_MUTANTS,
+  ...CONTROL_MUTANTS,
   ...ATTEMPT_MUTANTS,
   ...WAIT_MUTANTS,
   ...RECLAIMING_MUTANTS,

@@ -34,10 +34,13 @@ export class Budgets implements Oracle {
 
   moved(run: Run, kind: MoveKind): void {
     const { grant, queue, previous } = run;
+    if (kind === 'redriven') this.#accounts.delete(run);
     const account = this.#accountOf(run);
     const { newStep, end } = run.attempts.get(grant) ?? {};
     const hasCrashBudget = queue.maxCrashes !== undefined;
-    const isLast = kind === 'rejected' && previous === 'leased';
+    // A failure counts even if it is reported after its lease has expired.
+    const isLateFailure = end?.how === 'retry' && account.spent.at(-1)?.isCrash === true;
+    const isLast = kind === 'rejected' && (previous === 'leased' || isLateFailure);
     if (kind === 'lost' || kind === 'failed' || isLast)
       account.spent.push({ grant, isCrash: hasCrashBudget && kind === 'lost' });
     const isReported = (kind === 'failed' || isLast) && end?.how === 'retry';

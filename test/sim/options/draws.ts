@@ -14,6 +14,8 @@ import type { JobRequest, QueueRules } from './story.ts';
 /** Retention carries waiting jobs, and packs their copies again, within a run. */
 export const CARRY_SOON = { carryAfterMs: 500, repackAfterMs: 3_000 } as const;
 
+export const VALUE_BYTES_MAX = 1_500;
+
 const KEYS = ['ann', 'bob', 'cid', 'dan', 'eve', 'k'.repeat(JOB_NAME_BYTES_MAX)];
 /** New names come into use after this many jobs. */
 const JOBS_PER_NAME = 12;
@@ -49,9 +51,20 @@ export function drawJob(random: Prng, number: number, nowMs: number): JobRequest
   return { ...Object.fromEntries(Object.entries(job).filter(([, value]) => value !== undefined)), value: job.value };
 }
 
+/** A call that worked in version 0.5.0, on a topic with streams. */
+export function drawReleasedJob(random: Prng, number: number, nowMs: number): JobRequest {
+  const { value, name, replace, afterMs } = drawJob(random, number, nowMs);
+  return {
+    value,
+    ...(name !== undefined && { name }),
+    ...(replace !== undefined && { replace }),
+    ...(afterMs !== undefined && { afterMs: Math.min(Math.max(0, Math.ceil(afterMs)), LATER_MS_MAX) }),
+  };
+}
+
 /** A few large values fill a segment. Each fits the lowest batch limit of a run, with any options. */
 export function drawValue(random: Prng, number: number): string {
-  return `job ${number} `.padEnd(random.pick([0, 300, 1_500]), '.');
+  return `job ${number} `.padEnd(random.pick([0, 300, VALUE_BYTES_MAX]), '.');
 }
 
 export function drawPriority(random: Prng): number {
@@ -64,7 +77,7 @@ export function drawQueue(random: Prng, name: string): QueueRules {
     maxDeliveries: random.pick([1, 2, 4, 1_000]),
     backoffMs: random.pick([[0], [20, 200], [300]]),
     ...(random.chance(0.4) && { retries: 'step' }),
-    ...(random.chance(0.4) && { maxCrashes: random.pick([1, 2, 100]) }),
+    ...(random.chance(0.5) && { maxCrashes: random.pick([1, 1, 2, 100]) }),
     ...random.pick<Partial<QueueRules>>([{}, {}, { order: 'key' }, { order: 'key' }, { perKey: 1 }, { perKey: 2 }]),
   };
 }

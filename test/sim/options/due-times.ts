@@ -3,7 +3,8 @@ import { type Job, type MoveKind, type Oracle, type Run, type StoryWorld, shown 
 
 export class DueTimes implements Oracle {
   readonly #world: StoryWorld;
-  readonly #notBeforeMs = new Map<Run, number>();
+  /** The due time of a job holds for each of its runs, until that gets its own. */
+  readonly #notBeforeMs = new Map<Job | Run, number>();
 
   constructor(world: StoryWorld) {
     this.#world = world;
@@ -17,12 +18,12 @@ export class DueTimes implements Oracle {
     const latestMs = Math.max(at, nowMs() + Math.max(0, afterMs)) + 1;
     if (areClocksTrue() && storedDueMs > latestMs)
       report('late-job', `${shown(job)} is due ${storedDueMs - latestMs} ms late`);
-    for (const run of job.runs) this.#notBeforeMs.set(run, afterMs > 0 ? delayedMs : at);
+    this.#notBeforeMs.set(job, afterMs > 0 ? delayedMs : at);
   }
 
   moved(run: Run, kind: MoveKind): void {
-    if (kind === 'failed' || kind === 'postponed' || kind === 'woken') this.#notBeforeMs.set(run, run.dueMs);
-    const earlyMs = this.#notBeforeMs.get(run)! - this.#world.leaderMs();
+    if (['failed', 'postponed', 'woken', 'redriven'].includes(kind)) this.#notBeforeMs.set(run, run.dueMs);
+    const earlyMs = (this.#notBeforeMs.get(run) ?? this.#notBeforeMs.get(run.job)!) - this.#world.leaderMs();
     if (kind === 'leased' && earlyMs > 0) this.#world.report('early-job', `${shown(run)} starts ${earlyMs} ms early`);
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Jobs of one key stay within `perKey`, and never overlap under `order`. There, jobs without a delay or a priority
- * also keep their order, and only a job that has started may hold back a due one.
+ * also keep their order, and only a job that has started may hold back a due one. `order` also holds between the jobs
+ * from before partitions were added and those in the key's new partition.
  */
 import {
   isUnfinished,
@@ -15,8 +16,11 @@ import {
 } from './story.ts';
 
 export class KeyRules implements Oracle {
+  /** Whether the topic may have grown. */
+  mayHaveGrown = false;
   readonly #world: StoryWorld;
   readonly #jobs: readonly Job[];
+  readonly #beforeGrowth = new Set<Job>();
   #starts: readonly Start[] = [];
 
   constructor(world: StoryWorld, jobs: readonly Job[]) {
@@ -24,26 +28,31 @@ export class KeyRules implements Oracle {
     this.#jobs = jobs;
   }
 
+  appended(job: Job): void {
+    if (!this.mayHaveGrown) this.#beforeGrowth.add(job);
+  }
+
   moved(run: Run, kind: MoveKind): void {
     if (kind !== 'leased') return;
     const { report } = this.#world;
-    const others = othersOfKey(run, this.#jobs);
+    const others = this.#rivalsOf(run);
     const leased = others.filter(({ state }) => state === 'leased');
     if (leased.length >= limitOf(run)) report('key-overlap', `${shown(run)} is leased beside ${leased.map(shown)}`);
-    if (run.queue.order === undefined || !isInLine(run.job)) return;
+    if (run.queue.order === undefined || !isInLine(run)) return;
     const overtaken = others.find(
       (other) =>
         isUnfinished(other) &&
         other.job.verdict === 'accepted' &&
-        isInLine(other.job) &&
-        other.job.offset < run.job.offset,
+        other.isWithdrawn !== true &&
+        isInLine(other) &&
+        other.job.appended.event < run.job.appended.event,
     );
     if (overtaken !== undefined) report('reordered-job', `${shown(run)} overtakes ${shown(overtaken)}`);
   }
 
   /** Only the workers know of a job that was canceled while it ran. */
   started(start: Start): void {
-    const others = othersOfKey(start.run, this.#jobs);
+    const others = this.#rivalsOf(start.run);
     this.#starts = this.#starts.filter((other) => other.isRunning());
     const running = this.#starts.map(({ run }) => run).filter((run) => others.includes(run));
     if (running.length >= limitOf(start.run))
@@ -57,12 +66,27 @@ export class KeyRules implements Oracle {
       state === 'waiting' && grant > 0 && dueMs > this.#world.nowMs();
     return run.queue.order === undefined ? [] : othersOfKey(run, this.#jobs).filter(blocks);
   }
+
+  /** Whether the job waits for its first turn in the order of its key, behind one that sleeps. */
+  isParked(run: Run): boolean {
+    return run.grant === 0 && isInLine(run) && this.blockersOf(run).length > 0;
+  }
+
+  /** The other jobs to which the rules of the key apply. */
+  #rivalsOf(run: Run): readonly Run[] {
+    const isCovered = ({ job, isLate, queue }: Run): boolean =>
+      queue.order !== undefined && !isLate && this.#beforeGrowth.has(job);
+    return othersOfKey(run, this.#jobs).filter(
+      (other) => other.job.partition === run.job.partition || isCovered(other) || isCovered(run),
+    );
+  }
 }
 
 function limitOf({ queue }: Run): number {
   return queue.order === undefined ? (queue.perKey ?? Number.POSITIVE_INFINITY) : 1;
 }
 
-function isInLine({ request: { afterMs = 0, at = 0, priority = 0 } }: Job): boolean {
-  return afterMs <= 0 && at <= 0 && priority === 0;
+function isInLine({ job, isRedriven }: Run): boolean {
+  const { afterMs = 0, at = 0, priority = 0 } = job.request;
+  return isRedriven !== true && afterMs <= 0 && at <= 0 && priority === 0;
 }

@@ -1,38 +1,112 @@
 /**
  * A name has one unfinished job per key. It is refused while it is taken or within `keepNameMs`, and only then. The
- * oracle gives each admitted job its verdict.
+ * oracle gives each admitted job its verdict. Where both are correct, it learns from the log whether a job has its name.
  */
 import type { Enqueued } from '../../../src/client/enqueue.ts';
-import { type Call, type Job, type Moment, type StoryWorld, shown } from './story.ts';
+import { reserveOf } from '../../../src/features/queues/leader/limits.ts';
+import { type Call, isPending, isUnfinished, type Job, type Moment, type StoryWorld, shown } from './story.ts';
+
+/** What one `admit` command has done. */
+export interface Admission {
+  readonly before: number;
+  /** Whether the command lists the job. */
+  isScanned(job: Job): boolean;
+  /** Whether some queue may still lease the job afterward. */
+  isKept(job: Job): boolean;
+  /** Whether a lookup of its name finds the job afterward. */
+  hasName(job: Job): boolean;
+}
 
 export class NameRules {
   readonly #world: StoryWorld;
-  /** The accepted jobs of each name, in order. The last one has the name, or had it last. */
-  readonly #holders = new Map<string, Job[]>();
-  /** The event at which each job lost its name to a later one. */
+  readonly #jobs: readonly Job[];
+  readonly #namesMax: number;
+  /** The job that has each name or had it last, and the event at which it got it. */
+  readonly #holders = new Map<string, { readonly job: Job; readonly since: number }>();
+  /** The event at which each job lost its name to another one. */
   readonly #succeededAt = new Map<Job, number>();
+  /** The jobs that the current command redrives, and whether each must get its name back. Undefined: it may. */
+  readonly #redriven = new Map<Job, boolean | undefined>();
+  /** The names of jobs that lost their records before their admission, which hides their verdicts. */
+  readonly #uncertain = new Set<string | undefined>();
+  #latestEvent = 0;
 
-  constructor(world: StoryWorld) {
+  constructor(world: StoryWorld, jobs: readonly Job[], namesMax = Number.POSITIVE_INFINITY) {
     this.#world = world;
+    this.#jobs = jobs;
+    this.#namesMax = namesMax;
   }
 
-  /**
-   * @param jobs The jobs that one command admits, in order.
-   * @param isKept Whether some queue may still lease the job after that command.
-   */
-  admitted(jobs: readonly Job[], isKept: (job: Job) => boolean, now: Moment): void {
+  /** To be called before an early job joins the others. A queue drops its predecessors when it reaches them. */
+  released(job: Job): void {
+    job.verdict = 'accepted';
+    for (const earlier of this.#jobs.filter((other) => slotOf(other) === slotOf(job))) {
+      const isTaken = earlier.runs.some((run) => isUnfinished(run) && run.isWithdrawn !== true);
+      if (isTaken && !job.replaces && earlier.revivedAt === undefined)
+        this.#world.report('name-not-unique', `${shown(job)} is appended while ${shown(earlier)} has the name`);
+      withdraw(earlier);
+    }
+  }
+
+  /** @param jobs The jobs that one command admits, in order. */
+  admitted(jobs: readonly Job[], { isKept, hasName }: Admission, now: Moment): void {
+    this.#latestEvent = now.event;
     for (const [at, job] of jobs.entries()) {
-      const slot = slotOf(job);
-      const holders = (slot !== undefined && this.#holders.get(slot)) || [];
-      const holder = holders.at(-1);
-      const isOvertaken = slot !== undefined && jobs.slice(at + 1).some((it) => it.replaces && slotOf(it) === slot);
-      if (!isOvertaken) this.#check(job, job.replaces ? undefined : holder, isKept(job), now);
-      job.verdict = isOvertaken || isKept(job) ? 'accepted' : 'duplicate';
-      if (slot === undefined || job.verdict === 'duplicate') continue;
-      this.#holders.set(slot, [...holders, job]);
-      if (holder === undefined) continue;
-      holder.verdict = 'replaced';
-      this.#succeededAt.set(holder, now.event);
+      const slot = slotOf(job)!;
+      const holder = this.#holders.get(slot)?.job;
+      if (job.isTrimmed === true && !job.isEarly) this.#uncertain.add(slot);
+      const isReplacement = (other: Job): boolean => (other.replaces || other.isEarly) && slotOf(other) === slot;
+      const isOvertaken = !(isKept(job) && !job.isEarly) && jobs.slice(at + 1).some(isReplacement);
+      const isChecked = !isOvertaken && !job.isEarly && !this.#uncertain.has(slot);
+      if (isChecked) this.#check(job, job.replaces ? undefined : holder, isKept(job), now);
+      job.verdict ??= isOvertaken || isKept(job) ? 'accepted' : 'duplicate';
+      if (job.verdict === 'duplicate') continue;
+      const isNameless = isChecked && !hasName(job);
+      if (isChecked) this.#checkRoom(job, holder, isNameless);
+      if (this.#uncertain.has(slot)) for (const other of this.#namesakesOf(job)) withdraw(other);
+      else if (holder !== undefined && isPending(holder)) {
+        if (job.replaces || job.isEarly || isOvertaken) holder.verdict = 'replaced';
+        if (holder.verdict === 'replaced' || job.isNameKey) withdraw(holder);
+      }
+      this.#give(slot, isNameless ? undefined : job);
+    }
+  }
+
+  /** Whether a queue that finds the job unfinished may drop it. */
+  isOutdated(job: Job): boolean {
+    if (job.verdict === 'replaced' || this.#uncertain.has(slotOf(job))) return true;
+    return job.isNameKey && this.#namesakesOf(job).some(({ offset }) => offset > job.offset);
+  }
+
+  /** To be called before the job is unfinished again. It takes its name back if and only if that is free. */
+  redriving(job: Job, now: Moment): void {
+    this.#latestEvent = now.event;
+    const slot = slotOf(job);
+    if (slot === undefined || this.#uncertain.has(slot)) return;
+    const holder = this.#holders.get(slot)?.job;
+    const isUnswept = holder?.isTrimmed === true;
+    // The row of an early job may be missing, and that of a job in two queues may have lost its name for good.
+    const isPlain = !job.isEarly && !isUnswept && job.runs.every(({ settled }) => settled !== undefined);
+    const isFree = holder === undefined || holder === job || isFreeAt(holder, now);
+    const isTaken = holder !== undefined && holder !== job && holder.revivedAt === undefined && isPending(holder);
+    this.#redriven.set(job, isTaken ? false : isFree && isPlain ? true : undefined);
+  }
+
+  /** To be called after each command, which may have given a revived job its name, or left it without. */
+  reviewed(jobs: readonly Job[], hasName: (job: Job) => boolean): void {
+    for (const [job, isOwed] of this.#redriven) {
+      const hasRival = this.#namesakesOf(job).some((other) => this.#redriven.has(other));
+      if (isOwed === true && !hasRival && !hasName(job))
+        this.#world.report('name-lost', `the redriven ${shown(job)} has no name`);
+      if (isOwed === false && hasName(job))
+        this.#world.report('name-not-unique', `the redriven ${shown(job)} takes a name that is in use`);
+    }
+    this.#redriven.clear();
+    for (const job of jobs) {
+      if (job.revivedAt === undefined || job.request.name === undefined || !isPending(job)) continue;
+      const slot = slotOf(job)!;
+      const isHolder = this.#holders.get(slot)?.job === job;
+      if (hasName(job) !== isHolder) this.#give(slot, isHolder ? undefined : job);
     }
   }
 
@@ -40,6 +114,7 @@ export class NameRules {
   answered(call: Call, { id, isNew }: Enqueued, job: Job | undefined): void {
     const { report } = this.#world;
     const what = `${JSON.stringify({ ...call.request, value: call.request.value.slice(0, 12) })} got ${id}`;
+    if (this.#uncertain.has(slotOf(call))) return;
     if (job === undefined || (isNew ? job.request !== call.request : slotOf(job) !== slotOf(call)))
       report('wrong-id', `${what}, which is another job`);
     else if (isNew) {
@@ -50,16 +125,51 @@ export class NameRules {
       report('name-refused', `${what}, although ${shown(job)} had given up the name`);
   }
 
+  #give(slot: string, job: Job | undefined): void {
+    const holder = this.#holders.get(slot)?.job;
+    if (holder !== undefined) this.#succeededAt.set(holder, this.#latestEvent);
+    this.#holders.delete(slot);
+    if (job === undefined) return;
+    this.#holders.set(slot, { job, since: this.#latestEvent });
+    this.#succeededAt.delete(job);
+  }
+
+  #namesakesOf(job: Job): readonly Job[] {
+    const { name, key } = job.request;
+    return this.#jobs.filter((other) => other !== job && other.request.name === name && other.request.key === key);
+  }
+
   #check(job: Job, holder: Job | undefined, isKept: boolean, now: Moment): void {
     const { report } = this.#world;
     if (holder !== undefined && isKept) {
       const { logMs = Number.POSITIVE_INFINITY } = lastOf(holder, 'decided') ?? {};
-      const { keepNameMs = 0 } = holder.request;
-      if (now.logMs < logMs + keepNameMs)
+      // A job that is revived and ends between two reviews does not keep its name a second time.
+      const keepNameMs = holder.revivedAt === undefined ? (holder.request.keepNameMs ?? 0) : 0;
+      // The header of a released call says `replace`, and only its leader has checked the name.
+      const mayRace = job.isNameKey && (holder.revivedAt ?? 0) > job.beganAt;
+      if (now.logMs < logMs + keepNameMs && !mayRace)
         report('name-not-unique', `${shown(job)} is accepted while ${shown(holder)} has the name`);
-    } else if (!isKept && (holder === undefined || (!job.isNameKey && isFreeAt(holder, job.appended)))) {
-      report('name-refused', `${shown(job)} is skipped, although its name is free`);
+    } else if (!isKept) {
+      const isFree = job.isNameKey
+        ? job.replaces || this.#namesakesOf(job).length === 0
+        : holder === undefined || isFreeAt(holder, job.appended);
+      if (isFree) report('name-refused', `${shown(job)} is skipped, although its name is free`);
     }
+  }
+
+  /** A call adds no name beyond the limit. A job of an outbox uses the reserve, and beyond that runs without a name. */
+  #checkRoom(job: Job, holder: Job | undefined, isNameless: boolean): void {
+    const { report } = this.#world;
+    const held = [...this.#holders.values()].filter((each) => each.job.partition === job.partition);
+    const withReserve = this.#namesMax + reserveOf(this.#namesMax);
+    if (isNameless && held.length + this.#uncertain.size < withReserve)
+      report('name-lost', `${shown(job)} runs without its name, beside ${held.length} names`);
+    if (isNameless || holder !== undefined || job.isNameKey) return;
+    const isTaken = (other: Job): boolean =>
+      other.revivedAt === undefined && isPending(other) && !this.#uncertain.has(slotOf(other));
+    const taken = held.filter((each) => each.since < job.beganAt && isTaken(each.job));
+    if (taken.length >= (job.isPrepared ? withReserve : this.#namesMax))
+      report('too-many-names', `${shown(job)} gets its name beside ${taken.length} others`);
   }
 
   /** Whether the job had given up its name before the call began. */
@@ -73,7 +183,12 @@ function isFreeAt(holder: Job, { event, logMs }: Moment): boolean {
   const settled = lastOf(holder, 'settled');
   const { keepNameMs = 0 } = holder.request;
   if (settled === undefined || settled.event > event || holder.isNameKey) return false;
-  return keepNameMs === 0 || settled.logMs + keepNameMs < logMs;
+  // After a trim, the time for which the name is kept begins with the leader's next sweep.
+  return keepNameMs === 0 || (holder.isTrimmed !== true && settled.logMs + keepNameMs < logMs);
+}
+
+function withdraw({ runs }: Job): void {
+  for (const run of runs) run.isWithdrawn = true;
 }
 
 /** When the last queue reached that point with the job. */

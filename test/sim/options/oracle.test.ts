@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { watchDispatches } from './dispatches.ts';
 import { OptionsOracle } from './oracle.ts';
 import { surplusOf } from './stored-bytes.ts';
-import type { Attempt, JobRequest, MoveKind, QueueRules, Run } from './story.ts';
+import type { Attempt, Job, JobRequest, MoveKind, QueueRules, Run, TopicLimits } from './story.ts';
 
 type Options = Omit<JobRequest, 'value'>;
 
@@ -14,23 +14,25 @@ class History {
   nowMs = 10_000;
   areClocksTrue = true;
   isPreparing = false;
+  hasRoom = true;
   #requests = 0;
   #grants = 0;
 
-  constructor(...queues: readonly Partial<QueueRules>[]) {
+  #queues = 0;
+
+  constructor(...queues: readonly (Partial<QueueRules> & TopicLimits)[]) {
     const world = {
       nowMs: () => this.nowMs,
       leaderMs: () => this.nowMs,
       areClocksTrue: () => this.areClocksTrue,
       report: (kind: string) => void this.found.push(kind),
     };
-    const rules = (queues.length > 0 ? queues : [{}]).map((own, at) => ({
-      name: `q${at}`,
-      maxDeliveries: 10,
-      backoffMs: [0],
-      ...own,
-    }));
-    this.oracle = new OptionsOracle(world, rules);
+    this.oracle = new OptionsOracle(world, queues[0] ?? {});
+    for (const rules of queues.length > 0 ? queues : [{}]) this.open(rules);
+  }
+
+  open(rules: Partial<QueueRules> = {}): void {
+    this.oracle.opened({ name: `q${this.#queues++}`, maxDeliveries: 10, backoffMs: [0], ...rules }, 0, () => true);
   }
 
   request(options: Options, isNameKey = false): JobRequest {
@@ -39,14 +41,16 @@ class History {
     return request;
   }
 
-  append({ value }: JobRequest, dueMs = 0): number {
+  append({ value }: JobRequest, dueMs = 0, hasOptions = true): number {
     const offset = this.oracle.jobs.length;
-    this.oracle.appended({ value, partition: 0, offset, dueMs }, this.nowMs);
+    this.oracle.appended({ value, partition: 0, offset, dueMs, hasOptions }, this.nowMs);
     return offset;
   }
 
   admit(...kept: readonly number[]): void {
-    this.oracle.admitted(0, this.oracle.jobs.length, ({ offset }) => kept.includes(offset), this.nowMs);
+    const isKept = ({ offset }: Job): boolean => kept.includes(offset);
+    const admission = { before: this.oracle.jobs.length, isScanned: () => true, isKept, hasName: () => this.hasRoom };
+    this.oracle.admitted(0, admission, this.nowMs);
   }
 
   add(options: Options = {}, isKept = true): number {
@@ -178,7 +182,7 @@ describe('names', () => {
     const { value } = it.request({ name: 'a', replace: true });
     it.nowMs += ms;
     it.add({ name: 'a' });
-    it.oracle.appended({ value, partition: 0, offset: 1, dueMs: 0, replaces: false }, it.nowMs);
+    it.oracle.appended({ value, partition: 0, offset: 1, dueMs: 0, replaces: false, hasOptions: true }, it.nowMs);
     it.admit();
     expect(it.found).toEqual(unless(ms === 5_000, 'name-refused'));
   });
@@ -198,6 +202,73 @@ describe('names', () => {
     const { request } = it.run(it.add({ name: 'a' }, false)).job;
     for (const id of ['1-0-0', '1-0-1']) it.oracle.answered(request, { id, isNew: true });
     expect(it.found).toEqual(['wrong-id', 'lost-job']);
+  });
+});
+
+describe('names of redriven jobs, later queues and full tables', () => {
+  test.each([
+    { isTaken: false, getsName: true, found: [] },
+    { isTaken: false, getsName: false, found: ['name-lost'] },
+    { isTaken: true, getsName: true, found: ['name-not-unique'] },
+    { isTaken: true, getsName: false, found: [] },
+  ])('a job is redriven after its name was used again: %j', ({ isTaken, getsName, found }) => {
+    const it = new History();
+    const dead = it.add({ name: 'a' });
+    it.deliver(dead, 'rejected', { end: { how: 'reject', atMs: 0 } });
+    it.move(dead, 'left');
+    const later = it.add({ name: 'a' });
+    if (!isTaken) it.deliver(later, 'completed');
+    it.move(dead, 'redriven');
+    it.oracle.names.reviewed(it.oracle.jobs, ({ offset }) => getsName === (offset === dead));
+    it.move(dead, 'leased');
+    expect(it.found).toEqual(found);
+  });
+
+  test.each(['finished', 'replaced'])('a later queue runs a job that was %s', (end) => {
+    const it = new History();
+    const first = it.add({ name: 'a' });
+    if (end === 'finished') it.deliver(first, 'completed');
+    it.add({ name: 'a', replace: true });
+    it.open();
+    it.move(first, 'leased', 0, 1);
+    expect(it.found).toEqual(unless(end === 'finished', 'doubled-job'));
+  });
+
+  test.each([
+    { others: 4, isPreparing: false, hasRoom: true, found: ['too-many-names'] },
+    { others: 4, isPreparing: true, hasRoom: true, found: [] },
+    { others: 4, isPreparing: true, hasRoom: false, found: ['name-lost'] },
+    { others: 5, isPreparing: true, hasRoom: true, found: ['too-many-names'] },
+    { others: 5, isPreparing: true, hasRoom: false, found: [] },
+  ])('a table for four names gets another: %j', ({ others, found, ...last }) => {
+    const it = Object.assign(new History({ names: 4 }), { isPreparing: true });
+    for (let name = 0; name < others; name += 1) it.add({ name: `${name}` });
+    Object.assign(it, last).add({ name: 'last' });
+    expect(it.found).toEqual(found);
+  });
+
+  test.each([false, true])('a released job starts after its replacement, which was scanned: %s', (isScanned) => {
+    const it = new History();
+    for (const replace of [false, true]) it.append(it.request({ name: 'a', replace }, true), 0, false);
+    if (isScanned) it.admit(1);
+    it.move(0, 'leased');
+    expect(it.found).toEqual(unless(!isScanned, 'doubled-job'));
+  });
+});
+
+describe('size limits', () => {
+  test.each([
+    { maxBytes: undefined, afterMs: 0, isLost: true },
+    { maxBytes: 1_000, afterMs: 0, isLost: false },
+    { maxBytes: 1_000, afterMs: 100, isLost: true },
+    { maxBytes: 100, afterMs: 100, isLost: false },
+  ])('a trim removes a job: %j', ({ maxBytes, afterMs, isLost }) => {
+    const it = new History({ maxBytes });
+    const job = it.add({ afterMs });
+    it.move(job, 'deferred', it.nowMs + afterMs);
+    it.oracle.sizeLimit.measure(0, 0);
+    it.move(job, 'trimmed');
+    expect(it.found).toEqual(unless(!isLost, 'lost-job'));
   });
 });
 
@@ -283,6 +354,14 @@ describe('budgets', () => {
     it.deliver(job, end, it.retry({ newStep: newStep! }));
     if (end === 'failed') it.move(job, 'leased');
     expect(it.found).toEqual(found);
+  });
+
+  test.each([true, false])('a job dies after a crash, and its handler had failed: %s', (hasFailed) => {
+    const it = new History({ maxCrashes: 1 });
+    const job = it.add({ maxDeliveries: 1 });
+    it.deliver(job, 'lost', hasFailed ? it.retry() : {});
+    it.move(job, 'rejected');
+    expect(it.found).toEqual(unless(hasFailed, 'given-up-early'));
   });
 
   test('a job with one delivery is returned after it has started', () => {

@@ -7,8 +7,9 @@ import { Budgets } from './budgets.ts';
 import { Contents } from './contents.ts';
 import { DueTimes } from './due-times.ts';
 import { KeyRules } from './key-rules.ts';
-import { NameRules, slotOf } from './name-rules.ts';
+import { type Admission, NameRules, slotOf } from './name-rules.ts';
 import { PriorityOrder } from './priority-order.ts';
+import { SizeLimit } from './size-limit.ts';
 import {
   type Call,
   isUnfinished,
@@ -22,6 +23,7 @@ import {
   type Start,
   type StoryWorld,
   shown,
+  type TopicLimits,
 } from './story.ts';
 
 export interface Move {
@@ -40,6 +42,8 @@ export interface Appended {
   readonly dueMs: number;
   /** False if the record says that it replaces no job. */
   readonly replaces?: boolean | undefined;
+  /** Whether the record has a valid options header. */
+  readonly hasOptions: boolean;
 }
 
 /** An outbox does not replace a job that was asked for more than this long after its own. */
@@ -51,6 +55,7 @@ const STATES: Partial<Record<MoveKind, Run['state']>> = {
   left: 'settled',
   completed: 'settled',
   removed: 'settled',
+  trimmed: 'settled',
 };
 
 export class OptionsOracle {
@@ -58,9 +63,13 @@ export class OptionsOracle {
   readonly jobs: Job[] = [];
   readonly priorities: PriorityOrder;
   readonly contents: Contents;
+  readonly names: NameRules;
+  readonly sizeLimit: SizeLimit;
   readonly #world: StoryWorld;
-  readonly #queues: readonly QueueRules[];
-  readonly #names: NameRules;
+  /** The open queues of each partition. */
+  readonly #queues = new Map<number, readonly QueueRules[]>();
+  /** The partitions that have a record with options. */
+  readonly #withOptions = new Set<number>();
   readonly #keys: KeyRules;
   readonly #oracles: readonly Oracle[];
   /** By value. */
@@ -71,10 +80,10 @@ export class OptionsOracle {
   readonly #canceled = new Set<string>();
   #events = 0;
 
-  constructor(world: StoryWorld, queues: readonly QueueRules[]) {
+  constructor(world: StoryWorld, limits: TopicLimits) {
     this.#world = world;
-    this.#queues = queues;
-    this.#names = new NameRules(world);
+    this.names = new NameRules(world, this.jobs, limits.names);
+    this.sizeLimit = new SizeLimit(world, this.jobs, limits.maxBytes);
     this.#keys = new KeyRules(world, this.jobs);
     this.priorities = new PriorityOrder(world, this.jobs);
     this.contents = new Contents(world);
@@ -88,7 +97,7 @@ export class OptionsOracle {
 
   answered({ value }: JobRequest, answer: Enqueued): void {
     const job = this.jobs.find(({ partition, offset }) => answer.id.endsWith(`-${partition}-${offset}`));
-    this.#names.answered(this.#calls.get(value)!, answer, job);
+    this.names.answered(this.#calls.get(value)!, answer, job);
   }
 
   committed(request: JobRequest): void {
@@ -99,9 +108,24 @@ export class OptionsOracle {
     this.#canceled.add(`${queue} ${slotOf({ request })}`);
   }
 
-  appended({ value, partition, offset, dueMs, replaces }: Appended, logMs: number): void {
+  /** To be called when a request for more partitions is sent, and with false if it is refused. */
+  growing(mayHaveGrown: boolean): void {
+    for (const oracle of [this.#keys, this.priorities]) oracle.mayHaveGrown = mayHaveGrown;
+  }
+
+  /** @param isItsJob Whether the queue starts at or before a job. */
+  opened(queue: QueueRules, partition: number, isItsJob: (job: Job) => boolean): void {
+    const others = this.#queues.get(partition) ?? [];
+    this.#queues.set(partition, [...others, queue]);
+    for (const job of this.jobs.filter((each) => each.partition === partition && isItsJob(each))) {
+      if (job.runs.length > 0) job.revivedAt = ++this.#events;
+      job.runs.push({ ...this.#newRun(job, queue, true), isWithdrawn: this.names.isOutdated(job) });
+    }
+  }
+
+  appended({ value, partition, offset, dueMs, replaces, hasOptions }: Appended, logMs: number): void {
     const call = this.#calls.get(value);
-    const runs: Run[] = [];
+    if (hasOptions) this.#withOptions.add(partition);
     if (call === undefined) throw new Error(`nobody has sent the record at ${partition}/${offset}`);
     const { areClocksTrue, nowMs } = this.#world;
     const isLate = call.isPrepared && (!areClocksTrue() || nowMs() >= call.beganMs + SKEW_MS);
@@ -111,12 +135,13 @@ export class OptionsOracle {
       partition,
       offset,
       appended: this.#momentAt(logMs),
-      runs,
+      runs: [],
+      isEarly: call.isNameKey && !this.#withOptions.has(partition),
     };
     const first = this.jobs.find(({ request }) => request === call.request);
     if (first !== undefined) this.#world.report('doubled-job', `${shown(first)} is appended again at ${offset}`);
-    const waiting = { state: 'waiting', grant: 0, dueMs: 0, changedMs: this.#world.nowMs() } as const;
-    runs.push(...this.#queues.map((queue) => ({ ...waiting, job, queue, attempts: new Map() })));
+    job.runs.push(...(this.#queues.get(partition) ?? []).map((queue) => this.#newRun(job, queue, false)));
+    if (job.isEarly) this.names.released(job);
     this.jobs.push(job);
     this.#owed.delete(call.request);
     if (call.request.name === undefined) job.verdict = 'accepted';
@@ -124,9 +149,11 @@ export class OptionsOracle {
   }
 
   /** To be called before the moves of the same command. See NameRules.admitted(). */
-  admitted(partition: number, before: number, isKept: (job: Job) => boolean, logMs: number): void {
-    const jobs = this.jobs.filter((job) => job.partition === partition && job.offset < before && !job.verdict);
-    this.#names.admitted(jobs, isKept, this.#momentAt(logMs));
+  admitted(partition: number, admission: Admission, logMs: number): void {
+    const isNew = (job: Job): boolean =>
+      job.isEarly ? admission.isScanned(job) : job.offset < admission.before && job.verdict === undefined;
+    const jobs = this.jobs.filter((job) => job.partition === partition && isNew(job));
+    this.names.admitted(jobs, admission, this.#momentAt(logMs));
   }
 
   /** The moves of one command. @param worker The worker to which it leases jobs. */
@@ -149,9 +176,9 @@ export class OptionsOracle {
     return this.jobs.flatMap(({ runs }) => runs.filter(isUnfinished));
   }
 
-  /** The jobs that are due, and those of their keys that they wait for. */
+  /** The due jobs that retention does not carry, and those of their keys that they wait for. */
   dueOrBlocking(): readonly Run[] {
-    const due = this.unfinished.filter(({ dueMs }) => dueMs <= this.#world.nowMs());
+    const due = this.unfinished.filter((run) => run.dueMs <= this.#world.nowMs() && !this.#keys.isParked(run));
     return [...new Set([...due.flatMap((run) => this.#keys.blockersOf(run)), ...due])];
   }
 
@@ -168,14 +195,31 @@ export class OptionsOracle {
   #move({ run, kind, grant = run.grant, dueMs = 0 }: Move, now: Moment): void {
     const { report, nowMs } = this.#world;
     const { verdict = 'not admitted' } = run.job;
+    if (kind === 'redriven') this.#revive(run, now);
+    const isExcused = verdict === 'duplicate' || run.isWithdrawn === true || this.sizeLimit.isEmptied(run);
+    if (kind === 'trimmed' && !isExcused) this.sizeLimit.trimmed(run);
+    if (kind === 'trimmed') run.job.isTrimmed = true;
     Object.assign(run, { previous: run.state, state: STATES[kind] ?? 'waiting', grant, dueMs, changedMs: nowMs() });
     if (!isUnfinished(run)) run.decided ??= now;
     if (run.state === 'settled') run.settled = now;
     if (kind === 'leased' && verdict !== 'accepted') report('doubled-job', `${shown(run)} is ${verdict}, and leased`);
-    const isExcused =
-      verdict === 'duplicate' || verdict === 'replaced' || this.#canceled.has(`${run.queue.name} ${slotOf(run.job)}`);
-    if (kind === 'removed' && !isExcused) report('lost-job', `${shown(run)} is removed`);
+    const isCanceled = this.#canceled.has(`${run.queue.name} ${slotOf(run.job)}`);
+    if (kind === 'removed' && !isExcused && !isCanceled) report('lost-job', `${shown(run)} is removed`);
     for (const oracle of this.#oracles) oracle.moved?.(run, kind);
+  }
+
+  /** A redriven job runs even if it was replaced, unless a later record of its stream has its name. */
+  #revive(run: Run, now: Moment): void {
+    const { job } = run;
+    this.names.redriving(job, now);
+    Object.assign(job, { verdict: 'accepted', revivedAt: now.event });
+    const isWithdrawn = this.names.isOutdated(job);
+    Object.assign(run, { isRedriven: true, isWithdrawn, decided: undefined, settled: undefined });
+  }
+
+  #newRun(job: Job, queue: QueueRules, isLate: boolean): Run {
+    const changedMs = this.#world.nowMs();
+    return { job, queue, isLate, state: 'waiting', grant: 0, dueMs: 0, changedMs, attempts: new Map() };
   }
 
   #momentAt(logMs: number): Moment {

@@ -31,6 +31,8 @@ export interface Dispatch {
 export class PriorityOrder implements Oracle {
   /** The offsets that a leader has failed to read. It passes such a job over for a while. */
   readonly unread: Set<number> = new Set();
+  /** Whether the topic may have grown. A job of an ordered queue may then wait for any other partition. */
+  mayHaveGrown = false;
   readonly #world: StoryWorld;
   readonly #jobs: readonly Job[];
   /** The priority that the last applied settlement has set, and the grant of that delivery. */
@@ -51,7 +53,7 @@ export class PriorityOrder implements Oracle {
     const isApplied = (kind === 'failed' && how === 'retry') || (kind === 'postponed' && how === 'postpone');
     if (isApplied && priority !== undefined) this.#changes.set(run, { priority, grant: run.grant });
     if (kind === 'lost' || kind === 'lost-unstarted') this.#lost.add(run);
-    if (kind === 'removed' && run.grant > 0) this.#canceled.add(run);
+    if ((kind === 'removed' || kind === 'trimmed') && run.grant > 0) this.#canceled.add(run);
   }
 
   /** To be called after all moves of a command that leases jobs. */
@@ -94,6 +96,7 @@ export class PriorityOrder implements Oracle {
     // A job without a move awaits its admission.
     const isExcused =
       run.previous === undefined || this.#lost.has(run) || this.unread.has(run.job.offset) || others.some(mayBlock);
+    if (order !== undefined && this.mayHaveGrown) return Number.POSITIVE_INFINITY;
     if (isExcused || (run.dueMs > 0 && !this.#world.areClocksTrue())) return Number.POSITIVE_INFINITY;
     return Math.max(run.dueMs, run.changedMs, ...others.map(({ changedMs }) => changedMs));
   }

@@ -1,21 +1,23 @@
 /** Sends jobs through single calls, lists and an outbox, and cancels some. */
 import type { Outbox } from '../../../src/client/outbox.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { isNameKey, isReleasedForm, type RecordHeader } from '../../../src/protocol/index.ts';
+import { isNameKey, type RecordHeader } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { none } from '../queues/settling.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
-import { drawJob, drawValue } from './draws.ts';
+import { drawJob, drawReleasedJob, drawValue } from './draws.ts';
 import type { OptionsOracle } from './oracle.ts';
-import type { JobRequest } from './story.ts';
+import { isPending, type JobRequest } from './story.ts';
 
 export interface ProducerParts {
   readonly it: SimClient;
   readonly topic: { readonly name: string; readonly streams: boolean };
   readonly queues: readonly string[];
   readonly oracle: OptionsOracle;
-  /** Whether every partition admits its jobs. Until then, `named-jobs` covers the calls of version 0.5.0. */
-  isAdmitting(): boolean;
+  /** The first so many jobs use only the calls of version 0.5.0. */
+  readonly releasedJobs: number;
+  /** Whether an operator is trying to add a partition, which taken names prevent. */
+  isGrowing(): boolean;
   isEnding(): boolean;
   /** The headers of a committed job. */
   someHeaders(): readonly RecordHeader[];
@@ -44,6 +46,7 @@ export class Producer {
       every(400, () => this.#enqueue()),
       every(400, () => this.#enqueue()),
       every(1_000, () => this.#enqueueList()),
+      every(1_000, () => this.#reuseName()),
       every(1_000, () => this.#commit(outbox)),
       every(2_000, () => this.#forward()),
       every(2_000, () => this.#cancel()),
@@ -53,13 +56,33 @@ export class Producer {
     await outbox.stop();
   }
 
+  /** Sends jobs with these options in one list. Each value gets a number, which makes it unique. */
+  async send(jobs: readonly JobRequest[]): Promise<void> {
+    const numbered = (job: JobRequest): JobRequest => ({ ...job, value: `${job.value} ${this.#jobs++}` });
+    await this.#sendList(jobs.map((job) => this.#announced(numbered(job)))).catch(none);
+  }
+
+  get #isReleased(): boolean {
+    return this.#jobs < this.#parts.releasedJobs;
+  }
+
   #newJob(isPrepared = false): JobRequest {
-    const { it, topic, oracle, isAdmitting } = this.#parts;
-    const drawn = drawJob(it.random, this.#jobs++, trueTimeMs(it.process.scheduler));
-    const keyed = { ...drawn, key: drawn.key === undefined ? undefined : Buffer.from(drawn.key) };
-    const mayBeReleased = isReleasedForm(topic, { ...keyed, priority: drawn.priority || undefined });
-    const request = mayBeReleased && !isAdmitting() ? { ...drawn, priority: 1 } : drawn;
-    const hasNameKey = isNameKey(topic, keyed);
+    const { it, isGrowing } = this.#parts;
+    const draw = this.#isReleased ? drawReleasedJob : drawJob;
+    const drawn = draw(it.random, this.#jobs++, trueTimeMs(it.process.scheduler));
+    const { name: _, keepNameMs: __, replace, ...unnamed } = drawn;
+    // An outbox needs the options header to keep the earlier job.
+    if (draw === drawReleasedJob && isPrepared && replace === false)
+      return this.#announced({ ...drawn, replace: true }, true);
+    if (!isGrowing()) return this.#announced(drawn, isPrepared);
+    // One short-lived name races with the operator.
+    return this.#announced(it.random.chance(0.1) ? { value: drawn.value, name: 'racer' } : unnamed, isPrepared);
+  }
+
+  #announced(request: JobRequest, isPrepared = false): JobRequest {
+    const { topic, oracle } = this.#parts;
+    const key = request.key === undefined ? undefined : Buffer.from(request.key);
+    const hasNameKey = isNameKey(topic, { ...request, key });
     oracle.requested({
       request,
       isPrepared,
@@ -73,20 +96,32 @@ export class Producer {
     return this.#parts.it.sdk.topic(this.#parts.topic.name, utf8);
   }
 
-  async #enqueue(): Promise<void> {
+  async #enqueue(request = this.#newJob()): Promise<void> {
     const { it, oracle } = this.#parts;
-    const request = this.#newJob();
     const { at } = request;
     const answer = await this.#topic.enqueue(Number.isInteger(at) ? { ...request, at: new Date(at!) } : request);
     oracle.answered(request, answer);
     it.count(answer.isNew ? 'job with options enqueued' : 'job with options refused');
   }
 
+  /** Asks for the name of a job that has ended. */
+  async #reuseName(): Promise<void> {
+    const { it, oracle, isGrowing } = this.#parts;
+    const ended = oracle.jobs.filter((job) => job.request.name !== undefined && !isPending(job));
+    if (ended.length === 0 || this.#isReleased || isGrowing()) return;
+    const { name, key } = it.random.pick(ended).request;
+    const drawn = drawJob(it.random, this.#jobs++, trueTimeMs(it.process.scheduler));
+    await this.#enqueue(this.#announced({ ...drawn, name, key }));
+  }
+
   async #enqueueList(): Promise<void> {
-    const { it, oracle } = this.#parts;
-    const requests = Array.from({ length: 1 + it.random.below(LIST_MAX) }, () => this.#newJob());
+    if (this.#isReleased) return;
+    await this.#sendList(Array.from({ length: 1 + this.#parts.it.random.below(LIST_MAX) }, () => this.#newJob()));
+  }
+
+  async #sendList(requests: readonly JobRequest[]): Promise<void> {
     const answers = await this.#topic.enqueue(requests);
-    for (const [at, request] of requests.entries()) oracle.answered(request, answers[at]!);
+    for (const [at, request] of requests.entries()) this.#parts.oracle.answered(request, answers[at]!);
   }
 
   async #commit(outbox: Outbox): Promise<void> {
@@ -99,9 +134,8 @@ export class Producer {
 
   /** A worker of version 0.5.0 passes the header of its job on to the records that it appends. */
   async #forward(): Promise<void> {
-    const { it, oracle, someHeaders } = this.#parts;
-    const request = { value: drawValue(it.random, this.#jobs++), key: 'forwarded' };
-    oracle.requested({ request, isPrepared: false, isNameKey: false, replaces: false });
+    const { it, someHeaders } = this.#parts;
+    const request = this.#announced({ value: drawValue(it.random, this.#jobs++), key: 'forwarded' });
     await this.#topic.append({ ...request, headers: someHeaders() });
   }
 

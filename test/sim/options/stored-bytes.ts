@@ -23,7 +23,20 @@ const SPARE_SEGMENTS = 2;
 export function surplusOf(log: StoredLog, unfinished: readonly Job[], segmentBytes: number): string | undefined {
   const { node, bytes, logStart, tail } = log;
   if (logStart < tail) return `${node} retains the records from ${logStart} to ${tail}`;
-  const live = unfinished.reduce((sum, { request }) => sum + JSON.stringify(request).length + BYTES_PER_JOB, 0);
+  const live = bytesOf(unfinished);
   const allowed = BYTES_PER_LIVE_BYTE * live + SPARE_SEGMENTS * segmentBytes;
   return bytes > allowed ? `${node} stores ${bytes} bytes for ${unfinished.length} jobs of ${live} bytes` : undefined;
+}
+
+/** Like surplusOf(), for a topic that has only a size limit. */
+export function excessOf({ node, bytes }: StoredLog, maxBytes: number, segmentBytes: number): string | undefined {
+  return bytes > maxBytes + SPARE_SEGMENTS * segmentBytes ? `${node} stores ${bytes} bytes of ${maxBytes}` : undefined;
+}
+
+const SIZES = new WeakMap<Job, number>();
+
+/** An upper bound of what the copies of these jobs take. */
+export function bytesOf(jobs: readonly Job[]): number {
+  for (const job of jobs) if (!SIZES.has(job)) SIZES.set(job, JSON.stringify(job.request).length + BYTES_PER_JOB);
+  return jobs.reduce((sum, job) => sum + SIZES.get(job)!, 0);
 }

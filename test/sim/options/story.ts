@@ -27,6 +27,13 @@ export interface StoryWorld {
   report(kind: string, text: string): void;
 }
 
+/** The limits of the topic. */
+export interface TopicLimits {
+  /** The taken names of a partition, if a run can reach that limit. */
+  readonly names?: number | undefined;
+  readonly maxBytes?: number | undefined;
+}
+
 /** A point in the history of a partition. */
 export interface Moment {
   /** Orders the events of a run. */
@@ -51,9 +58,17 @@ export interface Job extends Call {
   readonly partition: number;
   readonly offset: number;
   readonly appended: Moment;
-  readonly runs: readonly Run[];
+  /** One for each queue that has opened in its partition, unless that queue starts behind it. */
+  readonly runs: Run[];
   /** Absent until a named job is admitted. */
   verdict?: 'accepted' | 'duplicate' | 'replaced';
+  /** Its name has the form of version 0.5.0, and no record of its partition had options yet. It needs no admission. */
+  readonly isEarly: boolean;
+  /** The event at which a redrive or a new queue last gave it another run. */
+  revivedAt?: number;
+  /** A trim has removed one of its runs. */
+  isTrimmed?: boolean;
+  /** Whether a parcel has its record now. */
   isCarried?: boolean;
 }
 
@@ -69,9 +84,14 @@ export interface Run {
   /** The due time that the queue has stored, or 0. */
   dueMs: number;
   changedMs: number;
+  /** The queue was opened after the job was appended. */
+  readonly isLate: boolean;
+  isRedriven?: boolean;
+  /** The queue may drop it for a later job of its name. */
+  isWithdrawn?: boolean;
   /** When it was rejected or settled, whichever came first. */
-  decided?: Moment;
-  settled?: Moment;
+  decided?: Moment | undefined;
+  settled?: Moment | undefined;
   /** What the handlers have done, by grant. */
   readonly attempts: Map<number, Attempt>;
 }
@@ -97,6 +117,7 @@ export interface AttemptEnd {
  * - `lost`: its lease has expired, or its worker has given it up.
  * - `lost-unstarted`: likewise, but the job was only prefetched.
  * - `left`: a rejected job has become a dead letter. `removed`: it was settled without a worker.
+ * - `trimmed`: it has lost its record.
  * - `woken`: an operator has ended its delay.
  */
 export type MoveKind =
@@ -111,7 +132,9 @@ export type MoveKind =
   | 'rejected'
   | 'left'
   | 'completed'
-  | 'removed';
+  | 'removed'
+  | 'trimmed'
+  | 'redriven';
 
 /** The delivery of a job to a worker, as that worker sees it. */
 export interface Start {
@@ -131,6 +154,11 @@ export interface Oracle {
 
 export function isUnfinished({ state }: Run): boolean {
   return state === 'waiting' || state === 'leased';
+}
+
+/** Whether some queue has yet to run the job. That includes a job whose partition has no queue yet. */
+export function isPending({ runs }: Job): boolean {
+  return runs.length === 0 || runs.some(isUnfinished);
 }
 
 /** The runs in the same queue of the other jobs with the same key. */

@@ -2,7 +2,7 @@
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import type { SimClient } from '../clients/client-world.ts';
-import type { Work } from '../groups/members.ts';
+import { SESSION_MS, type Work } from '../groups/members.ts';
 import { isStopped, none } from '../queues/settling.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
 import { drawPriority } from './draws.ts';
@@ -18,6 +18,13 @@ export interface WorkerParts {
   /** Whether handlers complete every job from now on. */
   isEnding(): boolean;
 }
+
+/** A job whose value begins with this makes its workers lose their leases. */
+export const POISON = 'poison';
+/** A job whose value begins with this is postponed by a day on its first attempt. */
+export const SLEEPER = 'sleeper';
+/** One more than any small `maxCrashes`. */
+const POISONED_ATTEMPTS = 3;
 
 const STEPS = ['reserve', 'charge'];
 const ENDS: readonly AttemptEnd['how'][] = ['ack', 'ack', 'ack', 'retry', 'retry', 'retry', 'postpone', 'reject'];
@@ -44,9 +51,16 @@ async function handle(parts: WorkerParts, job: Job<string, string>): Promise<voi
   oracle.started({ run, grant, isRunning: () => !isOver && !signal.aborted && !isStopped(own) });
   oracle.contents.delivered(run, job);
   run.attempts.set(grant, attempt);
+  if (run.isRedriven === true) own.count('redriven job with options started');
+  if (run.isLate) own.count('job of a later queue started');
   if (run.job.isCarried === true) own.count('carried job started');
-  const how = isEnding() ? 'ack' : random.pick(ENDS);
+  const sleeps = job.value.startsWith(SLEEPER) && run.attempts.size === 1;
+  const how = sleeps ? 'postpone' : isEnding() ? 'ack' : random.pick(ENDS);
   try {
+    if (job.value.startsWith(POISON) && run.attempts.size <= POISONED_ATTEMPTS) {
+      process.pause(2.5 * SESSION_MS);
+      await own.sleep(1);
+    }
     const steps = STEPS.slice(0, !hasSteps ? 0 : how === 'ack' ? undefined : random.below(STEPS.length + 1));
     for (const step of steps) await runStep(oracle, run, job, step);
     await own.sleep(random.below(isEnding() ? 10 : random.pick([20, 400])));
@@ -59,7 +73,8 @@ async function handle(parts: WorkerParts, job: Job<string, string>): Promise<voi
   const options = priority === undefined ? {} : { priority };
   attempt.end = { how, priority, atMs: trueTimeMs(process.scheduler) };
   if (how === 'retry') await job.retry(options).catch(none);
-  if (how === 'postpone') await job.postpone({ ...options, afterMs: random.pick([1, 500, DAY_MS]) }).catch(none);
+  const afterMs = sleeps ? DAY_MS : random.pick([1, 500, DAY_MS]);
+  if (how === 'postpone') await job.postpone({ ...options, afterMs }).catch(none);
   if (how === 'reject') await job.reject('no address').catch(none);
 }
 

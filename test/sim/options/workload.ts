@@ -1,33 +1,40 @@
 /**
- * Jobs with every combination of options, while workers die and stall and retention carries the jobs that wait. After
- * the faults, all due jobs must end and the log must shrink. Then an operator starts the others early.
+ * Jobs with every combination of options, while workers die and stall, an operator changes the topic, and retention
+ * carries the jobs that wait. After the faults, all due jobs must end and the log must shrink, also after further jobs.
+ * Then an operator starts the others early.
  */
-import { jobIdOf, OPTIONS_LEVEL } from '../../../src/protocol/index.ts';
+import { JOB_DELAY_MS_MAX, jobIdOf, OPTIONS_LEVEL } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { LeaderTime } from '../delayed/leader-time.ts';
-import { Members, SESSION_MS } from '../groups/members.ts';
+import { Members } from '../groups/members.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';
 import { PlainWorker } from '../queues/plain-worker.ts';
-import { none, settleDelayed, untilOver } from '../queues/settling.ts';
+import { moveLeaders, none, settleDelayed, untilOver } from '../queues/settling.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
 import type { Workload, WorkloadContext, WorkloadRun } from '../workloads/workload.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import { watchDispatches } from './dispatches.ts';
-import { CARRY_SOON, drawQueue } from './draws.ts';
+import { CARRY_SOON, VALUE_BYTES_MAX } from './draws.ts';
 import { LogFollower } from './log-follower.ts';
+import { createQueue, Operator } from './operator.ts';
 import { OptionsOracle } from './oracle.ts';
 import { Producer } from './producer.ts';
-import { surplusOf } from './stored-bytes.ts';
+import { drawScenario, type Scenario, TOPIC } from './scenario.ts';
+import { excessOf, surplusOf } from './stored-bytes.ts';
 import { isUnfinished, type QueueRules, type Run, shown } from './story.ts';
-import { workOf } from './worker.ts';
+import { POISON, SLEEPER, workOf } from './worker.ts';
 
 const NAME = 'job-options';
-const TOPIC = 'errands';
 /** Few calls succeed during the faults, so the clients go on after the others have stopped, which costs little. */
 const CALM_MS = 2_000;
 const BATCH_BYTES_MAX = 16 * 1024;
 const SETTLE_MS = 30_000;
+const FEW_NAMES = 8;
+/** A key that no drawn job has, so that only its reminder could block it. */
+const QUIET_KEY = 'zoe';
+const SLEEPING_KEY = 'yan';
+const FILLERS_PER_LIST = 4;
 
 export const JOB_OPTIONS: Workload = {
   name: NAME,
@@ -35,93 +42,79 @@ export const JOB_OPTIONS: Workload = {
   // Workers measure their leases.
   excludes: ['clock-drift'],
   levelMin: OPTIONS_LEVEL,
-  settleMs: 4 * SETTLE_MS,
+  settleMs: 6 * SETTLE_MS,
   shape: () => ({ chaosMsMin: 6_000 }),
-  options: () => ({ segmentBytes: 8 * 1024, queueLimits: new Map([[TOPIC, CARRY_SOON]]) }),
+  options: (random) => ({
+    segmentBytes: 8 * 1024,
+    queueLimits: new Map([[TOPIC, { ...CARRY_SOON, ...(random.chance(0.25) && { names: FEW_NAMES }) }]]),
+  }),
   create: (context) => new Errands(context),
 };
 
 class Errands implements WorkloadRun {
   readonly invariants: readonly Invariant[];
   readonly #context: WorkloadContext;
-  readonly #topic: { readonly name: string; readonly streams: boolean; readonly partitions: number };
+  readonly #scenario: Scenario;
+  /** With the one that is created later. */
   readonly #queues: readonly QueueRules[];
-  readonly #hasSteps: boolean;
-  readonly #hasRetention: boolean;
   readonly #oracle: OptionsOracle;
   readonly #follower: LogFollower;
   #scheduler: Scheduler | undefined;
   #topicId = 0;
 
   constructor(context: WorkloadContext) {
-    const { random, view, logged, fail } = context;
+    const { random, view, logged, options, fail } = context;
     this.#context = context;
-    this.#topic = { name: TOPIC, streams: random.chance(0.4), partitions: random.pick([1, 1, 2]) };
-    this.#queues = ['deliver', 'audit'].slice(0, random.pick([1, 2])).map((name) => drawQueue(random, name));
-    this.#hasSteps = random.chance(0.4) || this.#queues.some(({ retries }) => retries === 'step');
-    this.#hasRetention = random.chance(0.75);
+    this.#scenario = drawScenario(random);
+    this.#queues = this.#scenario.queues.concat(this.#scenario.laterQueue ?? []);
     const leaderTime = new LeaderTime(view, TOPIC);
     const nowMs = (): number => trueTimeMs(this.#scheduler!);
     const areClocksTrue = (): boolean => !this.#scheduler!.hasClockJumped && this.#scheduler!.skippedMs === 0;
     const report = (kind: string, text: string): void => fail(new Violation(`${kind} in ${NAME}: ${text}`));
     this.#oracle = new OptionsOracle(
       { nowMs, areClocksTrue, leaderMs: () => leaderTime.latestMs, report },
-      this.#queues,
+      { names: options.queueLimits?.get(TOPIC)?.names, maxBytes: this.#scenario.retention?.maxBytes },
     );
-    this.#follower = new LogFollower(this.#oracle, logged, TOPIC);
+    this.#follower = new LogFollower({ oracle: this.#oracle, logged, topic: TOPIC, queues: this.#queues, view });
     this.invariants = [leaderTime.invariant, this.#follower.invariant, watchDispatches(this.#oracle.priorities, nowMs)];
   }
 
   readonly prepare = async (it: SimClient): Promise<void> => {
-    const { random, sdk } = it;
-    const follower = this.#follower;
+    const { admin } = it.sdk;
+    const { topic, retention, queues } = this.#scenario;
     this.#scheduler = it.process.scheduler;
-    const retention = this.#hasRetention && { retention: { maxAgeMs: 1_000 } };
-    await retry(it, [], () => sdk.admin.ensureTopic({ ...this.#topic, ...retention }));
-    for (const rules of this.#queues) {
-      const settings = {
-        ...rules,
-        holdMs: SESSION_MS,
-        ...(this.#hasSteps && { steps: true }),
-        ...(random.chance(0.3) && { history: true }),
-        ...(random.chance(0.5) && { deadLetters: false as const }),
-        ...(random.chance(0.2) && { share: 'key' as const }),
-      };
-      await retry(it, [], () => sdk.admin.ensureQueue({ topic: TOPIC, ...settings }));
+    await retry(it, [], () => admin.ensureTopic({ ...topic, ...(retention && { retention }) }));
+    for (const rules of queues) await createQueue(it, this.#scenario, rules);
+    while (this.#follower.opened.size < topic.partitions * queues.length) {
+      for (const { name } of queues) await admin.describeQueue(TOPIC, name).catch(none);
+      await it.sleep(20);
     }
-    const { id, partitions } = this.#context.view().catalog.topic(TOPIC)!;
-    const groups = partitions.map(({ groupId }) => groupId);
-    for (const { name } of this.#queues) {
-      while (groups.some((group) => !follower.opened.has(`${group}/${name}`))) {
-        await sdk.admin.describeQueue(TOPIC, name).catch(none);
-        await it.sleep(20);
-      }
-    }
-    [this.#topicId, follower.groups] = [id, groups];
+    this.#topicId = this.#context.view().catalog.topic(TOPIC)!.id;
   };
 
   async run(it: SimClient): Promise<void> {
-    const [oracle, follower] = [this.#oracle, this.#follower];
+    const [scenario, oracle] = [this.#scenario, this.#oracle];
+    const { topic, hasSteps, releasedJobs } = scenario;
     const { newClient, fail } = this.#context;
     const queues = this.#queues.map(({ name }) => name);
     const end = new AbortController();
-    const shared = { oracle, isEnding: () => end.signal.aborted };
+    const shared = { it, oracle, isEnding: () => end.signal.aborted };
     const members = new Members({
       it,
       slots: [...queues.map((queue) => `${queue}1`), 'deliver2'],
       newClient,
-      workOf: (own, slot) =>
-        workOf({ own, topic: TOPIC, queue: slot.slice(0, -1), hasSteps: this.#hasSteps, ...shared }),
+      workOf: (own, slot) => workOf({ own, topic: TOPIC, queue: slot.slice(0, -1), hasSteps, ...shared }),
     });
     members.startAll();
     if (it.random.chance(0.4)) this.#oldWorker(it).run(end.signal).catch(fail);
+    const operator = new Operator({ scenario, ...shared });
     const producer = new Producer({
-      it,
-      topic: this.#topic,
+      topic,
       queues,
+      releasedJobs,
       ...shared,
-      isAdmitting: () => follower.admitting.size === this.#topic.partitions,
-      someHeaders: () => follower.latestHeaders,
+      isGrowing: () => operator.isGrowing,
+      someHeaders: () => this.#follower.latestHeaders,
     });
     const disturb = async (): Promise<void> => {
       await members.disturbUntilHealed();
@@ -130,14 +123,51 @@ class Errands implements WorkloadRun {
       await it.sleep(CALM_MS);
       end.abort();
     };
-    await Promise.all([producer.run(), disturb()]);
+    await Promise.all([producer.run(), operator.run(), disturb()]);
+    // A running worker takes up to a minute to notice a new partition.
+    if (scenario.addsPartition) await members.drain();
+    await this.#finish(it, producer, members);
+    await members.drain();
+  }
+
+  /** Provokes in the calm cluster what the faults bring about too rarely, and lets all jobs end. */
+  async #finish(it: SimClient, producer: Producer, members: Members): Promise<void> {
+    const oracle = this.#oracle;
     const settle = (problemOf: () => string | undefined | Promise<string | undefined>): Promise<void> =>
       settleDelayed(it, () => members.startAll() ?? problemOf(), SETTLE_MS);
+    const shrink = (): Promise<void> =>
+      settle(async () => (await this.#wake(it, oracle.dueOrBlocking())) ?? this.#surplus());
+    const reminder = { value: 'reminder', key: QUIET_KEY, afterMs: JOB_DELAY_MS_MAX };
+    const nightly = { value: 'nightly', name: 'nightly', keepNameMs: 0 };
+    const isOrdered = this.#queues.some(({ order }) => order !== undefined);
+    members.startAll();
+    await producer.send([reminder]);
+    if (isOrdered) await producer.send([SLEEPER, 'errand'].map((value) => ({ value, key: SLEEPING_KEY })));
+    if (isOrdered) await moveLeaders(it, this.#context.view(), TOPIC);
+    await producer.send([{ value: 'errand', key: QUIET_KEY }]);
+    await producer.send([nightly]);
+    if (this.#queues.some(({ maxCrashes }) => maxCrashes !== undefined)) await producer.send([{ value: POISON }]);
     await settle(() => oracle.overdue());
-    // Retention carries postponed jobs only, and not those that wait for them.
-    await settle(async () => (await this.#wake(it, oracle.dueOrBlocking())) ?? this.#surplus());
+    await shrink();
+    if (isOrdered) await moveLeaders(it, this.#context.view(), TOPIC);
+    // The parcels now precede new records, so they must be packed again.
+    await producer.send([nightly]);
+    await this.#fill(producer);
+    await shrink();
     await settle(async () => (await this.#wake(it, oracle.unfinished)) ?? this.#surplus());
-    await members.drain();
+    if (this.#scenario.retention?.maxBytes === undefined) return;
+    // Now the copy of a reminder certainly fits.
+    await producer.send([reminder]);
+    await this.#fill(producer);
+    await shrink();
+  }
+
+  /** Sends ordinary jobs to the partition of the reminder: enough to exceed a size limit, or else one list. */
+  async #fill(producer: Producer): Promise<void> {
+    const filler = { value: 'filler'.padEnd(VALUE_BYTES_MAX, '.'), key: QUIET_KEY };
+    let left = this.#scenario.retention?.maxBytes ?? 0;
+    for (; left >= 0; left -= FILLERS_PER_LIST * VALUE_BYTES_MAX)
+      await producer.send(Array.from({ length: FILLERS_PER_LIST }, () => filler));
   }
 
   /** It knows only the calls of version 0.5.0. */
@@ -159,8 +189,10 @@ class Errands implements WorkloadRun {
 
   #surplus(): string | undefined {
     const { view, options, isIntact } = this.#context;
-    if (!this.#hasRetention) return undefined;
-    for (const [partition, group] of this.#follower.groups.entries()) {
+    const { retention } = this.#scenario;
+    if (retention === undefined) return undefined;
+    const segmentBytes = options.segmentBytes! + BATCH_BYTES_MAX;
+    for (const [partition, group] of this.#follower.groups) {
       const unfinished = this.#oracle.jobs.filter((job) => job.partition === partition && job.runs.some(isUnfinished));
       const replicas = [...view().groups.get(group)!.replicas.values()];
       // A replica that was restored from a snapshot may have applied no entry.
@@ -169,7 +201,10 @@ class Errands implements WorkloadRun {
       for (const { node, observed } of replicas) {
         if (!isIntact(group) || leader?.membership?.voters.includes(node) === false) continue;
         const log = { node, logStart, bytes: observed.log.bytes, tail: observed.log.nextOffset };
-        const surplus = surplusOf(log, unfinished, options.segmentBytes! + BATCH_BYTES_MAX);
+        const surplus =
+          retention.maxAgeMs === undefined
+            ? excessOf(log, retention.maxBytes!, segmentBytes)
+            : surplusOf(log, unfinished, segmentBytes);
         if (surplus !== undefined) return `in partition ${partition} of ${TOPIC}, ${surplus}`;
       }
     }

@@ -1,6 +1,6 @@
 /** What the workloads of queues, steps and schedules share: calls that may fail, and waiting for the final state. */
 import { failure, type SimClient } from '../clients/client-world.ts';
-import { Violation } from '../invariants/view.ts';
+import { type View, Violation } from '../invariants/view.ts';
 
 const SETTLE_MS = 25_000;
 /** How long work may remain before it is taken for a delay that a wrong clock has begun. */
@@ -49,6 +49,14 @@ export async function listOf<T>(items: AsyncIterable<T>): Promise<readonly T[]> 
   const list: T[] = [];
   for await (const item of items) list.push(item);
   return list;
+}
+
+/** Asks the leader of each partition of a topic to hand over to a follower. */
+export async function moveLeaders({ sdk }: SimClient, view: View, topic: string): Promise<void> {
+  for (const { partition, groupId } of view.catalog.topic(topic)!.partitions) {
+    const follower = [...view.groups.get(groupId)!.replicas.values()].find(({ core }) => core?.role === 'follower');
+    if (follower !== undefined) await sdk.admin.transferLeader(topic, partition, follower.node).catch(none);
+  }
 }
 
 /** Whether the process is dead or paused, so that it cannot react to a signal. */

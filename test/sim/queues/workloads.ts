@@ -4,6 +4,7 @@ import { STORED_SCHEDULES } from '../schedules/stored-workload.ts';
 import { SCHEDULES } from '../schedules/workload.ts';
 import { STEPS } from '../steps/workload.ts';
 import type { Workload } from '../workloads/workload.ts';
+import { COMPLETED_JOBS } from './completed-jobs.ts';
 import { CROWDED_QUEUE } from './crowded-queue.ts';
 import { DELETED_QUEUES } from './deleted-queues.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
@@ -17,6 +18,8 @@ import { PRIORITIES } from './priorities.ts';
 import { QUEUE_EXPIRY } from './queue-expiry.ts';
 import { QUEUE_SETTINGS } from './queue-settings.ts';
 import { REDRIVES } from './redrives.ts';
+import { SLOW_RATES } from './slow-rates.ts';
+import { WORKER_CONTROLS } from './worker-controls.ts';
 
 /** The workloads of schedules, steps and the administration of queues. */
 export const JOB_WORKLOADS: readonly Workload[] = [
@@ -38,4 +41,7 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   CROWDED_QUEUE,
   JOB_OPTIONS,
   STORED_SCHEDULES,
+  WORKER_CONTROLS,
+  SLOW_RATES,
+  COMPLETED_JOBS,
 ];

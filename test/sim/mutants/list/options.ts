@@ -18,6 +18,32 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'redrive-without-name',
+    mistake: 'A redriven job does not take its free name back.',
+    edits: [{ file: `${MACHINE}/job-stages.ts`, from: "isFree ? 'taken' : 'unfinished'", to: "'unfinished'" }],
+  },
+  {
+    id: 'later-queue-runs-duplicates',
+    mistake: 'A queue that is created later runs the duplicates and the replaced jobs.',
+    edits: [
+      {
+        file: `${MACHINE}/admitted.ts`,
+        from: 'this.#schedule(queue, jobs, nowMs);\n    if (before',
+        to: 'this.#schedule(queue, jobs.filter(({ offset }) => !state.skipped.has(offset)), nowMs);\n    if (before',
+      },
+    ],
+  },
+  {
+    id: 'names-unlimited',
+    mistake: 'A full table of names accepts further ones.',
+    edits: [{ file: `${LEADER}/name-check.ts`, from: 'added.size >= room', to: 'false' }],
+  },
+  {
+    id: 'size-limit-carries-nothing',
+    mistake: 'A size limit removes waiting jobs, although their copies fit.',
+    edits: [{ file: `${LEADER}/carrier.ts`, from: 'return room >= 0;', to: 'return false;' }],
+  },
+  {
     id: 'replaced-job-kept',
     mistake: 'Admission leaves a replaced job in its queues.',
     edits: [{ file: `${MACHINE}/admitted.ts`, from: 'this.#withdraw(queue, replaced, nowMs);', to: '' }],
@@ -98,6 +124,16 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
         to: '',
       },
     ],
+  },
+  {
+    id: 'parked-job-pins-log',
+    mistake: 'A job behind a sleeping job of its key is not carried.',
+    edits: [{ file: `${MACHINE}/queues.ts`, from: ' && !queue.isParked(offset)', to: '' }],
+  },
+  {
+    id: 'parked-job-forgotten',
+    mistake: 'A new leader does not know the jobs that were carried from behind a sleeping job.',
+    edits: [{ file: `${LEADER}/inherited-jobs.ts`, from: 'this.#parts.onParked({ offset, keyHash })', to: 'continue' }],
   },
   {
     id: 'parcels-not-imported',

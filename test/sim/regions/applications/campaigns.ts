@@ -9,12 +9,13 @@ import { utf8 } from '../../../../src/client/records/codec.ts';
 import { JOB_DELAY_MS_MAX, JOB_DELIVERIES_MAX } from '../../../../src/protocol/index.ts';
 import type { SimClient } from '../../clients/client-world.ts';
 import { SESSION_MS, type Work } from '../../groups/members.ts';
-import { drawJob } from '../../options/draws.ts';
+import { drawJob, drawValue } from '../../options/draws.ts';
 import { storedOptionsOf } from '../../options/log-follower.ts';
 import { slotOf } from '../../options/name-rules.ts';
 import type { JobRequest } from '../../options/story.ts';
 import { listOf, none } from '../../queues/settling.ts';
 import { fromRange } from '../../workloads/ranges.ts';
+import { HOUR_MS } from '../../workloads/skip-time.ts';
 import type { Committed } from '../committed-records.ts';
 import type { TopicRules } from '../lineage.ts';
 import {
@@ -31,6 +32,8 @@ const TOPIC = CAMPAIGNS_TOPIC;
 const QUEUE = 'send';
 /** No job uses up so many deliveries. */
 const DELIVERIES_MIN = 1_000;
+/** The first jobs wait until the end, so that retention soon has one to carry. */
+const FIRST_REMINDERS = 3;
 
 interface Sent {
   readonly request: JobRequest;
@@ -66,9 +69,14 @@ export class Campaigns implements Application {
     await admin.ensureQueue({ topic: TOPIC, name: QUEUE, ...settings, ...(this.#isOrdered && { order: 'key' }) });
   }
 
-  /** Whether retention has begun, so that waiting jobs are carried. */
+  /** Whether retention has passed a job that waits beyond the run, so that only a parcel has its record. */
   isReady(): boolean {
-    return this.#context.lineage.partitionsOf(TOPIC).some(({ earliest }) => earliest > 0);
+    const { lineage, world } = this.#context;
+    const partitions = lineage.partitionsOf(TOPIC);
+    return this.#waiting().some(
+      ({ partition, offset, value }) =>
+        offset < partitions[partition]!.earliest && this.#sent.get(value)!.dueMs > world.nowMs + HOUR_MS,
+    );
   }
 
   async work(it: SimClient, newClient: NewClient): Promise<void> {
@@ -161,7 +169,9 @@ export class Campaigns implements Application {
 
   #newJob({ random }: SimClient): JobRequest {
     const { nowMs } = this.#context.world;
-    const drawn = drawJob(random, this.#sent.size, nowMs);
+    const number = this.#sent.size;
+    const reminder = { value: drawValue(random, number), afterMs: JOB_DELAY_MS_MAX };
+    const drawn: JobRequest = number < FIRST_REMINDERS ? reminder : drawJob(random, number, nowMs);
     const request = {
       ...drawn,
       ...(drawn.name !== undefined && { keepNameMs: JOB_DELAY_MS_MAX }),
