@@ -13,7 +13,7 @@ import {
 } from '../../protocol/index.ts';
 import type {
   Admin,
-  DescribeOptions,
+  DescribeQueueOptions,
   DropOptions,
   JobPageOptions,
   QueueChanges,
@@ -279,7 +279,7 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
 
   async counts(options: CallOptions = {}): Promise<QueueCounts> {
     checkOptions('counts()', options, { signal: true });
-    const describe = (how: DescribeOptions): Promise<QueueInfo> =>
+    const describe = (how: DescribeQueueOptions): Promise<QueueInfo> =>
       this.#host.admin.describeQueue(this.#ref.topic, this.name, { ...options, ...how });
     // Only `completed` may be unknown. A sum without one partition would pass for the whole.
     const partial = await describe({ completed: true, partial: true });
