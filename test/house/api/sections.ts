@@ -62,7 +62,7 @@ export const SECTIONS: readonly Section[] = [
       'A [work queue](work-queues.md) delivers each record of a topic to one worker. Jobs can have [steps](steps.md).',
     example: 'working',
     items:
-      'Topic.enqueue NewJobOptions PartlyEnqueued Topic.queue WorkQueue WorkQueue.work WorkQueue.jobs WorkQueue.answer Job Reject webhook continueTrace',
+      'Client.queue QueueOptions Topic.enqueue NewJobOptions PartlyEnqueued Topic.queue WorkQueue WorkQueue.work WorkQueue.jobs WorkQueue.answer Job Reject webhook continueTrace',
   },
   {
     title: 'Using streams',
