@@ -198,12 +198,35 @@ function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex');
 }
 
+const PACE_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue: 'mails', next: 0 },
+  { kind: 'configure', queue: 'mails', hasHistory: true, catalogIndex: 1 },
+  { kind: 'slot', queue: 'mails' },
+  { kind: 'pace-keys', queue: 'mails', intervalMs: 60_000 },
+  {
+    kind: 'take',
+    queue: 'mails',
+    worker: 'a1'.repeat(16),
+    perKey: 0,
+    ranges: [{ first: 0, last: 2, keyHash: 7, after: -1 }],
+  },
+  { kind: 'settle', queue: 'mails', grant: 5, settlement: { kind: 'ack' }, ranges: [{ first: 0, last: 0 }] },
+  {
+    kind: 'settle',
+    queue: 'mails',
+    grant: 5,
+    settlement: { kind: 'fail', dueMs: 9_000, error: 'down', worker: 'w' },
+    ranges: [{ first: 1, last: 1 }],
+  },
+];
+
 test.each([
   ['v1', COMMANDS],
   ['v2', NEW_COMMANDS],
   ['v3', WAIT_COMMANDS],
   ['v4', LEASE_COMMANDS],
   ['v5', LEVEL_COMMANDS],
+  ['v5-pace', PACE_COMMANDS],
   ['v5-admission', ADMISSION_COMMANDS],
   ['v5-carried', CARRY_COMMANDS],
   ['v5-enqueues', ENQUEUE_COMMANDS],
