@@ -6,11 +6,10 @@ import { UsageError } from '../cli/exit.ts';
 import { withClient } from '../cli/open-client.ts';
 import { countOf, renderDocument } from '../cli/render.ts';
 import { parseCount, parseDurationMs, parseHeader } from '../cli/values.ts';
-import { concurrently } from '../copy/concurrently.ts';
-import { ignoring } from '../copy/refusal.ts';
 import { JOB_FLAGS, jobPlanOf } from '../produce/enqueue.ts';
 import { describeSchedule } from './schedule.ts';
 
+const RESUMED_AT_ONCE = 100;
 const POLICIES = ['one', 'all', 'none'] as const;
 
 /** The flags of `produce`, with descriptions for a record that is appended many times. */
@@ -117,11 +116,10 @@ export const scheduleResumeRestored: Command = {
 async function resumeRestored({ admin }: Client): Promise<number> {
   const names: string[] = [];
   for await (const { name, pausedBy } of admin.listSchedules()) if (pausedBy === 'restore') names.push(name);
-  let resumed = 0;
-  await concurrently(names, async (name) => {
-    if (await admin.resumeSchedule(name).catch(ignoring('NOT_FOUND'))) resumed += 1;
-  });
-  return resumed;
+  for (let at = 0; at < names.length; at += RESUMED_AT_ONCE) {
+    await Promise.all(names.slice(at, at + RESUMED_AT_ONCE).map((name) => admin.resumeSchedule(name)));
+  }
+  return names.length;
 }
 
 function show({ terminal, output }: Invocation, schedule: StoredSchedule): void {

@@ -99,7 +99,7 @@ export const REF_CHARS_MAX = 256;
 /** When the processes of an outbox are asked about a transaction. */
 export const CHECK_MS_DEFAULT = 60_000;
 export const CHECK_MS_MAX: number = 24 * 3_600_000;
-/** The record of a stored schedule as JSON, and all stored schedules. Each replica of their table has them in memory. */
+/** The record of a stored schedule as JSON, and all stored schedules. Their table is in memory. */
 export const STORED_RECORD_BYTES_MAX: number = 64 * KiB;
 export const STORED_SCHEDULES_BYTES_MAX: number = 64 * MiB;
 /** Defaults of a queue. */

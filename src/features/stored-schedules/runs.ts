@@ -8,8 +8,8 @@
  * Why no crash loses, doubles or miscounts a run:
  *
  *   - Before 1, nothing was sent.
- *   - From 1 on the row has a target, until it is known whether the record arrived. Nothing else is attempted meanwhile,
- *     so a later run cannot supersede one that may be done. A leader writes only within its term.
+ *   - From 1 on the row has a target, until it is known whether the record arrived. Nothing else is attempted
+ *     meanwhile, so a later run cannot supersede one that may be done. A leader writes only within its term.
  *   - Whoever finds a target asks that partition with a fence (broker/delivery.ts). If the record has arrived, the run
  *     is done. Otherwise it never will, even from a deposed leader, and the next attempt uses a new producer id.
  */

@@ -135,7 +135,7 @@ export class StoredSchedules implements Feature {
     return await this.#ask(table, 'list-schedules', { rights, max, after, prefix, topic });
   }
 
-  /** With `linearizable`, the API has confirmed the catalog. Without it, a backup also works while that is impossible. */
+  /** It trusts this node's catalog, which the API has confirmed if the request is `linearizable`. */
   async export({ after }: FieldsOf<'exportSchedules'>, rights: Rights): Promise<ResultOf<'exportSchedules'>> {
     const table = this.#context.host.catalog.topic(TOPIC.name);
     if (table === undefined) return { schedules: [] };

@@ -2,7 +2,7 @@
 import type { StoredRecord } from '../../../protocol/index.ts';
 import type { ScheduleState } from '../../../protocol/schedule/index.ts';
 
-/** The identity of a caller. It has no credential, so it outlives tokens. Its permissions are looked up for each run. */
+/** The identity of a caller. It has no credential, so it outlives tokens. Each run looks up its permissions. */
 export type Author =
   | { readonly kind: 'owner' | 'user'; readonly name: string }
   | { readonly kind: 'anonymous'; readonly name: string; readonly isForwarded: boolean }
@@ -23,7 +23,7 @@ export interface Definition {
   readonly record: StoredRecord;
   readonly maxRuns?: number | undefined;
   readonly author: Author;
-  /** A caller without `admin` that imported the schedule. It could name any author, so runs need its permissions too. */
+  /** A caller without `admin` that imported the schedule. It may name any author, so runs need its permissions. */
   readonly importer?: Author | undefined;
 }
 
