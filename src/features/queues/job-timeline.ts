@@ -150,7 +150,7 @@ export async function* recordsIn(context: QueueContext, topic: CatalogTopic, str
 }
 
 /** Anyone with `append` on the steps topic can write there, so a record that is no entry is skipped. */
-function eventsOf({ value, timeMs }: Stored): readonly JobStep[] {
+function eventsOf({ value, timeMs }: Omit<Stored, 'headers'>): readonly JobStep[] {
   try {
     const { attempt, waits, step, result, $collections } = JSON.parse(Buffer.from(value).toString()) ?? {};
     if (typeof attempt === 'number') return [{ kind: 'attempt', timeMs, delivery: attempt }];

@@ -106,7 +106,7 @@ describe('a name', () => {
     const spy = vi.spyOn(JobOperations.prototype, 'answer');
     onTestFinished(() => spy.mockRestore());
     spy.mockImplementationOnce(async function (this: JobOperations, fields) {
-      await answer.call(this, fields);
+      await answer.call(this, fields, undefined);
       await mails.enqueue({ name, value: 'b' }, { replace });
       throw new LogError('TIMEOUT');
     });
