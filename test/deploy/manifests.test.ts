@@ -122,8 +122,8 @@ test('the certificates for Kubernetes have the names of the pods and of the serv
   const services = ['', '.default', '.default.svc', '.default.svc.cluster.local'].map((end) => `logdrive-http${end}`);
   const pods = ['', '.cluster.local'].map((end) => `logdrive-2.logdrive.default.svc${end}`);
   expect([...services, ...pods].filter((name) => certificate.checkHost(name) === undefined)).toEqual([]);
-  const managed = parseAllDocuments(readFileSync(`${DEPLOY}/kubernetes/secure/certificates.yaml`, 'utf8')).at(-1)!;
-  expect(`logdrive=${managed.toJS().spec.dnsNames.join()}`).toBe(argument);
+  const managed = parseAllDocuments(readFileSync(`${DEPLOY}/kubernetes/secure/certificates.yaml`, 'utf8'));
+  expect(`logdrive=${managed.flatMap((each) => each.toJS().spec.dnsNames ?? []).join()}`).toBe(argument);
 });
 
 test.for([

@@ -1,7 +1,7 @@
 /**
  * A model of the StatefulSet controller with `podManagementPolicy: Parallel`, and of the DNS of its service. It creates
- * and deletes pods as `replicas` says. It replaces outdated ones from the last to the first, each when all later ones are
- * ready. It ignores `minReadySeconds`, so restarts follow each other faster than they do in Kubernetes.
+ * and deletes pods as `replicas` says. It replaces outdated ones from the last to the first, each when all later ones
+ * are ready. It ignores `minReadySeconds`, so restarts follow each other faster than they do in Kubernetes.
  */
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
