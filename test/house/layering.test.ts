@@ -170,7 +170,7 @@ const MODULES: readonly Module[] = [
       'connection/socket-node.ts': ['ws', 'node:crypto', 'node:http', 'node:tls'],
       'connection/tls-node.ts': ['node:tls'],
       // The real clock, timers, randomness and checksum of Node; platform-browser.ts has those of a browser.
-      'connection/platform-node.ts': ['node:crypto', 'node:module', 'node:os', '@node-rs/crc32'],
+      'connection/platform-node.ts': ['node:async_hooks', 'node:crypto', 'node:module', 'node:os', '@node-rs/crc32'],
     },
   },
   {
