@@ -156,6 +156,7 @@ test('retention passes the jobs behind a sleeping one of their key, and they kee
   await enqueue('fourth');
   await enqueue('delayed', { afterMs: DAY });
   await enqueue('urgent', { priority: 1 });
+  await it.expire();
   await it.mails.enqueue({ key: 'bob', value: 'other' });
   await eventually(() => it.done.length > 0, { what: 'the other key' });
   await it.broker.advance(200 * DAY);

@@ -116,6 +116,11 @@ export class Candidates {
     return false;
   }
 
+  /** Whether a due job waits for a postponed job of its key. */
+  isBehindPostponed(_offset: number): boolean {
+    return false;
+  }
+
   /** The first undispatched jobs below an offset, up to one that does not wait for a postponed job of its key. */
   parkable(_before: number, _max: number): readonly ParkedJob[] {
     return [];

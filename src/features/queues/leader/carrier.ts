@@ -34,6 +34,8 @@ export interface CarrierParts extends Pick<ParcelWriterParts, 'admit' | 'dropEra
   readonly log: TopicLog;
   /** Applies the delays of jobs that no worker has asked for. Until then, they count as waiting for a worker. */
   applyDelays(): Promise<unknown>;
+  /** See Candidates.isBehindPostponed(). */
+  isBlocked(queue: string, offset: number): boolean;
   /** See Dispatcher.park(). */
   park(before: number): Promise<unknown>;
 }
@@ -271,7 +273,7 @@ export class Carrier {
   }
 
   #isDue(offset: number): boolean {
-    return this.#parts.machine.isDue(offset, this.#context.env.clock.nowMs());
+    return this.#parts.machine.isDue(offset, this.#context.env.clock.nowMs(), this.#parts.isBlocked);
   }
 
   /** The parcels that keep the log from starting at an offset, or its earlier segments from being removed. */

@@ -235,14 +235,24 @@ export class KeyedCandidates extends Candidates {
     const jobs: ParkedJob[] = [];
     for (const { offset } of neverDispatched(queue, 0, before)) {
       const key = this.#chosen.has(offset) ? undefined : this.#keysByOffset.get(offset);
-      if (key === undefined || key.keyHash === 0 || jobs.length === max) break;
-      const front = this.#jobInFront(key, queue);
-      const isAsleep = front !== undefined && (queue.postponed.get(front)?.timeMs ?? 0) > this.#nowMs;
-      // After partitions were added, the postponed job may be in another one.
-      if (!isAsleep && this.#blockerOfNew(key, offset, queue) !== 'added-partition') break;
+      if (key === undefined || jobs.length === max || !this.#awaitsPostponed(key, offset, queue)) break;
       jobs.push({ offset, keyHash: key.keyHash });
     }
     return jobs;
+  }
+
+  override isBehindPostponed(offset: number): boolean {
+    const queue = this.#parts.queue();
+    if (queue === undefined || !this.#parts.rules.isOrdered) return false;
+    return this.#awaitsPostponed(this.#knownKey(this.#keyHashOf(offset)), offset, queue);
+  }
+
+  #awaitsPostponed(key: KeyState, offset: number, queue: Queue): boolean {
+    if (key.keyHash === 0) return false;
+    const front = this.#jobInFront(key, queue);
+    if (front !== undefined && (queue.postponed.get(front)?.timeMs ?? 0) > this.#nowMs) return true;
+    // After partitions were added, the postponed job may be in another one.
+    return this.#blockerOfNew(key, offset, queue) === 'added-partition';
   }
 
   /** Whether a record that is missing in the index stays so until other jobs have run. */

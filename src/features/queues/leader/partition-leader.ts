@@ -87,6 +87,7 @@ export class PartitionLeader implements Leader {
       machine,
       log: this.log,
       applyDelays: () => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.gate.catchUp())),
+      isBlocked: (name, offset) => this.#queues.get(name)?.dispatcher.candidates.isBehindPostponed(offset) === true,
       park: (before) => Promise.all([...this.#queues.values()].map(({ dispatcher }) => dispatcher.park(before))),
       admit: (batches, end, isUrgent) =>
         this.admission.keepNames(batches, end, isUrgent).then(() => keepRedrivenNames(context, this, batches)),

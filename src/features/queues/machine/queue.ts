@@ -726,7 +726,8 @@ export class Queue {
   noteRecord({ offset, keyHash, appendTimeMs }: CarriedJob): void {
     const row = this.#postponed.get(offset);
     if (row === undefined) return;
-    const readyMs = row.readyMs === 0 ? appendTimeMs : row.readyMs;
+    const isUndated = this.#hasReadyTimes && (row.readyMs ?? row.timeMs) === 0;
+    const readyMs = isUndated ? appendTimeMs : row.readyMs;
     this.#postponed.set({ ...row, keyHash: row.keyHash || keyHash, readyMs });
   }
 

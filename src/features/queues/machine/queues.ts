@@ -116,11 +116,15 @@ export class Queues implements StateMachine {
     return false;
   }
 
-  /** Whether the job has a row in any queue, and waits only for a worker there. */
-  isDue(offset: number, nowMs: number): boolean {
-    return this.#working.some(
-      (queue) => (queue.postponed.get(offset)?.timeMs ?? Infinity) <= nowMs && !queue.isParked(offset),
-    );
+  /**
+   * Whether the job has a row in any queue, and waits only for a worker there.
+   * @param isBlocked Whether a postponed job of its key holds it back in a queue, which only the leader knows.
+   */
+  isDue(offset: number, nowMs: number, isBlocked: (queue: string, offset: number) => boolean): boolean {
+    return this.#working.some((queue) => {
+      const timeMs = queue.postponed.get(offset)?.timeMs ?? Infinity;
+      return timeMs <= nowMs && !queue.isParked(offset) && !isBlocked(queue.name, offset);
+    });
   }
 
   /** The queues that hold back retention. */

@@ -128,7 +128,9 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'parked-job-pins-log',
     mistake: 'A job behind a sleeping job of its key is not carried.',
-    edits: [{ file: `${MACHINE}/queues.ts`, from: ' && !queue.isParked(offset)', to: '' }],
+    edits: [
+      { file: `${MACHINE}/queues.ts`, from: ' && !queue.isParked(offset) && !isBlocked(queue.name, offset)', to: '' },
+    ],
   },
   {
     id: 'parked-job-forgotten',
