@@ -93,7 +93,8 @@ def working(queue, handler, **options):
 
 
 def retention_of(client, name):
-    return [client.request("GET", f"/v1/topics/{name}{suffix}")["retention"] for suffix in ("", ".steps", ".dead")]
+    topics = [client.request("GET", f"/v1/topics/{name}{suffix}") for suffix in ("", ".steps", ".dead")]
+    return [{limit: value for limit, value in topic["retention"].items() if value} for topic in topics]
 
 
 def settings_of(client, name):
@@ -133,7 +134,7 @@ def test_other_settings_are_refused_without_update(client, either, name):
         either.queue(name, keep_finished_ms=DAY, update=True)
     either.queue(name, per_key=None, keep_finished_ms=DAY, update=True, lower_retention=True)
     assert retention_of(client, name) == [{"maxAgeMs": DAY}, {"streamIdleMs": DAY}, {"maxAgeMs": DAY}]
-    assert settings_of(client, name).keys().isdisjoint({"perKey", "maxCrashes"})
+    assert not any(map(settings_of(client, name).get, ["perKey", "maxCrashes"]))
 
 
 def test_an_old_node_refuses_the_defaults_but_serves_an_existing_queue(last_node):
@@ -186,7 +187,7 @@ def test_a_job_that_times_out_keeps_its_lease_and_is_reported_until_it_ends(clie
         gate.passes.release()
         eventually(lambda: queue.get_job(job)["state"] == "dead")
         assert "TimeoutError" in queue.get_job(job)["error"]
-        eventually(lambda: "stuck" not in settings_of(client, name)["partitions"][0])
+        eventually(lambda: not settings_of(client, name)["partitions"][0].get("stuck"))
 
 
 def test_a_worker_pauses_resumes_and_resizes(either, name):

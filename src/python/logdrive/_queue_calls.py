@@ -30,8 +30,10 @@ class QueueCalls:
             queue = await self._transport.send(Request("GET", route(*self._path)))
         counts: Counter[str] = Counter()
         for partition in queue["partitions"]:
+            if not partition.get("jobs"):
+                raise LogError("UNSUPPORTED", "A node is too old to count jobs by state: upgrade it.")
             counts.update(partition["jobs"])
-        return dict(counts) | ({"completed": queue["completed"]} if "completed" in queue else {})
+        return dict(counts) | ({} if queue.get("completed") is None else {"completed": queue["completed"]})
 
     async def list_jobs(self, state: str, values: bool, newest: bool | None, skip: int, count: int) -> list[Json]:
         check_range("skip", skip, 0, _COUNT_MAX)
@@ -61,7 +63,7 @@ class QueueCalls:
                 return job | {"value": stored.value}
         except LogError as error:
             reason = error.message
-        return job | {"missing": [*job.get("missing", ()), {"part": "record", "reason": reason}]}
+        return job | {"missing": [*(job.get("missing") or ()), {"part": "record", "reason": reason}]}
 
     async def run_job(self, job: str | None, name: str | None, key: Key | None) -> bool:
         ref = JobRef(self._transport, self._topic, self._queue, job, name, key)

@@ -72,7 +72,8 @@ describe('creation', () => {
   });
 
   test('succeeds in processes that start at once, even if only one overrides a default', async () => {
-    const { broker, client } = await start();
+    await using broker = await testBroker({ nodes: 3 });
+    const client = broker.client();
     const calls = [{ maxCrashes: 2 }, {}, {}].map((options) => broker.client().queue('mails', options));
     const [first, ...others] = await Promise.allSettled(calls);
     expect(others.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled']);
