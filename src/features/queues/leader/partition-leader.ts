@@ -241,10 +241,11 @@ export class PartitionLeader implements Leader {
     if (state === 'waiting' || state === 'postponed') await leader.dispatcher.gate.catchUp();
     const view = this.#viewOf(leader, name);
     const { offsets, ...counts } = rankedJobs(view, state, bound, query);
-    const jobs = offsets.map((offset) => ({
-      ...describe(view, offset, state),
-      blockedBy: state === 'waiting' ? leader.dispatcher.blockOf(offset)?.blockedBy : undefined,
-    }));
+    const jobs = offsets.map((offset) => {
+      const job = describe(view, offset, state);
+      const block = state === 'waiting' ? leader.dispatcher.blockOf(offset) : undefined;
+      return block === undefined ? job : { ...job, blockedBy: block.blockedBy };
+    });
     return { ...counts, tail: view.tail, jobs };
   }
 

@@ -59,9 +59,10 @@ function listed({ topic, hasValues }: PageRequest, job: FinishedJob, history: St
     return { ...row, deliveries: 0, finishedMs: place[0], missing: [{ part: 'history', reason }] };
   }
   const { canceledBy: _by, isReplaced: _isReplaced, ...whole } = entry;
-  if (hasValues) return { ...row, ...whole };
+  // Spreading the row would take several times as long.
+  if (hasValues) return Object.assign(row, whole);
   const { result: _result, progress: _progress, resultOmitted: _omitted, ...summary } = whole;
-  return { ...row, ...summary };
+  return Object.assign(row, summary);
 }
 
 /** @throws LogError INVALID */

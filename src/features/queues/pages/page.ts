@@ -41,7 +41,7 @@ export class Page {
     return length === this.#request.max || (length > 0 && this.#context.time.nowMs > this.#untilMs);
   }
 
-  /** @returns false if the job belongs to the next page. */
+  /** Completes the job in place, which is much faster than a copy. @returns false if it belongs to the next page. */
   add(job: ListedJob, record: FoundRecord): boolean {
     if (this.isFull) return false;
     for (const row of this.#formsOf(job, record)) {
@@ -64,9 +64,9 @@ export class Page {
       const missing = [...(job.missing ?? []), { part: 'record', reason } as const];
       return yield { ...job, isKeyUnknown: true, ...(hasValues && { missing }) };
     }
-    const row = { ...job, ...recordFields(topic, record) };
+    const row = Object.assign(job, recordFields(topic, record));
     if (!hasValues) return yield row;
-    yield { ...row, record: wholeRecordOf(record) };
+    yield Object.assign(row, { record: wholeRecordOf(record) });
     // JSON needs six bytes for a control character.
     yield { ...row, record: wholeRecordOf(record, 'base64') };
     // Only a producer that builds its own batches can exceed the size limit of a record.
