@@ -90,7 +90,7 @@ class QueueCalls:
                     raise
                 message = f"At least {changed} of the jobs were changed. {error.message}"
                 raise LogError(error.code, message, outcome="unknown", details=error.details) from error
-            changed += response["records"]
+            changed += int(response["records"])
             if changed == count or not response.get("more"):
                 return changed
             after = response.get("next")

@@ -67,7 +67,7 @@ class QueueSetup:
         if queue is None:
             return
         changes = self._changes(queue)
-        for topic, limit, keep_ms, _ in self._topics(self._given.get("deadLetters", queue["deadLetters"])):
+        for topic, limit, keep_ms, _ in self._topics((queue | self._given)["deadLetters"]):
             await self._reconcile(topic, limit, keep_ms)
         if changes:
             path = route("topics", self._name, "queues", self._name, "settings")
