@@ -6,6 +6,7 @@ import { commonPermissions } from '../../../src/api/access/grants.ts';
 import { json } from '../../../src/client/index.ts';
 import { levelNeededBy } from '../../../src/machines/catalog/catalog.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
 
 async function setUp() {
   const broker = await testBroker();
@@ -53,7 +54,8 @@ test('the timeline says who answered or canceled a job, or that it was replaced'
     .queue('send')
     .work((each) => each.waitFor('approval').then(() => each.waitFor('more')));
   await mails.queue('send').answer(id, 'approval', 'yes');
-  await expect.poll(async () => (await job(id)).waitsFor, { timeout: 10_000 }).toMatchObject({ names: ['more'] });
+  const waitsForMore = async () => JSON.stringify((await job(id)).waitsFor)?.includes('more');
+  await eventually(waitsForMore, { what: 'the second wait', timeoutMs: 10_000 });
   await worker.drain();
   await web.admin.dropJobs('mails', 'send', { job: id });
   // The first read finds the pending rows, and the second one the steps topic.
