@@ -215,7 +215,7 @@ export const INSPECTING: Scenarios = {
     async logdrive(side, app) {
       const queue = await side.queue({ keepFinishedMs: HOUR_MS, keepDeadMs: HOUR_MS, maxDeliveries: 1 });
       queue.work(({ value }) => app[value as 'run' | 'fail'](value), QUIET);
-      const counts = async (): Promise<number[]> => queue.counts().then(({ completed, dead }) => [completed, dead]);
+      const counts = (): Promise<unknown[]> => queue.counts().then(({ completed, dead }) => [completed, dead]);
       const finishTwo = async (): Promise<unknown> => {
         for (const value of ['run', 'fail']) await queue.enqueue({ value });
         await side.reach(queue, 'completed', 1);
