@@ -33,10 +33,8 @@ export async function importAccess(
   const known = { users: new Set<string>(), issuers: new Set<string>() };
   for await (const { name } of admin.listUsers()) known.users.add(name);
   for await (const { name } of admin.listIssuers()) known.issuers.add(name);
-  // The first user can end anonymous access. If that is an administrator, its token can complete the import.
-  const ordered = [...saved.users].sort((a, b) => Number(b.admin === true) - Number(a.admin === true));
   const created = new Set<object>();
-  for (const user of ordered.filter(({ name }) => !known.users.has(name))) {
+  for (const user of saved.users.filter(({ name }) => !known.users.has(name))) {
     if (await unlessChanged(admin.importUser({ ...user, version: 'new' }))) created.add(user);
   }
   for (const issuer of saved.issuers.filter(({ name }) => !known.issuers.has(name))) {
