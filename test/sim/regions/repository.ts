@@ -32,6 +32,7 @@ export class Repository {
   readonly #saved = new Map<number, string>();
   readonly #writers = new Set<SimClient>();
   #clusterId: string | undefined;
+  #startedMs = 0;
   #lateRequests = 0;
 
   constructor(world: World) {
@@ -45,6 +46,7 @@ export class Repository {
   /** Starts the writers, which take the repository over from the other region. */
   start(region: Region, report: Report): void {
     this.#saved.clear();
+    this.#startedMs = Math.floor(this.#world.nowMs);
     const takesOver = this.#clusterId;
     for (let count = 1 + this.#random.below(2); count > 0; count--) this.#startWriter(region, report, takesOver);
   }
@@ -74,7 +76,8 @@ export class Repository {
     }
     if (!this.#memory.objects.has(FOREIGN_FILE)) world.anomalies.add('lost-backup', `${FOREIGN_FILE} was removed`);
     world.anomalies.check();
-    const own = rows.filter(({ clusterId }) => clusterId === this.#clusterId);
+    // The oracles cannot return to an earlier stay in this region.
+    const own = rows.filter(({ takenAtMs }) => takenAtMs! >= this.#startedMs);
     const { endedAtMs } = this.#random.pick([own.at(-1)!, this.#random.pick(own)]);
     const chosen = own.findLast((row) => row.endedAtMs! <= endedAtMs!)!;
     world.count(`${chosen.kind} restored`);
