@@ -84,23 +84,25 @@ class Thumbnails implements WorkloadRun {
     await untilOver(it);
     await this.#submit(it, 3);
     await settle();
-    await it.sleep(OLD_MS + SESSION_MS);
-    this.#sweeps = 0;
     await this.#removeInCalm(it, settle);
     await members.drain();
   }
 
   /** Each removal must take exactly the jobs that it names, and no election may bring one back. */
   async #removeInCalm(it: SimClient, settle: () => Promise<void>): Promise<void> {
+    const { scheduler } = it.process;
     const old = [...this.#completed];
+    await it.sleep(OLD_MS + SESSION_MS);
+    this.#sweeps = 0;
+    const [earlier, beganMs] = [[...this.#completed], scheduler.nowMs];
     await this.#submit(it, 4);
     await settle();
-    const [oldest, ...others] = (await this.#list(it))?.toReversed().filter((offset) => !old.includes(offset)) ?? [];
-    if (it.process.scheduler.hasClockJumped) for (const offset of this.#completed) this.#exposed.add(offset);
-    else if ((await this.#remove(it, { olderThanMs: OLD_MS }, old)) && others.length > 0) {
-      // Jobs that ended in the same millisecond are ordered by their offsets, in the list as in the removal.
-      await this.#remove(it, { all: true, count: 1 }, [oldest!]);
-    }
+    const areClocksTrue = !scheduler.hasClockJumped;
+    const isDone = await this.#remove(it, { olderThanMs: OLD_MS }, areClocksTrue ? old : []);
+    const areNewSafe = areClocksTrue && isDone && scheduler.nowMs - beganMs < OLD_MS;
+    for (const offset of areNewSafe ? earlier : this.#completed) this.#exposed.add(offset);
+    const oldest = (await this.#list(it))?.at(-1);
+    if (areNewSafe && oldest !== undefined) await this.#remove(it, { all: true, count: 1 }, [oldest]);
     await settle();
     await this.#submit(it, 1);
     await it.waitFor(() => [...this.#owed].every((offset) => this.#completed.has(offset)), SESSION_MS);

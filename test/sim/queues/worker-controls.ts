@@ -44,6 +44,7 @@ export const WORKER_CONTROLS: Workload = {
 interface Controlled {
   readonly own: SimClient;
   isPaused: boolean;
+  resumes: number;
   concurrency: number;
   running: number;
 }
@@ -98,7 +99,13 @@ class Transcoders implements WorkloadRun {
 
   #workOf(own: SimClient): Work {
     const stopping = new AbortController();
-    const it: Controlled = { own, isPaused: false, concurrency: 1 + own.random.below(CONCURRENCY_MAX), running: 0 };
+    const it: Controlled = {
+      own,
+      isPaused: false,
+      resumes: 0,
+      concurrency: 1 + own.random.below(CONCURRENCY_MAX),
+      running: 0,
+    };
     const options = {
       concurrency: it.concurrency,
       timeoutMs: TIMEOUT_MS,
@@ -129,12 +136,15 @@ class Transcoders implements WorkloadRun {
     }
     if (it.isPaused) {
       it.isPaused = false;
+      it.resumes += 1;
       worker.resume();
     } else if (own.random.chance(0.3)) {
       it.isPaused = true;
       own.count('worker paused');
+      const { resumes } = it;
       const check = (): void => {
-        if (it.isPaused && it.running > 0) this.#report(own, `ends pause() while ${it.running} handlers run`);
+        if (it.resumes === resumes && it.running > 0)
+          this.#report(own, `ends pause() while ${it.running} handlers run`);
       };
       worker.pause().then(check, this.#context.fail);
     }
