@@ -1,6 +1,6 @@
 /**
  * A name has one unfinished job per key. It is refused while it is taken or within `keepNameMs`, and only then. The
- * oracle gives each admitted job its verdict. Where both are correct, it learns from the log whether a job has its name.
+ * oracle gives each admitted job its verdict. Where the rules leave it open, the log tells whether a job has its name.
  */
 import type { Enqueued } from '../../../src/client/enqueue.ts';
 import { reserveOf } from '../../../src/features/queues/leader/limits.ts';
@@ -31,7 +31,7 @@ export class NameRules {
   readonly #uncertain = new Set<string | undefined>();
   #latestEvent = 0;
 
-  constructor(world: StoryWorld, jobs: readonly Job[], namesMax = Number.POSITIVE_INFINITY) {
+  constructor(world: StoryWorld, jobs: readonly Job[], namesMax: number = Number.POSITIVE_INFINITY) {
     this.#world = world;
     this.#jobs = jobs;
     this.#namesMax = namesMax;

@@ -104,7 +104,7 @@ export class RejectedRecords implements Source<LetterBatch> {
 
   /**
    * Until version 0.5.0, one entry could open several queues, which then have one id. As one producer, each would turn
-   * the letters of the others into duplicates. The switch is the epoch of a batch, so a resent batch keeps its producer.
+   * the letters of the others into duplicates. The epoch of a batch decides, so a resent one keeps its producer.
    */
   firstEpoch(): number {
     const { machine, catalog } = this.#partition;
