@@ -72,7 +72,7 @@ class JobRef:
             async with limits.turn():
                 wait_ms = limits.wait_ms()
                 which = {self._field: self._text} | self._key
-                path = route(*self._queue, "result", **which, waitMs=wait_ms, after=after, errors=errors)
+                path = route(*self._queue, "result", **which, errors=errors, waitMs=wait_ms, after=after)
                 try:
                     with _needing_keys():
                         status = await self._transport.try_send(limits.request(path, wait_ms))
