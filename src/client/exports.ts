@@ -9,7 +9,7 @@ export type {
   JobStep,
   JobWait,
   ListedJob,
-  StoredRecord,
+  ScheduleTemplate,
   StoredSchedule,
 } from '../protocol/index.ts';
 export {

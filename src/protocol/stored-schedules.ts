@@ -4,7 +4,7 @@ import type { ScheduleStatus } from './schedule/status.ts';
 import type { Times } from './schedule/times.ts';
 
 /** The record of a stored schedule. Bytes that are not UTF-8 are in the fields that end with `Base64`. */
-export interface StoredRecord extends JobOptions {
+export interface ScheduleTemplate extends JobOptions {
   readonly key?: string | undefined;
   readonly keyBase64?: string | undefined;
   readonly value?: string | undefined;
@@ -38,7 +38,7 @@ export interface StoredSchedule extends Times {
   /** Why the last attempt failed. */
   readonly failure?: string | undefined;
   /** Absent for a caller that may neither append nor read it. */
-  readonly record?: StoredRecord | undefined;
+  readonly record?: ScheduleTemplate | undefined;
 }
 
 export interface StoredScheduleList {

@@ -17,8 +17,8 @@ import {
   objectOf,
   RECORD_BYTES_MAX,
   type Rights,
+  type ScheduleTemplate,
   STORED_RECORD_BYTES_MAX,
-  type StoredRecord,
   shown,
   TIME_MS_MAX,
   type TopicRight,
@@ -38,12 +38,12 @@ export function jobOf(json: unknown, nowMs: number = TIME_MS_MAX): NewJob {
 }
 
 /** Returns the form in which a record is stored. @throws LogError INVALID, TOO_LARGE */
-export function storedRecordOf({ record: { key, value, headers = [] }, options }: NewJob): StoredRecord {
+export function storedRecordOf({ record: { key, value, headers = [] }, options }: NewJob): ScheduleTemplate {
   const reserved = headers.find((header) => RESERVED_HEADER.test(header.key));
   if (reserved !== undefined) {
     throw new LogError('INVALID', `The record of a stored schedule cannot have the header ${shown(reserved.key)}.`);
   }
-  const content: StoredRecord = withContent({ ...options }, { key, value, headers });
+  const content: ScheduleTemplate = withContent({ ...options }, { key, value, headers });
   const stored = { ...content, key: content.key ?? undefined };
   const [actualBytes, limitBytes] = [Buffer.byteLength(JSON.stringify(stored)), STORED_RECORD_BYTES_MAX];
   if (actualBytes <= limitBytes) return stored;
@@ -70,7 +70,7 @@ export function batchOf({ record, options }: NewJob, nowMs: number): Pick<Append
 export function isRecordCovered(
   rights: Rights,
   wanted: readonly TopicRight[],
-  { topic, record }: { readonly topic: string; readonly record: StoredRecord },
+  { topic, record }: { readonly topic: string; readonly record: ScheduleTemplate },
 ): boolean {
   const covers = (right: TopicRight): boolean =>
     record.key === undefined ? isCovered(rights[right], topic) : isStreamCovered(rights[right], topic, record.key);

@@ -1,5 +1,5 @@
 /** The rows and commands of the table of stored schedules. They are stored as JSON. */
-import type { StoredRecord } from '../../../protocol/index.ts';
+import type { ScheduleTemplate } from '../../../protocol/index.ts';
 import type { ScheduleState } from '../../../protocol/schedule/index.ts';
 
 /** The identity of a caller. It has no credential, so it outlives tokens. Each run looks up its permissions. */
@@ -20,7 +20,7 @@ export interface Definition {
   readonly topic: string;
   /** The Raft group of the topic's first partition. It tells the topic from a later one with the same name. */
   readonly groupId: number;
-  readonly record: StoredRecord;
+  readonly record: ScheduleTemplate;
   readonly maxRuns?: number | undefined;
   readonly author: Author;
   /** A caller without `admin` that imported the schedule. It may name any author, so runs need its permissions. */

@@ -70,7 +70,7 @@ export class Application {
     return [...this.started];
   }
 
-  /** Whether each start came at least this long after `sinceMs`. The clocks of a node and its client differ slightly. */
+  /** Whether each start came at least this long after `sinceMs`. A node's clock differs from its client's. */
   startedAfter(sinceMs: number, ...delaysMs: readonly number[]): boolean {
     return delaysMs.every((delayMs, at) => this.#startedMs[at]! - sinceMs >= delayMs - 10);
   }
