@@ -16,7 +16,7 @@ import { followRuns } from './scheduled-records.ts';
 import { timetableWith } from './timetable.ts';
 
 const TOPIC = 'digests';
-const SCHEDULES = 6;
+const SCHEDULES = 8;
 const PARTITIONS_MAX = 4;
 /** All runs of a schedule take at most this long. */
 const RUNNING_MS = 12_000;
@@ -49,7 +49,12 @@ class Digests implements WorkloadRun {
     this.#digests = Array.from({ length: SCHEDULES }, (_, at) => {
       const periodMs = random.pick([1_000, 1_000, 2_000]);
       const oracle = new RunOracle(timetableWith(periodMs, `digest-${at}`, random), clock, fail);
-      return { oracle, maxRuns: 1 + random.below(RUNNING_MS / periodMs), mayPause: random.chance(0.3) };
+      const runsMax = RUNNING_MS / periodMs;
+      return {
+        oracle,
+        maxRuns: random.pick([runsMax, runsMax, 1 + random.below(runsMax)]),
+        mayPause: random.chance(0.3),
+      };
     });
     this.invariants = this.#digests.map(({ oracle }) =>
       followRuns(logged, oracle.timetable.name, (dueMs, group) => oracle.appended(dueMs, group)),
@@ -65,6 +70,8 @@ class Digests implements WorkloadRun {
         const { nextMs, lastMs } = await store(it, digest);
         digest.oracle.defined(lastMs ?? nextMs! - digest.oracle.timetable.periodMs);
       });
+      // Runs at different times make it likely that a fault hits one of them.
+      await it.sleep(1_000 / SCHEDULES);
     }
   };
 
