@@ -60,7 +60,7 @@ serviceAnnotations: {}
 # Needs the Prometheus operator.
 monitoring:
   enabled: false
-  # With `tls`, a Secret whose key `token` has the permission `monitor`.
+  # With `tls`, a Secret whose key `token` has the permission `monitor`, and no trailing newline.
   tokenSecret: ''
   # Labels by which your Prometheus selects monitors and rules.
   labels: {}

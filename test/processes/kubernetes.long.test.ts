@@ -1,4 +1,5 @@
 /** The commands of docs/kubernetes.md, on real processes that run the pods of the chart. */
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -51,7 +52,8 @@ async function expectMembers(operator: Operator, ordinals: readonly string[]): P
   const areMembers = async (): Promise<boolean> => {
     const info = await operator.type(`${EXEC} cluster info --output json`);
     const { nodes, balance } = JSON.parse(info);
-    expect(nodes, info).toMatchObject(ids.map((id) => ({ id, state: 'member', isUp: true })));
+    const urlOf = (id: string) => expect.stringContaining(`://${id.split('.')[0]}.logdrive.default.svc:4437/v1/ws`);
+    expect(nodes, info).toMatchObject(ids.map((id) => ({ id, state: 'member', isUp: true, url: urlOf(id) })));
     expect(balance.nodes.filter(({ replicas }: { replicas: number }) => replicas > 0)).toHaveLength(ids.length);
     return true;
   };
@@ -109,7 +111,7 @@ describe.runIf(process.platform === 'linux')('docs/kubernetes.md', { timeout: HA
     // After a stall of the test, the pod may be gone.
     if (!statuses.includes(0)) expect(statuses).toEqual([503, 200]);
     await deleted;
-    expect(pod.log).toContain('node stopped');
+    expect(pod.exitCode, pod.log).toBe(0);
     await operator.pods.rolledOut();
     expect(operator.pods.pod(pod.name).address).not.toBe(pod.address);
   });
@@ -132,7 +134,10 @@ describe.runIf(process.platform === 'linux')('docs/kubernetes.md', { timeout: HA
       node.get('livenessProbe', path, { host, authorization: `Bearer ${bearer}` });
     expect(await statusOf('/v1/topics', 'log.example.com', token)).toBe(200);
     expect(await statusOf('/v1/topics', 'other.example.com', token)).toBe(403);
-    const [monitor] = /^ld_\S+$/m.exec(await operator.type(block('Monitoring').split(' > ')[0]!))!;
+    const [, add, pipe] = / -- logdrive (.+?) \| (.+)/.exec(block('Monitoring'))!;
+    execFileSync('sh', ['-ec', pipe!], { cwd: operator.dir, input: (await node.exec(wordsOf(add!))).stdout });
+    // The Prometheus operator passes a secret on as it is, and a header cannot contain a newline.
+    const monitor = readFileSync(join(operator.dir, 'monitor-token'), 'utf8');
     expect(await statusOf('/metrics', `${node.address}:4437`, monitor)).toBe(200);
 
     const own = (text: string): string => text.replace('s3://backups/', `s3://${bucket.bucket}/`);

@@ -78,6 +78,10 @@ export class Pod {
     return this.#process !== undefined;
   }
 
+  get exitCode(): number | null | undefined {
+    return this.#process?.exitCode;
+  }
+
   /** A container that fails is started again, in the same pod. */
   start(): void {
     const child = spawn(process.execPath, [LOGDRIVE, ...this.#container.args], {
