@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import type { JobInfo, JobState, ListedJob } from '../client/browser.ts';
 import { count, counted, duration } from './format.ts';
 import { JobActions, PostponedActions } from './job-actions.tsx';
-import { hasAttemptCount } from './job-state.ts';
+import { hasAttemptCount, ownKeyOf } from './job-state.ts';
 import { useRows } from './polled.ts';
 import { may, mayRetry } from './rights.ts';
 import { linkTo, replaceQuery, route } from './route.ts';
@@ -144,13 +144,19 @@ export function jobColumns<Row extends ListedJob>(
       ),
     },
     {
-      title: 'Key',
-      cell: ({ key, isKeyUnknown }) => (isKeyUnknown ? <span class="quiet">unknown</span> : (key ?? '–')),
+      title: 'Name or key',
+      cell: (job) => (job.isKeyUnknown ? <span class="quiet">unknown</span> : nameOrKeyOf(job)),
     },
     { title: 'Attempts', cell: (job) => (hasAttemptCount(job) ? job.deliveries : '–'), isNumber: true },
     { title: state === 'postponed' ? 'Reason' : 'Last error', cell: ({ error }) => error ?? '–' },
     ...(state === 'finished' ? [] : [{ title: 'Worker', cell: ({ worker }: Row) => worker ?? '–' }]),
   ];
+}
+
+function nameOrKeyOf(job: ListedJob): string {
+  const key = ownKeyOf(job);
+  if (job.name == null) return key ?? '–';
+  return key == null ? job.name : `${job.name} (key ${key})`;
 }
 
 const AGE: Column<JobInfo> = {
