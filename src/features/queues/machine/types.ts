@@ -285,9 +285,9 @@ export type QueueCommand =
   /** Stores the `history` setting, and starts the tracking of outcomes. Needs feature level 11. */
   | { readonly kind: 'configure'; readonly queue: string; readonly hasHistory: boolean; readonly catalogIndex: number }
   /** Like `skip`, but the undispatched records are jobs, and get a history. Needs feature level 11. */
-  /** Like `drop`, and names the user who asked for it. Feature level 12. */
-  | { readonly kind: 'cancel'; readonly queue: string; readonly ranges: readonly OffsetRange[]; readonly by: string }
   | { readonly kind: 'drop'; readonly queue: string; readonly ranges: readonly OffsetRange[] }
+  /** Like `drop`, and names the user who asked for it. Needs feature level 12. */
+  | { readonly kind: 'cancel'; readonly queue: string; readonly ranges: readonly OffsetRange[]; readonly by: string }
   /** The steps topic has the pending rows below this sequence number. Needs feature level 11. */
   | { readonly kind: 'recorded'; readonly queue: string; readonly before: number }
   /** Adds the outcomes of an exported queue. Needs feature level 11. */
