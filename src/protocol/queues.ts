@@ -263,7 +263,7 @@ export interface ExportedJob {
   readonly awaits?: readonly string[] | undefined;
   /** The latest failed attempts. Only the first jobs of a partition have them. */
   readonly attempts?: readonly FailedAttempt[] | undefined;
-  /** What the attempts have changed about the job's priority and retry budget. Needs `level` 12, like the next three. */
+  /** How the attempts have changed the job's priority and retry budget. Needs `level` 12, like the next three. */
   readonly standing?: ExportedStanding | undefined;
   /** The job was enqueued with a delay or a priority, and has never been leased. */
   readonly isDeferred?: boolean | undefined;
