@@ -67,11 +67,6 @@ export class KeyRules implements Oracle {
     return run.queue.order === undefined ? [] : othersOfKey(run, this.#jobs).filter(blocks);
   }
 
-  /** Whether the job waits for its first turn in the order of its key, behind one that sleeps. */
-  isParked(run: Run): boolean {
-    return run.grant === 0 && isInLine(run) && this.blockersOf(run).length > 0;
-  }
-
   /** The other jobs to which the rules of the key apply. */
   #rivalsOf(run: Run): readonly Run[] {
     const isCovered = ({ job, isLate, queue }: Run): boolean =>

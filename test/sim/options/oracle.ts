@@ -176,10 +176,10 @@ export class OptionsOracle {
     return this.jobs.flatMap(({ runs }) => runs.filter(isUnfinished));
   }
 
-  /** The due jobs that retention does not carry, and those of their keys that they wait for. */
-  dueOrBlocking(): readonly Run[] {
-    const due = this.unfinished.filter((run) => run.dueMs <= this.#world.nowMs() && !this.#keys.isParked(run));
-    return [...new Set([...due.flatMap((run) => this.#keys.blockersOf(run)), ...due])];
+  /** The jobs that retention does not carry: those that are due, and wait for no postponed job of their key. */
+  runnable(): readonly Run[] {
+    const nowMs = this.#world.nowMs();
+    return this.unfinished.filter((run) => run.dueMs <= nowMs && this.#keys.blockersOf(run).length === 0);
   }
 
   /** Describes a job that has yet to arrive, or to end although nothing holds it back. */

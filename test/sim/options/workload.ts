@@ -136,7 +136,7 @@ class Errands implements WorkloadRun {
     const settle = (problemOf: () => string | undefined | Promise<string | undefined>): Promise<void> =>
       settleDelayed(it, () => members.startAll() ?? problemOf(), SETTLE_MS);
     const shrink = (): Promise<void> =>
-      settle(async () => (await this.#wake(it, oracle.dueOrBlocking())) ?? this.#surplus());
+      settle(async () => (await this.#wake(it, oracle.runnable())) ?? this.#surplus());
     const reminder = { value: 'reminder', key: QUIET_KEY, afterMs: JOB_DELAY_MS_MAX };
     const nightly = { value: 'nightly', name: 'nightly', keepNameMs: 0 };
     const isOrdered = this.#queues.some(({ order }) => order !== undefined);
