@@ -14,7 +14,9 @@ import { withoutLong } from './browser-client.ts';
 const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/consumer/group-subscription.ts': ['ConsumerSubscription'],
   'src/client/job-list.ts': ['JobList'],
+  'src/client/lock.ts': ['acquireLock'],
   'src/client/outbox.ts': ['ClientOutbox'],
+  'src/client/producer/topic-producer.ts': ['TopicProducer'],
   'src/client/queue/ensure.ts': ['ensureQueue'],
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],
