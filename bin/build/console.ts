@@ -18,6 +18,7 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/outbox.ts': ['ClientOutbox'],
   'src/client/producer/topic-producer.ts': ['TopicProducer'],
   'src/client/queue/ensure.ts': ['ensureQueue'],
+  'src/client/queue/work-queue.ts': ['ClientQueue'],
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],
   'src/client/schedule/schedule.ts': ['openSchedule'],

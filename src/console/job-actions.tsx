@@ -49,7 +49,7 @@ export function JobActions({ client, caller, topic, queue, job, onChanged }: Job
   // A dead job that somebody else has retried meanwhile is kept. The other states change by themselves.
   const dropped = state === 'dead' ? { job: id, state } : { job: id };
   const answer = async ({ name = '', value = '' }: Entered): Promise<void> => {
-    await client.topic(topic).queue(queue).answer(id, name, parseAnswer(value));
+    await client.admin.run('answerJob', { topic, queue, job: id, name, value: parseAnswer(value) });
     onChanged();
   };
   return (
