@@ -345,6 +345,7 @@ export const PARTS = {
     // 1 plus the new priority of a retried or postponed job; allowed only if the job came with may_prioritize
     priority: [11, 'priority?'],
     hasNewStep: [12, 'flag?', 'new_step'], // the attempt that ends with this retry or return has stored a new step
+    isStrict: [13, 'flag?', 'strict'], // lists the jobs of this acknowledgment in not_held if they were canceled
   },
   // The output of one delivery. A node before 0.5.0 ignores it.
   JobReport: {

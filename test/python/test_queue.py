@@ -220,6 +220,8 @@ def test_a_worker_reports_completed_and_lost_jobs_although_a_listener_fails(eith
         eventually(lambda: len(gate.jobs) == 3)
         queue.drop_job(lost.id)
         assert not reports
+        gate.passes.release(3)
+        eventually(lambda: len(reports) == 3)
     assert sorted(reports) == [lost.id, "first", "second"]
 
 

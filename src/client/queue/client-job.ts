@@ -146,7 +146,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   #hasHandler = false;
   /** Whether the job stays with its worker after a timeout, until its handler and steps have ended. */
   #isKept = false;
-  /** Called when the cluster has acknowledged the completion. */
+  /** Called when the cluster has acknowledged the completion. With it, the acknowledgment of a canceled job fails. */
   onCompleted: ((result: unknown) => void) | undefined;
 
   constructor(record: LogRecord<V, K>, held: HeldJob, origin: JobOrigin, holder: JobHolder) {
@@ -308,9 +308,9 @@ export class ClientJob<V, K> implements Job<V, K> {
 
   #ack(result: unknown): Promise<void> {
     if (result !== undefined && this.#holder.hasHistory) this.#held.result = encodeOutput(result, RESULT_BYTES_MAX);
-    const settled = this.#holder.settle(this.#held, { how: 'ack' });
-    this.#steps?.forgetAfter(settled, () => this.#holder.hasHistory);
     const { onCompleted } = this;
+    const settled = this.#holder.settle(this.#held, onCompleted ? { how: 'ack', isStrict: true } : { how: 'ack' });
+    this.#steps?.forgetAfter(settled, () => this.#holder.hasHistory);
     if (onCompleted) settled.then(() => onCompleted(result), noop);
     return settled;
   }

@@ -309,9 +309,11 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     this.#running += 1;
     const begunMs = this.#host.platform.clock.monotonicMs();
     job.takeSlot();
-    const { onStalled, onCompleted } = this.#options.listeners;
+    const { onStalled, onCompleted, onLost } = this.#options.listeners;
     if (job.isStalled && onStalled) void this.#notify(job, 'onStalled', () => onStalled(job));
-    if (onCompleted) job.onCompleted = (value) => void this.#notify(job, 'onCompleted', () => onCompleted(job, value));
+    if (onCompleted ?? onLost) {
+      job.onCompleted = (value) => void this.#notify(job, 'onCompleted', () => onCompleted?.(job, value));
+    }
     let result: unknown;
     let isAsync = true;
     try {

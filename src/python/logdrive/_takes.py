@@ -49,7 +49,7 @@ class Takes:
         self._transport = transport
         self._reporting = reporting
         self._path = route("topics", topic, "queues", queue, "take")
-        #: Nodes before 0.6.0 refuse `names`, `stalled` and `stuck`. After a refusal, they are left out until this time.
+        #: Nodes before 0.6.0 refuse `names`, `stalled`, `stuck` and `strict`. They are then left out until this time.
         self._nameless_until = 0.0
         name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
         self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
@@ -188,6 +188,7 @@ class Takes:
         return [
             *(["error"] if self._topic_id is None else []),
             *([] if self._is_node_current else ["progress"]),
+            *(["strict"] if time.monotonic() < self._nameless_until else []),
             *([] if self._reporting.has_history else ["result", "resultOmitted"]),
         ]
 

@@ -242,9 +242,12 @@ class Worker:
                 self._warn_of_omission(job, settlement.pop(OMISSION_CAUSE))
             if running := self._running.pop(lease := _lease_of(job), None):
                 # A handler that returns after its timeout may only have noticed `job.lost`, so it still fails.
-                self._takes.settlements[lease] = running.timeout or settlement
+                settlement = running.timeout or settlement
                 if self._listeners.wants_outcomes:
-                    self._settling[lease] = job, self._takes.settlements[lease]
+                    # Otherwise the acknowledgment of a job that has just been canceled would succeed.
+                    settlement = settlement | {"strict": True}
+                    self._settling[lease] = job, settlement
+                self._takes.settlements[lease] = settlement
             elif job in self._lost:
                 self._lost.remove(job)
                 self._listeners.report("on_lost", job)

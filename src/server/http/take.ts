@@ -79,6 +79,7 @@ interface Settlement extends ReportedJob {
   readonly reason?: string | undefined;
   readonly error?: string | undefined;
   readonly isSurplus?: boolean | undefined;
+  readonly isStrict?: boolean | undefined;
   readonly priority?: number | undefined;
 }
 
@@ -383,8 +384,8 @@ class Taking {
     const isHere = (job: JobRef): boolean => job.partition === partition;
     const settle = this.#unsettled
       .filter(isHere)
-      .map(({ how, delayMs, reason, error, isSurplus, priority, ...job }) => {
-        return { ...rangeOf(job), how, delayMs, reason, error, isSurplus, priority };
+      .map(({ how, delayMs, reason, error, isSurplus, isStrict, priority, ...job }) => {
+        return { ...rangeOf(job), how, delayMs, reason, error, isSurplus, isStrict, priority };
       });
     const reports = [...this.#held.values(), ...this.#unsettled]
       .filter((job) => isHere(job) && (job.progress ?? job.result) !== undefined)
@@ -441,7 +442,17 @@ function jobsIn(partition: number, ranges: readonly JobRange[]): JobRef[] {
 
 const JOB_FIELDS = ['partition', 'offset', 'grant'] as const;
 const HELD = [...JOB_FIELDS, 'progress'] as const;
-const SETTLEMENT = [...HELD, 'how', 'afterMs', 'priority', 'reason', 'error', 'result', 'resultOmitted'] as const;
+const SETTLEMENT = [
+  ...HELD,
+  'how',
+  'afterMs',
+  'priority',
+  'reason',
+  'error',
+  'result',
+  'resultOmitted',
+  'strict',
+] as const;
 const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return'];
 
 /** @throws LogError INVALID */
@@ -519,7 +530,7 @@ async function settlementsOf(settled: readonly Fields[], timers: Timers): Promis
 }
 
 function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
-  const { how = 'ack', afterMs, priority } = fields;
+  const { how = 'ack', afterMs, priority, strict } = fields;
   const result = resultIn(fields);
   const known = HOWS.find((name) => name === how);
   if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
@@ -528,6 +539,7 @@ function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
     ...jobRefOf(fields, 'settle'),
     result,
     how: known,
+    isStrict: FIELD_CHECKS.flag(strict ?? false, 'settle.strict') || undefined,
     delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
     priority: priority === undefined || priority === null ? undefined : checkedPriority(priority),
     ...failureIn(fields, known, errorBytesMax),

@@ -182,16 +182,21 @@ describe('a worker', () => {
     }
   });
 
-  test('reports a handler that ends after its job was canceled as lost, not as completed', async () => {
+  test.each([true, false])('reports a canceled job as lost, not as completed (noticed: %s)', async (isNoticed) => {
     const { queue, ids, runs, handler, started } = await scene(2);
     const reports: string[] = [];
-    queue.work(handler, { onCompleted: () => reports.push('completed'), onLost: ({ id }) => reports.push(id) });
+    queue.work(handler, {
+      concurrency: 2,
+      onCompleted: () => reports.push('completed'),
+      onLost: ({ id }) => reports.push(id),
+    });
     await started(2);
     await queue.dropJobs({ job: ids[0]! });
-    await started(2);
+    if (isNoticed) await started(2);
+    expect(runs[0]!.job.signal.aborted).toBe(isNoticed);
     for (const run of runs) run.end();
     await started(2);
-    expect(reports).toEqual([ids[0], 'completed']);
+    expect(reports.sort()).toEqual([ids[0], 'completed']);
   });
 
   test.each([false, true])(

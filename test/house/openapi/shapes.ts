@@ -184,6 +184,8 @@ interface SettledJob extends HeldJob {
   result?: unknown;
   /** Replaces a result that the worker cannot send. */
   resultOmitted?: 'too large' | 'not JSON';
+  /** Lists the job in `notHeld` if it was canceled before this acknowledgment. */
+  strict?: boolean;
 }
 
 interface TakeRequest {

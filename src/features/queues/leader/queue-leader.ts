@@ -50,7 +50,7 @@ import { Meter } from './meter.ts';
 import { oldestAgeMs } from './oldest-job.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
 import { adjustCommand, notCompleted, SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
-import { revokedJobs, type Worker } from './worker.ts';
+import { droppedJobs, revokedJobs, type Worker } from './worker.ts';
 
 export interface TakeAnswer extends Dispatched {
   /** The jobs that the worker listed or settled, but no longer leases. */
@@ -279,7 +279,7 @@ export class QueueLeader {
     return {
       taken,
       batches: [...resent.batches, ...dispatched.batches],
-      notHeld: [...fenced, ...revokedByNow],
+      notHeld: [...fenced, ...revokedByNow, ...droppedJobs(this.#log.state, request)],
       holdMs,
       ...(this.#log.hasHistory && { hasHistory: true }),
       ...(stalled && { stalled }),

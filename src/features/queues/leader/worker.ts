@@ -88,3 +88,12 @@ export function revokedJobs(queue: Queue | undefined, { worker, held }: TakeRequ
       .map((offset) => ({ first: offset, last: offset, grant })),
   );
 }
+
+/** The jobs of strict acknowledgments that were dropped first. Other acknowledgments of such jobs succeed. */
+export function droppedJobs(queue: Queue | undefined, { settle }: TakeRequest): readonly JobRange[] {
+  return settle.flatMap(({ how, isStrict, first, last, grant }) =>
+    offsetsOf(isStrict === true && how === 'ack' ? [{ first, last }] : [])
+      .filter((offset) => queue?.outcomes.stateOf(offset) === 'dropped')
+      .map((offset) => ({ first: offset, last: offset, grant })),
+  );
+}
