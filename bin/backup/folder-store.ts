@@ -62,8 +62,7 @@ export class FolderStore implements Store {
   }
 
   async *list(after = ''): AsyncGenerator<StoredObject> {
-    for (const name of await this.#names()) {
-      if (name <= after || PARTIAL.test(name)) continue;
+    for (const name of (await this.#names()).filter((each) => each > after && !PARTIAL.test(each)).sort()) {
       const stats = await translated(() => stat(join(this.location, name)).catch(unlessMissing));
       if (stats?.isFile() === true) yield { name, bytes: stats.size };
     }
@@ -88,7 +87,7 @@ export class FolderStore implements Store {
   }
 
   async #names(): Promise<readonly string[]> {
-    return (await translated(() => readdir(this.location).catch(unlessMissing)))?.sort() ?? [];
+    return (await translated(() => readdir(this.location).catch(unlessMissing))) ?? [];
   }
 
   async #makeFolder(): Promise<void> {

@@ -76,7 +76,7 @@ export async function listPoints(store: Store): Promise<readonly PointRow[]> {
 
 /**
  * The last recovery point whose backup ended by a time. The clock of a writer may have gone back, so this assumes no
- * order of times.
+ * order of times. An infinite time selects the highest number.
  * @throws RepositoryError if a manifest that cannot be read may be a better match.
  */
 export async function pointAt(
@@ -91,7 +91,8 @@ export async function pointAt(
     const manifest = isLater ? undefined : await manifestIn(store, listing, number);
     if (typeof manifest === 'string') problem = manifest;
     else if (hasPoint(manifest) && manifest.point.endedAtMs <= atMs) {
-      if (problem === undefined || manifest.point.endedAtMs === atMs) return manifest;
+      const isBest = problem === undefined || manifest.point.endedAtMs === atMs;
+      if (isBest) return await closestTo(store, listing, atMs, manifest);
       const advice = `For the recovery point before it, pass --at ${isoTime(manifest.point.endedAtMs)}`;
       throw new RepositoryError(`${problem}. ${advice}`);
     } else if (isLater || hasPoint(manifest)) [problem, oldest] = [undefined, number];
@@ -101,4 +102,26 @@ export async function pointAt(
   const first = await manifestIn(store, listing, oldest);
   const hint = hasPoint(first) ? `; the oldest one ended at ${isoTime(first.point.endedAtMs)}` : '';
   throw new UsageError(`no backup in ${store.location} ended by ${isoTime(atMs)}${hint}`);
+}
+
+/** After the clock has gone back, a recovery point with a lower number than `found` may be closer to the time. */
+async function closestTo(
+  store: Store,
+  listing: Listing & { readonly newest: Manifest },
+  atMs: number,
+  found: PointManifest,
+): Promise<PointManifest> {
+  let closest = found;
+  for (let number = found.number - 1; number >= listing.newest.keptFrom && Number.isFinite(atMs); number--) {
+    const { takenAtMs: afterMs, endedAtMs } = closest.point;
+    if (endedAtMs === atMs) break;
+    const { files = [] } = listing.entries.get(number) ?? {};
+    if (!files.some(({ takenAtMs }) => afterMs < takenAtMs && takenAtMs <= atMs)) continue;
+    const manifest = await manifestIn(store, listing, number);
+    if (typeof manifest === 'string') throw new RepositoryError(manifest);
+    if (hasPoint(manifest) && endedAtMs < manifest.point.endedAtMs && manifest.point.endedAtMs <= atMs) {
+      closest = manifest;
+    }
+  }
+  return closest;
 }

@@ -23,10 +23,10 @@ const ATTEMPTS_KEPT = 3;
 export async function firstToKeep(store: Store, listing: Listing, keepMs: number, nowMs: number): Promise<number> {
   const keptFrom = listing.newest?.keptFrom ?? 1;
   const beforeMs = nowMs - keepMs - Math.min(MARGIN_MS_MAX, keepMs / 10);
-  for (const [number, { files }] of [...listing.entries].reverse()) {
+  for (const [number, startMs] of cautiousStarts(listing, nowMs).toReversed()) {
     if (number <= keptFrom) break;
-    if (number > listing.head || !files.some(({ kind, takenAtMs }) => kind === 'full' && takenAtMs <= beforeMs))
-      continue;
+    const { files } = listing.entries.get(number)!;
+    if (number > listing.head || startMs > beforeMs || !files.some(({ kind }) => kind === 'full')) continue;
     const manifest = await manifestIn(store, listing, number);
     if (!hasPoint(manifest)) continue;
     const { chain, endedAtMs, file, bytes } = manifest.point;
@@ -34,6 +34,23 @@ export async function firstToKeep(store: Store, listing: Listing, keepMs: number
     if (chain.number === number && endedAtMs <= beforeMs && isPresent) return number;
   }
   return keptFrom;
+}
+
+/**
+ * When each backup began, corrected so that a wrong clock makes none look older than it is. A backup counts as no older
+ * than those before it, and a time in the future is ignored. The longest gap, up to now, may be a jump of the clock, so
+ * it counts only as much as the second longest.
+ */
+function cautiousStarts({ entries }: Listing, nowMs: number): readonly (readonly [number: number, startMs: number])[] {
+  const starts: [number: number, startMs: number][] = [];
+  for (const [number, { files }] of entries) {
+    const times = files.map(({ takenAtMs }) => takenAtMs).filter((ms) => ms <= nowMs);
+    if (times.length > 0) starts.push([number, Math.max(...times, starts.at(-1)?.[1] ?? 0)]);
+  }
+  const gaps = starts.map(([, startMs], at) => (starts[at + 1]?.[1] ?? nowMs) - startMs);
+  const [longestMs = 0, secondMs = 0] = gaps.toSorted((a, b) => b - a);
+  for (const start of starts.slice(0, gaps.indexOf(longestMs) + 1)) start[1] += longestMs - secondMs;
+  return starts;
 }
 
 /** @returns the number of bytes that were removed. */

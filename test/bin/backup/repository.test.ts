@@ -118,6 +118,16 @@ describe('increments', () => {
     await expect(site.restored(points[0]!.endedAtMs - 1)).rejects.toThrow('the oldest one ended at');
   });
 
+  test('are selected by their time, even if a later one has an earlier time', async () => {
+    await using site = await Site.start();
+    const { endedAtMs } = await site.save('a');
+    site.aheadMs -= 3_600_000;
+    await site.save('b');
+    expect(await site.restored(endedAtMs)).toEqual(['a']);
+    expect(await site.restored(endedAtMs - 1)).toEqual(['a', 'b']);
+    expect(await site.restored()).toEqual(['a', 'b']);
+  });
+
   test('carry the state of their own moment', async () => {
     await using site = await Site.start();
     await createJobs(site.scene.source, ['a', 'b']);
@@ -335,6 +345,30 @@ describe('--keep', () => {
     site.aheadMs += 365 * DAY_MS;
     await site.save('b', { keepMs: DAY_MS });
     expect(await site.restored(endedAtMs)).toEqual(['a']);
+  });
+
+  test.each([365, -365])('removes and hides nothing if the clock is off by %i days for a while', async (days) => {
+    await using site = await Site.start();
+    const keepMs = 3 * DAY_MS;
+    const ends: number[] = [];
+    for (const value of ['a', 'b', 'c']) {
+      site.aheadMs += DAY_MS / 2;
+      ends.push((await site.save(value, { keepMs, startsChain: true })).endedAtMs);
+    }
+    site.aheadMs += days * DAY_MS;
+    for (const value of ['d', 'e']) await site.save(value, { keepMs });
+    expect(await site.restored()).toEqual([...'abcde']);
+    site.aheadMs -= days * DAY_MS;
+    await site.save('f', { keepMs });
+    expect.soft(await site.verified()).toHaveLength(6);
+    expect(await site.restored(ends[0])).toEqual(['a']);
+    expect(await site.restored(ends[1]! + 60_000)).toEqual(['a', 'b']);
+    expect(await site.restored()).toEqual([...'abcdef']);
+    for (let day = 0; day < 8; day++) {
+      site.aheadMs += DAY_MS;
+      await site.save(undefined, { keepMs });
+    }
+    expect(await site.verified()).toHaveLength(6);
   });
 
   test('makes a restore of an expired point fail by name, and the next restore replaces what it left', async () => {
