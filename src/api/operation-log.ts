@@ -44,7 +44,7 @@ export class OperationLog {
     const event = { action: operation, result, on: details.fields, reason: details.reason };
     // The permission check has audited a FORBIDDEN already.
     const isAudited = row.isRoutine !== true && given.isHousekeeping !== true && details.code !== 'FORBIDDEN';
-    const isNew = isAudited && this.#record(caller, event, isFrequent(row) || result === 'refused');
+    const isNew = isAudited && this.#record(caller, event, isFrequent(operation) || result === 'refused');
     const fields = { operation, ...details, ...callerFields(caller) };
     if (isNew) env.logger.info(fields, MESSAGES[result]);
     else env.logger.debug(fields, MESSAGES[result]);
@@ -61,8 +61,10 @@ export class OperationLog {
   }
 }
 
-/** Whether callers without any permission to change settings can repeat the operation. */
-function isFrequent({ effect, permission }: OperationRow): boolean {
+/** Whether callers without any permission to change settings can repeat the operation, or each backup does. */
+function isFrequent(operation: OperationName): boolean {
+  if (operation === 'holdRetention') return true;
+  const { effect, permission }: OperationRow = OPERATIONS[operation];
   return permission === 'anyone' || (effect === 'idempotent' && ['append', 'use', 'schedule'].includes(permission));
 }
 

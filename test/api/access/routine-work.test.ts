@@ -95,6 +95,16 @@ test('releasing its own lock is routine for a caller, but breaking the lock of a
   expect(await audited()).toEqual(['releaseLock']);
 });
 
+test('the holds of a backup are counted instead of being audited for each topic', async () => {
+  const { broker, client, audited } = await shop();
+  for (const leaseMs of [60_000, 0]) {
+    for (const topic of ['orders', 'chats']) await client.admin.run('holdRetention', { topic, holder: 1, leaseMs });
+  }
+  expect(await audited()).toEqual(['holdRetention']);
+  await broker.advance(60_000);
+  expect(await audited()).toEqual(['holdRetention', 'holdRetention']);
+});
+
 test("trimming a schedule's old states is routine, but removing its current state is audited", {
   tags: 'slow',
 }, async () => {
