@@ -125,6 +125,8 @@ export class IdleStreams {
       const topic = this.#host.catalog.topicOfGroup(partition.groupId);
       // A mirrored topic follows its source, and a demoted one keeps its streams.
       if (topic === undefined || topic.streams !== true || isReadOnly(topic)) continue;
+      // The scan stays due during a hold, because backups at the same interval would otherwise meet every scan.
+      if (topic.name !== this.#durable && isRetentionHeld(topic, this.#env.clock.nowMs())) continue;
       this.#dueMs.set(partition, nowMs + PERIOD_MS);
       try {
         if (topic.name === this.#durable) {

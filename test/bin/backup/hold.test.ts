@@ -116,6 +116,24 @@ test('limits the number and length of holds, and releases each one separately', 
   expect(await earliestSoon(scene.source)).toBe(2);
 });
 
+test('idle streams are deleted between the holds of backups that run every minute', async () => {
+  await using scene = await Scene.start();
+  const { admin } = scene.source;
+  const hold = (leaseMs: number): Promise<unknown> =>
+    admin.run('holdRetention', { topic: 'chats', holder: 1, leaseMs });
+  await admin.createTopic({ name: 'chats', streams: true, partitions: 1, retention: { streamIdleMs: 60_000 } });
+  await scene.source.topic('chats', utf8).stream('old').append('hello');
+  // Each hold covers the moment of the periodic scan.
+  await sleep(nodePlatform.timers, 40_000);
+  for (let minute = 0; minute < 2; minute++) {
+    await hold(LEASE_MS);
+    await sleep(nodePlatform.timers, 40_000);
+    await hold(0);
+    await sleep(nodePlatform.timers, 20_000);
+  }
+  expect(await listOf(admin.listStreams('chats'))).toEqual([]);
+});
+
 test.each(['deleted', 'erased', 'erased before a resume'])(
   'runs no step again of a job that completes after the export of its queue, if its steps are %s',
   async (how) => {
