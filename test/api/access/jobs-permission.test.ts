@@ -99,6 +99,30 @@ test('it allows nothing else, and nothing on another topic', async () => {
   }
 });
 
+test('an empty id or name does not select all jobs of a state, and it cannot be limited to streams', async () => {
+  const { owner, web, mails } = await setUp();
+  await mails.enqueue({ value: 1 });
+  for (const which of [{ job: '' }, { name: '' }]) {
+    const dropping = web.admin.dropJobs('mails', 'send', { ...which, state: 'waiting' });
+    await expect(dropping).rejects.toMatchObject({ code: 'INVALID' });
+  }
+  expect(await owner.admin.dropJobs('mails', 'send', { state: 'waiting' })).toBe(1);
+  await expect(owner.admin.setUser({ name: 'ann', jobs: ['mails/ann'] })).rejects.toMatchObject({ code: 'INVALID' });
+});
+
+test('with `append`, it is enough for client.queue(), and for counting and canceling there', async () => {
+  const { owner, web } = await setUp();
+  await owner.admin.setUser({ name: 'web', append: ['orders'], jobs: ['orders'] });
+  const options = { perKey: 2, keepFinishedMs: 60_000, keepDeadMs: 60_000 };
+  const worker = (await owner.queue('orders', options)).work(() => 'sent');
+  const orders = await web.queue('orders', options);
+  expect(await orders.result((await orders.enqueue({ value: 1 })).id)).toBe('sent');
+  await orders.enqueue({ value: 2, name: 'later', afterMs: 60_000 });
+  expect(await orders.dropJobs({ name: 'later' })).toBe(1);
+  expect(await orders.counts()).toMatchObject({ completed: 1 });
+  await worker.drain();
+});
+
 test('a token can claim it of an issuer that grants `work`, and gains no `work` from it', () => {
   expect(commonPermissions({ work: ['mails*'] }, { jobs: ['mails', 'others'] })).toEqual({ jobs: ['mails'] });
   expect(commonPermissions({ jobs: ['mails'] }, { work: ['mails'] })).toEqual({ jobs: ['mails'] });

@@ -76,8 +76,10 @@ test.for([
 });
 
 test('`add` gives up after --start-timeout, and does not wait after other refusals', async () => {
-  const late = await logdrive(wordsOf(`add n4 --peer-address ${addressOf('n4')} --start-timeout 10s`, 'n1'));
-  expect([late.code, late.stderr]).toEqual([5, expect.stringContaining('(NODE_DOWN)')]);
+  for (const timeout of ['10s', '0s']) {
+    const late = await logdrive(wordsOf(`add n4 --peer-address ${addressOf('n4')} --start-timeout ${timeout}`, 'n1'));
+    expect([late.code, late.stderr]).toEqual([5, expect.stringContaining('(NODE_DOWN)')]);
+  }
   const known = await logdrive(wordsOf(`add n2 --peer-address ${addressOf('n2')}`, 'n1'));
   expect(known.stderr).toMatch(/^logdrive: Node "n2" is a member already/);
   await membersAre('n1 n2 n3');
