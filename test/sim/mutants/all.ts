@@ -28,7 +28,7 @@ import { RECLAIMING_MUTANTS, TESTED_RECLAIMING_MUTANTS } from './list/reclaiming
 import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
 import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
-import { STORED_SCHEDULE_MUTANTS } from './list/stored-schedules.ts';
+import { STORED_SCHEDULE_MUTANTS, TESTED_STORED_SCHEDULE_MUTANTS } from './list/stored-schedules.ts';
 import { STREAM_MUTANTS } from './list/streams.ts';
 import { TESTED_MUTANTS as OTHER_TESTED_MUTANTS } from './list/tested.ts';
 import { WAIT_MUTANTS } from './list/waits.ts';
@@ -51,6 +51,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_SLOW_DISK_MUTANTS,
   ...TESTED_PROVEN_LOSS_MUTANTS,
   ...TESTED_CURSOR_MUTANTS,
+  ...TESTED_STORED_SCHEDULE_MUTANTS,
 ];
 
 /** Those that a seed of the simulator has to find. */
