@@ -15,7 +15,7 @@ export const STORED_SCHEDULES = 'stored-schedules';
 const SLICE = { items: 200, chars: 512 * 1024 } as const;
 
 /**
- * The key of an item is the name, and its value the exported content. A mirror that takes a topic over notes the
+ * The key of an item is the name, and its value the exported data. A mirror that takes a topic over notes the
  * schedules that stay in place with the value null.
  */
 export const storedSchedulesState: FeatureState<string | null> = {
@@ -35,7 +35,7 @@ export const storedSchedulesState: FeatureState<string | null> = {
       async ([topic, all]) => {
         let waiting = 0;
         for (const slice of slicesOf(all, ({ value }) => value.length)) {
-          const schedules = slice.map(({ key: name, value: content }) => ({ name, content }));
+          const schedules = slice.map(({ key: name, value: data }) => ({ name, data }));
           const fields = { topic, schedules, hold, ifCopy: conditions.get(topic) };
           const { skipped, held } = await client.admin.run('importSchedules', fields);
           for (const { name, reason } of skipped) warn(`${topic}: schedule ${name} was not imported. ${reason}`);
@@ -87,8 +87,8 @@ function expectFinal(schedules: readonly ExportedSchedule[]): void {
   if (open !== undefined) throw new LogError('NOT_YET', `A run of schedule "${open.name}" has no outcome yet.`);
 }
 
-function itemOf({ name, topic, content }: ExportedSchedule): StateItem<string> {
-  return { feature: STORED_SCHEDULES, topic, key: name, value: content };
+function itemOf({ name, topic, data }: ExportedSchedule): StateItem<string> {
+  return { feature: STORED_SCHEDULES, topic, key: name, value: data };
 }
 
 function* slicesOf<T>(items: readonly T[], charsOf: (item: T) => number): Generator<readonly T[]> {

@@ -53,7 +53,7 @@ export interface ExportedSchedule {
   /** The record of a run may be in the topic, and is not counted yet. */
   readonly isInFlight: boolean;
   /** Opaque JSON text for `importSchedules`. */
-  readonly content: string;
+  readonly data: string;
 }
 
 export interface ScheduleExport {

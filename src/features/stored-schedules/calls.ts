@@ -11,7 +11,7 @@ interface Types {
   readonly definition: Definition;
   readonly schedule: StoredSchedule;
   readonly exported: ExportedSchedule;
-  readonly imported: Pick<ExportedSchedule, 'name' | 'content'>;
+  readonly imported: Pick<ExportedSchedule, 'name' | 'data'>;
   readonly skipped: ScheduleImport['skipped'][number];
 }
 

@@ -149,9 +149,9 @@ export class ScheduleLeader implements Leader {
         if (row?.definition.groupId === request.groupId) await this.#rows.delete(name);
       }),
     );
-    const imports = request.imported.map(({ name, content }) =>
+    const imports = request.imported.map(({ name, data }) =>
       this.#exclusively(name, async (before) => {
-        const row = await this.#importOne(request, name, content, before).catch(
+        const row = await this.#importOne(request, name, data, before).catch(
           onLogError((error) => {
             if (error.code !== 'INVALID' && error.code !== 'TOO_LARGE') throw error;
             skipped.push({ name, reason: error.message });
@@ -167,8 +167,8 @@ export class ScheduleLeader implements Leader {
     return { skipped, held };
   }
 
-  async #importOne(request: Import, name: string, content: string, before: Row | undefined): Promise<Row> {
-    const { definition, progress } = await this.#rows.sliced(() => carriedIn(content, this.#rows.newProducerId()));
+  async #importOne(request: Import, name: string, data: string, before: Row | undefined): Promise<Row> {
+    const { definition, progress } = await this.#rows.sliced(() => carriedIn(data, this.#rows.newProducerId()));
     const { groupId, hold, importer = definition.importer } = request;
     const topic = this.#copy(request);
     const other =

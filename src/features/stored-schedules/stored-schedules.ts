@@ -205,11 +205,11 @@ function checkedTimes({ cron, everyMs, timeZone, missed }: FieldsOf<'storeSchedu
   return times;
 }
 
-function importedOf(given: object): Pick<ExportedSchedule, 'name' | 'content'> {
-  const { name, content } = objectOf(given, ['name', 'topic', 'isInFlight', 'content'], 'each of schedules');
+function importedOf(given: object): Pick<ExportedSchedule, 'name' | 'data'> {
+  const { name, data } = objectOf(given, ['name', 'topic', 'isInFlight', 'data'], 'each of schedules');
   expectName(name as string);
-  if (typeof content !== 'string') throw new LogError('INVALID', 'each of schedules needs the content of its export');
-  return { name: name as string, content };
+  if (typeof data !== 'string') throw new LogError('INVALID', 'each of schedules needs the data of its export');
+  return { name: name as string, data };
 }
 
 function scheduleIn(

@@ -36,13 +36,13 @@ export function exported({ name, definition, progress }: Row): ExportedSchedule 
   const { topic, groupId: _, ...defined } = definition;
   const { nextMs: _next, state, ...others } = progress;
   const text = Buffer.from(encodeState({ ...state, id: '', target: undefined })).toString();
-  const content = JSON.stringify({ ...defined, ...others, state: text });
-  return { name, topic, isInFlight: state.target !== undefined, content };
+  const data = JSON.stringify({ ...defined, ...others, state: text });
+  return { name, topic, isInFlight: state.target !== undefined, data };
 }
 
 /** @throws LogError INVALID, TOO_LARGE */
-export function carriedIn(content: string, producerId: string): Carried {
-  const given = objectOf(parseJson(Buffer.from(content), 'a schedule'), FIELDS, 'a schedule');
+export function carriedIn(data: string, producerId: string): Carried {
+  const given = objectOf(parseJson(Buffer.from(data), 'a schedule'), FIELDS, 'a schedule');
   const optional = <T>(field: string, check: (value: unknown, name: string) => T): T | undefined =>
     given[field] === undefined ? undefined : check(given[field], field);
   const { state: text, pausedBy } = given;

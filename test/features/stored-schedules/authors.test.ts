@@ -84,7 +84,7 @@ test('an import that names a mightier author is limited to the permissions of it
   await admin.createTopic({ name: 'copy', mirror, timelines: [{ clusterId: 'eu', number: 1, firstOffsets: [0] }] });
   const eve = await login('eve', { names: ['digest', 'bad-*'], append: ['copy', 'mails'], manage: ['copy', 'mails'] });
   const broken = [{ state: '{}' }, { author: { kind: 'god', name: 'x' } }, { record: {} }, { skipUntilMs: 1e300 }].map(
-    (change, at) => ({ name: `bad-${at}`, content: JSON.stringify({ ...JSON.parse(exported!.content), ...change }) }),
+    (change, at) => ({ name: `bad-${at}`, data: JSON.stringify({ ...JSON.parse(exported!.data), ...change }) }),
   );
   const schedules = [exported!, { ...exported!, name: 'foreign' }, ...broken];
   await expect(eve.admin.run('importSchedules', { topic: 'mails', schedules })).rejects.toMatchObject(FORBIDDEN);
