@@ -86,6 +86,23 @@ test('a busy worker wastes no slot, and a worker that does not wait gets one', a
   expect(await take()).toMatchObject({ jobs: [{ offset: 2 }] });
 });
 
+test.each(['ratePerSecond', 'ratePerKey'])(
+  'a job that is gone when it is due costs no interval of %s',
+  async (name) => {
+    const { broker, admin } = await setUp({}, 1);
+    await admin.createTopic({ name: 'chats', streams: true });
+    await admin.ensureQueue({ topic: 'chats', name: 'remind', [name]: RATE });
+    const chats = broker.client().topic('chats', utf8);
+    await chats.enqueue(Array.from({ length: 5 }, () => ({ key: 'ada', value: 'gone', afterMs: 5_000, priority: 1 })));
+    await admin.run('deleteStream', { topic: 'chats', stream: 'ada' });
+    await chats.enqueue({ key: 'ada', value: 'left', afterMs: 6_000 });
+    const values: string[] = [];
+    chats.queue('remind').work(({ value }) => void values.push(value));
+    await sleep(INTERVAL_MS / 2);
+    expect(values).toEqual(['left']);
+  },
+);
+
 test.each([{}, { order: 'key' as const }])('a slow rate per key outlasts elections and restarts: %o', async (rules) => {
   const it = await setUp({ ratePerKey: RATE, ...rules }, 2, { nodes: 3 });
   const jobs = Array.from({ length: 9 }, () => [

@@ -27,7 +27,7 @@ import {
   READY_TIMES_LEVEL,
   type WantedRange,
 } from '../machine/index.ts';
-import { RateLimit } from '../rate.ts';
+import { isSlowRate, RateLimit } from '../rate.ts';
 import { AdmissionGate } from './admission-gate.ts';
 import { type Block, blockBy, reasonOf } from './blockers.ts';
 import { Candidates, type IsWanted } from './candidates.ts';
@@ -719,6 +719,8 @@ export class Dispatcher {
       this.candidates.refund(offset);
       this.#unavailable.push(offset);
     }
+    // A job that has turned out to be gone must not cost a whole interval.
+    if (taken.length === 0 && isSlowRate(this.#log.settings?.ratePerSecond)) this.#rate.refund();
     // Until now, the leased jobs have counted twice toward `concurrency`.
     if (countOf(chosen) !== countOf(taken) || this.#log.settings?.concurrency !== undefined) this.wake();
   }

@@ -565,6 +565,8 @@ export class KeyedCandidates extends Candidates {
       if (key.last === offset && this.#awaitsKey(offset)) key.last = -1;
       if (isLeased(offset)) continue;
       if (isNew) unleased.push({ ...range, key });
+      // A job that has turned out to be gone must not cost its key a whole interval.
+      if (isSlowRate(this.#parts.rules.ratePerKey)) this.#refund(key, offset);
       if (isAnyLeased) this.#keepTurn(key, offset, !isNew);
       else if (!isNew && this.putBackInLane(offset)) this.#release(key.keyHash);
       else if (!isNew) this.add(offset);
