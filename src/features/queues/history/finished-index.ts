@@ -8,6 +8,7 @@ import type { CatalogTopic } from '../../../machines/index.ts';
 import type { Partition } from '../../../partition/index.ts';
 import { type DecodedRecord, firstLeftBy, markerOf } from '../../../protocol/index.ts';
 import { type JobPosition, jobIdAt } from '../job-ids.ts';
+import { queueIn } from '../settings.ts';
 import { decodeEnding, type HistoryState, stateAfter } from './entries.ts';
 import { SortedRows } from './sorted-rows.ts';
 
@@ -24,6 +25,8 @@ const READ_BYTES = 128 * 1024;
 const ROWS_AT_ONCE = 5_000;
 /** The offsets of one partition among the job keys. */
 const PARTITION_SPAN = 2 ** 45;
+/** Beyond this number of queues, only existing ones get tables. Each takes 10 KB, and any worker can invent a name. */
+const QUEUES_MAX = 100;
 const STATES: readonly HistoryState[] = ['completed', 'dropped'];
 const HISTORY_STREAM = /^([^/]+)\/~(\d+-(\d+)-(\d+))$/;
 const TILDE = 0x7e;
@@ -40,13 +43,15 @@ export function positionOfKey(jobKey: number): JobPosition {
 
 export class FinishedIndex {
   readonly #reads: Partition['reads'];
-  readonly #topic: CatalogTopic;
+  #topic: CatalogTopic;
   readonly #nextTick: () => Promise<void>;
   readonly #queues = new Map<string, QueueRows>();
   /** The index has the records in [#from, #next). */
   #from = 0;
   #next = 0;
   #advancing: Promise<void> | undefined;
+  /** Whether a history was left out because of QUEUES_MAX. */
+  #hasSkipped = false;
 
   /** @param topic The topic of the jobs. Histories of an earlier topic of its name are left out. */
   constructor(reads: Partition['reads'], topic: CatalogTopic, nextTick: () => Promise<void>) {
@@ -55,11 +60,19 @@ export class FinishedIndex {
     this.#nextTick = nextTick;
   }
 
-  /** Whether the index is valid for this version of the jobs' topic, which must give each job the same id. */
-  isFor({ id, partitions, timelines }: CatalogTopic): boolean {
+  /**
+   * Continues with a later version of the jobs' topic, which must give each job the same id.
+   * @returns false if the index must be rebuilt.
+   */
+  adopt(topic: CatalogTopic): boolean {
+    const { id, partitions, timelines, queues = [] } = topic;
     const known = this.#topic;
+    if (topic === known) return true;
     if (id !== known.id || partitions.length !== known.partitions.length) return false;
-    return timelines === known.timelines || JSON.stringify(timelines) === JSON.stringify(known.timelines);
+    if (JSON.stringify(timelines) !== JSON.stringify(known.timelines)) return false;
+    if (this.#hasSkipped && queues.some(({ name }) => queueIn(known, name) === undefined)) return false;
+    this.#topic = topic;
+    return true;
   }
 
   rowsOf(queue: string, state: HistoryState): Pick<SortedRows, 'size' | 'countBelow' | 'slice'> {
@@ -116,6 +129,10 @@ export class FinishedIndex {
     if (job === undefined) return;
     const { queue, jobKey } = job;
     const rows = this.#queues.get(queue);
+    if (rows === undefined && this.#queues.size >= QUEUES_MAX && queueIn(this.#topic, queue) === undefined) {
+      this.#hasSkipped = true;
+      return;
+    }
     const known = rows && (rowIn(rows, 'completed', jobKey) ?? rowIn(rows, 'dropped', jobKey));
     const marker = markerOf(record);
     if (marker !== undefined) {

@@ -79,7 +79,7 @@ export class FinishedIndexes {
 
   #indexOf(partition: Partition, topic: CatalogTopic): Indexed {
     const known = this.#indexes.get(partition);
-    if (known?.index.isFor(topic) === true) return known;
+    if (known?.index.adopt(topic) === true) return known;
     const { env, nextTick } = this.#context;
     const task = new Background(env.logger, 'the history of jobs cannot be indexed; retrying');
     const indexed = { index: new FinishedIndex(partition.reads, topic, nextTick), task, dueMs: 0 };
