@@ -148,6 +148,7 @@ function rulesOf(context: ApiContext): Rules {
       },
     },
     listJobs: {
+      hiddenTopic,
       handle: async (fields, _signal, caller) => {
         if (fields.values !== true) return await queues.operations.listJobs!(fields);
         // A list returns all that a read does, also of the jobs that no worker gets any more.

@@ -970,7 +970,8 @@ export class ClientAdmin implements Admin {
         const page = await requiringNewFields(Object.keys(order), listing);
         missing.push(...(page.missing ?? []));
         left -= page.jobs.length;
-        yield* page.jobs;
+        // With yield*, each job would cost further promises.
+        for (const job of page.jobs) yield job;
         after = page.next;
         if (after === undefined) break;
       }

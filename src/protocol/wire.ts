@@ -16,6 +16,9 @@ import { type Scalar, type SplitValue, VALUES, type Value } from './values.ts';
 /** A writer's buffer that outgrew this is dropped after use instead of kept. */
 const KEPT_BUFFER_BYTES_MAX = 16 * 1024;
 const VARINT_BYTES_MAX = 10;
+/** From this length on, the platform encodes a string faster than the library's loop. */
+const NATIVE_CHARS_MIN = 1024;
+const ENCODER = new TextEncoder();
 
 /** The members of the library's classes used below; its own types say `Long` where we return numbers. */
 interface ReaderBase {
@@ -141,7 +144,7 @@ export class CheckedWriter extends LibraryWriter {
     if (textProblem(text) !== undefined) {
       throw new LogError('INVALID', 'A string in the message is not well-formed Unicode.');
     }
-    return super.string(text);
+    return text.length < NATIVE_CHARS_MIN ? super.string(text) : this.bytes(ENCODER.encode(text));
   }
 }
 

@@ -100,6 +100,11 @@ export function json(...schemas: readonly unknown[]): Codec<unknown, string> {
   };
 }
 
+/** Whether JSON.parse() gives the same value as the codec, for text that it accepts. */
+export function decodesJson(codec: Decoder<unknown, unknown>): boolean {
+  return codec.decodeValue === JSON_CODEC.decodeValue;
+}
+
 const JSON_CODEC: Codec<unknown, string> = {
   contentType: 'application/json',
   encodeValue(value) {

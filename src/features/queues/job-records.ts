@@ -66,12 +66,17 @@ export function placedJob<Job extends Pick<PartitionJob, 'offset' | 'copy'>>(
   { host }: Pick<QueueContext, 'host'>,
   topic: CatalogTopic,
   partition: number,
-  { copy, ...job }: Job,
+  given: Job,
 ): Placed<Job> {
+  const { copy } = given;
   const letters = copy && host.catalog.topicOfGroup(copy.group)?.partitions;
   const letterPartition = letters?.find((other) => other.groupId === copy?.group)?.partition;
   const deadLetter = letterPartition === undefined ? undefined : { partition: letterPartition, offset: copy!.offset };
-  return { job: jobIdAt(topic, partition, job.offset), partition, ...job, deadLetter };
+  // A list places a thousand jobs, for which a rest and a spread would take several times as long.
+  const job: Record<string, unknown> = { job: jobIdAt(topic, partition, given.offset), partition };
+  for (const name in given) if (name !== 'copy') job[name] = given[name];
+  job.deadLetter = deadLetter;
+  return job as Placed<Job>;
 }
 
 /** Reads the original record out of a job's dead letter. Returns undefined if there is none. */
@@ -93,7 +98,8 @@ type RecordFields = Pick<JobInfo, 'key' | 'isKeyUnknown' | 'createdMs' | 'name'>
 /** What every list shows of a job's record. */
 export function recordFields(topic: CatalogTopic, record: DecodedRecord): RecordFields {
   const name = record.headers.length === 0 ? undefined : storedOptionsOf(topic, record)?.name;
-  return { ...keyField(record.key), createdMs: record.timestampMs, ...(name !== undefined && { name }) };
+  const fields = Object.assign(keyField(record.key), { createdMs: record.timestampMs });
+  return name === undefined ? fields : Object.assign(fields, { name });
 }
 
 /** Completes the jobs of a list with their keys and timestamps. @param jobs In the order of partitions and offsets. */
@@ -158,7 +164,7 @@ export async function withKeys<Job extends InspectedJob>(
 export function keyField(key: Uint8Array | undefined): Pick<JobInfo, 'key'> {
   if (key === undefined) return {};
   // A character has at most four bytes.
-  const text = Buffer.from(key.subarray(0, 4 * (LISTED_KEY_CHARS_MAX + 1))).toString();
+  const text = textOf(key.subarray(0, 4 * (LISTED_KEY_CHARS_MAX + 1)));
   return { key: text.length > LISTED_KEY_CHARS_MAX ? `${firstChars(text, LISTED_KEY_CHARS_MAX)}…` : text };
 }
 
@@ -167,20 +173,24 @@ function isUtf8(bytes: Uint8Array): boolean {
   return Buffer.from(Buffer.from(bytes).toString()).equals(bytes);
 }
 
+export function textOf(bytes: Uint8Array, encoding: JobRecord['encoding'] = 'utf8'): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString(encoding);
+}
+
 /** Like jobRecordOf(), but nothing is cut. Bytes that are not valid in `encoding` make it base64. */
 export function wholeRecordOf(given: DecodedRecord, encoding: JobRecord['encoding'] = 'utf8'): JobRecord {
   const { key, value, headers, timestampMs } = given;
   let isLossless = true;
-  const textOf = (bytes: Uint8Array): string => {
-    const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString(encoding);
+  const whole = (bytes: Uint8Array): string => {
+    const text = textOf(bytes, encoding);
     isLossless &&= !text.includes('\uFFFD') || isUtf8(bytes);
     return text;
   };
   const record: JobRecord = {
     encoding,
-    key: key && textOf(key),
-    value: textOf(value),
-    headers: headers.map((header) => ({ key: header.key, value: textOf(header.value) })),
+    key: key && whole(key),
+    value: whole(value),
+    headers: headers.map((header) => ({ key: header.key, value: whole(header.value) })),
     valueBytes: value.length,
     timestampMs,
   };
@@ -191,7 +201,7 @@ export function jobRecordOf({ key, value, headers, timestampMs }: DecodedRecord)
   const fields = [key, value, ...headers.map((header) => header.value)];
   const encoding = fields.every((bytes) => bytes === undefined || isUtf8(bytes)) ? 'utf8' : 'base64';
   let isCut = false;
-  const textOf = (bytes: Uint8Array, max: number, as: JobRecord['encoding'] = encoding): string => {
+  const cut = (bytes: Uint8Array, max: number, as: JobRecord['encoding'] = encoding): string => {
     isCut ||= bytes.length > max;
     let end = Math.min(bytes.length, max);
     // A cut must not split a character, whose later bytes have the form 10xxxxxx.
@@ -199,11 +209,11 @@ export function jobRecordOf({ key, value, headers, timestampMs }: DecodedRecord)
     return Buffer.from(bytes.subarray(0, end)).toString(as);
   };
   const texts = {
-    key: key && textOf(key, FIELD_BYTES_MAX),
-    value: textOf(value, VALUE_BYTES_MAX),
+    key: key && cut(key, FIELD_BYTES_MAX),
+    value: cut(value, VALUE_BYTES_MAX),
     headers: headers.map((header) => ({
-      key: textOf(Buffer.from(header.key), FIELD_BYTES_MAX, 'utf8'),
-      value: textOf(header.value, FIELD_BYTES_MAX),
+      key: cut(Buffer.from(header.key), FIELD_BYTES_MAX, 'utf8'),
+      value: cut(header.value, FIELD_BYTES_MAX),
     })),
   };
   return { encoding, ...texts, valueBytes: value.length, timestampMs, ...(isCut ? { isCut } : {}) };

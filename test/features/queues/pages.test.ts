@@ -3,9 +3,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Broker } from '../../../src/api/index.ts';
+import { Produce } from '../../../src/broker/produce.ts';
 import { type Job, type JobPageOptions, type QueueSpec, type TopicSpec, utf8 } from '../../../src/client/index.ts';
+import { SortedRows } from '../../../src/features/queues/history/sorted-rows.ts';
+import { crc32c } from '../../../src/partition/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
-import type { LogError, Rights } from '../../../src/protocol/index.ts';
+import { encodeRecordBatch, type LogError, type Rights } from '../../../src/protocol/index.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { Scene } from '../../bin/backup/support/scene.ts';
 import { listOf } from '../../support/copies.ts';
@@ -118,6 +121,21 @@ describe('the count of completed jobs', () => {
     expect(await it.admin.describeQueue('mails', 'send')).not.toHaveProperty('completed');
   });
 
+  test('keeps few tables for queues that do not exist, and has such a queue once it exists', async () => {
+    const it = await setUp();
+    const { id } = await it.mails.enqueue({ value: 'a' });
+    const added = vi.spyOn(SortedRows.prototype, 'add');
+    onTestFinished(() => added.mockRestore());
+    const value = `{"outcome":"completed","finishedMs":${Date.now()},"deliveries":1}`;
+    const steps = it.broker.client().topic('mails.steps', utf8);
+    await steps.appendBatch(texts(3_000).map((queue) => ({ key: `q${queue}/~${id}`, value })));
+    await it.run();
+    expect(await it.completed()).toBe(1);
+    expect(new Set(added.mock.contexts).size).toBeLessThan(300);
+    await it.admin.ensureQueue({ topic: 'mails', name: 'q2999', history: true });
+    expect(await it.admin.describeQueue('mails', 'q2999', { completed: true })).toMatchObject({ completed: 1 });
+  });
+
   test('follows the eviction', async () => {
     const { start } = Broker;
     const spy = vi
@@ -225,6 +243,24 @@ describe('a list with values', () => {
       await it.broker.idle();
       await worker.drain();
     }
+  });
+
+  test('fills its pages, and passes a record whose headers fit into none', async () => {
+    const it = await setUp();
+    const headers = Array.from({ length: 200_000 }, () => ({ key: 'h', value: new Uint8Array(0) }));
+    const batch = encodeRecordBatch([{ value: Uint8Array.of(1), headers }], { nowMs: 1, crc32c, isStored: true });
+    // The client would refuse so many headers.
+    const { append } = Produce.prototype;
+    const spy = vi.spyOn(Produce.prototype, 'append').mockImplementation(function (this: Produce, request, caller) {
+      spy.mockRestore();
+      return append.call(this, { ...request, batch }, caller);
+    });
+    await it.mails.append({ value: 'replaced' });
+    for (let run = 0; run < 10; run += 1)
+      await it.mails.appendBatch(texts(100).map(() => ({ value: 'v'.repeat(4_000) })));
+    const { jobs } = await it.admin.run('listJobs', { ...QUEUE, state: 'waiting', values: true, max: 1_000 });
+    expect(jobs[0]).toMatchObject({ missing: [{ part: 'record', reason: 'is too large for a list' }] });
+    expect(JSON.stringify(jobs).length / (3 * 1024 * 1024)).toBeCloseTo(1, 2);
   });
 
   test('of 1,000 jobs that were appended one by one takes a few reads', async () => {

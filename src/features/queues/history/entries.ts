@@ -52,16 +52,16 @@ export function decodeEntry(json: string): HistoryEntry | undefined {
   const outcome = JOB_OUTCOMES.find((known) => known === fields.outcome);
   if (outcome === undefined || typeof deliveries !== 'number') return undefined;
   if (typeof finishedMs !== 'number' || Math.abs(finishedMs) > TIME_MS_MAX) return undefined;
-  return {
-    outcome,
-    ...(typeof startedMs === 'number' && Math.abs(startedMs) <= TIME_MS_MAX && { startedMs }),
-    finishedMs,
-    deliveries,
-    ...(typeof canceledBy === 'string' && { canceledBy }),
-    ...(fields.isReplaced === true && { isReplaced: true as const }),
-    ...(typeof error === 'string' && { error: firstChars(error, ERROR_CHARS_MAX) }),
-    ...outputOf({ result, progress, resultOmitted: isOmission(resultOmitted) ? resultOmitted : undefined }),
-  };
+  // A list decodes a thousand entries, for which conditional spreads would take several times as long.
+  const entry: { -readonly [Name in keyof HistoryEntry]: HistoryEntry[Name] } = { outcome, finishedMs, deliveries };
+  if (typeof startedMs === 'number' && Math.abs(startedMs) <= TIME_MS_MAX) entry.startedMs = startedMs;
+  if (typeof canceledBy === 'string') entry.canceledBy = canceledBy;
+  if (fields.isReplaced === true) entry.isReplaced = true;
+  if (typeof error === 'string') entry.error = firstChars(error, ERROR_CHARS_MAX);
+  if (progress !== undefined) entry.progress = progress;
+  if (result !== undefined) entry.result = result;
+  if (isOmission(resultOmitted)) entry.resultOmitted = resultOmitted;
+  return entry;
 }
 
 /** Like decodeEntry(), but it does not parse the result of an entry that a node has written. */

@@ -5,9 +5,14 @@ import type { QueueContext } from '../context.ts';
 import { decodeEntry, type HistoryState } from '../history/entries.ts';
 import { type FinishedJob, FinishedJobs } from '../history/finished-jobs.ts';
 import { jobIdAt } from '../job-ids.ts';
+import { textOf } from '../job-records.ts';
 import { firstRows, type Place } from './merge.ts';
 import { invalidCursor, Page, type PageRequest, unlessTransient } from './page.ts';
 import { RecordReader, type StoredRecord } from './record-reader.ts';
+
+/** The fields of a history that a list has. */
+const SUMMARY = ['outcome', 'startedMs', 'finishedMs', 'deliveries', 'error'] as const;
+const WITH_OUTPUT = [...SUMMARY, 'progress', 'result', 'resultOmitted'] as const;
 
 export async function finishedPage(
   context: QueueContext,
@@ -37,10 +42,16 @@ export async function finishedPage(
   let passed = 0;
   for (const job of jobs.slice(0, max)) {
     if (page.isFull) break;
-    const [history, stored] = await Promise.all([
-      histories[job.stepsPartition]!.take(job.stepsOffset).catch(unlessTransient),
-      records[job.partition]!.take(job.offset).catch(unlessTransient),
-    ]);
+    const steps = histories[job.stepsPartition]!;
+    const log = records[job.partition]!;
+    let history: StoredRecord | LogError | undefined = steps.takeFound(job.stepsOffset);
+    let stored: StoredRecord | LogError | undefined = log.takeFound(job.offset);
+    if (history === undefined || stored === undefined) {
+      [history, stored] = await Promise.all([
+        history ?? steps.take(job.stepsOffset).catch(unlessTransient),
+        stored ?? log.take(job.offset).catch(unlessTransient),
+      ]);
+    }
     // Without a history, the job has been removed meanwhile.
     const record = LogError.is(stored) ? stored : stored?.record;
     if (history !== undefined && !page.add(listed(request, job, history), record)) break;
@@ -53,16 +64,15 @@ export async function finishedPage(
 function listed({ topic, hasValues }: PageRequest, job: FinishedJob, history: StoredRecord | LogError): ListedJob {
   const { partition, offset, state, place } = job;
   const row = { job: jobIdAt(topic, partition, offset), partition, offset, state };
-  const entry = LogError.is(history) ? undefined : decodeEntry(Buffer.from(history.record.value).toString());
+  const entry = LogError.is(history) ? undefined : decodeEntry(textOf(history.record.value));
   if (entry === undefined) {
     const reason = LogError.is(history) ? `cannot be read now (${history.code})` : 'is malformed';
     return { ...row, deliveries: 0, finishedMs: place[0], missing: [{ part: 'history', reason }] };
   }
-  const { canceledBy: _by, isReplaced: _isReplaced, ...whole } = entry;
-  // Spreading the row would take several times as long.
-  if (hasValues) return Object.assign(row, whole);
-  const { result: _result, progress: _progress, resultOmitted: _omitted, ...summary } = whole;
-  return Object.assign(row, summary);
+  // Spreads would take several times as long. HTTP shows an undefined field as null, so none is added.
+  const fields: Record<string, unknown> = row;
+  for (const name of hasValues ? WITH_OUTPUT : SUMMARY) if (entry[name] !== undefined) fields[name] = entry[name];
+  return fields as unknown as ListedJob;
 }
 
 /** @throws LogError INVALID */

@@ -2,7 +2,7 @@
 import type { CatalogTopic } from '../../../machines/index.ts';
 import { type DecodedRecord, type ListedJob, LogError } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import { jobRecordOf, recordFields, wholeRecordOf } from '../job-records.ts';
+import { recordFields, wholeRecordOf } from '../job-records.ts';
 
 /** The record of a job, undefined if it is gone, or the error that keeps it from being read. */
 export type FoundRecord = DecodedRecord | LogError | undefined;
@@ -22,13 +22,18 @@ export interface PageRequest {
 const PAGE_BYTES_MAX = 3 * 1024 * 1024;
 /** A page ends early if its reads take this long. */
 const PAGE_MS = 2_000;
+const NUMBER_CHARS_MAX = 25;
 
 export class Page {
   readonly jobs: ListedJob[] = [];
   readonly #context: Pick<QueueContext, 'time'>;
   readonly #request: PageRequest;
   readonly #untilMs: number;
-  #bytes = 0;
+  /** The upper bound of each row's size. */
+  readonly #bounds: number[] = [];
+  /** The size of the first `#measured` rows, plus the bounds of the others. */
+  #bytesMax = 0;
+  #measured = 0;
 
   constructor(context: Pick<QueueContext, 'time'>, request: PageRequest) {
     this.#context = context;
@@ -44,34 +49,65 @@ export class Page {
   /** Completes the job in place, which is much faster than a copy. @returns false if it belongs to the next page. */
   add(job: ListedJob, record: FoundRecord): boolean {
     if (this.isFull) return false;
-    for (const row of this.#formsOf(job, record)) {
-      const bytes = Buffer.byteLength(JSON.stringify(row));
-      if (bytes > PAGE_BYTES_MAX) continue;
-      if (this.#bytes + bytes > PAGE_BYTES_MAX) break;
-      this.#bytes += bytes;
-      this.jobs.push(row);
-      return true;
+    const whole = this.#rowOf(job, record);
+    const bytesMax = jsonBytesMax(whole);
+    if (bytesMax <= PAGE_BYTES_MAX && this.#push(whole, bytesMax)) return true;
+    for (const row of formsOf(whole, record)) {
+      const bytes = jsonBytes(row);
+      if (bytes <= PAGE_BYTES_MAX) return this.#push(row, bytes);
     }
     return false;
   }
 
-  /** The row of a job, followed by smaller forms in case it is too large. The last one always fits. */
-  *#formsOf(job: ListedJob, record: FoundRecord): Generator<ListedJob> {
+  #rowOf(job: ListedJob, record: FoundRecord): ListedJob {
     const { topic, hasValues } = this.#request;
     if (record === undefined || LogError.is(record)) {
       // The message is left out, because it may name a topic that the caller may not know.
       const reason = record === undefined ? 'is gone or malformed' : `cannot be read now (${record.code})`;
-      const missing = [...(job.missing ?? []), { part: 'record', reason } as const];
-      return yield { ...job, isKeyUnknown: true, ...(hasValues && { missing }) };
+      return { ...(hasValues ? withoutRecord(job, reason) : job), isKeyUnknown: true };
     }
     const row = Object.assign(job, recordFields(topic, record));
-    if (!hasValues) return yield row;
-    yield Object.assign(row, { record: wholeRecordOf(record) });
-    // JSON needs six bytes for a control character.
-    yield { ...row, record: wholeRecordOf(record, 'base64') };
-    // Only a producer that builds its own batches can exceed the size limit of a record.
-    yield { ...row, record: jobRecordOf(record) };
+    return hasValues ? Object.assign(row, { record: wholeRecordOf(record) }) : row;
   }
+
+  /** Adds a row if it fits. The earlier rows are measured only as far as their upper bounds leave no room. */
+  #push(row: ListedJob, bytesMax: number): boolean {
+    for (; this.#bytesMax + bytesMax > PAGE_BYTES_MAX; this.#measured += 1) {
+      if (this.#measured === this.jobs.length) return false;
+      this.#bytesMax -= this.#bounds[this.#measured]! - jsonBytes(this.jobs[this.#measured]!);
+    }
+    this.#bytesMax += bytesMax;
+    this.#bounds.push(bytesMax);
+    this.jobs.push(row);
+    return true;
+  }
+}
+
+/** A row, followed by smaller forms in case it is too large. The last one always fits. */
+function* formsOf(row: ListedJob, record: FoundRecord): Generator<ListedJob> {
+  yield row;
+  if (row.record === undefined || record === undefined || LogError.is(record)) return;
+  // JSON needs six bytes for a control character.
+  yield { ...row, record: wholeRecordOf(record, 'base64') };
+  // Only a producer that builds its own batches can exceed the limits of a record.
+  yield withoutRecord(row, 'is too large for a list');
+}
+
+function withoutRecord({ record: _, ...job }: ListedJob, reason: string): ListedJob {
+  return { ...job, missing: [...(job.missing ?? []), { part: 'record', reason }] };
+}
+
+function jsonBytes(row: ListedJob): number {
+  return Buffer.byteLength(JSON.stringify(row));
+}
+
+/** An upper bound of jsonBytes() that takes a fraction of its time. */
+function jsonBytesMax(value: unknown): number {
+  if (typeof value === 'string') return 6 * value.length + 2;
+  if (typeof value !== 'object' || value === null) return NUMBER_CHARS_MAX;
+  let bytes = 2;
+  for (const key in value) bytes += 6 * key.length + 4 + jsonBytesMax(value[key as keyof object]);
+  return bytes;
 }
 
 /** Turns lasting damage into a result, so that it does not hide the other jobs of a list. */

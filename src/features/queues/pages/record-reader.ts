@@ -52,11 +52,18 @@ export class RecordReader {
 
   /** Announces a record that is likely to be taken. */
   expect(offset: number): void {
-    this.#unread.add(offset);
+    if (!this.#found.has(offset)) this.#unread.add(offset);
   }
 
   expects(offset: number): boolean {
     return this.#unread.has(offset) || this.#found.has(offset);
+  }
+
+  /** Takes a record that an earlier read has found, which saves a promise. Otherwise, call take(). */
+  takeFound(offset: number): StoredRecord | undefined {
+    const found = this.#found.get(offset);
+    if (found !== undefined) this.#found.delete(offset);
+    return found;
   }
 
   /** @returns undefined if the record is trimmed, erased or malformed. @throws LogError if it cannot be read. */

@@ -110,7 +110,9 @@ class PartitionJobs implements ListSource<Row> {
         for (const { offset } of jobs) this.#log.expect(offset);
         for (const [at, { offset }] of jobs.entries()) {
           this.bound = isNewest ? offset + 1 : offset;
-          yield await this.#rowOf(jobs, at);
+          const stored = this.#log.takeFound(offset);
+          if (stored !== undefined) this.#timeMs = stored.appendTimeMs;
+          yield this.#rowOf(jobs[at]!, stored?.record ?? (await this.#recordOf(jobs, at).catch(unlessTransient)));
           this.bound = isNewest ? offset : offset + 1;
         }
         if (jobs.length === max) continue;
@@ -131,20 +133,19 @@ class PartitionJobs implements ListSource<Row> {
     };
   }
 
-  async #rowOf(jobs: readonly PartitionJob[], at: number): Promise<Row> {
-    const job = jobs[at]!;
+  #rowOf(job: PartitionJob, record: FoundRecord): Row {
     const { partition } = this.#selection.placed;
-    let record: FoundRecord;
-    try {
-      const stored = await this.#log.take(job.offset);
-      // A job that has outlived its segment is older than all others. An erased one stays beside its neighbor.
-      this.#timeMs = stored?.appendTimeMs ?? (job.offset < this.#log.earliest ? 0 : this.#timeMs);
-      record = stored?.record ?? (await this.#carriedRecord(jobs, at)) ?? (await this.#recordInLetter(jobs, at));
-    } catch (error) {
-      record = unlessTransient(error);
-    }
     const place = [this.#timeMs, placeKeyOf(partition, job.offset)] as const;
     return { place, job: placedJob(this.#context, this.#request.topic, partition, job), record };
+  }
+
+  /** Reads the record of a job, and sets the time of its place. */
+  async #recordOf(jobs: readonly PartitionJob[], at: number): Promise<DecodedRecord | undefined> {
+    const { offset } = jobs[at]!;
+    const stored = await this.#log.take(offset);
+    // A job that has outlived its segment is older than all others. An erased one stays beside its neighbor.
+    this.#timeMs = stored?.appendTimeMs ?? (offset < this.#log.earliest ? 0 : this.#timeMs);
+    return stored?.record ?? (await this.#carriedRecord(jobs, at)) ?? (await this.#recordInLetter(jobs, at));
   }
 
   async #carriedRecord(jobs: readonly PartitionJob[], at: number): Promise<DecodedRecord | undefined> {
