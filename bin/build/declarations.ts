@@ -120,7 +120,7 @@ function itemsIn(text: string): readonly Item[] {
       .replace(/^type /, '')
       .split(' as ');
     return {
-      text: `${keyword} { ${entry.trim()} }${specifier === undefined ? '' : ` from '${specifier}'`};\n`,
+      text: `${keyword} { ${entry.trim()} }${specifier === undefined ? '' : ` from ${JSON.stringify(specifier)}`};\n`,
       ...(keyword.startsWith('import') ? { local: alias } : { exported: alias }),
       ...(specifier === undefined ? { code: name } : { source: { specifier, name } }),
     };

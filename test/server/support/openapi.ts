@@ -121,7 +121,9 @@ export class CheckedClient {
     const documented = ok ? responses[status] : DOCUMENT.error;
     if (status === 204) expect(documented, name).toEqual({ description: 'No Content' });
     else DOCUMENT.expectValid(documented?.content?.[type]?.schema, json, `the response ${status} (${type}) of ${name}`);
-    if (ok && status !== 204 && this.#released?.canSend(name, Object.keys(fields))) {
+    // Released clients have integers for the rates, so they cannot send this request.
+    const hasFraction = [fields.ratePerSecond, fields.ratePerKey].some((rate) => Number(rate) % 1 > 0);
+    if (ok && status !== 204 && !hasFraction && this.#released?.canSend(name, Object.keys(fields))) {
       const { content } = this.#released.endpoint(name)!.responses[status] ?? {};
       this.#released.expectValid(content?.[type]?.schema, json, `for released clients, the response of ${name}`);
     }
