@@ -104,13 +104,11 @@ export class RejectedRecords implements Source<LetterBatch> {
 
   /**
    * Until version 0.5.0, one entry could open several queues, which then have one id. As one producer, each would turn
-   * the letters of the others into duplicates. The epoch of a batch decides, so a resent one keeps its producer.
+   * the letters of the others into duplicates. Every queue switches, because the others may have been deleted since.
+   * The epoch of a batch decides, so a resent one keeps its producer.
    */
   firstEpoch(): number {
-    const { machine, catalog } = this.#partition;
-    const own = this.#queueState;
-    const hasTwin = machine.working.some((queue) => queue !== own && queue.id === own?.id);
-    return this.#isNamed || (hasTwin && catalog().level >= OPTIONS_LEVEL) ? NAMED_EPOCH : 0;
+    return this.#isNamed || this.#partition.catalog().level >= OPTIONS_LEVEL ? NAMED_EPOCH : 0;
   }
 
   get #isNamed(): boolean {

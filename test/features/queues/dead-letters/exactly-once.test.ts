@@ -59,6 +59,17 @@ describe('every rejected record is a dead letter once', () => {
     expect(numbersIn(logs)).toEqual([0, 1, 2, 3, 4]);
   });
 
+  test('in a queue that had the id of a deleted one', async () => {
+    const logs = new TwoLogs();
+    logs.reject(values(0, 2));
+    await logs.run();
+    logs.openTwin('audit', OPTIONS_LEVEL);
+    logs.apply({ kind: 'close', queue: 'send' });
+    logs.reject(values(2, 1), 'audit');
+    await logs.run();
+    expect(numbersIn(logs)).toEqual([0, 1, 2]);
+  });
+
   test('in random runs, with trims: what was trimmed is named', { tags: 'slow' }, async () => {
     for (let seed = FROM; seed < FROM + SEEDS; seed += 1) {
       const random = new Prng(seed);
