@@ -442,7 +442,7 @@ export class Admission {
     if (lag === undefined) return;
     const { parts, before } = await this.#read(this.#startOfLag(queue, lag), lag.before);
     for (const part of parts.length > 0 ? parts : [this.#part([], before)])
-      await this.#propose({ kind: 'readmit', queueId: queue.id, ...part });
+      await this.#propose({ kind: 'readmit', queueId: queue.id, queueName: queue.name, ...part });
     this.#notify();
   }
 

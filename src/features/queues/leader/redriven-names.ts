@@ -90,8 +90,8 @@ async function enter({ host }: QueueContext, leader: NamesLeader, records: reado
   for (const queue of machine.working) {
     const jobs = named.filter(({ offset }) => queue.find(offset)?.copy !== undefined);
     if (jobs.length === 0) continue;
-    const scanned = { secret, before: 0, namesMax: admission.namesMax, jobs };
-    expectAppended(await log.propose(encodeQueueCommand({ kind: 'readmit', queueId: queue.id, ...scanned })));
+    const command = { queueId: queue.id, queueName: queue.name, secret, before: 0, namesMax: admission.namesMax, jobs };
+    expectAppended(await log.propose(encodeQueueCommand({ kind: 'readmit', ...command })));
   }
 }
 

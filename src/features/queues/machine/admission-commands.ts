@@ -42,10 +42,10 @@ export type AdmissionCommand =
   /** Admits jobs to all queues. The first one switches admission on at the offset `before`, and has no jobs. */
   | ({ readonly kind: 'admit' } & ScannedJobs)
   /**
-   * Admits jobs to the queue with this id, which was opened after their first admission. Its redriven jobs with
-   * released names get a row if they have none.
+   * Admits jobs to a queue that was opened after their first admission. Its redriven jobs with released names get a
+   * row if they have none. The name is needed too, because queues that version 0.5.0 has opened may share an id.
    */
-  | ({ readonly kind: 'readmit'; readonly queueId: number } & ScannedJobs)
+  | ({ readonly kind: 'readmit'; readonly queueId: number; readonly queueName: string } & ScannedJobs)
   /** Brings the stages of rows up to date, and ends free names early to make room. */
   | { readonly kind: 'review'; readonly offsets: readonly number[]; readonly evicted: readonly number[] }
   /** Empties the tables for an import. Their rows stay as they are imported until the next `admit`. */

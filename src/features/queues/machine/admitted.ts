@@ -135,7 +135,7 @@ export class Admitted {
         else if (isSameName(this.#secret, command.secret)) this.#admit(command, nowMs);
         break;
       case 'readmit':
-        if (isSameName(this.#secret, command.secret)) this.#readmit(command, command.queueId, nowMs);
+        if (isSameName(this.#secret, command.secret)) this.#readmit(command, nowMs);
         break;
       case 'review':
         if (!this.#isImported) this.#sweep(command.offsets, command.evicted, nowMs);
@@ -257,9 +257,10 @@ export class Admitted {
     if (deferred.length > 0) this.observer?.deferred(queue.name, deferred);
   }
 
-  #readmit({ before, namesMax, jobs: scanned }: ScannedJobs, queueId: number, nowMs: number): void {
+  #readmit(command: Extract<AdmissionCommand, { kind: 'readmit' }>, nowMs: number): void {
+    const { queueId, queueName, before, namesMax, jobs: scanned } = command;
     const state = this.#state;
-    const queue = state.queues.working.find(({ id }) => id === queueId);
+    const queue = state.queues.working.find(({ id, name }) => id === queueId && name === queueName);
     if (queue === undefined) return;
     for (const job of scanned) if (job.isNameKey) this.#restoreRedriven(queue, job, nowMs);
     const lag = this.#lags.get(queue.name);

@@ -216,7 +216,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   filtered: [60, { list: FILTERED_LIST }],
   'fence-names': [61, { epoch: varint }],
   admit: [90, scanned],
-  readmit: [91, { queueId: varint, ...scanned }],
+  readmit: [91, { queueId: varint, queueName: text, ...scanned }],
   review: [92, { offsets: list(varint, varint), evicted: list(varint, varint) }],
   'reset-admitted': [93, { secret: NAME_HASH, before: varint, logStart: varint }],
   'import-admitted': [94, { rows: OPTION_ROWS, skipped: RANGES }],

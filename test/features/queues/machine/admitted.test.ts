@@ -92,7 +92,8 @@ class Log {
 
   readmit(queue: string): void {
     const { records: jobs, namesMax } = this;
-    this.apply({ kind: 'readmit', queueId: this.machine.get(queue)!.id, secret, before: jobs.length, namesMax, jobs });
+    const target = { queueId: this.machine.get(queue)!.id, queueName: queue };
+    this.apply({ kind: 'readmit', ...target, secret, before: jobs.length, namesMax, jobs });
   }
 
   take(queue: string, offset: number): void {
@@ -421,4 +422,15 @@ describe('the table', () => {
       expect(Buffer.compare(bytesOf(frozen), before)).toBe(0);
     }
   });
+});
+
+test('a `readmit` reaches its queue even if another one has the same id', () => {
+  const machine = new Queues();
+  const apply = (command: QueueCommand) => machine.apply(encodeQueueCommand(command), { index: 1, appendTimeMs: 0 });
+  for (const queue of ['a', 'b']) apply({ kind: 'open', queue, next: 0 });
+  apply({ kind: 'admit', secret, before: 1, namesMax: 0, jobs: [] });
+  const jobs = [jobAt(0, { dueMs: 5_000 })];
+  apply({ kind: 'readmit', queueId: 1, queueName: 'b', secret, before: 1, namesMax: 9, jobs });
+  expect(machine.working.map((queue) => queue.isDeferred(0))).toEqual([false, true]);
+  expect(machine.admitted.lagOf('b')).toBeUndefined();
 });

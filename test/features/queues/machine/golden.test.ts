@@ -177,7 +177,7 @@ const ADMISSION_COMMANDS: readonly QueueCommand[] = [
     jobs: claims.map((claim, at) => ({ ...job, claim, offset: 4 + at })),
   },
   { kind: 'admit', secret, before: 11, namesMax: 99, jobs: [{ ...job, claim: 'unique', offset: 9 }] },
-  { kind: 'readmit', queueId: 1, secret, before: 4, namesMax: 99, jobs: [{ ...plain, offset: 3 }] },
+  { kind: 'readmit', queueId: 1, queueName: queue, secret, before: 4, namesMax: 99, jobs: [{ ...plain, offset: 3 }] },
   { kind: 'review', offsets: [0, 3], evicted: [7] },
   { kind: 'open', queue: 'other', next: 5 },
 ];
