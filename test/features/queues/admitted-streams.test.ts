@@ -260,18 +260,19 @@ test.each([
   expect([isNew, await runAll()]).toEqual([replace, [expected]]);
 });
 
-/** A job with a released name dies before the first option. */
-async function withDeadJob() {
+/** A job with a released name dies, by default before the first option. */
+async function withDeadJob(isAdmitted = false) {
   const made = await setUp();
   const { broker, admin, mails } = made;
   await admin.setQueue('mails', 'send', { maxDeliveries: 1 });
   const worker = mails.queue('send').work(() => Promise.reject(new Error('no such mailbox')), {
     onFailed: () => undefined,
   });
+  const useOption = () => mails.enqueue({ value: 'other', priority: 1, afterMs: 300 * DAY_MS });
+  if (isAdmitted) await useOption();
   await mails.enqueue({ name, value: 'old' });
   await broker.idle();
   await worker.drain();
-  const useOption = () => mails.enqueue({ value: 'other', priority: 1, afterMs: 300 * DAY_MS });
   return { ...made, useOption, redrive: () => admin.redriveQueue('mails', 'send') };
 }
 
@@ -298,8 +299,11 @@ test.each(LOSSES)('a redriven job that died before the first option has its name
   }
 });
 
-test('a redriven job that its stream has replaced does not turn away a job with keepNameMs', async () => {
-  const { broker, mails, useOption, redrive, runAll } = await withDeadJob();
+test.each([
+  ['before', false],
+  ['after', true],
+])('a redriven job that its stream has replaced %s the first option turns away no job', async (_, isAdmitted) => {
+  const { broker, mails, useOption, redrive, runAll } = await withDeadJob(isAdmitted);
   await mails.enqueue({ name, value: 'second', replace: true });
   const worker = mails.queue('send').work(() => undefined);
   await broker.idle();

@@ -190,6 +190,23 @@ test('the jobs that retention has passed behind a sleeping one run when the queu
   expect(await it.wake()).toEqual(['behind', 'sleep']);
 });
 
+test.each([
+  ['ordered', 'key'],
+  ['no longer ordered', 'none'],
+] as const)('deleting a stream ends the jobs behind its sleeping one, in a queue that is %s', async (_, order) => {
+  const it = await mailer({ queue: { order: 'key' }, streams: true });
+  for (const key of ['ada', 'bob']) await it.add('sleep', key);
+  await it.mails.enqueue({ key: 'ada', value: 'deleted' });
+  await it.mails.enqueue({ key: 'bob', value: 'kept' });
+  await it.expire();
+  await it.admin.setQueue('mails', 'send', { order, paused: true });
+  await it.mails.stream('ada').delete();
+  await it.mails.enqueue({ key: 'ada', value: 'later' });
+  await it.admin.setQueue('mails', 'send', { paused: false });
+  await it.broker.advance(1_000);
+  expect((await it.wake()).filter((value) => value !== 'sleep').sort()).toEqual(['kept', 'later']);
+});
+
 test('an explicit trim removes the carried jobs below its offset, and no others', async () => {
   const it = await mailer();
   await it.add('sleep 0');

@@ -184,10 +184,10 @@ export class Enqueuer {
     }
     if (origin !== 'delivery') await this.#check.catchUp();
     if (this.#topic.streams === true) {
-      await withoutEffect(this.#check.dropRemovedHolders(names));
       const keyless = names.flatMap((job) => (job === undefined || job.key !== undefined ? [] : Buffer.from(job.name)));
       const restoring = restoreRedrivenHolders(this.#context, this.#leader, keyless);
       if (restoring !== undefined) await withoutEffect(restoring);
+      await withoutEffect(this.#check.dropRemovedHolders(names));
     }
     const delivered = origin === 'delivery' ? await this.#revised(call) : undefined;
     for (;;) {

@@ -179,6 +179,21 @@ export class MarkedJobs {
     return jobs.every(({ offset }) => (this.#log.state?.find(offset)?.dueMs ?? 0) <= nowMs);
   }
 
+  /**
+   * Drops a job with a released name now, if admit() would drop it before its lease.
+   * @throws LogError if its stream cannot be checked now.
+   */
+  async dropIfReplaced(offset: number, name: Uint8Array): Promise<void> {
+    const replaced = await this.#findReplaced(
+      [{ offset, key: name, isNamed: true, dueMs: 0, hasOptions: false }],
+      false,
+    );
+    await this.#replace(replaced);
+    const record = this.#log.state?.find(offset);
+    // The drop of another caller may still be in flight.
+    if (replaced.has(offset) && record !== undefined && isFree(record)) await this.#parts.drop(rangesOf([offset]));
+  }
+
   /** Drops the replaced jobs that are not running. None of them can be leased before the command is applied. */
   async dropReplaced(): Promise<void> {
     const { state } = this.#log;
@@ -199,19 +214,24 @@ export class MarkedJobs {
   }
 
   /**
-   * Drops the jobs that the scanner has deferred, and that a marker has removed from their stream since. The read-ahead
-   * applies markers only to undispatched records. @returns false if the streams cannot be checked now.
+   * Drops the jobs that are parked or that the scanner has deferred, if a marker has removed them from their stream.
+   * The read-ahead applies markers only to the records in its index.
+   * @returns false if the streams cannot be checked now.
    */
   async #tryDropRemoved(batches: readonly Uint8Array[]): Promise<boolean> {
     const { state } = this.#log;
     const { machine, partition } = this.#queue;
     const topic = this.#topic;
-    if (state === undefined || topic?.streams !== true || !machine.admitted.isOn) return true;
-    const records = batches.flatMap((batch) => (mayHaveOptions(batch, false) ? recordsOfJobs(batch).records : []));
+    if (state === undefined || topic?.streams !== true || state.postponed.size === 0) return true;
+    const records = batches.flatMap((batch) => {
+      const isAdmitted = machine.admitted.isOn && mayHaveOptions(batch, false);
+      const { records: all } = recordsOfJobs(batch);
+      return all.filter(({ offset }) => state.isParked(offset) || (isAdmitted && state.isDeferred(offset)));
+    });
     const removed = new Set<number>();
     try {
       for (const { offset, key } of records) {
-        if (key === undefined || state.postponed.get(offset)?.grant !== state.id) continue;
+        if (key === undefined) continue;
         const reads = indexedReads(this.#context, topic.partitions[partition]!.groupId);
         if (await reads.isRemoved(key, offset, reads.tail)) removed.add(offset);
       }

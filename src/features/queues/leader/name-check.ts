@@ -35,15 +35,19 @@ export class NameCheck {
 
   /**
    * Cancels the holders of these names whose keys are streams that were deleted or trimmed since. A queue notices that
-   * only when such a job is due, and until then its name would turn away the job that is meant to run instead.
+   * only when such a job is due, and until then its name would turn away the job that is meant to run instead. The same
+   * goes for a redriven job that was replaced in the stream of its name while it was dead.
    */
   async dropRemovedHolders(names: Names): Promise<void> {
-    const { admission, groupId } = this.#leader;
+    const { admission, groupId, machine } = this.#leader;
     const removed = new Set<number>();
     for (const job of names) {
-      if (job?.key === undefined || job.options.replace) continue;
+      if (job === undefined || job.options.replace) continue;
       const holder = admission.findName(job.key, job.name);
       if (holder?.isTaken !== true) continue;
+      if (holder.isNameKey === true && isRedriven(machine, holder.offset))
+        await this.#leader.dropIfReplaced(holder.offset, Buffer.from(job.name));
+      if (job.key === undefined) continue;
       const reads = indexedReads(this.#context, groupId);
       if (await reads.isRemoved(job.key, holder.offset, reads.tail)) removed.add(holder.offset);
     }

@@ -141,6 +141,15 @@ export class PartitionLeader implements Leader {
     await Promise.all(dropping);
   }
 
+  /** See NamesLeader. */
+  async dropIfReplaced(offset: number, name: Uint8Array): Promise<void> {
+    const topic = this.#context.host.catalog.topicOfGroup(this.groupId);
+    for (const queue of this.machine.working) {
+      if (queue.find(offset)?.copy === undefined || queueIn(topic, queue.name) === undefined) continue;
+      await this.expectQueue(queue.name).dispatcher.marked.dropIfReplaced(offset, name);
+    }
+  }
+
   /** @throws LogError NOT_LEADER until the queue has started here, which makes the caller retry. */
   expectQueue(name: string): QueueLeader {
     const queue = this.#queues.get(name);
