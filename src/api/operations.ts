@@ -203,6 +203,7 @@ function rulesOf(context: ApiContext): Rules {
     },
     answerJob: { handle: (fields, _signal, caller) => queues.answerJob(fields, userOf(caller)) },
     findJobs: { hiddenTopic },
+    queueThroughput: { hiddenTopic },
     importJobs: {
       // The queue may have another dead-letter topic than this node knows.
       authorize: async (_, { principal }) => {

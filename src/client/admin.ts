@@ -44,6 +44,7 @@ import {
   type StoredSchedule,
   shown,
   stepsTopicOf,
+  type Throughput,
   type Timeline,
   type TopicInfo,
   topicNameProblem,
@@ -183,6 +184,14 @@ export interface JobPageOptions extends AdminCallOptions {
   readonly skip?: number | undefined;
   /** The maximum number of jobs. Default: all. */
   readonly count?: number | undefined;
+}
+
+/** Selects the most recent intervals. */
+export interface ThroughputOptions extends AdminCallOptions {
+  /** The number of intervals, at most 20,160. Default: 60. */
+  readonly intervals?: number;
+  /** The length of one interval, at most a day. Default: 60,000. */
+  readonly intervalMs?: number;
 }
 
 /** Selects completed jobs by one of `job`, `olderThanMs` and `all`. */
@@ -447,6 +456,8 @@ export interface Admin {
   listQueues(topic: string, options?: AdminCallOptions): AsyncIterable<QueueSettings>;
   /** Returns a queue's settings, job counts and lag. @throws LogError QUEUE_NOT_FOUND */
   describeQueue(topic: string, queue: string, options?: DescribeQueueOptions): Promise<QueueInfo>;
+  /** Counts the retained jobs that completed or died in each recent interval. */
+  queueThroughput(topic: string, queue: string, options?: ThroughputOptions): Promise<Throughput>;
   /** Changes the given settings of a queue, and keeps its jobs and other settings. @throws LogError QUEUE_NOT_FOUND */
   setQueue(topic: string, queue: string, changes: QueueChanges, options?: AdminCallOptions): Promise<QueueInfo>;
   /** Lists the finished jobs of a queue with `history`, newest first. */
@@ -929,6 +940,12 @@ export class ClientAdmin implements Admin {
         ? this.#runPartial('describeQueue', { topic, queue, ...added }, { signal })
         : this.#run('describeQueue', { topic, queue, ...added }, { signal });
     return await (partial ? withNewFields(counted, send) : requiringNewFields(['completed'], send(counted)));
+  }
+
+  async queueThroughput(topic: string, queue: string, options: ThroughputOptions = {}): Promise<Throughput> {
+    checkOptions('queueThroughput()', options, { intervals: true, intervalMs: true, signal: true });
+    const { signal, ...which } = options;
+    return await this.#run('queueThroughput', { topic, queue, ...which }, { signal });
   }
 
   async setQueue(

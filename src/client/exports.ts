@@ -11,6 +11,7 @@ export type {
   ListedJob,
   ScheduleTemplate,
   StoredSchedule,
+  Throughput,
 } from '../protocol/index.ts';
 export {
   type Delivery,
@@ -73,6 +74,7 @@ export type {
   ScheduleFilter,
   SetMirrorOptions,
   SnapshotInfo,
+  ThroughputOptions,
   Timeline,
   TokenOptions,
   TopicInfo,

@@ -50,6 +50,7 @@ export const DESCRIPTIONS: Readonly<Record<OperationName, string>> = {
   setQueue: 'Change the given settings of a work queue. `null` removes a limit.',
   listQueues: 'List the work queues of a topic.',
   describeQueue: 'Describe a work queue: settings, open jobs, lag.',
+  queueThroughput: 'Count the retained jobs that completed or died in each recent interval.',
   deleteQueue: 'Delete a work queue. The topic keeps its records.',
   redriveQueue: 'Redeliver dead jobs to their queue, or to another queue of the topic.',
   listJobs: 'List the waiting, running, postponed, dead, completed or finished jobs of a work queue.',

@@ -23,6 +23,15 @@ export function isFinishedState(state: string): state is FinishedState {
   return state === 'completed' || state === 'dropped' || state === 'finished';
 }
 
+/** How many of a queue's retained jobs completed and died in each interval, oldest first. */
+export interface Throughput {
+  /** The start of the first interval, in ms since the epoch. The last interval is still in progress. */
+  readonly fromMs: number;
+  readonly intervalMs: number;
+  readonly completed: readonly number[];
+  readonly dead: readonly number[];
+}
+
 /** The reasons for which a result is not stored. */
 export const RESULT_OMISSIONS = ['too large', 'not JSON'] as const;
 

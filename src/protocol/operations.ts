@@ -12,7 +12,7 @@ import { checkNames, FIELD_CHECKS, type Fields, type FieldTypes } from './fields
 import type { Assignment, GroupInfo, GroupSummary, LockInfo } from './groups.ts';
 import type { AdmissionExport, ParcelExport } from './job-copies.ts';
 import type { FoundJobs, JobDetails, ListedJob } from './job-details.ts';
-import type { JobStatus } from './job-history.ts';
+import type { JobStatus, Throughput } from './job-history.ts';
 import type { LaterList } from './later.ts';
 import type { Decided, OpenTransactions, PreparedInfo, PreparedList } from './outbox.ts';
 import type { LogEndList, Overview } from './overview.ts';
@@ -109,6 +109,7 @@ interface ResultTypes {
   readonly jobStatus: JobStatus;
   readonly job: JobDetails;
   readonly foundJobs: FoundJobs;
+  readonly throughput: Throughput;
   readonly answered: Answered;
   readonly jobExport: JobExport;
   readonly admissionExport: AdmissionExport;
@@ -622,6 +623,15 @@ export const QUEUE_OPERATIONS = {
     fields: { topic: 'text', queue: 'text', partial: 'flag?', completed: 'flag?' },
     result: 'queue',
     level: 3,
+  },
+  queueThroughput: {
+    http: 'GET /v1/topics/:topic/queues/:queue/throughput',
+    status: 200,
+    effect: 'none',
+    permission: 'describe',
+    fields: { topic: 'text', queue: 'text', intervals: 'count?', intervalMs: 'count?' },
+    result: 'throughput',
+    level: 12,
   },
   deleteQueue: {
     http: 'DELETE /v1/topics/:topic/queues/:queue',

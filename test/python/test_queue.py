@@ -145,6 +145,8 @@ def test_an_old_node_refuses_the_defaults_but_serves_an_existing_queue(last_node
         mails = client.queue("mails")
         job = mails.enqueue(1).id
         assert mails.counts() == {"waiting": 1, "running": 0, "postponed": 0, "dead": 0}
+        with fails_with("UNSUPPORTED"):
+            mails.throughput()
         with working(mails, lambda job: job.value + 1):
             assert mails.result(job) == 2
 
@@ -169,6 +171,9 @@ def test_a_queue_counts_lists_and_changes_its_jobs(either, name):
         eventually(lambda: queue.counts() == {"waiting": 0, "running": 0, "postponed": 0, "dead": 1, "completed": 3})
     assert sorted(job["value"] for job in queue.list_jobs("completed", values=True)) == [1, 2, 3]
     assert len(queue.list_jobs("completed", skip=1, count=1)) == 1
+    eventually(lambda: sum(queue.throughput()["dead"]) == 1)
+    days = queue.throughput(intervals=2, interval_ms=86_400_000)
+    assert (len(days["completed"]), sum(days["completed"]), days["intervalMs"]) == (2, 3, 86_400_000)
     assert "value" not in queue.get_job(jobs[3])
     queue.set(paused=True)
     assert (queue.remove_completed_jobs(jobs[0]), queue.remove_completed_jobs(all=True)) == (1, 2)

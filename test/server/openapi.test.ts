@@ -191,6 +191,7 @@ async function useQueues(call: Call): Promise<void> {
     const page = await call('listJobs', { ...queue, state, values: true, newest: true, skip: 0 });
     expect(page.jobs[0].record, state).toBeDefined();
   }
+  expect((await call('queueThroughput', { ...queue, intervals: 2, intervalMs: 86_400_000 })).completed).toContain(1);
   expect(await call('removeCompletedJobs', { ...queue, all: true })).toMatchObject({ records: 1 });
   await call('setQueue', { ...queue, ratePerSecond: 0.5, ratePerKey: 1.5 });
   await call('setQueue', { ...queue, ratePerSecond: null, ratePerKey: null });

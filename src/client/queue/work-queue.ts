@@ -10,6 +10,7 @@ import {
   nameProblem,
   shown,
   sumOfCounts,
+  type Throughput,
 } from '../../protocol/index.ts';
 import type {
   Admin,
@@ -20,6 +21,7 @@ import type {
   QueueInfo,
   RedriveOptions,
   RemoveCompletedOptions,
+  ThroughputOptions,
 } from '../admin.ts';
 import { requiringNewFields } from '../connection/new-fields.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
@@ -127,6 +129,8 @@ export interface WorkQueue<V, K = Uint8Array, In = V> {
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
   /** Counts the jobs of all partitions by state. */
   counts(options?: CallOptions): Promise<QueueCounts>;
+  /** Counts the retained jobs that completed or died in each recent interval. */
+  throughput(options?: ThroughputOptions): Promise<Throughput>;
   /** Returns the job with this id or name, with its decoded value of up to 64 KiB. @throws LogError NOT_FOUND */
   getJob(job: string | JobName<K>, options?: CallOptions): Promise<WithValue<JobDetails, V>>;
   /** Lists the jobs of one state, or all unfinished ones. With `values`, each has its decoded value. */
@@ -285,6 +289,10 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
     const partial = await describe({ completed: true, partial: true });
     const { partitions, completed } = partial.missing === undefined ? partial : await describe({});
     return { ...sumOfCounts(partitions.map((partition) => partition.jobs ?? jobCountsOf(partition))), completed };
+  }
+
+  throughput(options?: ThroughputOptions): Promise<Throughput> {
+    return this.#host.admin.queueThroughput(this.#ref.topic, this.name, options);
   }
 
   async getJob(job: string | JobName<K>, options?: CallOptions): Promise<WithValue<JobDetails, V>> {

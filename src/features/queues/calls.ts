@@ -16,6 +16,7 @@ import type {
 } from '../../protocol/index.ts';
 import type { HistoryState } from './history/entries.ts';
 import type { DeadLetterRef } from './machine/index.ts';
+import type { Intervals } from './pages/intervals.ts';
 import type { Place } from './pages/merge.ts';
 
 export type TakeRequest = Omit<TakeBody, 'kind' | 'topic' | 'partition' | 'queue'>;
@@ -96,6 +97,7 @@ export interface FinishedQuery extends RankQuery {
 interface Types {
   readonly unsettledQuery: UnsettledQuery;
   readonly finishedQuery: FinishedQuery;
+  readonly intervals: Intervals;
   readonly carriedQuery: CarriedQuery;
   readonly take: TakeRequest;
   readonly takenRange: TakenRange;
@@ -164,6 +166,21 @@ const ROWS = {
     form: 'flushesHistory',
     fields: { groupId: 'count', queue: 'text', flushesHistory: 'flag' },
     answer: { isFlushed: 'flag' },
+    isRepeatable: true,
+  },
+  // The next two calls need feature level 12. The first goes to a partition of the steps topic. See completedIn().
+  'count-completed': {
+    method: 'take',
+    form: 'completedIn',
+    fields: { groupId: 'count', topicId: 'count', queue: 'text', completedIn: 'intervals' },
+    answer: { pairs: 'count[]' },
+    isRepeatable: true,
+  },
+  'count-dead': {
+    method: 'take',
+    form: 'deadIn',
+    fields: { groupId: 'count', queue: 'text', deadIn: 'intervals' },
+    answer: { pairs: 'count[]' },
     isRepeatable: true,
   },
   // A leader of 0.3.0 takes this call for `describe-queue`, and answers without `jobs`.
@@ -341,6 +358,7 @@ export type QueueCalls = CallTable<typeof ROWS, Types>;
 export const QUEUE_CALLS: QueueCalls = defineCalls<typeof ROWS, Types>(ROWS, {
   unsettledQuery: isObject,
   finishedQuery: isObject,
+  intervals: isObject,
   carriedQuery: isObject,
   take: isObject,
   takenRange: isObject,

@@ -35,6 +35,7 @@ import { JobOperations } from './job-operations.ts';
 import { findJobs } from './job-search.ts';
 import { exportJobs, importJobs } from './job-transfer.ts';
 import { IMPORT_LEVEL } from './machine/index.ts';
+import { throughputOf } from './pages/throughput.ts';
 import { exportAdmission, exportParcels, importAdmission, importParcel } from './partition-transfer.ts';
 import { changedSettings, differencesOf, expectQueue, newSettings, queueIn, settingsOf } from './settings.ts';
 import { queueVersionOf } from './versions.ts';
@@ -141,6 +142,10 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       return { ...partition, jobs: jobCountsOf(partition, due) };
     });
     return { topic: name, ...settings, workers: workers.size, partitions, ...(missing.length > 0 && { missing }) };
+  }
+
+  queueThroughput(fields: FieldsOf<'queueThroughput'>): Promise<ResultOf<'queueThroughput'>> {
+    return throughputOf(this.#context, fields);
   }
 
   listQueues({ topic: name }: FieldsOf<'listQueues'>): ResultOf<'listQueues'> {

@@ -108,6 +108,8 @@ export class Queues implements Feature {
       'list-jobs': (leader, request) => leader.listJobs(request),
       'find-unsettled': (leader, request) => leader.findUnsettled(request),
       'find-finished': (leader, request) => this.#finished.answer(leader.log, request),
+      'count-completed': (leader, request) => this.#finished.countCompleted(leader.log, request),
+      'count-dead': (leader, request) => leader.countDead(request),
       'live-streams': async (leader, { liveAmong }) => ({ live: await liveStreamsAmong(context, leader, liveAmong) }),
       'flush-history': (leader, { queue }) => leader.flushHistory(queue),
       'inspect-jobs': async (leader, request) => {

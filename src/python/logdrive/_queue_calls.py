@@ -35,6 +35,19 @@ class QueueCalls:
             counts.update(partition["jobs"])
         return dict(counts) | ({} if queue.get("completed") is None else {"completed": queue["completed"]})
 
+    async def throughput(self, intervals: int, interval_ms: float) -> Json:
+        check_range("intervals", intervals, 1, _COUNT_MAX)
+        length_ms = milliseconds("interval_ms", interval_ms, 1)
+        path = route(*self._path, "throughput", intervals=intervals, intervalMs=length_ms)
+        try:
+            counts: Json = await self._transport.send(Request("GET", path))
+        except LogError as error:
+            # A missing topic or queue has a code of its own, so the node lacks the route.
+            if error.code != "NOT_FOUND":
+                raise
+            raise LogError("UNSUPPORTED", "The node is too old to count jobs per interval: upgrade it.") from error
+        return counts
+
     async def list_jobs(self, state: str, values: bool, newest: bool | None, skip: int, count: int) -> list[Json]:
         check_range("skip", skip, 0, _COUNT_MAX)
         check_range("count", count, 1, _COUNT_MAX)

@@ -145,6 +145,10 @@ class Queue:
         """Count the jobs of all partitions by state, including the completed ones that the history has."""
         return run(self._calls.counts())
 
+    def throughput(self, *, intervals: int = 60, interval_ms: float = 60_000) -> Json:
+        """Count the retained jobs that `completed` or became `dead` in each recent interval, oldest first."""
+        return run(self._calls.throughput(intervals, interval_ms))
+
     def list_jobs(
         self, state: str, *, values: bool = False, newest: bool | None = None, skip: int = 0, count: int = 100
     ) -> list[Json]:

@@ -92,7 +92,7 @@ export const SECTIONS: readonly Section[] = [
     introduction: 'Create and inspect queues, handle dead jobs, and manage [delayed](later.md) and prepared records.',
     example: 'redriving',
     items: admin(
-      'ensureQueue setQueue listQueues describeQueue deleteQueue listJobs getJob findJobs runJob redriveQueue dropJobs removeCompletedJobs resolveDeadLetters listLater cancelLater resolveLater listPrepared decidePrepared',
+      'ensureQueue setQueue listQueues describeQueue queueThroughput deleteQueue listJobs getJob findJobs runJob redriveQueue dropJobs removeCompletedJobs resolveDeadLetters listLater cancelLater resolveLater listPrepared decidePrepared',
     ),
   },
   {

@@ -75,7 +75,7 @@ export class FinishedIndex {
     return true;
   }
 
-  rowsOf(queue: string, state: HistoryState): Pick<SortedRows, 'size' | 'countBelow' | 'slice'> {
+  rowsOf(queue: string, state: HistoryState): Pick<SortedRows, 'size' | 'countBelow' | 'ranksOf' | 'slice'> {
     return this.#queues.get(queue)?.[state] ?? NO_ROWS;
   }
 

@@ -11,6 +11,7 @@ import type { Partition } from '../../../partition/index.ts';
 import { LogError, stepsTopicOf } from '../../../protocol/index.ts';
 import type { QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
+import { completedIn } from '../pages/intervals.ts';
 import { FinishedIndex } from './finished-index.ts';
 
 interface Indexed {
@@ -59,13 +60,7 @@ export class FinishedIndexes {
     log: Pick<TopicLog, 'isLeading'>,
     { groupId, topicId, queue, finished: query }: CallOf<'find-finished', QueueCalls>,
   ): Promise<AnswerOf<'find-finished', QueueCalls>> {
-    const { host } = this.#context;
-    // A deposed leader lacks the latest histories and deletions.
-    await expectLeading(log);
-    const [partition, topic] = [host.get(groupId), host.catalog.topicById(topicId)];
-    if (partition === undefined || topic === undefined) throw new LogError('NOT_LEADER');
-    const { index } = this.#indexOf(partition, topic);
-    await index.catchUp();
+    const index = await this.#currentIndex(log, groupId, topicId);
     const { state, jobKey, place, isNewest = false, skip = 0, max = 0 } = query;
     const table = index.rowsOf(queue, state);
     const total = table.size;
@@ -75,6 +70,27 @@ export class FinishedIndexes {
       ? table.slice(below - skip - max, below - skip).reverse()
       : table.slice(below + skip, below + skip + max);
     return { total, below, rows: rows.flat() };
+  }
+
+  async countCompleted(
+    log: Pick<TopicLog, 'isLeading'>,
+    { groupId, topicId, queue, completedIn: intervals }: CallOf<'count-completed', QueueCalls>,
+  ): Promise<AnswerOf<'count-completed', QueueCalls>> {
+    const index = await this.#currentIndex(log, groupId, topicId);
+    // This node may lead many partitions, and all are asked at once.
+    await this.#context.nextTick();
+    return { pairs: completedIn(index.rowsOf(queue, 'completed'), intervals) };
+  }
+
+  async #currentIndex(log: Pick<TopicLog, 'isLeading'>, groupId: number, topicId: number): Promise<FinishedIndex> {
+    const { host } = this.#context;
+    // A deposed leader lacks the latest histories and deletions.
+    await expectLeading(log);
+    const [partition, topic] = [host.get(groupId), host.catalog.topicById(topicId)];
+    if (partition === undefined || topic === undefined) throw new LogError('NOT_LEADER');
+    const { index } = this.#indexOf(partition, topic);
+    await index.catchUp();
+    return index;
   }
 
   #indexOf(partition: Partition, topic: CatalogTopic): Indexed {

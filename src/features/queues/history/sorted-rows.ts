@@ -38,6 +38,16 @@ export class SortedRows {
     return count;
   }
 
+  /** For each of these ascending values, the number of rows with less in their first column. It takes one pass. */
+  ranksOf(firsts: readonly number[]): number[] {
+    let [at, passed] = [0, 0];
+    return firsts.map((first) => {
+      for (const end = this.#chunkOf(first, 0); at < end; at += 1) passed += this.#chunks[at]!.rows;
+      const chunk = this.#chunks[at];
+      return passed + (chunk === undefined ? 0 : this.#positionIn(chunk, first, 0));
+    });
+  }
+
   /** The rows with a rank in [from, to). */
   slice(from: number, to: number): number[][] {
     const found: number[][] = [];

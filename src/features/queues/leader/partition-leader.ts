@@ -26,6 +26,7 @@ import {
   REDRIVE,
   rangesOf,
 } from '../machine/index.ts';
+import { deadIn } from '../pages/intervals.ts';
 import { queueIn } from '../settings.ts';
 import { Admission } from './admission.ts';
 import { adoptLetters } from './adoption.ts';
@@ -256,6 +257,15 @@ export class PartitionLeader implements Leader {
       return block === undefined ? job : { ...job, blockedBy: block.blockedBy };
     });
     return { ...counts, tail: view.tail, jobs };
+  }
+
+  async countDead(request: CallOf<'count-dead', QueueCalls>): Promise<AnswerOf<'count-dead', QueueCalls>> {
+    const { queue: name, deadIn: intervals } = request;
+    const leader = this.expectQueue(name);
+    await this.#adopt(name);
+    await expectLeading(this.log);
+    const table = (): Queue['dead'] => this.#viewOf(leader, name).queue.dead;
+    return { pairs: await deadIn(table, intervals, () => this.#context.nextTick()) };
   }
 
   async flushHistory(name: string): Promise<AnswerOf<'flush-history', QueueCalls>> {

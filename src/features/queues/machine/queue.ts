@@ -146,7 +146,7 @@ export class Queue {
     return this.#postponed;
   }
 
-  get dead(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'offsetsIn' | 'countBelow'> {
+  get dead(): Pick<JobTable, 'size' | 'get' | 'has' | 'from' | 'within' | 'offsetsIn' | 'countBelow'> {
     return this.#dead;
   }
 

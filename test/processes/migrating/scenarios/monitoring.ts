@@ -3,7 +3,7 @@ import { connect, json } from '../../../../src/client/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 import { activeFields, inTrace } from '../../../support/open-telemetry.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
-import { HOUR_MS, type Scenarios } from '../support/scenario.ts';
+import { HOUR_MS, QUIET, type Scenarios } from '../support/scenario.ts';
 
 const TRACE = '1'.repeat(32);
 const CALLER = { traceparent: `00-${TRACE}-${'2'.repeat(16)}-01` };
@@ -33,6 +33,8 @@ function traceOf(fields: unknown): Record<string, unknown> {
   const { traceparent } = fields as Fields;
   return { trace: traceparent!.split('-')[1], hasOwnSpan: traceparent !== CALLER.traceparent };
 }
+
+const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
 
 /** The value of the first sample of a metrics page that matches. */
 function sampleOf(page: string, series: RegExp): number | undefined {
@@ -113,6 +115,40 @@ export const MONITORING: Scenarios = {
     },
     same: { waiting: 2 },
     differs: { completed: { bullmq: 1, logdrive: undefined } },
+  },
+
+  'Counts per minute': {
+    async bullmq(side) {
+      const queue = side.queue();
+      for (const value of ['good', 'good', 'bad']) await queue.add('mail', value);
+      const metrics = { maxDataPoints: 10_080 };
+      side.work(queue, (job) => (job.data === 'bad' ? Promise.reject(new Error('no stamps')) : 'sent'), { metrics });
+      await side.reach(queue, 'completed', 2);
+      await side.reach(queue, 'failed', 1);
+      // A minute gets its data point only when a job ends in a later one. The total has all jobs.
+      const totals = () =>
+        Promise.all(['completed', 'failed'].map(async (state) => (await queue.getMetrics(state)).meta.count));
+      const counted = await totals();
+      for (const state of ['completed', 'failed']) await queue.clean(0, 0, state);
+      return { counted, afterRemoval: await totals() };
+    },
+    async logdrive(side) {
+      const queue = await side.queue({ maxDeliveries: 1 });
+      await queue.enqueue(['good', 'good', 'bad'].map((value) => ({ value })));
+      queue.work((job) => (job.value === 'bad' ? Promise.reject(new Error('no stamps')) : 'sent'), QUIET);
+      await side.reach(queue, 'completed', 2);
+      await side.reach(queue, 'dead', 1);
+      const totals = async (): Promise<number[]> => {
+        const { completed, dead } = await queue.throughput({ intervals: 10_080 });
+        return [sum(completed), sum(dead)];
+      };
+      const counted = await totals();
+      await queue.removeCompletedJobs({ all: true });
+      await queue.dropJobs({ state: 'dead' });
+      return { counted, afterRemoval: await totals() };
+    },
+    same: { counted: [2, 1] },
+    differs: { afterRemoval: { bullmq: [2, 1], logdrive: [0, 0] } },
   },
 
   Traces: {

@@ -57,6 +57,7 @@ export interface Queue extends Closable {
   upsertJobScheduler(id: string, times: object, job?: object): Promise<unknown>;
   getJobSchedulers(): Promise<{ readonly key: string; readonly next: number }[]>;
   removeJobScheduler(id: string): Promise<boolean>;
+  getMetrics(state: string): Promise<{ readonly meta: { readonly count: number }; readonly data: readonly number[] }>;
   exportPrometheusMetrics(): Promise<string>;
 }
 
