@@ -28,6 +28,7 @@ import type { Files } from './files.ts';
 import { type BackupSource, type WholeBackup, withBackup } from './reader.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
 import { savedItems } from './saved-state.ts';
+import { raisedSizeLimit } from './size-limit.ts';
 import { type BackupSummary, type Report, readSummarizedItems, summaryOf } from './summary.ts';
 
 export interface RestoreOptions {
@@ -118,11 +119,18 @@ async function createTopic(restoring: Restoring, at: number): Promise<CreatedTop
   const streamsFrom = topic.streamsFrom?.map((from, partition) =>
     Math.min(from, backup.end.topics[at]![partition]!.tail),
   );
+  const maxBytes = raisedSizeLimit(file, at);
+  if (maxBytes !== undefined) {
+    const what = `retention.maxBytes is ${maxBytes} instead of ${topic.retention.maxBytes}`;
+    const why = 'because the increments may have records that were compacted or erased since';
+    report.warn(`${topic.name}: ${what}, ${why}. Set it back once this cluster has removed those`);
+  }
+  const retention = { ...topic.retention, ...(maxBytes !== undefined && { maxBytes }) };
   const create = async (mirrorEpoch: number | undefined): Promise<CreatedTopic> => {
     const partitions = partitionsOf(file, at, mirrorEpoch);
     const firstOffsets = partitions.map(({ firstOffset }) => firstOffset);
     const spec = specOf(
-      { ...topic, ...(streamsFrom && { streamsFrom }) },
+      { ...topic, retention, ...(streamsFrom && { streamsFrom }) },
       firstOffsets,
       restoring.replicas ?? Math.min(topic.replicas, nodes),
     );
@@ -130,7 +138,7 @@ async function createTopic(restoring: Restoring, at: number): Promise<CreatedTop
     const copy = mirrorEpoch !== undefined && { mirror, timelines: historyOf(topic, clusterId) };
     const info = await sendRetention(
       spec.retention,
-      (retention) => client.admin.createTopic({ ...spec, ...copy, retention }),
+      (sent) => client.admin.createTopic({ ...spec, ...copy, retention: sent }),
       ({ message }) => report.warn(`${topic.name}: retention.trimDeleted was not restored. Set it again. ${message}`),
     );
     return { info, isCopy: mirrorEpoch !== undefined, partitions };

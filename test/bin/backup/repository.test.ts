@@ -12,6 +12,7 @@ import {
   restorePoint,
 } from '../../../bin/backup/repository/restore-point.ts';
 import { StoreError } from '../../../bin/backup/store.ts';
+import { SerialQueue } from '../../../src/base/serial-queue.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import { type Client, nodePlatform, type ReadOptions, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -205,6 +206,38 @@ describe('increments', () => {
     expect(await site.verified()).toEqual(['full', 'increment']);
     expect(await site.restored(LATEST, 'keys')).toEqual(['kept', 'new']);
     expect(await listOf(site.scene.target.admin.listStreams('chats'))).toMatchObject([{ stream: 'kept' }]);
+  });
+
+  test('lose no live record to a size limit that the erased ones exceed', async () => {
+    await using site = await Site.start();
+    const { source, target, eu, us } = site.scene;
+    await source.admin.createTopic({ name: 'chats', streams: true, partitions: 1, retention: { maxBytes: 100_000 } });
+    const chats = source.topic('chats', utf8);
+    await chats.append({ key: 'kept', value: 'kept' });
+    for (const key of ['a', 'b', 'c']) {
+      await chats.append({ key, value: key.repeat(60_000) });
+      await site.save();
+      await chats.stream(key).delete();
+      const isErased = async (): Promise<boolean> => {
+        await eu.advance(DAY_MS / 4);
+        return (await chats.stream(key).info()).erased === true;
+      };
+      await eventually(isErased, { what: 'erasing', timeoutMs: 100_000, pollMs: 5_000 });
+    }
+    await site.save();
+    expect(await valuesOf(source, 'chats')).toContain('kept');
+    // Each batch fills a segment, as 64 MiB would.
+    const appends = new SerialQueue();
+    const client = intercepted(target, (method, [name], call) =>
+      method === 'append' ? appends.run(() => call().finally(() => target.admin.snapshot(name as string, 0))) : call(),
+    );
+    await site.restore({ client });
+    await us.advance(10_000);
+    await sleep(nodePlatform.timers, 5_000);
+    expect(await listOf(target.admin.listStreams('chats'))).toMatchObject([{ stream: 'kept' }]);
+    expect(site.scene.lines).toContainEqual(
+      expect.stringMatching(/chats: retention.maxBytes is \d+ instead of 100000/),
+    );
   });
 
   test('end after a week, when they outweigh their full backup, or on request', async () => {
