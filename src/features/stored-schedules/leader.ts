@@ -24,7 +24,7 @@ import {
   type Rights,
   type StoredSchedule,
 } from '../../protocol/index.ts';
-import { redefined, requested, type Times } from '../../protocol/schedule/index.ts';
+import { advanced, redefined, requested, type Times, withDueOwed } from '../../protocol/schedule/index.ts';
 import type { Authors } from './authors.ts';
 import type { ScheduleCalls } from './calls.ts';
 import { describe } from './descriptions.ts';
@@ -84,7 +84,9 @@ export class ScheduleLeader implements Leader {
     const { progress } = before;
     // Unset fields are missing from a call, and must still replace the old ones.
     const { cron, everyMs, timeZone, missed } = times;
-    const state = { ...redefined(progress.state, { cron, everyMs, timeZone, missed }, nowMs), failure: undefined };
+    // New times would make the runs of a pause owed ones.
+    const current = progress.pausedBy === 'user' ? advanced(progress.state, nowMs) : progress.state;
+    const state = { ...redefined(current, { cron, everyMs, timeZone, missed }, nowMs), failure: undefined };
     const hadEnded = progress.finishedMs !== undefined || progress.isRevoked === true;
     return { ...progress, state, isRevoked: undefined, skipUntilMs: hadEnded ? nowMs : progress.skipUntilMs };
   }
@@ -103,11 +105,15 @@ export class ScheduleLeader implements Leader {
   #changed({ name, progress }: Row, action: string): NewProgress {
     const nowMs = this.#context.env.clock.nowMs();
     const { state, pausedBy, finishedMs } = progress;
-    if (action === 'pause') return { ...progress, pausedBy: 'user' };
+    if (action === 'pause') {
+      return pausedBy === 'user' ? progress : { ...progress, pausedBy: 'user', state: withDueOwed(state, nowMs) };
+    }
     if (action === 'resume') {
       // The runs since a backup count as missed, because nobody has chosen to leave them out.
       if (pausedBy !== 'user') return { ...progress, pausedBy: undefined };
-      return { ...progress, pausedBy: undefined, skipUntilMs: nowMs, state: { ...state, failure: undefined } };
+      const resumed = { ...progress, pausedBy: undefined, state: { ...advanced(state, nowMs), failure: undefined } };
+      // The runs that were due before the pause are skipped too, unless every run must happen.
+      return state.missed === 'all' ? resumed : { ...resumed, skipUntilMs: nowMs };
     }
     if (action !== 'run') throw new LogError('UNSUPPORTED', `This node cannot ${action} a schedule.`);
     if (finishedMs !== undefined) throw new LogError('INVALID', `Schedule "${name}" has had all its runs.`);

@@ -183,6 +183,20 @@ export function skippedUntil(state: ScheduleState, atMs: number): ScheduleState 
   return dueMs === undefined ? state : settledUntil(state, dueMs);
 }
 
+/** Turns the due runs of the current times into owed ones, which advanced() does not skip. */
+export function withDueOwed(state: ScheduleState, nowMs: number): ScheduleState {
+  const { cron, everyMs, timeZone, afterMs, failedMs = 0 } = state;
+  const untilMs = runUntil(state, Math.max(nowMs, failedMs));
+  if (untilMs === undefined) return state;
+  const owed = [...owedOf(state), { cron, everyMs, timeZone, afterMs, untilMs }];
+  return { ...state, afterMs: untilMs, owed: owed.slice(-OWED_PERIODS_MAX) };
+}
+
+/** Skips the due runs of the current times. Owed runs stay. */
+export function advanced(state: ScheduleState, nowMs: number): ScheduleState {
+  return { ...state, afterMs: runUntil(state, nowMs) ?? state.afterMs };
+}
+
 /** An interval counts from its cursor, so a run that precedes the series, such as an extra one, must not move it. */
 function cursorAfter(series: Series, dueMs: number): number {
   return dueMs < runAfter(series) ? series.afterMs : dueMs;

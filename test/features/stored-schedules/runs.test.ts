@@ -88,6 +88,32 @@ test('a pause outlasts a replacement, and its runs are skipped', async () => {
   await expect(root.runSchedule('digest')).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
+test.each([
+  ['all', 3],
+  ['one', 0],
+] as const)("of three runs that failed before a pause, missed: '%s' makes %i after it", async (missed, runs) => {
+  const { admin, pass, root } = await startScene();
+  await admin.createTopic({ name: 'chats', streams: true });
+  const stream = root.topic('chats', utf8).stream('ann');
+  await stream.append('hello');
+  await stream.close();
+  const record = { topic: 'chats', key: 'ann', value: 'ping' };
+  await admin.storeSchedule('ping', { ...HOURLY, missed }, record);
+  await pass(3.5 * HOUR_MS);
+  for (let hour = 0; hour < 2; hour += 1) {
+    await admin.pauseSchedule('ping');
+    await pass(HOUR_MS);
+  }
+  await admin.storeSchedule('ping', { everyMs: 2 * HOUR_MS, missed }, record);
+  await pass(3 * HOUR_MS);
+  await stream.delete();
+  await admin.resumeSchedule('ping');
+  await pass(0);
+  expect(await admin.describeSchedule('ping')).toMatchObject({ runs, status: 'waiting' });
+  await pass(HOUR_MS);
+  expect(await admin.describeSchedule('ping')).toMatchObject({ runs: runs + 1 });
+});
+
 test('a run adds no job while its name is taken, and its job has its options', async () => {
   const { admin, pass, root, values } = await startScene();
   await admin.ensureQueue({ topic: 'mails', name: 'send' });
