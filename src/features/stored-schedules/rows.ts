@@ -7,10 +7,12 @@ import type { InternalLog } from '../../node/index.ts';
 import { LogError, STORED_SCHEDULES_BYTES_MAX } from '../../protocol/index.ts';
 import { nextDueMs, sharedIdOf, skippedUntil } from '../../protocol/schedule/index.ts';
 import {
+  type Author,
   bytesOf,
   type Definition,
   encodeScheduleCommand,
   type Progress,
+  payerOf,
   type Row,
   type ScheduleCommand,
   type ScheduleTable,
@@ -76,7 +78,7 @@ export class Rows {
       return before;
     }
     const growth = Math.max(0, bytesOf(row) - (before?.bytes ?? 0));
-    if (growth > 0) this.#expectRoom(definition, growth);
+    if (growth > 0) this.#expectRoom(payerOf(definition), growth);
     this.#pendingBytes += growth;
     try {
       await this.#commit({ kind: 'put', ...row });
@@ -111,7 +113,7 @@ export class Rows {
     };
   }
 
-  #expectRoom({ author }: Definition, growth: number): void {
+  #expectRoom(author: Author, growth: number): void {
     const added = this.#pendingBytes + growth;
     const own = (this.table.bytesByAuthor.get(author.name) ?? 0) + added;
     if (usedFraction(own, this.table.bytes + added, STORED_SCHEDULES_BYTES_MAX) <= 1) return;

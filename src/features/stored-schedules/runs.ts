@@ -36,7 +36,7 @@ import {
   type Target,
 } from '../../protocol/schedule/index.ts';
 import type { Authors } from './authors.ts';
-import type { Row } from './machine/index.ts';
+import { payerOf, type Row } from './machine/index.ts';
 import type { Rows } from './rows.ts';
 import { batchOf, jobOf } from './stored-record.ts';
 
@@ -126,7 +126,7 @@ export class Runs {
     const { state } = sent.progress;
     try {
       const append = (): Promise<unknown> =>
-        this.#authors.append(author, { ...requestOf(state, target), ...batchOf(job, env.clock.nowMs()) });
+        this.#authors.append(payerOf(definition), { ...requestOf(state, target), ...batchOf(job, env.clock.nowMs()) });
       await this.#rows.sliced(append);
     } catch (error) {
       if (!LogError.is(error)) throw error;

@@ -8,7 +8,7 @@ import {
   TIME_MS_MAX,
   TOKEN_BYTES_MAX,
 } from '../../protocol/index.ts';
-import { decodeState, encodeState } from '../../protocol/schedule/index.ts';
+import { decodeState, encodeState, runAfter, type ScheduleState, type Series } from '../../protocol/schedule/index.ts';
 import type { Author, Definition, Row } from './machine/index.ts';
 import type { NewProgress } from './rows.ts';
 import { jobOf, storedRecordOf } from './stored-record.ts';
@@ -51,8 +51,6 @@ export function carriedIn(data: string, producerId: string): Carried {
   if (pausedBy !== undefined && pausedBy !== 'user' && pausedBy !== 'restore') {
     throw new LogError('INVALID', 'pausedBy must be user or restore');
   }
-  const { cron, everyMs, timeZone = 'UTC', missed = 'one', afterMs, runs, lastMs, abandoned, failedMs, owed } = state;
-  const times = { cron, everyMs, timeZone, missed };
   return {
     definition: {
       record: storedRecordOf(jobOf(given.record)),
@@ -61,13 +59,34 @@ export function carriedIn(data: string, producerId: string): Carried {
       importer: optional('importer', authorOf),
     },
     progress: {
-      state: { ...times, id: producerId, afterMs, runs, lastMs, abandoned, failedMs, owed },
+      state: stateOf(state, producerId),
       pausedBy,
       skipUntilMs: optional('skipUntilMs', timeOf),
       isRevoked: optional('isRevoked', FIELD_CHECKS.flag) || undefined,
       finishedMs: optional('finishedMs', timeOf),
     },
   };
+}
+
+/**
+ * The rules of schedules rely on more than decodeState() checks: each owed period has a run, the periods are in order,
+ * and times are whole numbers. With a fraction, rounding can make a run its own successor.
+ */
+function stateOf(given: ScheduleState, id: string): ScheduleState {
+  const { missed = 'one', runs, abandoned } = given;
+  const [lastMs, failedMs] = [given.lastMs, given.failedMs].map((ms) => ms && Math.floor(ms));
+  const series = seriesOf(given);
+  const owed = given.owed?.map((period) => ({ ...seriesOf(period), untilMs: Math.floor(period.untilMs) }));
+  for (const [at, period] of owed?.entries() ?? []) {
+    if (runAfter(period) <= period.untilMs && period.untilMs < runAfter(owed![at + 1] ?? series)) continue;
+    throw new LogError('INVALID', 'state has owed periods that are empty or out of order');
+  }
+  return { ...series, missed, id, runs, lastMs, abandoned, failedMs, owed };
+}
+
+function seriesOf({ cron, everyMs, timeZone = 'UTC', afterMs }: Series): Series {
+  if (typeof timeZone !== 'string') throw new LogError('INVALID', 'timeZone must be a string');
+  return { cron, everyMs, timeZone, afterMs: Math.floor(afterMs) };
 }
 
 function timeOf(value: unknown, name: string): number {

@@ -1,12 +1,18 @@
 /** Whose permissions the runs of a stored schedule have, and who may see and change it. */
 // @module-tag slow
-import { describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { UserQuota } from '../../../src/api/access/quotas.ts';
 import type { Client } from '../../../src/client/index.ts';
+import { ScheduleTable } from '../../../src/features/stored-schedules/machine/index.ts';
 import { TestSigner } from '../../support/test-signer.ts';
 import { HOUR_MS, HOURLY, listOf, MAIL, type Scene, startScene } from './support.ts';
 
 const ANN = { names: ['ann-*'], append: ['mails'] };
 const FORBIDDEN = { code: 'FORBIDDEN' };
+
+afterEach(() => {
+  vi.restoreAllMocks();
+});
 
 async function startSecured(): Promise<Scene> {
   const scene = await startScene();
@@ -95,6 +101,51 @@ test('an import that names a mightier author is limited to the permissions of it
   await admin.deleteUser('eve');
   await pass(HOUR_MS);
   expect([await values('copy'), await problems()]).toEqual([['digest'], [expect.stringContaining('"eve"')]]);
+});
+
+describe('a forged import', () => {
+  const state = { ...HOURLY, timeZone: 'UTC', missed: 'one', id: '', runs: 0, afterMs: 0 };
+
+  /** Imports a schedule with the author `owner` into a copy of the user eve, and promotes that. */
+  async function forge({ admin, login }: Scene, fields: object): Promise<readonly object[]> {
+    const mirror = { source: 'eu', clusterId: 'eu', topicId: 1, epoch: 1 };
+    await admin.createTopic({ name: 'copy', mirror, timelines: [{ clusterId: 'eu', number: 1, firstOffsets: [0] }] });
+    const eve = await login('eve', { names: ['forged'], append: ['copy'], manage: ['copy'] });
+    const author = { kind: 'owner', name: 'owner' };
+    const content = JSON.stringify({ record: { value: 'a' }, author, state: JSON.stringify({ ...state, ...fields }) });
+    const schedules = [{ name: 'forged', content }];
+    const { skipped } = await eve.admin.run('importSchedules', { topic: 'copy', schedules });
+    await admin.promoteTopic('copy');
+    return skipped;
+  }
+
+  test("uses its caller's quota and share of the table", async () => {
+    const scene = await startSecured();
+    const applied = vi.spyOn(ScheduleTable.prototype, 'apply');
+    const charged = vi.spyOn(UserQuota.prototype, 'use');
+    await forge(scene, {});
+    await scene.pass(0);
+    expect(await scene.values('copy')).toEqual(['a']);
+    expect.soft(charged).toHaveBeenCalledWith('appendBytesPerSecond', expect.any(Number));
+    expect([...(applied.mock.contexts[0] as ScheduleTable).bytesByAuthor.keys()]).toEqual(['eve']);
+  });
+
+  test.each([
+    ['has no run', { afterMs: 1e14, owed: [{ ...state, untilMs: 1 }] }],
+    ['follows the current times', { owed: [{ ...state, afterMs: 1e12, untilMs: 1e13 }] }],
+  ])('is refused if an owed period %s', async (_, fields) => {
+    const scene = await startSecured();
+    const skipped = await forge(scene, fields);
+    await scene.pass(0);
+    expect(skipped).toMatchObject([{ reason: expect.stringContaining('owed periods') }]);
+  });
+
+  test('loses the fraction of a time, with which the search for the latest run would not end', async () => {
+    const scene = await startSecured();
+    await forge(scene, { afterMs: 1e12 + 2 ** -13 });
+    await scene.pass(0);
+    expect(await scene.admin.describeSchedule('forged')).toMatchObject({ runs: 1, status: 'waiting' });
+  });
 });
 
 describe('the schedule of a token of an issuer', () => {

@@ -17,7 +17,7 @@ import {
   UnsupportedEntry,
   union,
 } from '../../../machines/index.ts';
-import type { Definition, Progress, Row, ScheduleCommand } from './types.ts';
+import type { Author, Definition, Progress, Row, ScheduleCommand } from './types.ts';
 
 const VERSION = 1;
 /** How much of a snapshot is encoded or decoded between two yields. */
@@ -43,6 +43,11 @@ export function encodeScheduleCommand(command: ScheduleCommand): Uint8Array {
 export function bytesOf({ name, definition, progress }: Row): number {
   const progressBytes = Math.max(PROGRESS_BYTES_MIN, JSON.stringify(progress).length);
   return name.length + Buffer.byteLength(JSON.stringify(definition)) + progressBytes;
+}
+
+/** Whose share of the limit and whose quota a schedule uses. An importer may have named any author. */
+export function payerOf({ author, importer }: Definition): Author {
+  return importer ?? author;
 }
 
 export interface SizedRow extends Row {
@@ -90,7 +95,8 @@ export class ScheduleTable implements StateMachine {
     this.#charge(definition, bytes);
   }
 
-  #charge({ author }: Definition, bytes: number): void {
+  #charge(definition: Definition, bytes: number): void {
+    const author = payerOf(definition);
     const own = (this.#bytesByAuthor.get(author.name) ?? 0) + bytes;
     if (own === 0) this.#bytesByAuthor.delete(author.name);
     else this.#bytesByAuthor.set(author.name, own);
