@@ -137,6 +137,13 @@ def test_other_settings_are_refused_without_update(client, either, name):
     assert not any(map(settings_of(client, name).get, ["perKey", "maxCrashes"]))
 
 
+def test_a_dead_letter_topic_that_an_update_adds_has_bounded_retention(client, either, name):
+    either.queue(name, dead_letters=False)
+    for _ in range(2):
+        either.queue(name, dead_letters=f"{name}.dead", keep_dead_ms=DAY, update=True)
+        assert retention_of(client, name)[2] == {"maxAgeMs": DAY}
+
+
 def test_an_old_node_refuses_the_defaults_but_serves_an_existing_queue(last_node):
     with last_node.client() as client:
         with fails_with("UNSUPPORTED"):

@@ -88,8 +88,11 @@ class QueueSetup {
     const existing = (await this.#find()) ?? (await this.#create());
     if (existing === undefined) return;
     const changes = this.#changesOf(existing);
-    const specs = this.#topics(this.#options, this.#options.deadLetters ?? existing.deadLetters);
-    await Promise.all(specs.map((spec) => this.#reconcile(spec)));
+    const deadLetters = this.#options.deadLetters ?? existing.deadLetters;
+    // The node would create a missing topic itself, without the right retention.
+    const addsTopic = changes.some(([setting, value]) => (setting === 'deadLetters' || setting === 'history') && value);
+    if (addsTopic) await this.#ensureTopics(deadLetters);
+    else await Promise.all(this.#topics(this.#options, deadLetters).map((spec) => this.#reconcile(spec)));
     if (changes.length > 0) await this.#admin.setQueue(this.#name, this.#name, Object.fromEntries(changes), this.#call);
   }
 
@@ -108,17 +111,7 @@ class QueueSetup {
   /** @returns the queue if a concurrent call may have created it with other settings. */
   async #create(): Promise<QueueSettings | undefined> {
     const name = this.#name;
-    const { partitions, keepFinishedMs = 7 * DAY_MS, keepDeadMs = 30 * DAY_MS } = this.#options;
-    const deadLetters = deadLettersOf(name, this.#options.deadLetters);
-    const given = this.#topics(this.#options, deadLetters);
-    const ensure = async (spec: TopicSpec): Promise<number> => {
-      const topic = await this.#admin.ensureTopic(spec, this.#call);
-      if (!topic.created) await this.#reconcile(given.find((one) => one.name === spec.name)!);
-      return topic.partitions.length;
-    };
-    const [jobs, steps, dead] = this.#topics({ keepFinishedMs, keepDeadMs }, deadLetters);
-    const count = await ensure({ ...jobs!, ...(partitions !== undefined && { partitions }) });
-    await Promise.all([ensure({ ...steps!, partitions: count, streams: true }), dead && ensure(dead)]);
+    await this.#ensureTopics(deadLettersOf(name, this.#options.deadLetters));
     // A setting that is off is not sent, because a node that does not know it would refuse it.
     const all = Object.entries({ ...DEFAULTS, ...Object.fromEntries(this.#given) });
     const settings = all.filter(([setting, value]) => asStored(setting as QueueSettingName, value) !== undefined);
@@ -131,6 +124,20 @@ class QueueSetup {
     }
     // The node has compared only the settings that were sent.
     return settings.length < all.length ? await this.#find() : undefined;
+  }
+
+  /** Creates the missing topics, and reconciles the others. */
+  async #ensureTopics(deadLetters: string | false): Promise<void> {
+    const { partitions, keepFinishedMs = 7 * DAY_MS, keepDeadMs = 30 * DAY_MS } = this.#options;
+    const given = this.#topics(this.#options, deadLetters);
+    const ensure = async (spec: TopicSpec): Promise<number> => {
+      const topic = await this.#admin.ensureTopic(spec, this.#call);
+      if (!topic.created) await this.#reconcile(given.find((one) => one.name === spec.name)!);
+      return topic.partitions.length;
+    };
+    const [jobs, steps, dead] = this.#topics({ keepFinishedMs, keepDeadMs }, deadLetters);
+    const count = await ensure({ ...jobs!, ...(partitions !== undefined && { partitions }) });
+    await Promise.all([ensure({ ...steps!, partitions: count, streams: true }), dead && ensure(dead)]);
   }
 
   /** The topic of the jobs, that of the steps, and that of the dead letters if there is one, with these settings. */

@@ -67,8 +67,13 @@ class QueueSetup:
         if queue is None:
             return
         changes = self._changes(queue)
-        for topic, limit, keep_ms, _ in self._topics((queue | self._given)["deadLetters"]):
-            await self._reconcile(topic, limit, keep_ms)
+        dead_letters = (queue | self._given)["deadLetters"]
+        if changes.get("deadLetters") or changes.get("history"):
+            # The node would create a missing topic itself, without the right retention.
+            await self._ensure_topics(dead_letters)
+        else:
+            for topic, limit, keep_ms, _ in self._topics(dead_letters):
+                await self._reconcile(topic, limit, keep_ms)
         if changes:
             path = route("topics", self._name, "queues", self._name, "settings")
             await self._transport.send(Request("POST", path, changes, idempotent=True))
@@ -88,14 +93,7 @@ class QueueSetup:
 
     async def _create(self) -> Json | None:
         """Return the queue if a concurrent call may have created it with other settings."""
-        partitions = self._partitions
-        for topic, limit, keep_ms, days in self._topics(self._given.get("deadLetters", f"{self._name}.dead")):
-            settings: Json = {"retention": {limit: keep_ms or days * _DAY_MS}}
-            if topic in (self._name, self._steps):
-                settings |= {"partitions": partitions, "streams": topic == self._steps or None}
-            ensured = await _admin.ensure_topic(self._transport, topic, settings, False, False, False, warns=False)
-            await self._reconcile(topic, limit, keep_ms)
-            partitions = len(ensured["partitions"])
+        await self._ensure_topics(self._given.get("deadLetters", f"{self._name}.dead"))
         wanted = _DEFAULTS | self._given
         # A setting that is off is not sent, because a node that does not know it would refuse it.
         body = {field: value for field, value in wanted.items() if _stored(field, value) is not None}
@@ -110,6 +108,17 @@ class QueueSetup:
             return other
         # The node has compared only the settings that were sent.
         return await self._find() if len(body) < len(wanted) else None
+
+    async def _ensure_topics(self, dead_letters: str | bool) -> None:
+        """Create the missing topics, and reconcile the others."""
+        partitions = self._partitions
+        for topic, limit, keep_ms, days in self._topics(dead_letters):
+            settings: Json = {"retention": {limit: keep_ms or days * _DAY_MS}}
+            if topic in (self._name, self._steps):
+                settings |= {"partitions": partitions, "streams": topic == self._steps or None}
+            ensured = await _admin.ensure_topic(self._transport, topic, settings, False, False, False, warns=False)
+            await self._reconcile(topic, limit, keep_ms)
+            partitions = len(ensured["partitions"])
 
     @property
     def _steps(self) -> str:

@@ -1,5 +1,6 @@
 /** client.queue(): what it creates, what it leaves alone, and the calls of the queue that it returns. */
 import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
+import { workerRightsOn } from '../../../bin/cli/rights.ts';
 import { Requests } from '../../../src/client/connection/requests.ts';
 import {
   type Client,
@@ -121,6 +122,29 @@ describe('creation', () => {
     await broker.idle();
     expect(values.sort()).toEqual(['dead', 'delayed', 'waiting']);
   });
+
+  test.each([true, false])(
+    'keeps the steps of sleeping and dead jobs (history: %s)',
+    { tags: 'slow' },
+    async (history) => {
+      const { broker, client } = await start();
+      const mails = await client.queue<string>('mails', { keepFinishedMs: 1_000, history });
+      const steps: string[] = [];
+      let isFixed = false;
+      mails.work(async (job) => {
+        await job.step('charge', () => void steps.push(`charge ${job.value}`));
+        if (job.value === 'asleep') await job.sleep('grace', 5 * DAY_MS);
+        else if (!isFixed) return await job.reject('no stamps');
+        steps.push(`send ${job.value}`);
+      });
+      await mails.enqueue([{ value: 'asleep' }, { value: 'dead' }]);
+      for (let day = 0; day < 6; day++) await broker.idle().then(() => broker.advance(DAY_MS));
+      isFixed = true;
+      await mails.redrive();
+      await broker.idle();
+      expect(steps.sort()).toEqual(['charge asleep', 'charge dead', 'send asleep', 'send dead']);
+    },
+  );
 });
 
 test('below feature level 12, the defaults are refused, and a queue without them works', async () => {
@@ -167,6 +191,44 @@ describe('what exists', () => {
       'mails.dead': { maxAgeMs: 60 * DAY_MS },
       'mails.steps': { streamIdleMs: DAY_MS },
     });
+  });
+
+  test('gets bounded retention for the topics that an update starts to use, also at the next start', async () => {
+    const { client } = await start();
+    await client.admin.ensureTopic({ name: 'mails', retention: { maxAgeMs: DAY_MS } });
+    await client.admin.ensureQueue({ topic: 'mails', name: 'mails', deadLetters: false });
+    await client.queue('mails', { history: true, keepFinishedMs: DAY_MS, update: true });
+    await client.queue('mails', { deadLetters: 'mails.dead', update: true });
+    const moved = { deadLetters: 'mails.failed', keepDeadMs: DAY_MS, update: true };
+    await client.queue('mails', moved);
+    expect((await stateOf(client)).topics).toEqual({
+      mails: { maxAgeMs: DAY_MS },
+      'mails.dead': { maxAgeMs: 30 * DAY_MS },
+      'mails.failed': { maxAgeMs: DAY_MS },
+      'mails.steps': { streamIdleMs: DAY_MS },
+    });
+    await client.queue('mails', moved);
+  });
+
+  test('serves a producer and a worker with only the permissions of their roles', async () => {
+    const { broker, client } = await start();
+    const options = { keepFinishedMs: DAY_MS, keepDeadMs: DAY_MS };
+    await client.queue('mails', options);
+    const queueOf = async (name: string, rights: Rights) => {
+      await client.admin.setUser({ name, ...rights });
+      return await broker
+        .client({ auth: { token: (await client.admin.createToken(name)).token } })
+        .queue('mails', options);
+    };
+    const web = await queueOf('web', { append: ['mails'], jobs: ['mails'] });
+    const mailer = await queueOf('mailer', workerRightsOn('mails'));
+    mailer.work((job) => job.waitFor('approval').then((answer) => job.step('send', () => answer)));
+    await web.enqueue(['receipt', 'reminder'].map((name) => ({ name, value: name })));
+    expect(await web.dropJobs({ name: 'reminder' })).toBe(1);
+    await web.answer({ name: 'receipt' }, 'approval', 'yes');
+    expect(await web.result({ name: 'receipt' })).toBe('yes');
+    for (const queue of [web, mailer]) expect(await queue.counts()).toMatchObject({ completed: 1 });
+    expect(await mailer.getJob({ name: 'receipt' })).toMatchObject({ value: 'receipt', result: 'yes' });
   });
 
   test.each<Rights>([{ append: ['mails'] }, { work: ['mails'] }])('needs no more than %j', async (rights) => {
