@@ -58,6 +58,7 @@ class Listeners:
         self._running: tuple[Mailbox[tuple[str, tuple[Any, ...]] | None], Task] | None = None
         #: Each of the two threads writes only one counter.
         self._queued = self._called = 0
+        self._has_warned = False
 
     @property
     def is_behind(self) -> bool:
@@ -72,6 +73,9 @@ class Listeners:
             self._running = calls, self._runtime.spawn("logdrive-listeners", self._serve(calls))
         self._queued += 1
         self._running[0].put((name, (job, *arguments)))
+        if self.is_behind and not self._has_warned:
+            self._has_warned = True
+            logger.warning("The worker of %s takes no jobs while its listeners are slow or hang.", job.topic)
 
     def close(self) -> Task | None:
         """Let the task end after the pending calls, and return it."""
