@@ -49,7 +49,6 @@ export const INSPECTING: Scenarios = {
     },
     async logdrive(side) {
       const queue = await side.queue();
-      const sinceMs = Date.now();
       await queue.enqueue({ value: 'ann', name: 'receipt' });
       const large = await queue.enqueue({ value: LARGE, afterMs: HOUR_MS });
       queue.work(() => 'sent');
@@ -57,7 +56,8 @@ export const INSPECTING: Scenarios = {
       const job = await queue.getJob({ name: 'receipt' });
       return {
         found: [job.state, job.value, job.result, job.deliveries],
-        hasTimes: sinceMs - 10 <= job.startedMs! && job.startedMs! <= job.finishedMs!,
+        // The broker's clock lags behind the machine's by the time that its start has taken.
+        hasTimes: job.record!.timestampMs <= job.startedMs! && job.startedMs! <= job.finishedMs!,
         unknown: await queue.getJob({ name: 'other' }).catch(({ code }) => code),
         hasLargeValue: (await queue.getJob(large.id)).value === LARGE,
       };

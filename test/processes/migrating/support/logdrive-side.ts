@@ -7,7 +7,8 @@ import { HOUR_MS } from './scenario.ts';
 
 export type Queue = WorkQueue<unknown, string>;
 
-export const SHORT_LEASE: QueueOptions = { holdMs: 1_000, backoffMs: [1] };
+/** A lease that only crash() ends, even if the worker's process is starved before it is killed. */
+export const SHORT_LEASE: QueueOptions = { holdMs: 60_000, backoffMs: [1] };
 
 export class LogdriveSide implements AsyncDisposable {
   readonly broker: TestBroker;
@@ -42,6 +43,8 @@ export class LogdriveSide implements AsyncDisposable {
   async crash(queue: Queue, times = 1): Promise<void> {
     for (let n = 0; n < times; n++) {
       await crashWorker('logdrive', this.broker.url!, queue.name);
+      // A longer advance would be a leap, which expires no lease.
+      while ((await queue.counts()).running > 0) await this.broker.advance(3_000);
       await this.reach(queue, 'running', 0);
     }
     await queue.set({ holdMs: HOUR_MS });
