@@ -28,6 +28,7 @@ import {
   isComplete,
   isParcel,
   removeState,
+  STORED_SCHEDULES,
 } from '../state/index.ts';
 import { firstDifference, firstMarker } from './records.ts';
 import { hashOf, type MirrorState } from './state.ts';
@@ -316,7 +317,10 @@ export class Adoption {
       const received = items.filter((item) => !isParcel(item) && receipts.wasReceived(item));
       return state.store(received.map((item) => (item.feature === DELAYED ? item : { ...item, value: null })));
     });
-    const gap = gaps.find((one) => !isComplete([one], { feature: DELAYED, topic }));
+    // A stored schedule that is not noted would run again after the next promotion, even if the source has deleted it.
+    const gap = gaps.find((one) =>
+      [DELAYED, STORED_SCHEDULES].some((feature) => !isComplete([one], { feature, topic })),
+    );
     if (gap !== undefined) throw gap.error;
   }
 

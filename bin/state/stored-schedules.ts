@@ -74,7 +74,9 @@ async function exportPages({ lookups, topics, attempt, onJobLevel, write }: Expo
         if (!prepared.has(name)) await onJobLevel(name, topic.hasJobOptions === true);
         prepared.add(name);
         await write(schedules.map(itemOf));
-        if (topic.demotion !== undefined) expectFinal(schedules);
+        // A copy keeps its demotion, but a run in flight gets no outcome there.
+        const isCopy = topic.mirror !== undefined && topic.mirror.isPromoted !== true;
+        if (topic.demotion !== undefined && !isCopy) expectFinal(schedules);
       });
     }
     after = page.next;

@@ -3,10 +3,10 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { exportState } from '../../../bin/state/index.ts';
 import { ScheduleAuthors } from '../../../src/api/schedule-authors.ts';
-import { LogError } from '../../../src/client/index.ts';
+import { type Client, LogError } from '../../../src/client/index.ts';
 import { logdrive } from '../../support/command.ts';
 import { Scene } from '../backup/support/scene.ts';
-import { copy, HOUR_MS, listOf, Mirror, Region, until } from './support.ts';
+import { copy, HOUR_MS, intercepted, listOf, Mirror, Region, until } from './support.ts';
 
 const HOURLY = { everyMs: HOUR_MS, missed: 'all' } as const;
 const recordOf = (value: string) => ({ topic: 'mails', value });
@@ -55,6 +55,23 @@ test('a switch moves them there and back, with their runs, pauses and deletions'
   expect(await statusesIn(eu)).toEqual(['limited finished 3', 'new finished 1', 'paused paused 0']);
   expect((await eu.values('mails')).toSorted()).toEqual(['limited', 'limited', 'limited', 'new']);
   expect(await us.values('mails')).toEqual(['limited', 'limited']);
+});
+
+test('a failback that cannot read them at first still removes those that the other region has deleted', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'mails' });
+  await eu.admin.storeSchedule('deleted', HOURLY, recordOf('deleted'));
+  await switchOver(eu, us);
+  await us.admin.deleteSchedule('deleted');
+  let exports = 0;
+  const target = (client: Client): Client =>
+    intercepted(client, (_, [operation], call) =>
+      operation === 'exportSchedules' && ++exports === 1 ? Promise.reject(new LogError('TIMEOUT')) : call(),
+    );
+  await copy(us, eu, ['mails'], { target });
+  await eu.promote();
+  expect([await statusesIn(eu), exports]).toEqual([[], 2]);
 });
 
 test('a promotion starts only the schedules of its topics', async () => {
