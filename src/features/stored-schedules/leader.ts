@@ -104,7 +104,7 @@ export class ScheduleLeader implements Leader {
 
   #changed({ name, progress }: Row, action: string): NewProgress {
     const nowMs = this.#context.env.clock.nowMs();
-    const { state, pausedBy, finishedMs } = progress;
+    const { state, pausedBy, isRevoked, finishedMs } = progress;
     if (action === 'pause') {
       return pausedBy === 'user' ? progress : { ...progress, pausedBy: 'user', state: withDueOwed(state, nowMs) };
     }
@@ -118,6 +118,9 @@ export class ScheduleLeader implements Leader {
     if (action !== 'run') throw new LogError('UNSUPPORTED', `This node cannot ${action} a schedule.`);
     if (finishedMs !== undefined) throw new LogError('INVALID', `Schedule "${name}" has had all its runs.`);
     if (pausedBy !== undefined) throw new LogError('INVALID', `Schedule "${name}" is paused. Resume it first.`);
+    if (isRevoked === true) {
+      throw new LogError('INVALID', `The tokens of the author of schedule "${name}" were revoked. Store it again.`);
+    }
     return { ...progress, state: requested(state, nowMs) };
   }
 

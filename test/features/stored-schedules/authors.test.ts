@@ -112,8 +112,8 @@ describe('a forged import', () => {
     await admin.createTopic({ name: 'copy', mirror, timelines: [{ clusterId: 'eu', number: 1, firstOffsets: [0] }] });
     const eve = await login('eve', { names: ['forged'], append: ['copy'], manage: ['copy'] });
     const author = { kind: 'owner', name: 'owner' };
-    const content = JSON.stringify({ record: { value: 'a' }, author, state: JSON.stringify({ ...state, ...fields }) });
-    const schedules = [{ name: 'forged', content }];
+    const data = JSON.stringify({ record: { value: 'a' }, author, state: JSON.stringify({ ...state, ...fields }) });
+    const schedules = [{ name: 'forged', data }];
     const { skipped } = await eve.admin.run('importSchedules', { topic: 'copy', schedules });
     await admin.promoteTopic('copy');
     return skipped;
@@ -186,6 +186,7 @@ describe('the schedule of a token of an issuer', () => {
     await admin.resumeSchedule('ann-1');
     await pass(HOUR_MS);
     expect([await values(), await problems()]).toEqual([[], [expect.stringContaining('were revoked')]]);
+    await expect(scene.root.runSchedule('ann-1')).rejects.toThrow('were revoked');
     await store(scene);
     await pass(HOUR_MS);
     expect([await values(), await problems()]).toEqual([['digest'], []]);
