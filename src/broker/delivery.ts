@@ -219,8 +219,7 @@ export class Sender<Batch> {
       if (this.isSuspended) return await source.onSuspended?.();
       const batch = await source.next();
       if (batch === undefined) return;
-      const first = source.firstEpoch?.() ?? 0;
-      const id = nextId(state, env.clock.nowMs(), first + (this.#epochMin % (2 ** 32 - first)));
+      const id = nextId(state, env.clock.nowMs(), scaledEpoch(this.#epochMin, source.firstEpoch?.() ?? 0));
       if (!(await source.begin(batch, id))) return;
       await this.#deliver(batch, id, true);
     }
@@ -317,6 +316,11 @@ export class Sender<Batch> {
 }
 
 type Appended = Awaited<ReturnType<SenderContext['append']>>;
+
+/** Maps all epochs to those from `first` on. A later time must never give a lower one. */
+function scaledEpoch(epoch: number, first: number): number {
+  return first + Math.floor(epoch * (1 - first / 2 ** 32));
+}
 
 function nextId(state: SenderState | undefined, nowMs: number, epochMin: number): BatchId {
   if (state === undefined || state.epoch < epochMin) return { epoch: epochMin, sequence: 0 };

@@ -70,6 +70,22 @@ describe('every rejected record is a dead letter once', () => {
     expect(numbersIn(logs)).toEqual([0, 1, 2]);
   });
 
+  test('after losses of entries on both sides of the year 2038, each of which starts a higher epoch', async () => {
+    const logs = new TwoLogs();
+    logs.mayHaveForked = true;
+    logs.openTwin('audit', OPTIONS_LEVEL);
+    const epochs: number[] = [];
+    for (const [at, seconds] of [2 ** 31 - 100, 2 ** 31 + 100].entries()) {
+      await logs.time.advance(seconds * 1_000 - logs.time.nowMs);
+      logs.elect();
+      logs.reject(values(at, 1));
+      await logs.run();
+      epochs.push(...[...logs.machine.get('send')!.targets.values()].map(({ epoch }) => epoch));
+    }
+    expect(numbersIn(logs)).toEqual([0, 1]);
+    expect(epochs[1]).toBeGreaterThan(epochs[0]!);
+  });
+
   test('in random runs, with trims: what was trimmed is named', { tags: 'slow' }, async () => {
     for (let seed = FROM; seed < FROM + SEEDS; seed += 1) {
       const random = new Prng(seed);

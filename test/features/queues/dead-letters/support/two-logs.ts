@@ -63,6 +63,8 @@ export class TwoLogs {
   refusal: LogError | undefined;
   /** The leader has been replaced, and has not noticed yet. */
   isDeposed = false;
+  /** Whether the source may have lost entries, as its next leader learns. */
+  mayHaveForked = false;
   producers: ProducerTable = new ProducerTable();
   leader: DeadLetterLeader;
   /** The batches of the source topic. */
@@ -169,6 +171,7 @@ export class TwoLogs {
       readOriginal: async () => undefined,
       log: {
         reads: this.#reads(),
+        mayHaveForked: this.mayHaveForked,
         isLeading: async () => !this.isDeposed,
         watchRounds: () => () => undefined,
         propose: async (bytes) => {
