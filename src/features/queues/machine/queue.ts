@@ -376,7 +376,7 @@ export class Queue {
         const record = this.find(offset);
         // Dispatched and no longer open means settled already.
         if (record === undefined && this.isDispatched(offset)) continue;
-        if (record?.grant === grant) {
+        if (record?.grant === grant && !this.isParked(offset)) {
           this.#settleOne(offset, record, settlement);
           if (isAck(settlement) && record.reason === undefined)
             this.#noteCompleted(offset, record, nowMs, outputs?.get(offset));

@@ -73,6 +73,15 @@ test('an import restores the largest standing, and that a job has not started', 
   expect([state.standingOf(0), state.isDeferred(0)]).toEqual([standing, true]);
 });
 
+test('no settlement reaches a parked job, which has never been leased', () => {
+  const { queues, apply } = machine();
+  apply({ kind: 'park', queue, jobs: [{ offset: 0, keyHash: 5 }] });
+  for (const settlement of [{ kind: 'ack' }, { kind: 'reject', reason: 'no' }] as const) {
+    apply({ kind: 'settle', queue, grant: 0, settlement, ranges: at(0) });
+    expect(queues.get(queue)!.isParked(0)).toBe(true);
+  }
+});
+
 test('rows that stay behind share their chunks', () => {
   const rows = new JobTable();
   const row = { grant: 1, timeMs: 0, deliveries: 0, losses: 0, keyHash: 0, copy: undefined };

@@ -15,7 +15,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     id: 'settled-under-any-grant',
     mistake: 'A worker can settle a job that it has lost.',
-    edits: [{ file: QUEUE, from: 'if (record?.grant === grant) {', to: 'if (record !== undefined) {' }],
+    edits: [{ file: QUEUE, from: 'if (record?.grant === grant && ', to: 'if (record !== undefined && ' }],
   },
   {
     id: 'settled-before-applied',
