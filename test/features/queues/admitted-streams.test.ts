@@ -314,6 +314,22 @@ test.each([
   expect(await runAll()).toEqual(['new']);
 });
 
+test('the redrive of a replaced job turns away no job that waits for its admission', async () => {
+  const { broker, mails, redrive, runAll } = await withDeadJob(true);
+  await mails.enqueue({ name, value: 'second', replace: true });
+  const worker = mails.queue('send').work(() => undefined);
+  await broker.idle();
+  await worker.drain();
+  const { offset } = await mails.tail(0);
+  const resume = stallAdmission();
+  const enqueuing = mails.enqueue({ name, value: 'new', keepNameMs: 0 });
+  await eventually(async () => (await mails.tail(0)).offset > offset, { what: 'the append' });
+  await redrive();
+  resume();
+  const [{ isNew }] = await Promise.all([enqueuing, broker.advance(1_000)]);
+  expect([isNew, await runAll()]).toEqual([true, ['new']]);
+});
+
 test('a released replacement of a redriven job without a stream is acknowledged only after its admission', async () => {
   const { broker, mails, useOption, redrive, runAll } = await withDeadJob();
   await mails.stream(name).delete();

@@ -24,7 +24,7 @@ import {
 import type { QueueContext } from '../context.ts';
 import { hasNamesLevel } from '../job-names.ts';
 import { keyHashOf } from '../key-hash.ts';
-import { isFree, type OffsetRange, rangesOf } from '../machine/index.ts';
+import { countOf, isFree, type OffsetRange, rangesOf } from '../machine/index.ts';
 import { mayImport } from '../settings.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
@@ -192,6 +192,15 @@ export class MarkedJobs {
     const record = this.#log.state?.find(offset);
     // The drop of another caller may still be in flight.
     if (replaced.has(offset) && record !== undefined && isFree(record)) await this.#parts.drop(rangesOf([offset]));
+  }
+
+  /** Drops replaced jobs whose redrive has just been proposed. The commands are proposed synchronously. */
+  async dropRedriven(offsets: readonly number[]): Promise<void> {
+    const ranges = rangesOf(offsets.filter((offset) => this.#log.state?.isSettled(offset) === true));
+    if (ranges.length === 0) return;
+    const replacing = this.#log.propose({ kind: 'replace', queue: this.#queue.name, ranges });
+    await Promise.all([replacing, this.#parts.drop(ranges)]);
+    this.#context.metrics.add('logdrive_queue_settled_total', countOf(ranges), { how: 'cancel' });
   }
 
   /** Drops the replaced jobs that are not running. None of them can be leased before the command is applied. */

@@ -44,7 +44,7 @@ import type { KeyRules } from './keyed-candidates.ts';
 import { importOptionState, withOptionState } from './option-export.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand, levelCommand } from './queue-log.ts';
-import { keepRedrivenNames } from './redriven-names.ts';
+import { keepRedrivenNames, replacedWhileDead } from './redriven-names.ts';
 
 /** How long the creation of a queue waits here for its start, before the caller retries. */
 const START_MS = 100;
@@ -376,7 +376,9 @@ export class PartitionLeader implements Leader {
 
   /** @param to The queue that gets the jobs, or empty for their own, which has this `name`. */
   async #reopen(leader: QueueLeader, offsets: readonly number[], to: string, name: string): Promise<number> {
-    const jobs = await leader.reopen(rangesOf(offsets), to);
+    const replaced = await replacedWhileDead(this.#context, this, offsets);
+    const dropReplaced = () => this.#queues.get(to || name)?.dispatcher.marked.dropRedriven(replaced);
+    const jobs = await leader.reopen(rangesOf(offsets), to, dropReplaced);
     this.#queues.get(to || name)?.reopened(offsets);
     return jobs;
   }

@@ -394,10 +394,15 @@ export class QueueLeader {
     this.#dispatcher.wake();
   }
 
-  /** Redrives dead jobs into the queue `to`, or into this one if it is empty. @returns how many were reopened. */
-  async reopen(ranges: readonly OffsetRange[], to: string): Promise<number> {
+  /**
+   * Redrives dead jobs into the queue `to`, or into this one if it is empty.
+   * @param proposeNext Proposes the commands that must follow with nothing in between.
+   * @returns how many were reopened.
+   */
+  async reopen(ranges: readonly OffsetRange[], to: string, proposeNext: () => unknown): Promise<number> {
     await this.awaitDeadLetters(ranges);
-    const { outcome } = await this.#log.propose({ kind: 'reopen', queue: this.#queue.name, to, ranges });
+    const reopening = this.#log.propose({ kind: 'reopen', queue: this.#queue.name, to, ranges });
+    const [{ outcome }] = await Promise.all([reopening, proposeNext()]);
     return outcome.kind === 'changed' ? outcome.jobs : 0;
   }
 

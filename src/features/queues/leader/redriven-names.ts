@@ -6,8 +6,10 @@
  * The command precedes the parcel or the new job, and repeating it changes nothing.
  */
 import { expectAppended } from '../../../broker/leader-requests.ts';
-import type { DecodedRecord } from '../../../protocol/index.ts';
+import { crc32c } from '../../../partition/index.ts';
+import { type DecodedRecord, LogError, optionsIn } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
+import { readRecords } from '../dead-letters/letters.ts';
 import { recordInLetter } from '../job-records.ts';
 import { keyHashOf } from '../key-hash.ts';
 import { encodeQueueCommand, type Queues } from '../machine/index.ts';
@@ -17,6 +19,8 @@ import { recordsIfNamed, releasedJobsIn } from './scanned-jobs.ts';
 
 /** How many redriven jobs of one key are read, newest first. Only ordinary records make it more than one. */
 const JOBS_PER_KEY_MAX = 16;
+/** How much of the records of dead jobs is read between two yields. */
+const READ_BYTES = 256 * 1024;
 
 export async function keepRedrivenNames(
   context: QueueContext,
@@ -68,6 +72,39 @@ async function readLetter(context: QueueContext, machine: Queues, offset: number
   return record && { ...record, offset };
 }
 
+/**
+ * The dead jobs that a redrive would give their released names, although they are dropped instead of started. Such a
+ * job would turn away one that has passed the check of names and waits for its admission, so that neither runs.
+ * @param offsets In ascending order.
+ */
+export async function replacedWhileDead(
+  context: QueueContext,
+  leader: NamesLeader,
+  offsets: readonly number[],
+): Promise<readonly number[]> {
+  const { machine, log } = leader;
+  let unread = offsets.filter((offset) => {
+    const [row] = machine.admitted.table.rowsIn(offset, offset, 1);
+    return row?.isNameKey === true && row.stage === 'dead';
+  });
+  const replaced: number[] = [];
+  try {
+    while (unread.length > 0) {
+      await context.nextTick();
+      const found = await readRecords(log.reads, unread, READ_BYTES);
+      for (const record of found) {
+        if (typeof record === 'object' && (await isReplaced(context, leader, record))) replaced.push(record.offset);
+      }
+      unread = unread.slice(found.length);
+    }
+  } catch (error) {
+    if (!LogError.is(error)) throw error;
+    // A damaged record must not block the redrive of the others, which are checked again before their leases.
+    context.env.logger.debug({ err: error }, 'the streams of dead jobs cannot be checked before their redrive');
+  }
+  return replaced;
+}
+
 /** Whether the job is in its stream with a later one, so that it is dropped instead of started. See MarkedJobs. */
 async function isReplaced(
   context: QueueContext,
@@ -76,7 +113,9 @@ async function isReplaced(
 ): Promise<boolean> {
   const reads = indexedReads(context, leader.groupId);
   if (key === undefined || offset < reads.earliest || (await reads.isRemoved(key, offset, reads.tail))) return false;
-  const isWanted = (other: DecodedRecord): boolean => !leader.machine.admitted.skipped.has(other.offset);
+  const topic = context.host.catalog.topicOfGroup(leader.groupId);
+  if (topic === undefined) throw new LogError('NOT_LEADER');
+  const isWanted = (other: DecodedRecord): boolean => optionsIn(other, topic.name, crc32c)?.replace !== false;
   return (await jobsNamed(context, reads, key, { from: offset + 1, isWanted }).next()).done !== true;
 }
 
