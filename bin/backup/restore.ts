@@ -77,15 +77,21 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
   const restoring = { ...options, backup, file, nodes: nodes.length };
   const created = new Map<string, CreatedTopic>();
   let imported: ReadonlyMap<string, Imported>;
+  // A repeated restore recognizes the topics of this one only while they are copies.
+  let isRepeatable = replacesUnused;
   try {
     for (const [name, at] of selected) {
       if (replaceable.has(name)) await removeReplaceable(client, name, replacesUnused);
-      created.set(name, await createTopic(restoring, at));
+      const topic = await createTopic(restoring, at);
+      created.set(name, topic);
+      isRepeatable &&= topic.isCopy;
     }
-    imported = await fill(restoring, created);
+    imported = await fill(restoring, created, () => {
+      isRepeatable = false;
+    });
   } catch (error) {
     const names = [...created.keys()].join(', ');
-    const advice = replacesUnused ? 'repeat it, or delete these topics' : 'delete these topics before you repeat it';
+    const advice = isRepeatable ? 'repeat it, or delete these topics' : 'delete these topics before you repeat it';
     if (created.size > 0) report.info(`logdrive: the restore failed; ${advice}: ${names}`);
     throw error;
   }
@@ -150,6 +156,7 @@ async function createTopic(restoring: Restoring, at: number): Promise<CreatedTop
 async function fill(
   restoring: Restoring,
   created: ReadonlyMap<string, CreatedTopic>,
+  beforePromotion: () => void,
 ): Promise<ReadonlyMap<string, Imported>> {
   const { client, file, backup, topics: selected, report } = restoring;
   const topicIds = new Map([...created].map(([name, { info }]) => [name, info.id]));
@@ -178,6 +185,7 @@ async function fill(
   const isEarly = ({ feature, topic }: StateItem): boolean => feature === DELAYED && demoted.has(topic);
   const activation = { ...options, stage: 'activate', topicIds } as const;
   const early = await importState({ ...activation, mirrorEpoch: MIRROR_EPOCH }, items(isEarly));
+  beforePromotion();
   await concurrently(copies, async ([name, { info }]) => {
     await client.admin.promoteTopic(name, { forgetSource: true, topicId: info.id });
   });

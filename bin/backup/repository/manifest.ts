@@ -34,6 +34,8 @@ export interface Point {
   readonly end: BlockLocation;
   readonly chain: Chain;
   readonly topics: number;
+  /** The topics were selected by name, so the cluster may have had others. */
+  readonly isSelection?: true;
   /** Absent if the users could not be saved. */
   readonly users?: number;
 }

@@ -13,6 +13,8 @@ export interface PointRow {
   readonly kind: 'full' | 'increment' | undefined;
   readonly bytes: number | undefined;
   readonly topics: number | undefined;
+  /** Whether the topics were selected by name. */
+  readonly isSelection: boolean | undefined;
   readonly users: number | undefined;
   readonly clusterId: string | undefined;
   readonly file: string | undefined;
@@ -67,7 +69,8 @@ export async function listPoints(store: Store): Promise<readonly PointRow[]> {
     else problem = fileProblem(store, listing, point) ?? (isFull ? undefined : problem);
     const { takenAtMs, endedAtMs, bytes, topics, users, file } = point ?? {};
     const kind = point && (isFull ? 'full' : 'increment');
-    rows.push({ number, takenAtMs, endedAtMs, kind, bytes, topics, users, clusterId, file, problem });
+    const isSelection = point && point.isSelection === true;
+    rows.push({ number, takenAtMs, endedAtMs, kind, bytes, topics, isSelection, users, clusterId, file, problem });
   }
   // What has expired in the meantime is not missing.
   const keptFrom = (await listRepository(store, listing.head)).newest?.keptFrom ?? 0;

@@ -167,16 +167,21 @@ export class RepositoryWriter {
   }
 
   /** @returns whether this cluster takes the repository over now. @throws unless it may write. */
-  #checkOwner({ newest, problem }: Listing, clusterId: string): boolean {
+  #checkOwner(listing: Listing, clusterId: string): boolean {
     const { store, takesOver } = this.#options;
+    const { newest, problem } = listing;
     if (newest === undefined && problem !== undefined) {
       throw new RepositoryError(
         `${problem}, and no other manifest says whose backups these are. Save to another place`,
       );
     }
-    if (newest === undefined || newest.clusterId === clusterId) return false;
+    if (newest === undefined || (newest.clusterId === clusterId && !mayHideTakeover(listing))) return false;
     if (newest.clusterId === takesOver) return true;
     this.recoveryPointMs = 0;
+    if (newest.clusterId === clusterId) {
+      const advice = `If no other cluster has replaced this one, pass --take-over ${clusterId}`;
+      throw new RepositoryError(`${problem}, so another cluster may have taken the repository over. ${advice}`);
+    }
     const what = `${store.location} has the backups of cluster ${newest.clusterId}, but this is cluster ${clusterId}`;
     const advice = `If this cluster replaces that one, restore it first, then pass --take-over ${newest.clusterId}`;
     throw new UsageError(`${what}. ${advice}`);
@@ -255,7 +260,11 @@ export class RepositoryWriter {
         ? { number, takenAtMs, bytes, fullCost: cost, incrementsCost: 0 }
         : { ...parent.chain, bytes: parent.chain.bytes + bytes, incrementsCost: parent.chain.incrementsCost + cost };
     const locations = { plan: check.lastLocations.plan!, end: check.lastLocations.end! };
-    const contents = { topics: summary.topics.length, ...(access && { users: access.users.length }) };
+    const contents = {
+      topics: summary.topics.length,
+      ...(topics.length > 0 && { isSelection: true as const }),
+      ...(access && { users: access.users.length }),
+    };
     const point = { takenAtMs, endedAtMs, file, bytes, sha256: hash.digest('hex'), ...locations, chain, ...contents };
     return { point, summary, access };
   }
@@ -298,6 +307,13 @@ export class RepositoryWriter {
       this.#options.report.warn(`files that are no longer needed stay for now: ${error.message}`);
     }
   }
+}
+
+/** Whether one of the last manifests cannot be read, and has no data file, like that of a takeover. */
+function mayHideTakeover({ entries, head, newest }: Listing): boolean {
+  const unread = numbersIn((newest?.number ?? 0) + 1, head);
+  for (const number of unread) if ((entries.get(number)?.files.length ?? 0) === 0) return true;
+  return false;
 }
 
 async function commitOnce(object: ObjectWriter): Promise<void> {

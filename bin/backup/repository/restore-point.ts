@@ -1,4 +1,5 @@
 /** Verifies and restores a recovery point of a repository: its topics first, and then its users. */
+import { SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
 import { UsageError } from '../../cli/exit.ts';
 import { countOf } from '../../cli/render.ts';
 import { importAccess, namesOf, type SavedAccess } from '../access.ts';
@@ -47,6 +48,9 @@ export async function restorePoint({ store, atMs, withoutUsers, ...options }: Po
     if (isNamed) throw new UsageError(what);
     report.warn(what);
   }
+  if (selected.length === 0 && manifest.point.isSelection === true) {
+    throw selectionError(manifest, source, access !== undefined);
+  }
   const hasUsers = access !== undefined && access.users.length + access.issuers.length > 0;
   if (hasUsers && (await client.admin.whoami()).admin !== true) {
     throw new UsageError('restoring users needs the permission `admin`; use such a token, or pass --without-users');
@@ -65,6 +69,19 @@ export async function restorePoint({ store, atMs, withoutUsers, ...options }: Po
     report.warn(`logdrive: not all users are restored. Repeat the command with --topic ${USERS} alone`);
     throw error;
   }
+}
+
+/** A restore of everything must not silently bring only the topics that one backup has selected. */
+function selectionError(
+  { number }: PointManifest,
+  { backup: { plan, end } }: BackupSource,
+  hasUsers: boolean,
+): UsageError {
+  const topics = namesOf(plan.topics.filter((_, at) => end.deleted?.includes(at) !== true));
+  const names = [...topics, ...(plan.hasSchedules === true ? [SCHEDULES_TOPIC] : []), ...(hasUsers ? [USERS] : [])];
+  const flags = names.map((name) => `-t ${name}`).join(' ');
+  const what = `recovery point ${number} was saved with --topic, so it may lack other topics`;
+  return new UsageError(`${what}. Choose another one with --at, or restore what it has with ${flags}`);
 }
 
 async function openPoint(

@@ -501,6 +501,22 @@ describe('another cluster', () => {
     expect(await site.restored(endedAtMs)).toEqual(['a']);
   });
 
+  test('keeps the first one out even if the manifest of its takeover is damaged', async () => {
+    await using site = await Site.start();
+    const { clusterId: takesOver } = await site.save('a');
+    const link: Link = async ({ name }, effect) => {
+      if (name.endsWith('.full')) throw new StoreError('unavailable', '503');
+      return effect();
+    };
+    await expect(site.save(undefined, { takesOver, link }, site.scene.target)).rejects.toThrow('503');
+    const { names } = site;
+    site.memory.objects.set(names.at(-1)!, Buffer.from('{}'));
+    await expect(site.save('b')).rejects.toThrow(`${names.at(-1)} is damaged, so another cluster may have taken`);
+    expect(site.names).toEqual(names);
+    await site.save(undefined, { takesOver });
+    expect(await site.restored()).toEqual(['a', 'b']);
+  });
+
   test('that appears during a backup fails it', async () => {
     await using site = await Site.start();
     let isReplaced = false;
@@ -534,6 +550,36 @@ describe('a restore', () => {
     });
     await site.restore({ topics: ['orders'] });
     expect([await valuesOf(target, 'log'), await work(target, 1)]).toEqual([['new'], ['a']]);
+  });
+
+  test('of everything refuses a recovery point that has only selected topics', async () => {
+    await using site = await Site.start();
+    await createJobs(site.scene.source, ['job']);
+    const { endedAtMs } = await site.save('a');
+    await site.save('b', { topics: ['log'] });
+    expect(await listPoints(site.memory.through())).toMatchObject([{ isSelection: false }, { isSelection: true }]);
+    await expect(site.restore()).rejects.toThrow('restore what it has with -t log -t .users');
+    expect(await listOf(site.scene.target.admin.listTopics())).toEqual([]);
+    await site.restore({ topics: ['log', '.users'] });
+    expect(await valuesOf(site.scene.target, 'log')).toEqual(['a', 'b']);
+    expect(await site.restored(endedAtMs, 'orders')).toEqual(['job']);
+    await site.save('c');
+    expect(await site.restored(LATEST, 'orders')).toEqual(['job']);
+  });
+
+  test.each([
+    ['createTopic', 'repeat it, or delete these topics: log'],
+    ['promoteTopic', 'delete these topics before you repeat it: log, other'],
+  ])('that fails at its second %s advises: %s', async (failing, advice) => {
+    await using site = await Site.start();
+    await site.scene.source.admin.createTopic({ name: 'other' });
+    await site.save('a');
+    let calls = 0;
+    const client = intercepted(site.scene.target, (method, _, call) =>
+      method === failing && ++calls === 2 ? Promise.reject(new Error('away')) : call(),
+    );
+    await expect(site.restore({ client })).rejects.toThrow('away');
+    expect(site.scene.lines.at(-1)).toContain(advice);
   });
 
   test('brings the users with all topics, or by name', async () => {
