@@ -23,7 +23,7 @@ export async function replaceableTopics(
     const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
     if (topic === undefined) return;
     const isReplaceable = replacesUnused
-      ? topic.mirror?.source === RESTORE_SOURCE || (await isEmpty(client, topic))
+      ? isUnfinished(topic) || (await isEmpty(client, topic))
       : await isUnusedForDeadLetters(client, topic);
     if (isReplaceable) replaceable.add(name);
     else taken.push(name);
@@ -39,6 +39,11 @@ export async function replaceableTopics(
 export async function removeReplaceable(client: Client, name: string, replacesUnused: boolean): Promise<void> {
   if (replacesUnused && (await replaceableTopics(client, [name], true)).size === 0) return;
   await client.admin.deleteTopic(name);
+}
+
+/** A copy that was promoted by hand still names its source, but applications may have written to it. */
+function isUnfinished({ mirror }: TopicInfo): boolean {
+  return mirror?.source === RESTORE_SOURCE && mirror.isPromoted !== true;
 }
 
 async function isEmpty(client: Client, { name, partitions, mirror }: TopicInfo): Promise<boolean> {

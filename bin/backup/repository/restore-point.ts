@@ -51,6 +51,9 @@ export async function restorePoint({ store, atMs, withoutUsers, ...options }: Po
   if (selected.length === 0 && manifest.point.isSelection === true) {
     throw selectionError(manifest, source, access !== undefined);
   }
+  if (selected.length === 0 && manifest.point.users === undefined) {
+    report.warn('without the permission `admin`, the backup has left out any topics that its user could not see');
+  }
   const hasUsers = access !== undefined && access.users.length + access.issuers.length > 0;
   if (hasUsers && (await client.admin.whoami()).admin !== true) {
     throw new UsageError('restoring users needs the permission `admin`; use such a token, or pass --without-users');

@@ -552,6 +552,20 @@ describe('a restore', () => {
     expect([await valuesOf(target, 'log'), await work(target, 1)]).toEqual([['new'], ['a']]);
   });
 
+  test('keeps a topic of an interrupted restore that was promoted by hand', async () => {
+    await using site = await Site.start();
+    const { target } = site.scene;
+    await site.save('a');
+    const client = intercepted(target, (method, _, call) =>
+      method === 'promoteTopic' ? Promise.reject(new Error('away')) : call(),
+    );
+    await expect(site.restore({ client })).rejects.toThrow('away');
+    await target.admin.promoteTopic('log');
+    await target.topic('log', utf8).append({ value: 'new' });
+    expect.soft(await site.restore().catch((error: unknown) => error)).toMatchObject({ code: 'TOPIC_EXISTS' });
+    expect(await valuesOf(target, 'log')).toEqual(['a', 'new']);
+  });
+
   test('of everything refuses a recovery point that has only selected topics', async () => {
     await using site = await Site.start();
     await createJobs(site.scene.source, ['job']);
