@@ -99,6 +99,19 @@ test('with many gaps, an endless retry does not keep the oldest record waiting',
   expect(offsets).toEqual([0, 2, 0, 4]);
 });
 
+test('a clock that is set back neither ends the interval of a key nor adds more than one', async () => {
+  const [queue, hourMs] = [new Queue('q', 0, 0), 3_600_000];
+  const candidates = await candidatesOf(queue, ['a', 'a'], { isOrdered: false, perKey: 0, ratePerKey: 1 / 60 });
+  const takeAt = (nowMs: number) => {
+    candidates.count(2, nowMs);
+    return candidates.takeNew(2);
+  };
+  const first = takeAt(2 * hourMs);
+  queue.take('worker', first, 0, 1);
+  candidates.finishDispatch(first, () => true);
+  expect([hourMs, hourMs + 59_000, hourMs + 61_000].map((nowMs) => takeAt(nowMs).length)).toEqual([0, 0, 1]);
+});
+
 describe('a key whose job is postponed', () => {
   const held = async (): Promise<{ readonly queue: Queue; readonly candidates: KeyedCandidates }> => {
     const queue = new Queue('q', 0, 0);

@@ -136,3 +136,24 @@ test('only a fraction raises the feature level, and a rate must be positive', as
   expect(await admin.setQueue('calls', 'run', { ratePerKey: 1 / 3_600 })).toMatchObject({ ratePerKey: 1 / 3_600 });
   expect(await level()).toBe(12);
 });
+
+test.each([
+  ['ratePerSecond', 4],
+  ['ratePerKey', 1],
+])('%s holds for a worker that is sometimes busy, with %i partitions', async (name, partitions) => {
+  const it = await setUp({ [name]: RATE }, partitions);
+  await it.calls.enqueue(Array.from({ length: 48 }, (_, at) => ({ value: 'call', key: `key-${at % 6}` })));
+  const startsMs = new Map<string | undefined, number[]>();
+  let jobs = 0;
+  const handler = ({ key }: { readonly key: string | undefined }) => {
+    const limited = name === 'ratePerKey' ? key : undefined;
+    startsMs.set(limited, [...(startsMs.get(limited) ?? []), Date.now()]);
+    jobs += 1;
+    return sleep(jobs % 4 === 0 ? (0.7 + (jobs % 3) / 2) * INTERVAL_MS : 0);
+  };
+  it.calls.queue('run').work(handler, { concurrency: 1 });
+  await sleep(14 * INTERVAL_MS);
+  const gaps = [...startsMs.values()].flatMap((times) => times.slice(1).map((timeMs, at) => timeMs - times[at]!));
+  expect(jobs).toBeGreaterThanOrEqual(10);
+  expect(Math.min(...gaps)).toBeGreaterThanOrEqual(INTERVAL_MS - 1_000);
+});

@@ -989,9 +989,8 @@ export class KeyedCandidates extends Candidates {
 
   #unthrottle(nowMs: number): void {
     this.#nowMs = nowMs;
-    const intervalMs = 1_000 / (this.#parts.rules.ratePerKey ?? 1);
-    // All keys are throttled for the same interval, so the list is sorted. The clock may have gone backward.
-    const end = this.#throttled.findIndex(({ throttledUntilMs: ms }) => nowMs < ms && ms <= nowMs + intervalMs);
+    // All keys are throttled for the same interval, so the list is sorted.
+    const end = this.#throttled.findIndex(({ throttledUntilMs }) => nowMs < throttledUntilMs);
     for (const key of this.#throttled.splice(0, end < 0 ? this.#throttled.length : end)) {
       key.throttledUntilMs = 0;
       this.#resting.delete(key.keyHash);
@@ -999,6 +998,10 @@ export class KeyedCandidates extends Candidates {
       this.#markReady(key);
       this.lanes.wake(key.keyHash);
     }
+    const latestMs = nowMs + 1_000 / (this.#parts.rules.ratePerKey ?? 1);
+    if ((this.#throttled[0]?.throttledUntilMs ?? 0) <= latestMs) return;
+    // The clock has gone backward.
+    for (const key of this.#throttled) key.throttledUntilMs = Math.min(key.throttledUntilMs, latestMs);
   }
 
   /** Called when a record of the key was settled or lost its lease. */
