@@ -293,6 +293,17 @@ describe('a list with values', () => {
     expect(gone).toMatchObject([{ result: '0', missing: [{ part: 'record' }] }]);
   });
 
+  test('passes the history of a job that the topic does not have', async () => {
+    const it = await setUp();
+    const { id } = await it.mails.enqueue({ value: 'a' });
+    await it.run();
+    const value = `{"outcome":"completed","finishedMs":${Date.now() + 1},"deliveries":1}`;
+    const steps = it.broker.client().topic('mails.steps', utf8);
+    await steps.appendBatch([1, 9].map((offset) => ({ key: `send/~${id.replace(/\d+$/, `${offset}`)}`, value })));
+    expect(await it.values({ state: 'completed' })).toEqual([undefined, undefined, 'a']);
+    expect(await it.remove({ all: true })).toBe(3);
+  });
+
   test('needs `read`, and a removal needs `manage` on both topics', async () => {
     const it = await setUp();
     const { admin } = await it.userWith('worker', { work: ['mails'], manage: ['mails'] });
@@ -453,5 +464,7 @@ test('an upgraded cluster serves lists and counts without raising its level', as
   await it.fill(texts(3));
   await it.run();
   expect([await it.completed(), await it.values({ state: 'completed', count: 1 })]).toEqual([3, ['2']]);
+  expect((await it.queue.throughput()).completed).toHaveLength(60);
+  expect(await it.remove({ all: true })).toBe(3);
   expect((await it.admin.run('cluster', {})).featureLevel).toBe(11);
 });

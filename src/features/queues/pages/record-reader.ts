@@ -3,8 +3,13 @@
  * is read forward, so a descending list must guess where each read begins, from the sizes that it has seen.
  */
 import type { ReadResult } from '../../../broker/api.ts';
-import { unreadable } from '../../../broker/stored-records.ts';
-import { type DecodedRecord, decodeRecords, LogError, readBatchHeader } from '../../../protocol/index.ts';
+import {
+  type DecodedRecord,
+  decodeRecords,
+  LogError,
+  type ReadLevel,
+  readBatchHeader,
+} from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { inTime, readLog } from '../job-records.ts';
 
@@ -103,10 +108,11 @@ export class RecordReader {
   }
 
   /** Reads at least the record at `first`, and tries to reach the one at `last`. */
-  async #read(first: number, last: number): Promise<void> {
+  async #read(first: number, last: number, level: ReadLevel = 'any'): Promise<void> {
     const bytesMax = first === last ? 1 : Math.ceil((last - first + 1) * this.#bytesPerOffset);
-    // Records never change, so any replica will do.
-    const how = { start: { kind: 'offset', offset: first }, bytesMax, level: 'any', waitMs: LAG_MS } as const;
+    // Records never change, so any replica that has them will do.
+    const waitMs = level === 'any' ? LAG_MS : 0;
+    const how = { start: { kind: 'offset', offset: first }, bytesMax, level, waitMs } as const;
     let read: ReadResult;
     try {
       read = await inTime(this.#context, readLog(this.#context, { ...this.#where, ...how }));
@@ -116,7 +122,11 @@ export class RecordReader {
       return;
     }
     const { batches, appendTimes, nextOffset } = read;
-    if (nextOffset <= first) throw unreadable(first, 'this replica lags');
+    if (nextOffset <= first) {
+      if (level === 'any') return await this.#read(first, last, 'linearizable');
+      // Anyone who may append to the steps topic can write the history of a job that does not exist.
+      throw new LogError('OUT_OF_RANGE', `The partition has no record at offset ${first}.`);
+    }
     const from = Math.min(first, batches.length === 0 ? first : readBatchHeader(batches[0]!).baseOffset);
     let [lowest, highest] = [first, first];
     for (const offset of this.#unread) {
