@@ -154,6 +154,8 @@ def test_an_old_node_refuses_the_defaults_but_serves_an_existing_queue(last_node
         assert mails.counts() == {"waiting": 1, "running": 0, "postponed": 0, "dead": 0}
         with fails_with("UNSUPPORTED"):
             mails.throughput()
+        with fails_with("UNSUPPORTED"):
+            mails.remove_completed_jobs(job)
         with working(mails, lambda job: job.value + 1):
             assert mails.result(job) == 2
 

@@ -1,7 +1,8 @@
 """Requests about the jobs of a whole work queue."""
 
+import contextlib
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ._errors import LogError, check_range, is_unknown_field, milliseconds, needing
@@ -14,6 +15,17 @@ _PAGE_MAX = 1_000
 _COUNT_MAX = 2**53 - 1
 
 
+@contextlib.contextmanager
+def _needing_route(action: str) -> Iterator[None]:
+    """Turn the refusal of a route that a node does not know into UNSUPPORTED. Released nodes say that only as text."""
+    try:
+        yield
+    except LogError as error:
+        if error.code != "NOT_FOUND" or "no such route" not in error.message:
+            raise
+        raise LogError("UNSUPPORTED", f"The node is too old to {action}: upgrade it.") from error
+
+
 class QueueCalls:
     def __init__(self, transport: Transport, topic: str, queue: str) -> None:
         self._transport = transport
@@ -23,10 +35,13 @@ class QueueCalls:
 
     async def counts(self) -> dict[str, int]:
         try:
-            queue = await self._transport.send(Request("GET", route(*self._path, completed=True)))
+            queue = await self._transport.send(Request("GET", route(*self._path, completed=True, partial=True)))
         except LogError as error:
-            if error.code != "UNSUPPORTED" and not is_unknown_field(error, "completed"):
+            if not any(is_unknown_field(error, field) for field in ("completed", "partial")):
                 raise
+            queue = None
+        # Only `completed` may be unknown. A sum without one partition would pass for the whole.
+        if queue is None or queue.get("missing"):
             queue = await self._transport.send(Request("GET", route(*self._path)))
         counts: Counter[str] = Counter()
         for partition in queue["partitions"]:
@@ -39,13 +54,8 @@ class QueueCalls:
         check_range("intervals", intervals, 1, _COUNT_MAX)
         length_ms = milliseconds("interval_ms", interval_ms, 1)
         path = route(*self._path, "throughput", intervals=intervals, intervalMs=length_ms)
-        try:
+        with _needing_route("count jobs per interval"):
             counts: Json = await self._transport.send(Request("GET", path))
-        except LogError as error:
-            # A missing topic or queue has a code of its own, so the node lacks the route.
-            if error.code != "NOT_FOUND":
-                raise
-            raise LogError("UNSUPPORTED", "The node is too old to count jobs per interval: upgrade it.") from error
         return counts
 
     async def list_jobs(self, state: str, values: bool, newest: bool | None, skip: int, count: int) -> list[Json]:
@@ -88,7 +98,8 @@ class QueueCalls:
     ) -> int:
         age_ms = None if older_than_ms is None else milliseconds("older_than_ms", older_than_ms, 0)
         which = {"job": job, "olderThanMs": age_ms, "all": every or None}
-        return await self.change_jobs("remove-completed", which, count)
+        with _needing_route("remove completed jobs"):
+            return await self.change_jobs("remove-completed", which, count)
 
     async def change_jobs(self, operation: str, which: Json, count: int | None) -> int:
         """Repeat the request until all selected jobs are changed, because one request covers only some of them."""
