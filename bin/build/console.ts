@@ -17,7 +17,7 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/lock.ts': ['acquireLock'],
   'src/client/outbox.ts': ['ClientOutbox'],
   'src/client/producer/topic-producer.ts': ['TopicProducer'],
-  'src/client/queue/ensure.ts': ['ensureQueue'],
+  'src/client/queue/ensure.ts': ['ensureDeadLetters', 'ensureQueue'],
   'src/client/queue/work-queue.ts': ['ClientQueue'],
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],

@@ -28,7 +28,7 @@ import { LeaderlessPartitions } from './producer/leaderless.ts';
 import { OneShotAppends } from './producer/one-shot.ts';
 import type { OpenProducer } from './producer/topic-producer.ts';
 import { AwaitedResults } from './queue/awaited-results.ts';
-import { ensureQueue, type QueueOptions } from './queue/ensure.ts';
+import { ensureDeadLetters, ensureQueue, type QueueOptions } from './queue/ensure.ts';
 import type { Job } from './queue/job.ts';
 import { ClientQueue, NO_TIME_LIMIT, type PriorityOptions, type WorkQueue } from './queue/work-queue.ts';
 import type { Worker } from './queue/worker.ts';
@@ -262,7 +262,9 @@ class PooledClient implements Client {
     this.#checkOpen();
     await ensureQueue(this.admin, name, options);
     const { codec = json() as unknown as Codec<V, K, In> } = options;
-    return new ClientQueue(this.#core, this.topic(name, codec), codec, name, NO_TIME_LIMIT);
+    return new ClientQueue(this.#core, this.topic(name, codec), codec, name, NO_TIME_LIMIT, (changes, call) =>
+      ensureDeadLetters(this.admin, changes?.deadLetters, { ...options, signal: call?.signal }),
+    );
   }
 
   events(options: { readonly signal?: AbortSignal | undefined } = {}): AsyncIterable<ClientEvent> {

@@ -144,6 +144,11 @@ def test_a_dead_letter_topic_that_an_update_adds_has_bounded_retention(client, e
         assert retention_of(client, name)[2] == {"maxAgeMs": DAY}
 
 
+def test_a_dead_letter_topic_that_set_adds_has_bounded_retention(client, either, name):
+    either.queue(name, dead_letters=False).set(dead_letters=f"{name}.dead")
+    assert retention_of(client, name)[2] == {"maxAgeMs": 30 * DAY}
+
+
 def test_an_old_node_refuses_the_defaults_but_serves_an_existing_queue(last_node):
     with last_node.client() as client:
         with fails_with("UNSUPPORTED"):
@@ -222,13 +227,14 @@ def test_a_worker_pauses_resumes_and_resizes(either, name):
         assert queue.counts()["waiting"] == 1
 
 
-def test_a_worker_reports_completed_and_lost_jobs_although_a_listener_fails(either, name):
+@pytest.mark.parametrize("failure", [RuntimeError, asyncio.CancelledError])
+def test_a_worker_reports_completed_and_lost_jobs_although_a_listener_fails(either, name, failure):
     queue, gate, reports = either.queue(name, hold_ms=600_000), Gate(), []
     lost, *_ = queue.enqueue_batch(["canceled", "first", "second"])
 
     def on_completed(job, result):
         reports.append(result)
-        raise RuntimeError("no metrics")
+        raise failure("no metrics")
 
     with working(queue, gate, on_completed=on_completed, on_lost=lambda job: reports.append(job.id)):
         eventually(lambda: len(gate.jobs) == 3)

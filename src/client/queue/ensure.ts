@@ -46,6 +46,7 @@ type Settings = Omit<QueueOptions, 'partitions' | 'keepFinishedMs' | 'keepDeadMs
 
 const DAY_MS = 86_400_000;
 const KEEP_MS_MIN = 1_000;
+const KEEP_DEAD_MS_DEFAULT = 30 * DAY_MS;
 const DEFAULTS = { history: true, retries: 'step', maxCrashes: 5 } as const;
 const OWN_OPTIONS = ['codec', 'partitions', 'keepFinishedMs', 'keepDeadMs', 'update', 'signal'];
 
@@ -56,6 +57,16 @@ export async function ensureQueue(admin: Admin, name: string, options: QueueOpti
   const problem = nameProblem('queue', name) ?? topicNameProblem(stepsTopicOf(name));
   if (problem !== undefined) throw new LogError('INVALID', problem);
   await new QueueSetup(admin, name, options).ensure();
+}
+
+/** Creates the dead-letter topic that a change of settings names. The node would create it without retention. */
+export async function ensureDeadLetters(
+  admin: Admin,
+  name: QueueChanges['deadLetters'],
+  { keepDeadMs = KEEP_DEAD_MS_DEFAULT, signal }: QueueOptions,
+): Promise<void> {
+  if (typeof name !== 'string' || name === HIDDEN_TOPIC) return;
+  await admin.ensureTopic({ name, retention: { maxAgeMs: keepDeadMs } }, { signal });
 }
 
 class QueueSetup {
@@ -128,7 +139,7 @@ class QueueSetup {
 
   /** Creates the missing topics, and reconciles the others. */
   async #ensureTopics(deadLetters: string | false): Promise<void> {
-    const { partitions, keepFinishedMs = 7 * DAY_MS, keepDeadMs = 30 * DAY_MS } = this.#options;
+    const { partitions, keepFinishedMs = 7 * DAY_MS, keepDeadMs = KEEP_DEAD_MS_DEFAULT } = this.#options;
     const given = this.#topics(this.#options, deadLetters);
     const ensure = async (spec: TopicSpec): Promise<number> => {
       const topic = await this.#admin.ensureTopic(spec, this.#call);

@@ -170,6 +170,9 @@ interface QueueHost extends StreamHost {
   readonly admin: Admin;
 }
 
+/** Creates the topics that a change of settings needs. */
+type BeforeSet = (changes: QueueChanges, options?: CallOptions) => Promise<void>;
+
 type QueueTopic<K, In> = Pick<WorkQueue<never, K, In>, 'name' | 'enqueue'>;
 
 export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K, In> {
@@ -179,8 +182,16 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
   readonly #ref: QueueRef<V, K>;
   readonly #keys: Pick<Encoder<never, K>, 'encodeKey'>;
   readonly #limit: TimeLimit;
+  readonly #beforeSet: BeforeSet | undefined;
 
-  constructor(host: QueueHost, topic: QueueTopic<K, In>, codec: Codec<V, K, In>, name: string, limit: TimeLimit) {
+  constructor(
+    host: QueueHost,
+    topic: QueueTopic<K, In>,
+    codec: Codec<V, K, In>,
+    name: string,
+    limit: TimeLimit,
+    beforeSet?: BeforeSet,
+  ) {
     super();
     const problem = nameProblem('queue', name);
     if (problem !== undefined) throw new LogError('INVALID', problem);
@@ -190,6 +201,7 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
     this.#ref = { topic: topic.name, queue: name, codec };
     this.#keys = codec;
     this.#limit = limit;
+    this.#beforeSet = beforeSet;
   }
 
   typedTopic(): TypedTopic {
@@ -216,7 +228,9 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
     options: PriorityOptions<V, K>,
   ): Worker {
     checkOptions('work()', options, { ...WORK_OPTIONS, strict: true });
-    const { strict = false, concurrency, timeoutMs, waitForHandler, signal, ...listeners } = options;
+    const { strict = false, concurrency, timeoutMs, waitForHandler, signal } = options;
+    // The listeners may be inherited, so a rest pattern would miss them.
+    const { onFailed, onCompleted, onStalled, onLost } = options;
     for (const [name, flag = false] of Object.entries({ strict, waitForHandler })) {
       if (typeof flag !== 'boolean') throw new LogError('INVALID', `${name} is true or false, not ${shown(flag)}.`);
     }
@@ -239,7 +253,7 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
       strict,
       concurrency: concurrency ?? CONCURRENCY_DEFAULT,
       signal,
-      listeners,
+      listeners: { onFailed, onCompleted, onStalled, onLost },
     });
   }
 
@@ -329,8 +343,9 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
     return this.#host.admin.removeCompletedJobs(this.#ref.topic, this.name, options);
   }
 
-  set(changes: QueueChanges, options?: CallOptions): Promise<QueueInfo> {
-    return this.#host.admin.setQueue(this.#ref.topic, this.name, changes, options);
+  async set(changes: QueueChanges, options?: CallOptions): Promise<QueueInfo> {
+    await this.#beforeSet?.(changes, options);
+    return await this.#host.admin.setQueue(this.#ref.topic, this.name, changes, options);
   }
 }
 

@@ -162,7 +162,7 @@ class Client(ScheduleCalls):
             self._transport, name, partitions, *retention, update, lower_retention, add_partitions, settings
         )
         run(setup.ensure())
-        return Queue(self, name)
+        return Queue(self, name, setup)
 
     def ensure_topic(
         self,

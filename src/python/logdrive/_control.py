@@ -90,7 +90,17 @@ class Listeners:
             name, arguments = call
             try:
                 if function := self._functions[name]:
-                    await self._runtime.resolve(function(*arguments), None)
+                    await self._runtime.resolve(_call(function, arguments), None)
             except (Exception, SystemExit):
                 logger.exception("%s failed for job %s of %s.", name, arguments[0].id, arguments[0].topic)
             self._called += 1
+
+
+def _call(function: Callable[..., object], arguments: tuple[Any, ...]) -> object:
+    """Call a listener. Its own CancelledError must not end the task of the listeners, which would stop the worker."""
+    try:
+        return function(*arguments)
+    except (Exception, KeyboardInterrupt):
+        raise
+    except BaseException as error:
+        raise RuntimeError(f"The listener has raised {error!r}.") from error

@@ -2,11 +2,9 @@
 
 import contextlib
 from collections import Counter
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from ._errors import LogError, check_range, is_unknown_field, milliseconds, needing
-from ._queue_setup import queue_fields
 from ._queues import JobRef
 from ._records import Json, Key, Record
 from ._transport import Request, Transport, route
@@ -118,7 +116,3 @@ class QueueCalls:
             if changed == count or not response.get("more"):
                 return changed
             after = response.get("next")
-
-    async def set(self, settings: Mapping[str, Any]) -> None:
-        path = route(*self._path, "settings")
-        await self._transport.send(Request("POST", path, queue_fields(settings), idempotent=True))

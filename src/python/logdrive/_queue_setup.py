@@ -27,7 +27,7 @@ _OFF = {"jitterPercent": 0, "retries": "job", "order": "none", "share": "none", 
 _HIDDEN = "(hidden)"
 
 
-def queue_fields(settings: Mapping[str, Any]) -> Json:
+def _queue_fields(settings: Mapping[str, Any]) -> Json:
     """Spell settings as the HTTP API does, where null removes a limit."""
     removed = _admin.to_fields({name: True for name in _LIMITS if name in settings and settings[name] is None})
     given = {name: list(value) if isinstance(value, (tuple, range)) else value for name, value in settings.items()}
@@ -60,7 +60,7 @@ class QueueSetup:
         self._keep_dead_ms = _kept("keep_dead_ms", keep_dead_ms)
         self._update = update
         self._may_change = {"lower_retention": lower_retention, "add_partitions": add_partitions}
-        self._given = queue_fields(settings)
+        self._given = _queue_fields(settings)
 
     async def ensure(self) -> None:
         queue = await self._find() or await self._create()
@@ -75,8 +75,19 @@ class QueueSetup:
             for topic, limit, keep_ms, _ in self._topics(dead_letters):
                 await self._reconcile(topic, limit, keep_ms)
         if changes:
-            path = route("topics", self._name, "queues", self._name, "settings")
-            await self._transport.send(Request("POST", path, changes, idempotent=True))
+            await self._send_changes(changes)
+
+    async def set(self, settings: Mapping[str, Any]) -> None:
+        changes = _queue_fields(settings)
+        # The node would create a missing dead-letter topic without retention.
+        for topic, limit, keep_ms, days in self._topics(changes.get("deadLetters", False))[2:]:
+            retention = {"retention": {limit: keep_ms or days * _DAY_MS}}
+            await _admin.ensure_topic(self._transport, topic, retention, False, False, False, warns=False)
+        await self._send_changes(changes)
+
+    async def _send_changes(self, changes: Json) -> None:
+        path = route("topics", self._name, "queues", self._name, "settings")
+        await self._transport.send(Request("POST", path, changes, idempotent=True))
 
     async def _find(self, shows_retries: bool | None = True) -> Json | None:
         """Send one request, which any permission on the topic allows."""

@@ -210,6 +210,17 @@ describe('what exists', () => {
     await client.queue('mails', moved);
   });
 
+  test('gets bounded retention for a dead-letter topic that set() starts to use', async () => {
+    const { client } = await start();
+    await (await client.queue('mails', { deadLetters: false })).set({ deadLetters: 'mails.dead' });
+    expect(await stateOf(client)).toMatchObject(DEFAULTS);
+    const mails = await client.queue('mails', { keepDeadMs: 60 * DAY_MS, update: true });
+    await client.admin.ensureTopic({ name: 'mails.kept' });
+    for (const deadLetters of ['mails.kept', 'mails.failed']) await mails.set({ deadLetters });
+    const { topics } = await stateOf(client);
+    expect([topics['mails.kept'], topics['mails.failed']]).toEqual([{}, { maxAgeMs: 60 * DAY_MS }]);
+  });
+
   test('serves a producer and a worker with only the permissions of their roles', async () => {
     const { broker, client } = await start();
     const options = { keepFinishedMs: DAY_MS, keepDeadMs: DAY_MS };

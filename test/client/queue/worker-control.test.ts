@@ -218,3 +218,24 @@ describe('a worker', () => {
     },
   );
 });
+
+test.each([true, false])('a worker paused from its start keeps its queue (known: %s)', SLOW, async (isKnown) => {
+  const { broker, client } = await scene(1, { expiresAfterMs: 60_000 });
+  const queue = (isKnown ? client : broker.client()).topic('videos', json<number>()).queue('videos');
+  await queue.work(() => undefined).pause();
+  await sleep(150_000);
+  expect(await client.admin.describeQueue('videos', 'videos')).toMatchObject({ workers: 1 });
+});
+
+test('a worker calls the listeners that its options inherit', async () => {
+  const { queue } = await scene(1, { maxDeliveries: 1 });
+  const errors: unknown[] = [];
+  class Options {
+    onFailed(_: unknown, error: unknown): void {
+      errors.push(error);
+    }
+  }
+  queue.work(() => Promise.reject(new Error('no codec')), new Options());
+  await sleep(1_000);
+  expect(errors).toMatchObject([{ message: 'no codec' }]);
+});

@@ -166,7 +166,7 @@ class Client(ScheduleCalls):
             self._transport, name, partitions, *retention, update, lower_retention, add_partitions, settings
         )
         await setup.ensure()
-        return Queue(self, name)
+        return Queue(self, name, setup)
 
     async def ensure_topic(
         self,

@@ -9,6 +9,7 @@ from .._control import OnCompleted, OnJob, WorkerControl
 from .._jobs import Job
 from .._new_jobs import NewJob, encode_job, encode_jobs, with_name_rule
 from .._queue_calls import QueueCalls
+from .._queue_setup import QueueSetup
 from .._queues import OnProgress
 from .._records import Headers, Json, Key
 from .._topics import Enqueued
@@ -21,8 +22,9 @@ if TYPE_CHECKING:
 class Queue:
     """A work queue and its topic, from `Client.queue`. The client's calls of the same names describe the arguments."""
 
-    def __init__(self, client: "Client", name: str) -> None:
+    def __init__(self, client: "Client", name: str, setup: QueueSetup) -> None:
         self.name = name
+        self._setup = setup
         self._client = client
         self._calls = QueueCalls(client._transport, name, name)
 
@@ -135,7 +137,7 @@ class Queue:
 
     async def set(self, **settings: Any) -> None:
         """Change settings for all workers, such as `paused=True`. None removes a limit."""
-        await self._calls.set(settings)
+        await self._setup.set(settings)
 
     async def counts(self) -> dict[str, int]:
         """Count the jobs of all partitions by state, including the completed ones that the history has."""
