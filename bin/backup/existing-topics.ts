@@ -1,44 +1,101 @@
-/** A restore only creates topics. This file finds those that exist but hold nothing, so that it can replace them. */
+/**
+ * A restore only creates topics. This file finds those that exist but hold nothing, and deletes them. An application
+ * may begin to use such a topic at any moment, so the deletion has four steps:
+ *
+ *   1. The topic is demoted, which refuses new writes and waits for those in flight.
+ *   2. It is checked again. If it is in use now, it is reinstated, and the restore fails.
+ *   3. It becomes a copy, like the topics of an interrupted restore.
+ *   4. It is deleted if it is still that copy, so a late request cannot delete the restored topic.
+ *
+ * After a kill or a failure the topic stays read-only, because step 4 may still take effect. It has lost nothing.
+ */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
-import { ignoring } from '../copy/refusal.ts';
+import { demotionObstacle, setDemotion, withDemotion } from '../copy/demotion.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
+import { copyCondition, ifCopy } from '../state/index.ts';
+import type { Report } from './summary.ts';
 
 /** The `mirror.source` of a topic until its restore is complete. */
 export const RESTORE_SOURCE = 'a backup that is being restored';
 
-/**
- * An unused dead-letter topic, such as an earlier restore creates with a queue, can always be replaced.
- * @param replacesUnused So can any topic that never had a record, and the copy that an interrupted restore has left.
- * @throws LogError TOPIC_EXISTS if any other topic has one of these names.
- */
-export async function replaceableTopics(
-  client: Client,
-  names: Iterable<string>,
-  replacesUnused: boolean,
-): Promise<ReadonlySet<string>> {
+export interface Replacing {
+  readonly client: Client;
+  /**
+   * An unused dead-letter topic, such as an earlier restore creates with a queue, can always be replaced. With this,
+   * so can any topic that never had a record, and the copy that an interrupted restore has left.
+   */
+  readonly replacesUnused: boolean;
+  readonly report: Report;
+}
+
+/** @throws LogError TOPIC_EXISTS if a topic that cannot be replaced has one of these names. */
+export async function replaceableTopics(replacing: Replacing, names: Iterable<string>): Promise<ReadonlySet<string>> {
   const replaceable = new Set<string>();
   const taken: string[] = [];
   await concurrently(names, async (name) => {
-    const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+    const topic = await replacing.client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
     if (topic === undefined) return;
-    const isReplaceable = replacesUnused
-      ? isUnfinished(topic) || (await isEmpty(client, topic))
-      : await isUnusedForDeadLetters(client, topic);
-    if (isReplaceable) replaceable.add(name);
+    if (await isReplaceable(replacing, topic)) replaceable.add(name);
     else taken.push(name);
   });
-  const [first, ...others] = taken.sort();
-  if (first === undefined) return replaceable;
-  const more = others.length === 0 ? '' : ` The same is true of ${others.join(', ')}.`;
-  const rule = replacesUnused ? 'replaces only topics that never had a record' : 'only creates new topics';
-  throw new LogError('TOPIC_EXISTS', `Topic "${first}" already exists.${more} A restore ${rule}.`);
+  if (taken.length > 0) throw existsError(replacing, taken.sort());
+  return replaceable;
 }
 
-/** Deletes one of replaceableTopics(). An application may have begun to use it since, so it is checked again. */
-export async function removeReplaceable(client: Client, name: string, replacesUnused: boolean): Promise<void> {
-  if (replacesUnused && (await replaceableTopics(client, [name], true)).size === 0) return;
-  await client.admin.deleteTopic(name);
+/**
+ * Deletes one of replaceableTopics().
+ * @param clusterId The cluster of the backup.
+ * @throws LogError TOPIC_EXISTS if an application has begun to use the topic.
+ */
+export async function removeReplaceable(replacing: Replacing, name: string, clusterId: string): Promise<void> {
+  const { client, report } = replacing;
+  const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
+  if (topic === undefined) return;
+  if (!(await isReplaceable(replacing, topic))) throw existsError(replacing, [name]);
+  // Restores into clusters without demotions have always replaced an unused dead-letter topic.
+  if (!isUnfinished(topic) && !(await canDemote(client, name))) return await client.admin.deleteTopic(name);
+  try {
+    if (!isUnfinished(topic) && !(await makeCopyIfEmpty(client, topic, clusterId)))
+      throw existsError(replacing, [name]);
+    await ifCopy(copyCondition(topic), (fields) => client.admin.run('deleteTopic', { topic: name, ...fields }));
+  } catch (error) {
+    if (!isRefusal(error, 'TOPIC_EXISTS'))
+      report.warn(`logdrive: ${name} may be read-only now; see topic info ${name}`);
+    throw error;
+  }
+}
+
+/** Runs steps 1 to 3. @returns false if the topic is in use. */
+async function makeCopyIfEmpty(client: Client, topic: TopicInfo, clusterId: string): Promise<boolean> {
+  const { name, id: topicId, demotion = { reason: 'restore', clusterId } } = topic;
+  await setDemotion(client, topic, demotion);
+  // Partitions may have been added before the demotion.
+  if (await isEmpty(client, await client.admin.run('describeTopic', { topic: name, linearizable: true }))) {
+    await client.admin.setMirror(name, { source: RESTORE_SOURCE, clusterId, topicId, epoch: 1 }, { topicId });
+    return true;
+  }
+  if (demotion.reason === 'restore') await setDemotion(client, withDemotion(topic, demotion), undefined);
+  return false;
+}
+
+function existsError({ replacesUnused }: Replacing, [first, ...others]: readonly string[]): LogError {
+  const more = others.length === 0 ? '' : ` The same is true of ${others.join(', ')}.`;
+  const rule = replacesUnused
+    ? 'replaces only topics that never had a record, which needs feature level 11'
+    : 'only creates new topics';
+  return new LogError('TOPIC_EXISTS', `Topic "${first}" already exists.${more} A restore ${rule}.`);
+}
+
+async function isReplaceable({ client, replacesUnused }: Replacing, topic: TopicInfo): Promise<boolean> {
+  if (replacesUnused && isUnfinished(topic)) return true;
+  if (replacesUnused && (await canDemote(client, topic.name))) return await isEmpty(client, topic);
+  return await isUnusedForDeadLetters(client, topic);
+}
+
+async function canDemote(client: Client, name: string): Promise<boolean> {
+  return (await demotionObstacle(client, name)) === undefined;
 }
 
 /** A copy that was promoted by hand still names its source, but applications may have written to it. */
@@ -48,8 +105,11 @@ function isUnfinished({ mirror }: TopicInfo): boolean {
 
 async function isEmpty(client: Client, { name, partitions, mirror }: TopicInfo): Promise<boolean> {
   if (mirror !== undefined) return false;
+  // The checks follow the way of a record, so that none slips between them: prepared, delayed, appended.
+  const prepared = await client.admin.run('findPrepared', { topic: name }).catch(ignoring('UNSUPPORTED', 'FORBIDDEN'));
+  if ((prepared?.count ?? 0) > 0 || !(await hasNone(client.admin.listLater(name)))) return false;
   const tails = await Promise.all(partitions.map(({ partition }) => client.topic(name).tail(partition)));
-  return tails.every(({ offset }) => offset === 0) && (await hasNone(client.admin.listLater(name)));
+  return tails.every(({ offset }) => offset === 0);
 }
 
 async function isUnusedForDeadLetters(client: Client, topic: TopicInfo): Promise<boolean> {

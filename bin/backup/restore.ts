@@ -72,7 +72,7 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
   const { client, replacesUnused, report } = options;
   const { path, backup } = file;
   const selected = selectTopics(options.topics, backup);
-  const replaceable = await replaceableTopics(client, selected.keys(), replacesUnused);
+  const replaceable = await replaceableTopics(options, selected.keys());
   const { nodes } = await client.admin.cluster();
   const restoring = { ...options, backup, file, nodes: nodes.length };
   const created = new Map<string, CreatedTopic>();
@@ -81,7 +81,7 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
   let isRepeatable = replacesUnused;
   try {
     for (const [name, at] of selected) {
-      if (replaceable.has(name)) await removeReplaceable(client, name, replacesUnused);
+      if (replaceable.has(name)) await removeReplaceable(options, name, backup.plan.clusterId);
       const topic = await createTopic(restoring, at);
       created.set(name, topic);
       isRepeatable &&= topic.isCopy;

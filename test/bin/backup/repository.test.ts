@@ -12,9 +12,11 @@ import {
   restorePoint,
 } from '../../../bin/backup/repository/restore-point.ts';
 import { StoreError } from '../../../bin/backup/store.ts';
+import { ignoring } from '../../../bin/copy/refusal.ts';
 import { SerialQueue } from '../../../src/base/serial-queue.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import { type Client, nodePlatform, type ReadOptions, utf8 } from '../../../src/client/index.ts';
+import { LogError } from '../../../src/protocol/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
 import { type Link, MemoryObjects, type StoreRequest } from './support/memory-store.ts';
@@ -550,6 +552,70 @@ describe('a restore', () => {
     });
     await site.restore({ topics: ['orders'] });
     expect([await valuesOf(target, 'log'), await work(target, 1)]).toEqual([['new'], ['a']]);
+  });
+
+  test.each([
+    ['log', 'record'],
+    ['log', 'delayed record'],
+    ['orders.dead', 'record'],
+  ])('loses nothing if the empty topic %s gets a %s before any of its requests', async (name, kind) => {
+    await using site = await Site.start();
+    const { scene } = site;
+    const { admin } = scene.target;
+    await createJobs(scene.source, ['job']);
+    await site.save('a');
+    await scene.save('file', { topics: [name] });
+    await createJobs(scene.target, ['job']);
+    const topic = scene.target.topic(name, utf8);
+    const write = (): Promise<unknown> =>
+      kind === 'record' ? topic.append({ value: 'new' }) : topic.appendLater({ value: 'new' }, { afterMs: DAY_MS });
+    for (let at = 0, isAcknowledged = true; isAcknowledged; at++) {
+      await admin.ensureTopic({ name });
+      let calls = 0;
+      const client = intercepted(scene.target, async (_method, _words, call) => {
+        if (calls++ === at) isAcknowledged = (await write().catch(ignoring('FORBIDDEN'))) !== undefined;
+        return call();
+      });
+      const restoring = name === 'log' ? site.restore({ client, topics: [name] }) : scene.restore('file', { client });
+      const code = await restoring.then(
+        () => undefined,
+        (error: { code: string }) => error.code,
+      );
+      expect(code, `request ${at}`).toBe(isAcknowledged ? 'TOPIC_EXISTS' : undefined);
+      if (!isAcknowledged) break;
+      await write();
+      const delayed = await listOf(admin.listLater(name));
+      expect((await valuesOf(scene.target, name)).length + delayed.length).toBe(2);
+      await admin.deleteTopic(name);
+    }
+  });
+
+  test('keeps an empty topic with a prepared record, or one that it cannot make read-only', async () => {
+    await using site = await Site.start();
+    await site.save('a');
+    await site.scene.target.admin.createTopic({ name: 'log' });
+    const answers = [async () => ({ count: 1, ids: [] }), () => Promise.reject(new LogError('UNSUPPORTED', 'Old.'))];
+    for (const answer of answers) {
+      const client = intercepted(site.scene.target, (_, [name], call) => (name === 'findPrepared' ? answer() : call()));
+      await expect(site.restore({ client })).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
+    }
+  });
+
+  test.each(['setMirror', 'deleteTopic'])('can be repeated after its %s of an empty topic failed', async (failing) => {
+    await using site = await Site.start();
+    await site.save('a');
+    await site.scene.target.admin.createTopic({ name: 'log' });
+    let sendLate = async (): Promise<unknown> => undefined;
+    const client = intercepted(site.scene.target, (method, [name], call) => {
+      if (method !== failing && name !== failing) return call();
+      sendLate = async () => call();
+      return Promise.reject(new Error('away'));
+    });
+    await expect(site.restore({ client })).rejects.toThrow('away');
+    expect(site.scene.lines.at(-1)).toContain('log may be read-only');
+    await site.restore();
+    await expect(sendLate()).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+    expect(await valuesOf(site.scene.target, 'log')).toEqual(['a']);
   });
 
   test('keeps a topic of an interrupted restore that was promoted by hand', async () => {
