@@ -2,11 +2,12 @@
  * Ends the copying of topics, so that applications can write to them. A promotion that was interrupted can be repeated:
  *
  *   1. The cluster fences the mirror, so that no record, trim or position arrives during the import. Then queues and
- *      positions are imported. A repetition replaces them.
+ *      positions are imported. A repetition replaces them. Stored schedules get their receipts here, if they are
+ *      imported, because a failback deletes one that has a receipt and is missing.
  *   2. The state notes that this is done. Then the cluster starts a new timeline. From here on applications may write,
  *      so a repetition skips step 1.
  *   3. Delayed records are imported in slices, and each slice is then replaced by receipts. Schedules follow.
- *   4. The other items are replaced by receipts, and the note is deleted.
+ *   4. The other items are replaced by receipts. Those of stored schedules and the note are deleted.
  *
  * A lock lets one promotion run at a time, because step 1 of a second one would delete the queues of the first.
  */
@@ -25,6 +26,7 @@ import {
   dueMsOf,
   type ItemId,
   importState,
+  STORED_SCHEDULES,
   type StateItem,
 } from '../state/index.ts';
 import { hasLetters } from './dead-letters.ts';
@@ -208,6 +210,7 @@ class Promotion {
       { client: target, stage: 'prepare', tails: this.#tails, conditions, signal: this.#signal, warn },
       this.#load(copies),
     );
+    await concurrently(copies, (topic) => this.#receiveSchedules(topic, prepared.get(topic.name)?.skippedSchedules));
     await concurrently(this.#topics, (topic) => this.#release(topic));
     // A round of the mirror may still have been storing items.
     await this.#refresh();
@@ -316,6 +319,12 @@ class Promotion {
     }
   }
 
+  async #receiveSchedules(topic: Marked, skipped: ReadonlySet<string> = new Set()): Promise<void> {
+    const state = stateOf(this.#rows, topic);
+    const ids = state.itemsOf(topic.name).filter(({ feature }) => feature === STORED_SCHEDULES);
+    await state.addReceipts(ids.filter(({ key }) => !skipped.has(key)));
+  }
+
   async #release(topic: Marked): Promise<void> {
     const { admin } = this.#parts.target;
     const { name, mirror } = topic;
@@ -392,7 +401,9 @@ class Promotion {
     const { name } = topic;
     const state = stateOf(this.#rows, topic);
     await this.#expectSameTopic(topic);
-    await state.markReceived(state.itemsOf(name).filter(({ feature }) => feature !== DELAYED));
+    const ids = state.itemsOf(name);
+    await state.markReceived(ids.filter(({ feature }) => feature !== DELAYED && feature !== STORED_SCHEDULES));
+    await state.remove(ids.filter(({ feature }) => feature === STORED_SCHEDULES));
     await state.writeReports(new Map([[name, undefined]]));
     await state.setPromotion(name, undefined);
   }

@@ -183,6 +183,11 @@ export class MirrorState {
     );
   }
 
+  /** Writes receipts, and keeps the items. */
+  async addReceipts(ids: readonly ItemId[]): Promise<void> {
+    await this.rows.write(ids.map((id): RowChange => [this.#keyOf('received', id), PRESENT]));
+  }
+
   wasReceived(id: ItemId): boolean {
     return this.rows.get(this.#keyOf('received', id)) !== undefined;
   }

@@ -49,6 +49,8 @@ export interface Imported {
   /** The number of delayed records. */
   delayed: number;
   schedules: number;
+  /** The names of the stored schedules that the cluster has refused. */
+  readonly skippedSchedules: Set<string>;
 }
 
 export interface ImportContext {

@@ -180,7 +180,9 @@ export async function importState(
   const { client, stage, tails, keepsPositions = false, conditions = new Map() } = options;
   const imported = new Map<string, Imported>();
   const importedIn = (topic: string): Imported => {
-    if (!imported.has(topic)) imported.set(topic, { groups: [], queues: [], delayed: 0, schedules: 0 });
+    if (!imported.has(topic)) {
+      imported.set(topic, { groups: [], queues: [], delayed: 0, schedules: 0, skippedSchedules: new Set() });
+    }
     return imported.get(topic)!;
   };
   const context = { ...options, keepsPositions, conditions, lookups: new Lookups(client), importedIn };

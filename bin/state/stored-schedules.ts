@@ -38,7 +38,10 @@ export const storedSchedulesState: FeatureState<string | null> = {
           const schedules = slice.map(({ key: name, value: data }) => ({ name, data }));
           const fields = { topic, schedules, hold, ifCopy: conditions.get(topic) };
           const { skipped, held } = await client.admin.run('importSchedules', fields);
-          for (const { name, reason } of skipped) warn(`${topic}: schedule ${name} was not imported. ${reason}`);
+          for (const { name, reason } of skipped) {
+            warn(`${topic}: schedule ${name} was not imported. ${reason}`);
+            importedIn(topic).skippedSchedules.add(name);
+          }
           importedIn(topic).schedules += slice.length - skipped.length;
           waiting += held;
         }

@@ -74,6 +74,22 @@ test('a failback that cannot read them at first still removes those that the oth
   expect([await statusesIn(eu), exports]).toEqual([[], 2]);
 });
 
+test('a failback keeps a schedule that the promotion could not import', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'mails' });
+  for (const name of ['deleted', 'taken']) await eu.admin.storeSchedule(name, HOURLY, recordOf(name));
+  await us.admin.createTopic({ name: 'local' });
+  await us.admin.storeSchedule('taken', HOURLY, { topic: 'local', value: 'local' });
+  await copy(eu, us, ['mails']);
+  await us.promote();
+  expect(us.warnings).toEqual([expect.stringContaining('schedule taken was not imported')]);
+  await us.admin.deleteSchedule('deleted');
+  await copy(us, eu, ['mails'], { topics: ['mails'] });
+  await eu.promote();
+  expect(await statusesIn(eu)).toEqual(['taken waiting 0']);
+});
+
 test('a promotion starts only the schedules of its topics', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
