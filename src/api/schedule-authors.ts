@@ -24,7 +24,8 @@ export class ScheduleAuthors implements Authors {
       if (!LogError.is(cause)) throw cause;
       // The usual messages speak of a token, or hide the topic.
       if (cause.code === 'UNAUTHENTICATED') {
-        throw new LogError('FORBIDDEN', `The cluster no longer accepts "${author.name}", who stored it.`, { cause });
+        const what = `The cluster no longer accepts "${author.name}", who stored or imported it.`;
+        throw new LogError('FORBIDDEN', what, { cause });
       }
       if (cause.code !== 'TOPIC_NOT_FOUND') throw cause;
       const what = `User "${author.name}" needs the permission \`append\` on topic "${run.topic}".`;

@@ -177,17 +177,19 @@ export class ScheduleLeader implements Leader {
   }
 
   async #importOne(request: Import, name: string, data: string, before: Row | undefined): Promise<Row> {
-    const { definition, progress } = await this.#rows.sliced(() => carriedIn(data, this.#rows.newProducerId()));
-    const { groupId, hold, importer = definition.importer } = request;
+    const { groupId, hold, importer } = request;
+    const { definition, progress } = await this.#rows.sliced(() =>
+      carriedIn(data, this.#rows.newProducerId(), importer),
+    );
     const topic = this.#copy(request);
     const other =
       before === undefined || before.definition.groupId === groupId ? undefined : this.#rows.topicOf(before);
-    if (other !== undefined && (!isReadOnly(other) || request.importer !== undefined)) {
+    if (other !== undefined && (!isReadOnly(other) || importer !== undefined)) {
       throw new LogError('INVALID', 'A stored schedule of another topic has this name.');
     }
     const isHeld = hold && progress.finishedMs === undefined;
     const pausedBy = progress.pausedBy ?? (isHeld ? 'restore' : undefined);
-    const placed = { ...definition, topic: topic.name, groupId, importer };
+    const placed = { ...definition, topic: topic.name, groupId };
     return await this.#rows.put(name, placed, () => ({ ...progress, pausedBy }));
   }
 

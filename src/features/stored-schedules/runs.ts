@@ -105,14 +105,12 @@ export class Runs {
   async #attempt(row: Row, topic: CatalogTopic, dueMs: number): Promise<Outcome> {
     const { env, host, routes } = this.#context;
     const { name, definition, progress } = row;
-    const { author, importer } = definition;
+    const { author, importers = [] } = definition;
     const job = await this.#rows.sliced(() => jobOf(definition.record));
     const { key } = job.record;
     const begin = (): ScheduleState => begun(progress.state, dueMs);
     try {
-      for (const one of importer === undefined ? [author] : [author, importer]) {
-        this.#authors.expectMayRun(one, { name, topic: topic.name, key });
-      }
+      for (const one of [author, ...importers]) this.#authors.expectMayRun(one, { name, topic: topic.name, key });
     } catch (error) {
       if (!LogError.is(error)) throw error;
       return await this.#fail(row, begin, error, error.retriable ? 'failed' : 'refused');
@@ -180,9 +178,9 @@ export class Runs {
     return { kind, nextRunMs: await this.#rows.sliced(() => runAfter(state, failedMs)) };
   }
 
-  #isNewlyRevoked({ definition: { author, importer }, progress }: Row): boolean {
+  #isNewlyRevoked({ definition: { author, importers }, progress }: Row): boolean {
     if (progress.isRevoked === true) return false;
-    return this.#authors.isRevoked(author) || (importer !== undefined && this.#authors.isRevoked(importer));
+    return this.#authors.isRevoked(author) || importers?.some((one) => this.#authors.isRevoked(one)) === true;
   }
 
   async #markRevoked(row: Row): Promise<Outcome> {

@@ -22,7 +22,7 @@ const FIELDS = [
   'record',
   'maxRuns',
   'author',
-  'importer',
+  'importers',
   'state',
   'pausedBy',
   'skipUntilMs',
@@ -30,6 +30,9 @@ const FIELDS = [
   'finishedMs',
 ];
 const STATE_CHARS_MAX = 16 * 1024;
+const IMPORTERS_MAX = 16;
+/** With this limit, the largest row still fits into a page. */
+const IMPORTERS_BYTES_MAX = 64 * 1024;
 
 /** The producer id is a secret, and the target means nothing in another cluster. */
 export function exported({ name, definition, progress }: Row): ExportedSchedule {
@@ -40,8 +43,11 @@ export function exported({ name, definition, progress }: Row): ExportedSchedule 
   return { name, topic, isInFlight: state.target !== undefined, data };
 }
 
-/** @throws LogError INVALID, TOO_LARGE */
-export function carriedIn(data: string, producerId: string): Carried {
+/**
+ * @param importer The caller, unless it is an administrator.
+ * @throws LogError INVALID, TOO_LARGE
+ */
+export function carriedIn(data: string, producerId: string, importer: Author | undefined): Carried {
   const given = objectOf(parseJson(Buffer.from(data), 'a schedule'), FIELDS, 'a schedule');
   const optional = <T>(field: string, check: (value: unknown, name: string) => T): T | undefined =>
     given[field] === undefined ? undefined : check(given[field], field);
@@ -56,7 +62,7 @@ export function carriedIn(data: string, producerId: string): Carried {
       record: storedRecordOf(jobOf(given.record)),
       maxRuns: optional('maxRuns', FIELD_CHECKS.count),
       author: authorOf(given.author, 'author'),
-      importer: optional('importer', authorOf),
+      importers: importersOf(given.importers ?? [], importer),
     },
     progress: {
       state: stateOf(state, producerId),
@@ -93,6 +99,18 @@ function timeOf(value: unknown, name: string): number {
   // Cron expressions are evaluated up to 41 years beyond it.
   if (typeof value === 'number' && value >= 0 && value <= TIME_MS_MAX / 100) return value;
   throw new LogError('INVALID', `${name} must be a time in ms since the epoch`);
+}
+
+function importersOf(given: unknown, latest: Author | undefined): readonly Author[] | undefined {
+  if (!Array.isArray(given)) throw new LogError('INVALID', 'importers must be a list');
+  const importers = given
+    .map((one) => authorOf(one, 'an importer'))
+    .filter(({ kind, name }) => kind !== latest?.kind || name !== latest.name)
+    .concat(latest ?? []);
+  if (importers.length > IMPORTERS_MAX || Buffer.byteLength(JSON.stringify(importers)) > IMPORTERS_BYTES_MAX) {
+    throw new LogError('INVALID', 'Too many users have imported it since it was stored.');
+  }
+  return importers.length === 0 ? undefined : importers;
 }
 
 function authorOf(value: unknown, field: string): Author {

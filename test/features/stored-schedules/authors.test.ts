@@ -89,13 +89,18 @@ test('an import that names a mightier author is limited to the permissions of it
   const mirror = { source: 'eu', clusterId: 'eu', topicId: 1, epoch: 1 };
   await admin.createTopic({ name: 'copy', mirror, timelines: [{ clusterId: 'eu', number: 1, firstOffsets: [0] }] });
   const eve = await login('eve', { names: ['digest', 'bad-*'], append: ['copy', 'mails'], manage: ['copy', 'mails'] });
-  const broken = [{ state: '{}' }, { author: { kind: 'god', name: 'x' } }, { record: {} }, { skipUntilMs: 1e300 }].map(
-    (change, at) => ({ name: `bad-${at}`, data: JSON.stringify({ ...JSON.parse(exported!.data), ...change }) }),
-  );
+  const importers = Array.from({ length: 16 }, (_, at) => ({ kind: 'user', name: `user-${at}` }));
+  const broken = [
+    { state: '{}' },
+    { author: { kind: 'god', name: 'x' } },
+    { record: {} },
+    { skipUntilMs: 1e300 },
+    { importers },
+  ].map((change, at) => ({ name: `bad-${at}`, data: JSON.stringify({ ...JSON.parse(exported!.data), ...change }) }));
   const schedules = [exported!, { ...exported!, name: 'foreign' }, ...broken];
   await expect(eve.admin.run('importSchedules', { topic: 'mails', schedules })).rejects.toMatchObject(FORBIDDEN);
   const { skipped } = await eve.admin.run('importSchedules', { topic: 'copy', schedules });
-  expect(skipped.map(({ name }) => name).sort()).toEqual(['bad-0', 'bad-1', 'bad-2', 'bad-3', 'foreign']);
+  expect(skipped.map(({ name }) => name).sort()).toEqual(['bad-0', 'bad-1', 'bad-2', 'bad-3', 'bad-4', 'foreign']);
   await admin.promoteTopic('copy');
   await pass(HOUR_MS);
   await admin.deleteUser('eve');
@@ -128,6 +133,24 @@ describe('a forged import', () => {
     expect(await scene.values('copy')).toEqual(['a']);
     expect.soft(charged).toHaveBeenCalledWith('appendBytesPerSecond', expect.any(Number));
     expect([...(applied.mock.contexts[0] as ScheduleTable).bytesByAuthor.keys()]).toEqual(['eve']);
+  });
+
+  test('still needs the permissions of its caller after another user has imported it', async () => {
+    const scene = await startSecured();
+    const { admin, login, pass, problems, values } = scene;
+    await forge(scene, { afterMs: Math.floor((await admin.run('clusterTime', {})).nowMs) });
+    const { schedules } = await admin.run('exportSchedules', {});
+    await admin.deleteSchedule('forged');
+    const mirror = { source: 'us', clusterId: 'us', topicId: 1, epoch: 1 };
+    await admin.createTopic({ name: 'next', mirror, timelines: [{ clusterId: 'us', number: 1, firstOffsets: [0] }] });
+    await admin.setUser({ name: 'eve', names: ['forged'], append: ['next'] });
+    const promoter = await login('mirror', { names: ['*'], append: ['next'], manage: ['next'] });
+    await promoter.admin.run('importSchedules', { topic: 'next', schedules });
+    await admin.promoteTopic('next');
+    await pass(HOUR_MS);
+    await admin.deleteUser('eve');
+    await pass(HOUR_MS);
+    expect([await values('next'), await problems()]).toEqual([['a'], [expect.stringContaining('"eve"')]]);
   });
 
   test.each([

@@ -46,8 +46,8 @@ export function bytesOf({ name, definition, progress }: Row): number {
 }
 
 /** Whose share of the limit and whose quota a schedule uses. An importer may have named any author. */
-export function payerOf({ author, importer }: Definition): Author {
-  return importer ?? author;
+export function payerOf({ author, importers }: Definition): Author {
+  return importers?.at(-1) ?? author;
 }
 
 export interface SizedRow extends Row {

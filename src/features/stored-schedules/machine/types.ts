@@ -23,8 +23,11 @@ export interface Definition {
   readonly record: ScheduleTemplate;
   readonly maxRuns?: number | undefined;
   readonly author: Author;
-  /** A caller without `admin` that imported the schedule. It may name any author, so runs need its permissions. */
-  readonly importer?: Author | undefined;
+  /**
+   * The callers without `admin` that have imported the schedule, the latest last. Each may have named any author, so
+   * runs need the permissions of all.
+   */
+  readonly importers?: readonly Author[] | undefined;
 }
 
 export interface Progress {
