@@ -26,6 +26,7 @@ import {
 import { isTrimmed, readFrom } from '../copy/read-batches.ts';
 import { ignoring } from '../copy/refusal.ts';
 import type { ImportContext } from './feature-state.ts';
+import { covers } from './packed-ranges.ts';
 import { carriedOffsets } from './parcels.ts';
 import type { ExportedQueue } from './queue-items.ts';
 
@@ -124,17 +125,6 @@ async function sharedLetters(
     ranges.push({ earliest, end: Math.min(fork, tail) });
   }
   return ranges;
-}
-
-/** @param spans In ascending order. */
-function covers(spans: readonly OffsetSpan[], offset: number): boolean {
-  let [low, high] = [0, spans.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (spans[middle]!.last < offset) low = middle + 1;
-    else high = middle;
-  }
-  return low < spans.length && spans[low]!.first <= offset;
 }
 
 interface FoundLetter {

@@ -26,3 +26,14 @@ export function unpackRanges(text: string): readonly OffsetSpan[] {
   }
   return ranges;
 }
+
+/** @param spans In ascending order. */
+export function covers(spans: readonly OffsetSpan[], offset: number): boolean {
+  let [low, high] = [0, spans.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (spans[middle]!.last < offset) low = middle + 1;
+    else high = middle;
+  }
+  return low < spans.length && spans[low]!.first <= offset;
+}

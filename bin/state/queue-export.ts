@@ -87,7 +87,7 @@ async function exportQueue(context: TopicContext, topic: TopicInfo, settings: Qu
   await concurrently(info.partitions, ({ partition }) =>
     attempt(topic.name, what, async () => {
       try {
-        const names = await exportPartition(context, { topic: topic.name, queue, partition }, deadLetters || undefined);
+        const names = await exportPartition(context, { topic: topic.name, queue, partition }, settings);
         for (const name of names) letterTopics.add(name);
       } catch (error) {
         // A node is too old, the caller lacks the permission `work`, or the queue was deleted.
@@ -162,14 +162,14 @@ async function readPartition(
 ): Promise<ReadonlySet<string>> {
   const { featureLevel = 0 } = await client.admin.cluster();
   const requireJobLevel = (): Promise<void> => Promise.resolve();
-  return await exportPartition({ client, featureLevel, write, requireJobLevel }, partition, undefined);
+  return await exportPartition({ client, featureLevel, write, requireJobLevel }, partition, { deadLetters: false });
 }
 
 /** @returns the topics that have dead letters of its jobs. */
 async function exportPartition(
   context: Pick<TopicContext, 'client' | 'featureLevel' | 'write' | 'requireJobLevel'>,
   { topic, queue, partition }: QueuePartition,
-  deadLetters: string | undefined,
+  { deadLetters, order }: Pick<QueueSettings, 'deadLetters' | 'order'>,
 ): Promise<ReadonlySet<string>> {
   const { client, featureLevel, write, requireJobLevel } = context;
   // Nodes of earlier releases do not know the field.
@@ -178,11 +178,12 @@ async function exportPartition(
   const replaced: number[] = [];
   const pages: Pick<JobExport, 'dispatched' | 'dropped' | 'finished'>[] = [];
   const packed: string[] = [];
+  const spans = new Set<number>();
   let ranges = 0;
   let firstOpen = Number.POSITIVE_INFINITY;
   let held: readonly ExportedJob[] = [];
   let unscannedBelow: number | undefined;
-  const letters = (): string | undefined => (unscannedBelow === undefined ? undefined : deadLetters);
+  const letters = (): string | undefined => (unscannedBelow === undefined ? undefined : deadLetters || undefined);
   let page: JobExport | undefined;
   do {
     page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next, ...understood });
@@ -193,6 +194,7 @@ async function exportPartition(
     if (isPacked) packed.push(packRanges(page.dispatched));
     pages.push({ dispatched: isPacked ? [] : page.dispatched, dropped: page.dropped, finished: page.finished });
     for (const { letter } of page.jobs) if (letter?.topic !== undefined) letterTopics.add(letter.topic);
+    for (const job of page.jobs) spans.add(spanOf(job));
     firstOpen = Math.min(firstOpen, page.firstOpen);
     // A scan that ends between two pages has not added its jobs to the earlier ones.
     unscannedBelow = page.unscannedBelow ?? unscannedBelow;
@@ -221,7 +223,8 @@ async function exportPartition(
     ...outcomes,
   };
   const more = packed.length > 0 && { moreDispatched: packed };
-  await write([partitionItem(topic, { queue, partition, firstOpen, exact, ...more })], letters());
+  const listed = order === 'key' && { spans: packRanges([...spans].map((span) => ({ first: span, last: span }))) };
+  await write([partitionItem(topic, { queue, partition, firstOpen, exact, ...more, ...listed })], letters());
   return letterTopics;
 }
 

@@ -5,12 +5,14 @@
  *
  * A partition's item says which records were dispatched, and a dispatched record that is in no span counts as settled.
  * So the spans are written first: an old partition item with new spans repeats jobs, but never skips one.
+ * A span that has lost its last job is deleted only later. An ordered queue must not repeat that job after its
+ * successors, so its partition item lists the spans that count.
  * A span repeats its dropped offsets, because a job that has left it would otherwise read as completed.
  */
 import type { ExportedJob, JobExport, QueueSettings, Timeline } from '../../src/protocol/index.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import type { StateItem } from './items.ts';
-import { unpackRanges } from './packed-ranges.ts';
+import { covers, unpackRanges } from './packed-ranges.ts';
 import type { SavedQueue, TopicState } from './summary.ts';
 
 export const QUEUES = 'queues';
@@ -56,6 +58,8 @@ export interface PartitionValue {
   >;
   /** Continues `exact.dispatched`, in texts of packed-ranges.ts. A release before 0.6.0 repeats the jobs of these. */
   readonly moreDispatched?: readonly string[] | undefined;
+  /** The numbers of the spans in the same export, as a text of packed-ranges.ts. Only an ordered queue has it. */
+  readonly spans?: string | undefined;
   /** In a summary, the offsets of the dead jobs. If they are unknown, every dead letter stands for one. */
   readonly dead?: readonly number[] | undefined;
 }
@@ -198,7 +202,7 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
     .sort((a, b) => (a.settings.name < b.settings.name ? -1 : 1))
     .map(({ settings, letters: history }) => {
       const rows = (partitions.get(settings.name) ?? []).map((value) => {
-        const own = spans.get(`${value.queue} ${value.partition}`) ?? [];
+        const own = listedSpans(value, spans.get(`${value.queue} ${value.partition}`) ?? []);
         const jobs = own.flatMap(jobsWithReadyTimes);
         const exact = value.exact && {
           ...value.exact,
@@ -214,6 +218,12 @@ export function queuesIn(items: readonly StateItem[]): readonly ExportedQueue[] 
         letters.set(settings.deadLetters, history ?? letters.get(settings.deadLetters));
       return { settings, letters, partitions: new Map(rows) };
     });
+}
+
+function listedSpans({ spans: listed }: PartitionValue, all: readonly SpanValue[]): readonly SpanValue[] {
+  if (listed === undefined) return all;
+  const numbers = unpackRanges(listed);
+  return all.filter(({ jobs }) => jobs.some((job) => covers(numbers, spanOf(job))));
 }
 
 function jobsWithReadyTimes({ jobs, readyMs: times }: SpanValue): readonly ExportedJob[] {

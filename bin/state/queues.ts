@@ -7,6 +7,7 @@ import { importAdmission } from './admission.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
 import type { FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
+import { inKeyOrder } from './key-order.ts';
 import { exportQueues } from './queue-export.ts';
 import { deleteQueue, importQueue, type QueueTarget } from './queue-import.ts';
 import { type ExportedQueue, isExact, type QueueValue, queuesIn, SETTLED_KEY } from './queue-items.ts';
@@ -22,7 +23,8 @@ export const queuesState: FeatureState<QueueValue> = {
       async ([topic, ofTopic]) => {
         const removesSettled = ofTopic.some(({ key }) => key === SETTLED_KEY);
         let isWhole = true;
-        for (const queue of queuesIn(ofTopic)) {
+        for (const given of queuesIn(ofTopic)) {
+          const queue = await inKeyOrder(context, topic, given);
           const target = { topic, removesSettled };
           if (!(await importQueue(context, target, await rewoundIfMixed(context, target, queue)))) isWhole = false;
         }

@@ -544,6 +544,119 @@ describe('a mirror', () => {
   });
 });
 
+describe('the order of a key', () => {
+  const enqueue = async (client: Client, value: string): Promise<string> =>
+    `${value} ${(await mailsOf(client).enqueue({ key: 'ann', value })).id}`;
+  const isLaterPage = ([operation, fields]: readonly unknown[]): boolean =>
+    operation === 'exportJobs' && (fields as { from?: number }).from !== undefined;
+
+  /** Ends the first page of an export. */
+  async function fillPage(client: Client): Promise<void> {
+    const reminders = Array.from({ length: 700 }, () => ({ ...REMINDER, value: 'reminder' }));
+    for (let at = 0; at < 3; at++) await mailsOf(client).enqueue(reminders);
+  }
+
+  /** Acknowledges some jobs, and postpones the next one. */
+  async function sleepAfter(client: Client, done: number): Promise<void> {
+    let left = done;
+    for await (const job of mailsOf(client).queue('send').jobs()) {
+      if (left-- === 0) return await job.postpone({ afterMs: DAY_MS });
+      await job.ack();
+    }
+  }
+
+  /** Makes a backup that holds no retention, and runs `act` between its two pages of jobs. */
+  async function saveAround(scene: Scene, act: () => Promise<unknown>): Promise<void> {
+    const client = intercepted(scene.source, async (_, words, call) => {
+      if (words[0] === 'holdRetention') throw new LogError('FORBIDDEN');
+      if (isLaterPage(words) && (words[1] as typeof QUEUE).queue === 'send') await act();
+      return await call();
+    });
+    await scene.save('backup', { client });
+  }
+
+  test('holds if its jobs are parked between two pages of an export', async () => {
+    await using scene = await Scene.start();
+    const { admin } = scene.source;
+    await create(scene.source, { order: 'key' });
+    // This queue keeps the records, so that the backup does not export again.
+    await admin.ensureQueue({ topic: 'mails', name: 'audit' });
+    const jobs = [await enqueue(scene.source, 'sleeper'), await enqueue(scene.source, 'first')];
+    await sleepAfter(scene.source, 0);
+    await fillPage(scene.source);
+    jobs.push(await enqueue(scene.source, 'second'));
+    await saveAround(scene, async () => {
+      // A worker makes the leader read the keys.
+      expect(await run(scene.eu, scene.source)).toEqual([]);
+      await admin.snapshot('mails', 0);
+      await scene.eu.advance(2 * HOUR_MS);
+      await until('the parking', async () => {
+        const page = await admin.run('exportJobs', { ...QUEUE, partition: 0, from: 2_000, level: 12 });
+        return page.jobs.at(-1)?.isParked === true;
+      });
+    });
+    await scene.restore();
+    expect(await run(scene.us, scene.target, 2 * DAY_MS)).toEqual(jobs);
+  });
+
+  test('holds if its jobs are completed between two pages of an export', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source, { order: 'key' });
+    const jobs = [await enqueue(scene.source, 'first')];
+    await fillPage(scene.source);
+    jobs.push(await enqueue(scene.source, 'second'));
+    await saveAround(scene, async () => expect(await run(scene.eu, scene.source)).toEqual(jobs));
+    await scene.restore();
+    expect(await run(scene.us, scene.target)).toEqual(jobs);
+  });
+
+  test('holds if a mirror has stored only the first page of an export', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client, { order: 'key' });
+    const jobs = [await enqueue(eu.client, 'first'), await enqueue(eu.client, 'second')];
+    await fillPage(eu.client);
+    await copy(eu, us, ['mails']);
+    await sleepAfter(eu.client, 1);
+    let failures = 0;
+    const source = (client: Client): Client =>
+      intercepted(client, (_, words, call) => {
+        if (!isLaterPage(words)) return call();
+        failures += 1;
+        return Promise.reject(new LogError('TIMEOUT'));
+      });
+    {
+      await using _ = new Mirror(eu, us, { source, stateMs: 100 });
+      await until('two rounds', () => failures > 2);
+    }
+    await us.promote();
+    expect(await run(us.broker, us.client, 2 * DAY_MS)).toEqual(jobs);
+  });
+
+  test('holds if a mirror has not deleted the span of a completed job yet', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client, { order: 'key' });
+    const jobs = [await enqueue(eu.client, 'first'), await enqueue(eu.client, 'second')];
+    await sleepAfter(eu.client, 0);
+    await copy(eu, us, ['mails']);
+    expect(await run(eu.broker, eu.client, 2 * DAY_MS)).toEqual(jobs);
+    await enqueue(eu.client, 'uncopied');
+    let exports = 0;
+    const source = (client: Client): Client =>
+      intercepted(withoutRecords('mails', () => true)(client), (_, [operation], call) => {
+        if (operation === 'exportJobs') exports += 1;
+        return call();
+      });
+    {
+      await using _ = new Mirror(eu, us, { source, stateMs: 100 });
+      await until('two rounds', () => exports > 2);
+    }
+    await us.promote();
+    expect(await run(us.broker, us.client, 2 * DAY_MS)).toEqual([]);
+  });
+});
+
 test('a tool before 0.6.0 is refused only for a topic with options', async () => {
   await using eu = await Region.start();
   await create(eu.client);

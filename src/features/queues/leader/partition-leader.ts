@@ -10,7 +10,7 @@ import type { AnswerOf, CallOf } from '../../../cluster/index.ts';
 import { CATALOG_GROUP, type CatalogQueue, type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { LogError } from '../../../protocol/index.ts';
-import type { InspectedJob, JobChange, QueueCalls } from '../calls.ts';
+import type { InspectedJob, JobChange, JobExportPage, QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { DeadJobArchive, readDeadLetter } from '../dead-letters/index.ts';
 import { jobIdAt } from '../job-ids.ts';
@@ -34,6 +34,7 @@ import { batchingLog } from './batching-log.ts';
 import { Carrier } from './carrier.ts';
 import { CatalogCheck } from './catalog-check.ts';
 import { Enqueuer } from './enqueuer.ts';
+import { ExportViews, type QueueView } from './export-views.ts';
 import { applyMarks, changeJobs, hasAgeFilter } from './job-changes.ts';
 import { exportPage, importCommand, importOutcomes } from './job-export.ts';
 import { offsetOfPlace, rankedJobs } from './job-ranks.ts';
@@ -66,6 +67,7 @@ export class PartitionLeader implements Leader {
   readonly #startWaiters = new Map<() => void, string>();
   readonly #archive: DeadJobArchive;
   readonly #catalogCheck: CatalogCheck;
+  readonly #exportViews: ExportViews;
   /** The catalog index that this node knew of at its election. */
   readonly #floor: number;
   readonly #endDeadLetters: () => void;
@@ -95,6 +97,7 @@ export class PartitionLeader implements Leader {
       dropErased: (offsets) =>
         Promise.all([...this.#queues].map(([name, queue]) => dropErased(queue, machine.get(name), offsets))),
     });
+    this.#exportViews = new ExportViews(env.clock);
     this.enqueuer = new Enqueuer(context, this);
     const scan = (queue: string, archive: string): Promise<void> => adoptLetters(context, this, queue, archive);
     this.#archive = new DeadJobArchive({ env, machine, log: this.log, scan, level: () => context.host.catalog.level });
@@ -127,6 +130,7 @@ export class PartitionLeader implements Leader {
     this.#followCatalog();
     this.carrier.tick();
     this.admission.tick();
+    this.#exportViews.tick();
     for (const [name, queue] of this.#queues) {
       queue.tick();
       if (jobsLevel.isReached && this.machine.get(name)?.hasAdopted === false) this.#adoptInBackground(name);
@@ -390,12 +394,11 @@ export class PartitionLeader implements Leader {
     // A deposed leader would export jobs as open that were settled before the backup began.
     await expectLeading(this.log);
     const { queue } = this.#viewOf(leader, name);
-    const source = { queue, archive: this.machine.get(ARCHIVE_PREFIX + name), machine: this.machine, from };
-    const { finished, ...page } = withOptionState(
-      exportPage(queue, source.archive, from),
-      source,
-      withOptions === true,
-    );
+    const { machine } = this;
+    const current = { queue, archive: machine.get(ARCHIVE_PREFIX + name) };
+    const pageOf = (view: QueueView): JobExportPage =>
+      withOptionState(exportPage(view.queue, view.archive, from), { ...view, machine, from }, withOptions === true);
+    const { finished, ...page } = this.#exportViews.read(current, from, leader.rules?.isOrdered === true, pageOf);
     // The caller copies the steps topic afterward, so the page needs only the history that has not arrived there.
     return {
       page: finished === undefined || (await leader.history.flush(queue.outcomes)) ? page : { ...page, finished },

@@ -857,6 +857,7 @@ export class Queue {
     const copy = new Queue(this.name, this.id, this.#next);
     copy.#ahead = this.#ahead.copy();
     copy.#open = this.#open;
+    copy.#cachedFirstOpen = this.#cachedFirstOpen;
     copy.#isOpenShared = true;
     this.#isOpenShared = true;
     for (const [target, delivery] of this.#targets) copy.#targets.set(target, delivery);
