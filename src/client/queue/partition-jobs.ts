@@ -158,6 +158,10 @@ export class PartitionJobs implements JobHolder {
     return this.#end === undefined && this.#retry === undefined && (this.#inFlight.size === 0 || this.mustSend);
   }
 
+  get hasSent(): boolean {
+    return this.#lastRequest > 0;
+  }
+
   get hadJobs(): boolean {
     return this.#hadJobs;
   }

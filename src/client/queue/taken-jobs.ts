@@ -46,7 +46,7 @@ export interface QueueRef<V, K> {
 
 /** A placeholder batch, because jobs have no append time. */
 const NO_BATCH = { appendTime: undefined } as ReceivedBatch;
-/** A request that only ends a long poll, or makes a paused worker known. */
+/** A request that only ends a long poll, or makes the worker known. */
 const NO_JOBS = { slots: 0, ahead: 0, waits: false } as const;
 /** A job that has not started within this time is returned. */
 const BEGIN_MS = 50;
@@ -98,7 +98,6 @@ export class TakenJobs<V, K> {
   #failure: LogError | undefined;
   #ending: Ending | undefined;
   readonly #offEnding: (() => void)[] = [];
-  #isPaused = false;
   #isOver = false;
 
   constructor(host: StreamHost, ref: QueueRef<V, K>, taker: Taker, sharing?: Sharing) {
@@ -184,16 +183,13 @@ export class TakenJobs<V, K> {
 
   /** Reports that the application has paused or resumed. A pause returns the buffered jobs, and ends long polls. */
   setPaused(isPaused: boolean): void {
-    this.#isPaused = isPaused;
     this.changed();
     if (this.#isOver) return;
     this.#stopTracking?.();
     this.#stopTracking = isPaused ? undefined : this.#host.platform.trackWorker?.(this.#ref.topic, this.#ref.queue);
     if (!isPaused) return;
     this.#handBack(this.#waiting.splice(0));
-    for (const partition of this.#partitions) {
-      if (partition.isWaiting || partition.askedMs === Number.NEGATIVE_INFINITY) void partition.ask(NO_JOBS);
-    }
+    for (const partition of this.#partitions) if (partition.isWaiting) void partition.ask(NO_JOBS);
   }
 
   /** Stops taking jobs, and returns those that have not started. */
@@ -286,8 +282,6 @@ export class TakenJobs<V, K> {
         },
       });
       this.#partitions.push(jobs);
-      // Renewals begin with the first request. Without them, the queue would count as unused, and could expire.
-      if (this.#isPaused) void jobs.ask(NO_JOBS);
     }
     this.#schedule();
   }
@@ -377,6 +371,8 @@ export class TakenJobs<V, K> {
       ahead -= early;
       if (count > 0 || partition.mustSend) void partition.ask({ slots: count, ahead: early, waits: false, isIdle });
     }
+    // Renewals begin with the first request. Without them, a queue that gets no slot would count as unused, and expire.
+    if (!this.#isOver && !this.#partitions.some(({ hasSent }) => hasSent)) void able[0]!.ask(NO_JOBS);
   }
 
   /** Starts a long poll on each of these partitions that has no jobs, for its share of the unused slots. */

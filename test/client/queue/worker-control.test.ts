@@ -227,6 +227,15 @@ test.each([true, false])('a worker paused from its start keeps its queue (known:
   expect(await client.admin.describeQueue('videos', 'videos')).toMatchObject({ workers: 1 });
 });
 
+test('a worker keeps a queue that the long job of a more urgent one holds back', SLOW, async () => {
+  const { client, queue, handler } = await scene(1);
+  const bulk = await client.queue<number>('bulk', { expiresAfterMs: 60_000 });
+  await bulk.enqueue({ value: 1 });
+  client.work([queue, bulk], handler, { concurrency: 1 });
+  await sleep(150_000);
+  expect(await bulk.counts()).toMatchObject({ waiting: 1, running: 0 });
+});
+
 test('a worker calls the listeners that its options inherit', async () => {
   const { queue } = await scene(1, { maxDeliveries: 1 });
   const errors: unknown[] = [];
