@@ -63,7 +63,7 @@ const LEASE = `
     ORDER BY due_at LIMIT ${BATCH_ROWS} FOR UPDATE SKIP LOCKED)
   UPDATE relayed_jobs SET
     due_at = now() + $2 * interval '1 ms',
-    safe_until = CASE WHEN sends = 0 THEN now() + $3 * interval '1 ms' ELSE safe_until END,
+    safe_until = least(CASE WHEN sends > 0 THEN safe_until END, now() + $3 * interval '1 ms'),
     sends = sends + 1
   FROM due WHERE relayed_jobs.name = due.name
   RETURNING due.name, job, safe_until > now() AS is_safe`;

@@ -190,6 +190,24 @@ describe.skipIf(!HAS_POSTGRES)('the relay for PostgreSQL', () => {
     await expectSent('uncertain', 'uncertain', 'untouched');
   });
 
+  test('sets a row aside if a repeat has enqueued it with a shorter keepNameMs, which has passed', async () => {
+    await addJob(pool, 'mails', { value: 'receipt' });
+    await killRelayAt('after the lease');
+    await advance(2);
+    const undeleting: Database = {
+      query: (text, values) =>
+        text.startsWith('DELETE') ? Promise.reject(new Error('reset')) : pool.query(text, values),
+    };
+    const stop = relay({ keepNameMs: HOUR_MS }, undeleting);
+    await eventually(() => errors.length > 0, { what: 'the failed deletion' });
+    await stop();
+    await completion();
+    await advance(3);
+    relay();
+    await expectSent('receipt');
+    expect(await rows()).toMatchObject([{ due_at: null }]);
+  });
+
   test('sends nothing from a relay that wakes up after its lease', async () => {
     await addJob(pool, 'mails', { value: 'receipt' });
     let wake: (() => void) | undefined;
