@@ -161,8 +161,10 @@ def test_an_old_node_refuses_the_defaults_but_serves_an_existing_queue(last_node
             mails.throughput()
         with fails_with("UNSUPPORTED"):
             mails.remove_completed_jobs(job)
-        with working(mails, lambda job: job.value + 1):
+        results = []
+        with working(mails, lambda job: job.value + 1, on_completed=lambda _, result: results.append(result)):
             assert mails.result(job) == 2
+        assert results == [2]
 
 
 def test_a_name_is_free_after_its_job_also_with_streams(client, either, name):
@@ -243,6 +245,31 @@ def test_a_worker_reports_completed_and_lost_jobs_although_a_listener_fails(eith
         gate.passes.release(3)
         eventually(lambda: len(reports) == 3)
     assert sorted(reports) == [lost.id, "first", "second"]
+
+
+@pytest.mark.parametrize("failure", [SystemExit, BaseException, asyncio.CancelledError])
+def test_an_async_listener_that_fails_ends_neither_the_reports_nor_the_event_loop(node, name, failure):
+    results = []
+
+    async def on_completed(job, result):
+        results.append(result)
+        raise failure("no metrics")
+
+    async def main():
+        stop = asyncio.Event()
+
+        async def handle(job):
+            if job.value == 2:
+                stop.set()
+            return job.value
+
+        async with aio.Client(f"127.0.0.1:{node.ports['n1']}", request_timeout_ms=DEADLINE * 1_000) as client:
+            queue = await client.queue(name, hold_ms=600_000)
+            await queue.enqueue_batch([1, 2])
+            await queue.work(handle, concurrency=1, stop=stop, on_completed=on_completed)
+
+    asyncio.run(main())
+    assert results == [1, 2]
 
 
 def test_a_worker_reports_a_job_that_is_back_after_a_lost_lease(client, either, name):

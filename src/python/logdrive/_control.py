@@ -1,6 +1,8 @@
 """How an application steers a worker, and how the worker reports to it."""
 
-from collections.abc import Callable
+import contextlib
+import inspect
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from ._errors import check_range
@@ -88,19 +90,28 @@ class Listeners:
     async def _serve(self, calls: Mailbox[tuple[str, tuple[Any, ...]] | None]) -> None:
         while call := await calls.get():
             name, arguments = call
-            try:
+            result = None
+            with _logging_failure(name, arguments[0]):
                 if function := self._functions[name]:
-                    await self._runtime.resolve(_call(function, arguments), None)
-            except (Exception, SystemExit):
-                logger.exception("%s failed for job %s of %s.", name, arguments[0].id, arguments[0].topic)
+                    result = function(*arguments)
+            if inspect.isawaitable(result):
+                # A task that is canceled before it has begun ends as a timeout.
+                with contextlib.suppress(TimeoutError):
+                    await self._runtime.resolve(_await_listener(name, arguments[0], result), None)
             self._called += 1
 
 
-def _call(function: Callable[..., object], arguments: tuple[Any, ...]) -> object:
-    """Call a listener. Its own CancelledError must not end the task of the listeners, which would stop the worker."""
+async def _await_listener(name: str, job: Job, result: Awaitable[object]) -> None:
+    with _logging_failure(name, job):
+        await result
+
+
+@contextlib.contextmanager
+def _logging_failure(name: str, job: Job) -> Iterator[None]:
+    """A listener's SystemExit or CancelledError must end neither the event loop nor the task of the listeners."""
     try:
-        return function(*arguments)
-    except (Exception, KeyboardInterrupt):
+        yield
+    except (KeyboardInterrupt, GeneratorExit):
         raise
-    except BaseException as error:
-        raise RuntimeError(f"The listener has raised {error!r}.") from error
+    except BaseException:
+        logger.exception("%s failed for job %s of %s.", name, job.id, job.topic)
