@@ -12,10 +12,15 @@ const DAY_MS = 86_400_000;
 /** 29 February on a certain weekday comes every 28 years, or after 40. */
 const DAYS_MAX = 41 * 366;
 
+/** Each step of a run evaluates its expression several times in a row. */
+let lastParsed: { readonly expression: string; readonly cron: Cron } | undefined;
+
 /** @throws LogError INVALID for an invalid expression, and for one that matches no day. */
 export function parseCron(expression: string): Cron {
+  if (lastParsed !== undefined && lastParsed.expression === expression) return lastParsed.cron;
   const cron = parseExpression(expression);
   if (nextOnWall(cron, Date.UTC(2026, 0)) === undefined) throw cronError(expression, 'there is no such day');
+  lastParsed = { expression, cron };
   return cron;
 }
 

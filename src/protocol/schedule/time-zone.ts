@@ -4,6 +4,9 @@ import { LogError, shown } from '../errors.ts';
 const FORMATS = new Map<string, Intl.DateTimeFormat>();
 /** Names are not case-sensitive, so stored states could fill the cache of a node without a limit. */
 const FORMATS_MAX = 1_000;
+/** Formatting is slow, and the steps of a run ask about the same few seconds dozens of times. */
+const OFFSETS = new Map<string, number>();
+const OFFSETS_MAX = 4_000;
 
 /** @throws LogError INVALID for a time zone that the runtime does not know. */
 function formatOf(timeZone: string): Intl.DateTimeFormat {
@@ -25,9 +28,16 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
 /** The offset of a time zone from UTC, at a time in ms since the epoch. @throws LogError INVALID */
 export function offsetAt(timeZone: string, atMs: number): number {
   const seconds = Math.floor(atMs / 1_000) * 1_000;
-  const parts = formatOf(timeZone).formatToParts(seconds);
+  const format = formatOf(timeZone);
+  const key = `${seconds} ${timeZone}`;
+  const known = OFFSETS.get(key);
+  if (known !== undefined) return known;
+  const parts = format.formatToParts(seconds);
   const [year, month, day, hour, minute, second] = ['year', 'month', 'day', 'hour', 'minute', 'second'].map((type) =>
     Number(parts.find((part) => part.type === type)?.value),
   ) as [number, number, number, number, number, number];
-  return Date.UTC(year, month - 1, day, hour, minute, second) - seconds;
+  const offsetMs = Date.UTC(year, month - 1, day, hour, minute, second) - seconds;
+  if (OFFSETS.size >= OFFSETS_MAX) OFFSETS.clear();
+  OFFSETS.set(key, offsetMs);
+  return offsetMs;
 }

@@ -48,6 +48,7 @@ export function runUntil(series: Series, untilMs: number): number | undefined {
   const next = successorIn(series);
   const firstMs = next(series.afterMs);
   if (firstMs > untilMs) return undefined;
+  if (next(firstMs) > untilMs) return firstMs;
   // The search goes backward, because years of runs per second may have passed.
   let lastMs = firstMs;
   for (let backMs = EVERY_MS_MIN; lastMs === firstMs && untilMs - backMs > firstMs; backMs *= 2) {
