@@ -50,6 +50,8 @@ export interface InternalTopic {
   readonly streams?: true;
   /** Its leader trims the log by age. Only sealed segments can be removed, so a segment is sealed at this age. */
   readonly sealAfterMs?: number;
+  /** Replaces HOUSEKEEPING_BYTES_MAX for a machine with a large state, because each seal stores a snapshot of it. */
+  readonly housekeepingBytes?: number;
   createMachine(): StateMachine;
   /**
    * Begins the leader's side of one partition: this node leads it, and everything committed before is applied to

@@ -144,10 +144,11 @@ export class Maintenance {
     const nowMs = env.clock.nowMs();
     const { retention, compaction, wasSwitched } = host.catalog.topicOfGroup(partition.groupId) ?? CATALOG;
     const segments = this.#segmentsOf(partition);
-    const sealAfterMs = host.internalTopicOf(partition.groupId)?.sealAfterMs;
+    const { sealAfterMs, housekeepingBytes } = host.internalTopicOf(partition.groupId) ?? {};
     // A failed seal or trim needs no handling, since the next round checks again.
     const { reads, hasSpentParcels } = partition;
-    const rules = { logStart: reads.earliest, retention, compaction, sealAfterMs, hasSpentParcels, nowMs };
+    const logStart = reads.earliest;
+    const rules = { logStart, retention, compaction, sealAfterMs, housekeepingBytes, hasSpentParcels, nowMs };
     if (isSealDue(segments.at(-1)!, rules)) void partition.snapshots.seal();
     if (!partition.isReadyLeader) return;
     if (wasSwitched === true) partition.beginStreams();

@@ -76,6 +76,8 @@ export interface SealRules {
   readonly compaction?: Compaction | undefined;
   /** See InternalTopic. */
   readonly sealAfterMs?: number | undefined;
+  /** See InternalTopic. */
+  readonly housekeepingBytes?: number | undefined;
   /** See Partition. */
   readonly hasSpentParcels?: boolean | undefined;
   readonly nowMs: number;
@@ -84,10 +86,11 @@ export interface SealRules {
 /** Whether the active segment is to be sealed before it is full. */
 export function isSealDue(active: SegmentView, rules: SealRules): boolean {
   const { logStart, retention, compaction, sealAfterMs = Infinity, nowMs } = rules;
+  const { housekeepingBytes = HOUSEKEEPING_BYTES_MAX } = rules;
   const records = active.nextOffset - active.firstOffset;
   const ageMs = nowMs - active.firstAppendTimeMs;
   if (records > 0 && ageMs > sealAfterMs) return true;
-  if (active.nextOffset <= logStart) return active.bytes >= HOUSEKEEPING_BYTES_MAX || rules.hasSpentParcels === true;
+  if (active.nextOffset <= logStart) return active.bytes >= housekeepingBytes || rules.hasSpentParcels === true;
   // A segment without records cannot be removed before the readable ones that precede it. Sealing it would free
   // nothing, and each seal stores a snapshot of the whole state, which may hold a million jobs.
   if (records === 0) return false;

@@ -24,7 +24,7 @@ const topic = {
 };
 
 /** One partition, led here, that is meant to be led by n2. */
-function bench(): Bench {
+function bench(internal?: { readonly housekeepingBytes: number }): Bench {
   const made: Bench = {
     transfers: [],
     trims: [],
@@ -48,7 +48,7 @@ function bench(): Bench {
         streamsSize: { streams: 0, table: 0, places: 0, files: 0 },
         limitStreams: () => undefined,
         get: () => partition,
-        internalTopicOf: () => undefined,
+        internalTopicOf: () => internal,
         open: () => [partition].values(),
         catalog: {
           topics: () => [topic],
@@ -141,14 +141,17 @@ describe('retention', () => {
 });
 
 describe('sealing', () => {
-  test('of an active segment that holds nothing to read, on any replica, once it is worth it', async () => {
-    const made = bench();
+  test.each([
+    [HOUSEKEEPING_BYTES_MAX, undefined],
+    [16 * MB, { housekeepingBytes: 16 * MB }],
+  ])('of an active segment that holds nothing to read, on any replica, at %i bytes', async (bytes, internal) => {
+    const made = bench(internal);
     made.isLeader = false;
     const idle = { ...made.segments.at(-1)!, firstOffset: 0, nextOffset: 0 };
-    made.segments = [{ ...idle, bytes: HOUSEKEEPING_BYTES_MAX - 1 }];
+    made.segments = [{ ...idle, bytes: bytes - 1 }];
     await made.run(2_000);
     expect(made.seals).toEqual([]);
-    made.segments = [{ ...idle, bytes: HOUSEKEEPING_BYTES_MAX }];
+    made.segments = [{ ...idle, bytes }];
     await made.run(1_000);
     expect(made.seals).toHaveLength(1);
   });

@@ -22,6 +22,7 @@ import {
   type ResultOf,
   type Rights,
   SCHEDULES_TOPIC,
+  STORED_SCHEDULES_BYTES_MAX,
   type StoredSchedule,
 } from '../../protocol/index.ts';
 import { cronError, type Missed, parseExpression, type Times, timesOf } from '../../protocol/schedule/index.ts';
@@ -42,6 +43,7 @@ const TOPIC: Omit<InternalTopic, 'lead'> = {
   name: '.stored-schedules',
   partitions: 1,
   level: 12,
+  housekeepingBytes: STORED_SCHEDULES_BYTES_MAX / 4,
   createMachine: () => new ScheduleTable(),
 };
 const PAGE_ROWS = 100;
