@@ -78,6 +78,8 @@ const HOLD_MS_MIN = 1_000;
 const PROGRESS_MS = 100;
 /** A worker with jobs sends a request at least this often, because the response tells which were canceled. */
 const CANCEL_CHECK_MS = 1_000;
+/** A worker without a slot for a missing queue looks for it this often, so that it does not expire once it exists. */
+const ANNOUNCE_MS = 5_000;
 /** The settlement of a started job that the worker has given up. Like an expired lease, it counts as a delivery. */
 const GIVEN_UP = { how: 'retry', delayMs: 0, reason: LEASE_EXPIRED_REASON } as const;
 
@@ -117,11 +119,13 @@ export class PartitionJobs implements JobHolder {
   /** Whether the last response had jobs. That is assumed before the first one. */
   #hadJobs = true;
   #lastCount = 0;
-  #answeredMs = 0;
+  #answeredMs = Number.NEGATIVE_INFINITY;
   #askedMs = Number.NEGATIVE_INFINITY;
   /** The monotonic time of the first failure since the last response. */
   #silentSinceMs: number | undefined;
   #isRenewalDue = false;
+  /** The monotonic time at which an announcement that has failed is repeated. */
+  #announceMs = Number.POSITIVE_INFINITY;
   #renewal: TimerHandle | undefined;
   #retry: TimerHandle | undefined;
   #isProgressDue = false;
@@ -160,6 +164,11 @@ export class PartitionJobs implements JobHolder {
 
   get hasSent(): boolean {
     return this.#lastRequest > 0;
+  }
+
+  /** Whether the requests so far have only announced the worker, and none has succeeded. */
+  get #isAnnouncing(): boolean {
+    return Math.max(this.#askedMs, this.#answeredMs) === Number.NEGATIVE_INFINITY;
   }
 
   get hadJobs(): boolean {
@@ -220,7 +229,8 @@ export class PartitionJobs implements JobHolder {
   tick(nowMs: number): void {
     if (this.#aborted.size > 0) this.#findStuck(nowMs);
     // Renews early if jobs run without a request in flight, as when the worker is full or draining.
-    if (this.#held.size === 0 || this.#inFlight.size > 0 || nowMs - this.#answeredMs < CANCEL_CHECK_MS) return;
+    const isUnchecked = this.#held.size > 0 && nowMs - this.#answeredMs >= CANCEL_CHECK_MS;
+    if (this.#inFlight.size > 0 || !(isUnchecked || (nowMs >= this.#announceMs && this.#isAnnouncing))) return;
     this.#isRenewalDue = true;
     this.#events.onChange();
   }
@@ -260,7 +270,7 @@ export class PartitionJobs implements JobHolder {
     this.stop(new LogError('NOT_HELD'));
     const leaving = { held, settle, recordsMax: 0, ahead: 0, waitMs: 0, isLeaving: true };
     if (hasLeases) await this.#take(leaving);
-    else if (jobs.length + this.#inFlight.size > 0) {
+    else if (jobs.length + this.#inFlight.size > 0 && !this.#isAnnouncing) {
       // A request in flight may still lease jobs. If the partition has no leader, they are redelivered anyway.
       await this.#take(leaving, LEAVE_MS).catch((error: unknown) => {
         if (!asLogError(error).retriable) throw error;
@@ -364,6 +374,11 @@ export class PartitionJobs implements JobHolder {
       return;
     }
     const isFinal = !error.retriable || !settings.retries || this.#isHurried;
+    if (isFinal && this.#isAnnouncing) {
+      // The queue may exist by the time the worker has a slot for it. Only a request for jobs ends the worker.
+      this.#announceMs = platform.clock.monotonicMs() + ANNOUNCE_MS;
+      return;
+    }
     if (this.#end !== undefined || isFinal) {
       for (const { reject } of pending) reject?.(error);
       if (this.#end !== undefined) return;

@@ -236,6 +236,32 @@ test('a worker keeps a queue that the long job of a more urgent one holds back',
   expect(await bulk.counts()).toMatchObject({ waiting: 1, running: 0 });
 });
 
+test('a worker finds and keeps a held-back queue that is created after its start', SLOW, async () => {
+  const { client, queue, runs, handler, started } = await scene(1);
+  await client.admin.ensureTopic({ name: 'bulk' });
+  const bulk = client.topic('bulk', json<number>());
+  await bulk.append({ value: 7 });
+  client.work([queue, bulk.queue('late')], handler, { concurrency: 1 });
+  await started(1);
+  await client.admin.ensureQueue({ topic: 'bulk', name: 'late', expiresAfterMs: 60_000 });
+  await sleep(150_000);
+  runs[0]!.end();
+  await started(2);
+  expect(runs[1]!.job.value).toBe(7);
+});
+
+test.each([true, false])('a full worker outlasts its deleted queue (recreated: %s)', SLOW, async (isRecreated) => {
+  const { client, queue, runs, handler, started } = await scene(1);
+  const worker = queue.work(handler, { concurrency: 1 });
+  await started(1);
+  await client.admin.deleteQueue('videos', 'videos');
+  await sleep(40_000);
+  if (isRecreated) await client.queue('videos');
+  runs[0]!.end();
+  if (isRecreated) await started(2);
+  else await expect(worker.closed).rejects.toMatchObject({ code: 'QUEUE_NOT_FOUND' });
+});
+
 test('a worker calls the listeners that its options inherit', async () => {
   const { queue } = await scene(1, { maxDeliveries: 1 });
   const errors: unknown[] = [];
