@@ -15,6 +15,7 @@ import { concurrently } from '../copy/concurrently.ts';
 import { ignoring, isPartitionError, isRefusal } from '../copy/refusal.ts';
 import { exportAdmission } from './admission.ts';
 import type { ExportContext } from './feature-state.ts';
+import type { StateItem } from './items.ts';
 import { jobLevelItem } from './job-level.ts';
 import { packRanges } from './packed-ranges.ts';
 import { exportParcels, hasParcels } from './parcels.ts';
@@ -24,6 +25,9 @@ import { lettersItem, partitionItem, settingsItem, settledItem, spanItems, spanO
 const SUMMARY_JOBS_MAX = 10_000;
 /** Dispatched ranges beyond this number are packed. A blocked key can leave millions. */
 const PLAIN_RANGES_MAX = 100_000;
+
+/** How often the export of an ordered partition begins, if it keeps losing its view. */
+const VIEWS_MAX = 3;
 
 /** The export of one topic. */
 interface TopicContext extends ExportContext {
@@ -87,7 +91,9 @@ async function exportQueue(context: TopicContext, topic: TopicInfo, settings: Qu
   await concurrently(info.partitions, ({ partition }) =>
     attempt(topic.name, what, async () => {
       try {
-        const names = await exportPartition(context, { topic: topic.name, queue, partition }, settings);
+        const names = await inOneView(() =>
+          exportPartition(context, { topic: topic.name, queue, partition }, settings),
+        );
         for (const name of names) letterTopics.add(name);
       } catch (error) {
         // A node is too old, the caller lacks the permission `work`, or the queue was deleted.
@@ -116,6 +122,18 @@ async function exportQueue(context: TopicContext, topic: TopicInfo, settings: Qu
   if (missing === undefined) return;
   const error = new LogError('NO_LEADER', `What queue "${queue}" has settled is not known. ${missing.reason}`);
   await attempt(topic.name, what, () => Promise.reject(error));
+}
+
+/** Repeats an export that has lost its view, for example in an election. It has written nothing by then. */
+async function inOneView<T>(run: () => Promise<T>): Promise<T> {
+  for (let views = 1; ; views += 1) {
+    try {
+      return await run();
+    } catch (cause) {
+      if (!isRefusal(cause, 'VERSION_CONFLICT')) throw cause;
+      if (views === VIEWS_MAX) throw new LogError('NOT_YET', cause.message, { cause });
+    }
+  }
 }
 
 /** @throws LogError with the code of the refusal, if a summary would lose options or carried jobs. */
@@ -184,9 +202,13 @@ async function exportPartition(
   let held: readonly ExportedJob[] = [];
   let unscannedBelow: number | undefined;
   const letters = (): string | undefined => (unscannedBelow === undefined ? undefined : deadLetters || undefined);
+  // The spans of an ordered queue are stored together, because a mix of two exports would reorder its keys.
+  const unwritten: StateItem[] = [];
+  let view: { readonly view: number } | undefined;
   let page: JobExport | undefined;
   do {
-    page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next, ...understood });
+    page = await client.admin.run('exportJobs', { topic, queue, partition, from: page?.next, ...understood, ...view });
+    if (order === 'key' && page.view !== undefined) view = { view: page.view };
     if (page.level !== undefined) await requireJobLevel();
     for (const offset of page.replaced ?? []) replaced.push(offset);
     const isPacked = ranges >= PLAIN_RANGES_MAX;
@@ -205,7 +227,9 @@ async function exportPartition(
     const firstSpan = spanOf(whole[0] ?? { offset: Number.POSITIVE_INFINITY });
     const overlapping = pages.filter(({ dropped }) => spanOf({ offset: dropped?.at(-1)?.last ?? -1 }) >= firstSpan);
     const drops = { dropped: overlapping.flatMap(({ dropped = [] }) => dropped), unknownBelow: page.unknownBelow };
-    await write(spanItems(topic, { queue, partition, jobs: whole }, drops), letters());
+    const items = spanItems(topic, { queue, partition, jobs: whole }, drops);
+    if (order === 'key') unwritten.push(...items);
+    else await write(items, letters());
   } while (page.next !== undefined);
   const { originalPartitions, orderBarrier, orderCuts, unknownBelow } = page;
   const [dropped, finished] = [
@@ -224,7 +248,10 @@ async function exportPartition(
   };
   const more = packed.length > 0 && { moreDispatched: packed };
   const listed = order === 'key' && { spans: packRanges([...spans].map((span) => ({ first: span, last: span }))) };
-  await write([partitionItem(topic, { queue, partition, firstOpen, exact, ...more, ...listed })], letters());
+  await write(
+    [...unwritten, partitionItem(topic, { queue, partition, firstOpen, exact, ...more, ...listed })],
+    letters(),
+  );
   return letterTopics;
 }
 

@@ -796,7 +796,7 @@ export const QUEUE_OPERATIONS = {
     status: 200,
     effect: 'none',
     permission: 'work',
-    fields: { topic: 'text', queue: 'text', partition: 'number', from: 'number?', level: 'count?' },
+    fields: { topic: 'text', queue: 'text', partition: 'number', from: 'number?', level: 'count?', view: 'count?' },
     result: 'jobExport',
     level: 10,
   },

@@ -331,6 +331,11 @@ export interface JobExport {
   readonly replaced?: readonly number[] | undefined;
   /** The feature level that an import of this page needs, if that is 12 or more. */
   readonly level?: number | undefined;
+  /**
+   * Names the moment that the first of several pages of an ordered queue shows. Needs `level` 12. Later requests with
+   * this `view` show the same moment, or fail with VERSION_CONFLICT.
+   */
+  readonly view?: number | undefined;
   /** `from` of the next page. Absent on the last page. */
   readonly next?: number | undefined;
 }

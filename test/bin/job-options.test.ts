@@ -565,11 +565,12 @@ describe('the order of a key', () => {
     }
   }
 
-  /** Makes a backup that holds no retention, and runs `act` between its two pages of jobs. */
+  /** Makes a backup that holds no retention, and runs `act` once between its two pages of jobs. */
   async function saveAround(scene: Scene, act: () => Promise<unknown>): Promise<void> {
+    let laterPages = 0;
     const client = intercepted(scene.source, async (_, words, call) => {
       if (words[0] === 'holdRetention') throw new LogError('FORBIDDEN');
-      if (isLaterPage(words) && (words[1] as typeof QUEUE).queue === 'send') await act();
+      if (isLaterPage(words) && (words[1] as typeof QUEUE).queue === 'send' && ++laterPages === 1) await act();
       return await call();
     });
     await scene.save('backup', { client });
@@ -610,6 +611,22 @@ describe('the order of a key', () => {
     expect(await run(scene.us, scene.target)).toEqual(jobs);
   });
 
+  test.each([1, 4])('holds if %i other exports begin between two pages of an export', async (others) => {
+    await using scene = await Scene.start();
+    await create(scene.source, { order: 'key' });
+    const jobs = [await enqueue(scene.source, 'first')];
+    await fillPage(scene.source);
+    jobs.push(await enqueue(scene.source, 'second'));
+    await saveAround(scene, async () => {
+      expect(await run(scene.eu, scene.source)).toEqual(jobs);
+      for (let at = 0; at < others; at++)
+        await scene.source.admin.run('exportJobs', { ...QUEUE, partition: 0, level: 12 });
+    });
+    await scene.restore();
+    // Four exports displace the view, so the backup begins again, and finds both jobs completed.
+    expect(await run(scene.us, scene.target)).toEqual(others === 1 ? jobs : []);
+  });
+
   test('holds if a mirror has stored only the first page of an export', async () => {
     await using eu = await Region.start();
     await using us = await Region.start();
@@ -631,6 +648,35 @@ describe('the order of a key', () => {
     }
     await us.promote();
     expect(await run(us.broker, us.client, 2 * DAY_MS)).toEqual(jobs);
+  });
+
+  test('holds if an export fails after a page that has changed', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client, { order: 'key' });
+    const jobs = [await enqueue(eu.client, 'first')];
+    await sleepAfter(eu.client, 0);
+    for (let at = 0; at < 2; at++)
+      await mailsOf(eu.client).enqueue(Array.from({ length: 520 }, () => ({ value: 'filler' })));
+    jobs.push(await enqueue(eu.client, 'second'));
+    await fillPage(eu.client);
+    expect(await run(eu.broker, eu.client)).toHaveLength(1040);
+    await carry(eu.broker, eu.client);
+    await copy(eu, us, ['mails']);
+    expect(await run(eu.broker, eu.client, 2 * DAY_MS)).toEqual(jobs);
+    let failures = 0;
+    const source = (client: Client): Client =>
+      intercepted(client, (_, words, call) => {
+        if (!isLaterPage(words)) return call();
+        failures += 1;
+        return Promise.reject(new LogError('TIMEOUT'));
+      });
+    {
+      await using _ = new Mirror(eu, us, { source, stateMs: 100 });
+      await until('two rounds', () => failures > 2);
+    }
+    await us.promote();
+    expect([[], jobs]).toContainEqual(await run(us.broker, us.client, 2 * DAY_MS));
   });
 
   test('holds if a mirror has not deleted the span of a completed job yet', async () => {

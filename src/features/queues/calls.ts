@@ -215,7 +215,7 @@ const ROWS = {
   'export-jobs': {
     method: 'take',
     form: 'exportFrom',
-    fields: { groupId: 'count', queue: 'text', exportFrom: 'count', withOptions: 'flag?' },
+    fields: { groupId: 'count', queue: 'text', exportFrom: 'count', withOptions: 'flag?', view: 'count?' },
     answer: { page: 'exportPage' },
     isRepeatable: true,
   },

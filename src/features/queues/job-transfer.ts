@@ -48,7 +48,7 @@ const FINISHED_FIELDS = 'first last outcome timeMs deliveries error result progr
 
 export async function exportJobs(context: QueueContext, fields: FieldsOf<'exportJobs'>): Promise<JobExport> {
   const { routes, host, env, ask } = context;
-  const { queue, from = 0, level = 0 } = fields;
+  const { queue, from = 0, level = 0, view } = fields;
   const { topic, partition } = routes.partition({ name: fields.topic }, fields.partition);
   const settings = expectQueue(topic, queue);
   const { partitions, originalPartitions = partitions } = settings;
@@ -59,7 +59,13 @@ export async function exportJobs(context: QueueContext, fields: FieldsOf<'export
   // The level is not raised, because a backup must not prevent a downgrade.
   expectRunningSupport(context, IMPORT_LEVEL);
   const { groupId } = partition;
-  const call = { groupId, queue, exportFrom: from, ...(withOptions && { withOptions }) };
+  const call = {
+    groupId,
+    queue,
+    exportFrom: from,
+    ...(withOptions && { withOptions }),
+    ...(view !== undefined && { view }),
+  };
   const { head } = await ask(groupId, 'export-jobs', call, env.clock.monotonicMs() + REQUEST_MS);
   if (!withOptions && head.page.level !== undefined) throw outdatedTool(topic.name);
   const jobs = head.page.jobs.map(({ copy, ...job }) => {

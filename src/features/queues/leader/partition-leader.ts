@@ -388,7 +388,7 @@ export class PartitionLeader implements Leader {
   }
 
   async exportJobs(request: CallOf<'export-jobs', QueueCalls>): Promise<AnswerOf<'export-jobs', QueueCalls>> {
-    const { queue: name, exportFrom: from, withOptions } = request;
+    const { queue: name, exportFrom: from, withOptions, view } = request;
     const leader = this.expectQueue(name);
     if (this.#context.jobsLevel.isReached) await this.#adopt(name);
     // A deposed leader would export jobs as open that were settled before the backup began.
@@ -396,9 +396,13 @@ export class PartitionLeader implements Leader {
     const { queue } = this.#viewOf(leader, name);
     const { machine } = this;
     const current = { queue, archive: machine.get(ARCHIVE_PREFIX + name) };
-    const pageOf = (view: QueueView): JobExportPage =>
-      withOptionState(exportPage(view.queue, view.archive, from), { ...view, machine, from }, withOptions === true);
-    const { finished, ...page } = this.#exportViews.read(current, from, leader.rules?.isOrdered === true, pageOf);
+    const pageOf = (seen: QueueView): JobExportPage =>
+      withOptionState(exportPage(seen.queue, seen.archive, from), { ...seen, machine, from }, withOptions === true);
+    const isOrdered = leader.rules?.isOrdered === true;
+    const index = this.#context.host.get(this.groupId)?.reads.appliedIndex ?? 0;
+    const { finished, ...read } = this.#exportViews.read(current, { from, view, isOrdered, index }, pageOf);
+    const hasView = withOptions === true && isOrdered && from === 0 && read.next !== undefined;
+    const page = hasView ? { ...read, view: index } : read;
     // The caller copies the steps topic afterward, so the page needs only the history that has not arrived there.
     return {
       page: finished === undefined || (await leader.history.flush(queue.outcomes)) ? page : { ...page, finished },
