@@ -627,6 +627,19 @@ describe('the order of a key', () => {
     expect(await run(scene.us, scene.target)).toEqual(others === 1 ? jobs : []);
   });
 
+  test('gives an export that names no view no state from before it began', async () => {
+    await using eu = await Region.start();
+    await create(eu.client, { order: 'key' });
+    await fillPage(eu.client);
+    const read = (from?: number) => eu.client.admin.run('exportJobs', { ...QUEUE, partition: 0, level: 12, from });
+    const earlier = await read();
+    await mailsOf(eu.client).enqueue({ ...REMINDER, value: 'between' });
+    const later = await read();
+    // The earlier export ends first, and frees the view of the later one.
+    await read(earlier.next);
+    expect(later.jobs.length + (await read(later.next)).jobs.length).toBe(2_101);
+  });
+
   test('holds if a mirror has stored only the first page of an export', async () => {
     await using eu = await Region.start();
     await using us = await Region.start();

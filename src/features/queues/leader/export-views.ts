@@ -4,7 +4,8 @@
  *
  * Each first page takes a new view. So no caller gets state from before its export began, which the exported names and
  * options rely on. A view is named by its log index, which stands for the same state on every leader. An export that
- * names a lost view must begin again. One that names none continues with the latest view, or with the current state.
+ * names a lost view must begin again. One that names none continues with the view of the latest first page, or with the
+ * current state, because any other view may be older than that export.
  */
 import type { Clock } from '../../../base/env.ts';
 import { LogError } from '../../../protocol/index.ts';
@@ -18,6 +19,8 @@ export interface QueueView {
 
 interface KeptView extends QueueView {
   readonly index: number;
+  /** Whether no export of the queue has begun since. */
+  isLatest: boolean;
   /** The first offset of the furthest page that was announced. */
   next: number;
   untilMs: number;
@@ -53,7 +56,9 @@ export class ExportViews {
     pageOf: (view: QueueView) => Page,
   ): Page {
     const own = this.#views.filter((each) => each.queue.name === queue.name && each.queue.id === queue.id);
-    const kept = from === 0 ? undefined : own.findLast((each) => each.index === (view ?? each.index));
+    if (from === 0) for (const each of own) each.isLatest = false;
+    const isWanted = (each: KeptView): boolean => (view === undefined ? each.isLatest : each.index === view);
+    const kept = from === 0 ? undefined : own.findLast(isWanted);
     if (kept === undefined && from > 0 && view !== undefined) {
       throw new LogError('VERSION_CONFLICT', `The export of queue "${queue.name}" has lost its view. Begin it again.`);
     }
@@ -62,7 +67,7 @@ export class ExportViews {
     const untilMs = this.#clock.monotonicMs() + IDLE_MS;
     if (next === undefined) this.#views = this.#views.filter((each) => each !== kept);
     else if (from === 0 && isOrdered) {
-      const added = { queue: queue.copy(), archive: archive?.copy(), index, next, untilMs };
+      const added = { queue: queue.copy(), archive: archive?.copy(), index, isLatest: true, next, untilMs };
       this.#views = [...this.#views.filter((each) => each !== own.at(-VIEWS_MAX)), added];
     } else if (kept !== undefined && next > kept.next) Object.assign(kept, { next, untilMs });
     return page;
