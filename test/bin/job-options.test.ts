@@ -123,6 +123,21 @@ describe('a backup', () => {
     expect(await run(scene.us, scene.target, DAY_MS)).toEqual([`urgent ${urgent!.id}`, `first ${first!.id}`]);
   });
 
+  test.each([{}, { perKey: 1 }])('keeps the priorities of jobs that are due in a queue with %j', async (settings) => {
+    await using scene = await Scene.start();
+    await create(scene.source, settings);
+    const [plain, soon, urgent] = await mailsOf(scene.source).enqueue([
+      { value: 'plain' },
+      { value: 'soon', priority: 1 },
+      { value: 'urgent', priority: 5 },
+    ]);
+    await scene.save();
+    await scene.restore();
+    // The wait lets the scanner admit the plain job.
+    const ran = await run(scene.us, scene.target, 2_000);
+    expect(ran).toEqual([`urgent ${urgent!.id}`, `soon ${soon!.id}`, `plain ${plain!.id}`]);
+  });
+
   test('of version 6 stays readable', async () => {
     await using scene = await Scene.start();
     if (!existsSync(GOLDEN) && process.env.LOGDRIVE_UPDATE_GOLDEN !== undefined) {

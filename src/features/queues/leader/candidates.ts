@@ -48,6 +48,7 @@ const JOBS_AT_ONCE = 2_000;
 
 export class Candidates {
   protected readonly lanes: PriorityLanes;
+  protected isEnded = false;
   readonly #parts: CandidatesParts;
   /** Retries that were left out of a response. They have not had their turn, so they go first. */
   readonly #leftOut = new Fifo<number>();
@@ -394,7 +395,9 @@ export class Candidates {
   }
 
   /** Stops background work. */
-  end(): void {}
+  end(): void {
+    this.isEnded = true;
+  }
 
   /** To be called at the start and every TICK_MS. @param _mayBeUnblocked Any key may have become free. */
   tick(_mayBeUnblocked: boolean, nowMs: number): void {
@@ -426,6 +429,8 @@ export class Candidates {
     while (next !== undefined) {
       this.#lookup = { offset: next, untilMs };
       await this.#parts.nextTick();
+      // An import restarts its queue for each request.
+      if (this.isEnded) return;
       next = this.#lookUpSome(next, untilMs);
       this.#parts.found([]);
     }

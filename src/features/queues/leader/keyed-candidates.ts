@@ -127,7 +127,6 @@ export class KeyedCandidates extends Candidates {
   /** The number of undispatched records in the index. */
   #indexed = 0;
   #reading: Promise<void> | undefined;
-  #isEnded = false;
   /** Whether the last read was a refill. Refills and reads of new records take turns. */
   #hasRefilled = false;
   /** Whether the last dispatch leased nothing, so that the oldest record may be unreadable. */
@@ -155,7 +154,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   override readAhead(): Promise<void> | undefined {
-    if (this.#reading === undefined && !this.#isEnded && this.#needsRead) {
+    if (this.#reading === undefined && !this.isEnded && this.#needsRead) {
       this.#reading = this.#read().then((isRead) => {
         this.#reading = undefined;
         // After a failed read, the next request tries again.
@@ -655,7 +654,7 @@ export class KeyedCandidates extends Candidates {
   }
 
   override end(): void {
-    this.#isEnded = true;
+    super.end();
     this.#inherited.end();
   }
 
@@ -693,20 +692,20 @@ export class KeyedCandidates extends Candidates {
       if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
       visits += 1;
       const queue = this.#parts.queue();
-      if (queue === undefined || this.#isEnded) break;
+      if (queue === undefined || this.isEnded) break;
       this.#recheck(key, queue);
     }
     // Inherited jobs that were trimmed are forgotten only when their key is looked at.
     for (const keyHash of this.#inherited.keyHashes()) {
       if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
       visits += 1;
-      if (this.#isEnded) break;
+      if (this.isEnded) break;
       this.#resumeInherited(keyHash);
     }
     for (const keyHash of this.lanes.keyHashes()) {
       if (visits % KEYS_AT_ONCE === 0) await this.#parts.nextTick();
       visits += 1;
-      if (this.#isEnded) break;
+      if (this.isEnded) break;
       this.lanes.wake(keyHash);
     }
     this.#isSweeping = false;

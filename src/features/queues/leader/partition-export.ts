@@ -31,6 +31,7 @@ export async function storeAdmission(
   expectImporting(context, leader);
   if (head !== undefined) await leader.admission.importHead(Buffer.from(head, 'base64'));
   if (spans.length > 0) await leader.admission.importPages(spans.map(({ bytes }) => Buffer.from(bytes, 'base64')));
+  await leader.restartQueues();
   return {};
 }
 

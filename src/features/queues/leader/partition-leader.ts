@@ -437,6 +437,11 @@ export class PartitionLeader implements Leader {
     return {};
   }
 
+  /** A QueueLeader sorts its candidates by their options when it starts, so it must not outlast an import of those. */
+  async restartQueues(): Promise<void> {
+    await Promise.all([...this.#queues.keys()].map((name) => this.#restart(name)));
+  }
+
   async #restart(name: string): Promise<void> {
     const queue = this.#queues.get(name);
     await queue?.end();
