@@ -260,6 +260,32 @@ describe('a backup', () => {
     },
   );
 
+  test.each([{}, { order: 'key' } as const])(
+    'keeps the priority of a job that arrives during it, with %j',
+    async (settings) => {
+      await using scene = await Scene.start();
+      await create(scene.source, settings);
+      const enqueue = async (value: string, priority: number) =>
+        `${value} ${(await mailsOf(scene.source).enqueue({ value, key: value, priority })).id}`;
+      const jobs = [await enqueue('soon', 1)];
+      const client = actingBefore(scene.source, 'exportJobs', async () => jobs.unshift(await enqueue('urgent', 5)));
+      await scene.save('backup', { client });
+      await scene.restore();
+      expect(await run(scene.us, scene.target, 2_000)).toEqual(jobs);
+    },
+  );
+
+  test('keeps the name of the first job with options, if that arrives during it', async () => {
+    await using scene = await Scene.start();
+    await create(scene.source);
+    await scene.source.admin.upgradeCluster();
+    const job = { ...REMINDER, value: 'a', name: 'a' };
+    const client = actingBefore(scene.source, 'exportJobs', () => mailsOf(scene.source).enqueue(job));
+    await scene.save('backup', { client });
+    await scene.restore();
+    expect(await mailsOf(scene.target).enqueue(job)).toMatchObject({ isNew: false });
+  });
+
   test('runs a job that has reused a name after the export', async () => {
     await using scene = await Scene.start();
     await create(scene.source);

@@ -401,7 +401,9 @@ export class Admission {
     const { machine, log } = this.#parts;
     const { earliest } = log.reads;
     const hasStreams = (this.#topic?.streams ?? this.#topic?.wasSwitched) === true;
-    const first = Math.min(...machine.working.map((queue) => (hasStreams ? queue.firstUnsettled : queue.next)));
+    // A copy may have imported jobs with options, but no rows for them.
+    const mayLackRows = hasStreams || this.#topic?.timelines !== undefined;
+    const first = Math.min(...machine.working.map((queue) => (mayLackRows ? queue.firstUnsettled : queue.next)));
     const start = machine.working.length === 0 ? earliest : Math.max(earliest, first);
     const { secret = randomSecret(this.#context), isOn, below } = this.#state;
     await this.#propose({ kind: 'admit', secret, before: isOn ? below : start, namesMax: 0, jobs: [] });

@@ -249,6 +249,12 @@ export class Admitted {
   /** Skips the duplicates, which get no history, and defers the jobs with a delay or a priority. */
   #schedule(queue: Queue, jobs: readonly AdmittedJob[], nowMs: number): void {
     const { skipped } = this.#state;
+    // An imported queue may have a job before its row exists. Its leader has then filed it without its priority.
+    const imported = jobs.flatMap(({ offset, priority, keyHash }) => {
+      const isFiled = priority > 0 && queue.postponed.has(offset) && !queue.isParked(offset);
+      return isFiled ? [{ offset, dueMs: queue.find(offset)!.dueMs, keyHash }] : [];
+    });
+    if (imported.length > 0) this.observer?.deferred(queue.name, imported);
     const fresh = jobs.filter(({ offset }) => !queue.isDispatched(offset));
     const unwanted = fresh.map(({ offset }) => offset).filter((offset) => skipped.has(offset));
     if (unwanted.length > 0) queue.skip(rangesOf(unwanted), nowMs);
