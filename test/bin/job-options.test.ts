@@ -286,6 +286,25 @@ describe('a backup', () => {
     expect(await mailsOf(scene.target).enqueue(job)).toMatchObject({ isNew: false });
   });
 
+  test('keeps the options that a new queue is still reading', async () => {
+    await using scene = await Scene.start();
+    const { admin } = scene.source;
+    await create(scene.source);
+    const jobs = Array.from({ length: 100 }, (_, at) => ({
+      value: at === 0 ? 'urgent' : 'x'.repeat(3_000),
+      priority: at === 0 ? 5 : 1,
+    }));
+    for (let at = 0; at < 12; at++) await mailsOf(scene.source).enqueue(jobs);
+    await run(scene.eu, scene.source);
+    await admin.deleteQueue('mails', 'send');
+    await scene.eu.advance(60_000);
+    const client = actingBefore(scene.source, 'listQueues', () => admin.ensureQueue({ topic: 'mails', name: 'send' }));
+    await scene.save('backup', { client });
+    await scene.restore();
+    const ran = await run(scene.us, scene.target, 2_000);
+    expect(ran.slice(0, 12).map((each) => each.slice(0, 6))).toEqual(Array(12).fill('urgent'));
+  });
+
   test('runs a job that has reused a name after the export', async () => {
     await using scene = await Scene.start();
     await create(scene.source);

@@ -292,8 +292,20 @@ export class Admission {
   async exportHead(): Promise<Uint8Array | undefined> {
     const { reads } = this.#parts.log;
     if (this.#mayScan) await this.reach(reads.tail);
+    if (this.#mayScan) await this.#awaitReadmission();
     const { secret } = this.#state;
     return secret && exportHead(secret, Math.min(this.#scannedBelow, reads.tail));
+  }
+
+  /** A copy would lack the rows that `readmit` adds between their export and that of the queue. */
+  async #awaitReadmission(): Promise<void> {
+    const isReadmitting = (queue: Queue): boolean =>
+      this.#state.lagOf(queue.name) !== undefined &&
+      this.#mayReadmit(queue) &&
+      this.blockedReason(queue.name) === undefined;
+    if (await this.until(() => !this.#parts.machine.working.some(isReadmitting), REACH_MS)) return;
+    if (this.#isEnded) throw new LogError('NOT_LEADER');
+    throw new LogError('NOT_YET', `A queue of topic "${this.#topic?.name}" is still reading the options of its jobs.`);
   }
 
   exportPages(from: number): AdmittedPages {
@@ -395,7 +407,8 @@ export class Admission {
 
   /**
    * With streams, the first scan starts at the first unsettled job, so that the names of the released form enter the
-   * table too. New jobs may wait for that scan, so other topics begin at the first undispatched job.
+   * table too. So it does in a copy. New jobs may wait for that scan, so other topics begin at the first undispatched
+   * job.
    */
   async #start(): Promise<void> {
     const { machine, log } = this.#parts;
