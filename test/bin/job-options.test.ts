@@ -700,6 +700,28 @@ describe('the order of a key', () => {
     expect(later.jobs.length + (await read(later.next)).jobs.length).toBe(2_101);
   });
 
+  test('holds, with the older state, while a mirror cannot export the options', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client, { order: 'key' });
+    const { id } = await mailsOf(eu.client).enqueue({ key: 'ann', value: 'first', priority: 1 });
+    await copy(eu, us, ['mails']);
+    await run(eu.broker, eu.client);
+    let failures = 0;
+    const source = (client: Client): Client =>
+      intercepted(client, (_, [operation], call) => {
+        if (operation !== 'exportAdmission') return call();
+        failures += 1;
+        return Promise.reject(new LogError('NOT_YET'));
+      });
+    {
+      await using _ = new Mirror(eu, us, { source, stateMs: 100 });
+      await until('two rounds', () => failures > 2);
+    }
+    await us.promote();
+    expect(await run(us.broker, us.client, 2_000)).toEqual([`first ${id}`]);
+  });
+
   test('holds if a mirror has stored only the first page of an export', async () => {
     await using eu = await Region.start();
     await using us = await Region.start();
