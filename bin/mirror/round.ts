@@ -168,6 +168,10 @@ export class Round {
       }
       await state.store(unheld);
     });
+    // After a gap the older options stay, and newer jobs would lack their rows.
+    for (const [name, { copy, awaited, held }] of this.#visits) {
+      if (copy.rounds.prepared !== undefined && awaited.has(name) && !this.#hasAllQueues(name)) held.clear();
+    }
     await state.store(admissions.filter((item) => this.#hasAllQueues(item.topic) && !this.#hold(item)));
     for (const [name, rounds] of stale) if (this.#hasAllQueues(name)) rounds.parcelsReadAtMs = this.#startedAtMs;
   }

@@ -66,32 +66,18 @@ async function exportTopic(context: TopicContext, topic: TopicInfo): Promise<voi
   if (hasJobOptions === true || queues.some((settings) => levelOfQueue(settings) >= OPTIONS_LEVEL)) {
     await requireJobLevel();
   }
-  // Jobs without their options would be worse than the older state that a mirror keeps.
-  const withoutOptions = new Set<number>();
   // Carrying a named job gives its partition a table of names, although the topic has no options.
   if (featureLevel >= OPTIONS_LEVEL && (hasJobOptions === true || queues.length > 0)) {
-    await inEachPartition(async (partition) => {
-      withoutOptions.add(partition);
-      await exportAdmission(context, name, partition, requireJobLevel);
-      withoutOptions.delete(partition);
-    });
+    await inEachPartition((partition) => exportAdmission(context, name, partition, requireJobLevel));
   }
-  for (const settings of queues) {
-    await exportQueue(context, topic, settings, withoutOptions).catch(ignoring('QUEUE_NOT_FOUND'));
-  }
+  for (const settings of queues) await exportQueue(context, topic, settings).catch(ignoring('QUEUE_NOT_FOUND'));
   if (isJobLevelRequired() && queues.length > 0) {
     await inEachPartition((partition) => exportParcels(context, name, partition));
   }
   if (retention.settled === true) await write([settledItem(name)]);
 }
 
-/** @param skipped Partitions that already have a gap. */
-async function exportQueue(
-  context: TopicContext,
-  topic: TopicInfo,
-  settings: QueueSettings,
-  skipped: ReadonlySet<number>,
-): Promise<void> {
+async function exportQueue(context: TopicContext, topic: TopicInfo, settings: QueueSettings): Promise<void> {
   const { client, catalog, clusterId, attempt, write } = context;
   const { name: queue, deadLetters } = settings;
   const what = `${topic.name}: work queues`;
@@ -102,8 +88,7 @@ async function exportQueue(
   }
   const refusals: LogError[] = [];
   const letterTopics = new Set<string>();
-  const wanted = info.partitions.filter(({ partition }) => !skipped.has(partition));
-  await concurrently(wanted, ({ partition }) =>
+  await concurrently(info.partitions, ({ partition }) =>
     attempt(topic.name, what, async () => {
       try {
         const names = await inOneView(() =>
