@@ -168,10 +168,6 @@ export class Round {
       }
       await state.store(unheld);
     });
-    // After a gap the older options stay, and newer jobs would lack their rows.
-    for (const [name, { copy, awaited, held }] of this.#visits) {
-      if (copy.rounds.prepared !== undefined && awaited.has(name) && !this.#hasAllQueues(name)) held.clear();
-    }
     await state.store(admissions.filter((item) => this.#hasAllQueues(item.topic) && !this.#hold(item)));
     for (const [name, rounds] of stale) if (this.#hasAllQueues(name)) rounds.parcelsReadAtMs = this.#startedAtMs;
   }
@@ -309,6 +305,9 @@ export class Round {
     const { copy, held, checkpoint } = visit;
     visit.missingLetters = this.#parts.state.missingLettersOf(copy.name);
     if (!this.#hasOriginal(copy)) return undefined;
+    // After a gap the older options stay. Newer jobs would lack their rows, so this round stores and releases nothing.
+    const hasOptions = copy.rounds.prepared !== undefined && visit.awaited.has(copy.name);
+    if (hasOptions && !this.#hasAllQueues(copy.name)) return undefined;
     const awaited = [...visit.awaited].flatMap((name) => this.#wanted(name) ?? []);
     const letters = awaited.flatMap(({ name, id }) => {
       const tails = this.#letters.get(name)?.tails;
