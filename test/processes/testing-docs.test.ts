@@ -44,7 +44,8 @@ describe('an example runs', () => {
     writeFileSync(join(project, 'order.test.ts'), exampleOf('vitest'));
     const globals = "import { afterEach, beforeEach, expect, test } from 'vitest';\n";
     writeFileSync(join(project, 'retention.test.ts'), `${globals}${exampleOf('Jest')}`);
-    await expectPassed('node_modules/vitest/vitest.mjs', ['run'], 2);
+    // The default limit of five seconds would race the machine.
+    await expectPassed('node_modules/vitest/vitest.mjs', ['run', '--testTimeout=0', '--hookTimeout=0'], 2);
   });
 
   test('with node:test', async () => {
