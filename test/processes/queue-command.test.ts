@@ -112,7 +112,7 @@ test('queues are created, listed, described and deleted', async () => {
     partitions: [0, 1].map((at) => ({ partition: at, ...partition })),
   };
   expect(await resultOf(`queue create orders mails ${flags} ${byKey}`)).toEqual(info);
-  expect(await resultOf('queue info orders mails')).toEqual(info);
+  expect(await resultOf('queue info orders mails')).toEqual({ ...info, completed: 0 });
   await resultOf('queue create orders all --without-dead-letters');
   expect(await resultOf('queue ls orders')).toMatchObject([settings, { name: 'all', deadLetters: false }]);
   const text = (await logdriveOk(words('queue info orders mails'))).stdout.toString();
