@@ -88,6 +88,8 @@ function expectMainJob(project: string): void {
 
 /** What the package consists of. Anything else is published by mistake. */
 const PACKED: readonly RegExp[] = [
+  /^docs\/deploy\/(\.helmignore|templates\/(_helpers\.tpl|NOTES\.txt))$/,
+  /^docs\/examples\/[\w-]+\.ts$/,
   /^(package\.json|README\.md|LICENSE|CHANGELOG\.md)$/,
   /^bin\/launch\.cjs$/,
   /^dist\/bin\/(logdrive\.c?js|chunks\/[\w-]+\.js)$/,
