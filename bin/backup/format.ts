@@ -130,7 +130,7 @@ export interface InheritedPartition extends Required<Omit<SavedPartition, 'erase
   readonly lastBatch: BatchMark;
 }
 
-/** It follows the first plan, and precedes all batches. */
+/** This block follows the first plan, and precedes all batches. */
 export interface ParentBlock {
   readonly file: string;
   readonly sha256: string;

@@ -47,7 +47,7 @@ export interface RepositoryOptions {
   readonly store: Store;
   /** The topics to save. An empty list selects all topics and the schedules. */
   readonly topics: readonly string[];
-  /** For how long recovery points are kept. Without it, none expires. */
+  /** The retention period of recovery points. Without it, none expires. */
   readonly keepMs?: number | undefined;
   /** The id of the cluster whose repository this cluster may continue. */
   readonly takesOver?: string | undefined;

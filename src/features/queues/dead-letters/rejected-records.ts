@@ -63,7 +63,7 @@ export interface LetterBatch {
 }
 
 const BATCH_RECORDS_MAX = 5_000;
-/** From this epoch on, the producer id also depends on the name of the queue. */
+/** The first epoch whose producer id also depends on the name of the queue. */
 const NAMED_EPOCH = 2 ** 31;
 /** Such an id has a hash in place of the queue's id, which is a log index below this number. */
 const NAMED_IDS = 2 ** 39;

@@ -21,7 +21,7 @@ export class Pace {
   /** The previous generation, which never changes. */
   #older: ReadonlyMap<number, number> = new Map();
 
-  /** For how long the starts of keys are remembered. 0 means not at all. */
+  /** The time for which the starts of keys are remembered. 0 means not at all. */
   get keyIntervalMs(): number {
     return this.#keyIntervalMs;
   }

@@ -35,7 +35,7 @@ export const ARCHIVE_PREFIX = '.archive.';
 
 type CommandOfQueue = Exclude<QueueCommand, { kind: 'open' } | AdmissionCommand | CarryCommand | EnqueueCommand>;
 
-/** From this number of rows on, a snapshot reserves its memory at once. */
+/** The number of rows from which a snapshot reserves its memory at once. */
 const LARGE_ROWS = 10_000;
 /** The room for a row of a job or of its options, and for a carried job. Most need about half of it. */
 const ROW_BYTES = 40;
