@@ -1,6 +1,6 @@
 /**
  * Reports replicas that restart after they received compacted entries and before they caught up. Such a replica has
- * lost its read barrier (docs/guarantees.md, "Compaction"). The barrier is not consulted, so its defects stay visible.
+ * lost its read barrier (docs/known-limits.md, "Compaction"). The barrier is not consulted, so its defects show.
  */
 import type { Note } from '../../../bin/crash-lab/history/index.ts';
 import type { Invariant } from '../invariants/view.ts';
