@@ -4,7 +4,9 @@
  * exported again. That export has every job that was carried past the saved records. A resumed backup does not know
  * of it, and repeats it.
  */
-import { type ExportedJob, OPTIONS_LEVEL } from '../../src/protocol/index.ts';
+
+import { OPTIONS_LEVEL } from '../../src/protocol/feature-level.ts';
+import type { ExportedJob } from '../../src/protocol/index.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { hasParcels, readJobs } from '../state/index.ts';
 import type { SavedPartition } from './format.ts';

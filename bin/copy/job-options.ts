@@ -1,6 +1,7 @@
 /** Keeps job options and carried jobs out of a cluster that would ignore them. */
 import type { Client } from '../../src/client/index.ts';
-import { LogError, OPTIONS_HEADER, OPTIONS_LEVEL, optionsIn, recordsOfJobs } from '../../src/protocol/index.ts';
+import { OPTIONS_LEVEL } from '../../src/protocol/feature-level.ts';
+import { LogError, OPTIONS_HEADER, optionsIn, recordsOfJobs } from '../../src/protocol/index.ts';
 import { crc32c } from '../../storage/index.ts';
 import { isRefusal } from './refusal.ts';
 

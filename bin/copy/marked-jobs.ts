@@ -1,6 +1,7 @@
 /** Keeps jobs with options out of a cluster whose leaders would run them early, and replace none. */
 import type { Client } from '../../src/client/index.ts';
-import { JOB_HEADER, jobMarkIn, LogError, NAMES_LEVEL, recordsOfJobs } from '../../src/protocol/index.ts';
+import { NAMES_LEVEL } from '../../src/protocol/feature-level.ts';
+import { JOB_HEADER, jobMarkIn, LogError, recordsOfJobs } from '../../src/protocol/index.ts';
 import { hasJobWithOptions, prepareForJobs } from './job-options.ts';
 import { isRefusal, isUnknownField } from './refusal.ts';
 

@@ -13,6 +13,7 @@
  *   6. Give the topic the history of its source. If it has records above the fork, create it again instead.
  */
 import type { Client, MirrorMark, Timeline, TopicInfo } from '../../src/client/index.ts';
+import { COPIES_LEVEL } from '../../src/protocol/feature-level.ts';
 import { forkOf, historyOf, isSameTimeline, LogError, type OpenTransactions } from '../../src/protocol/index.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { Lookups } from '../copy/lookups.ts';
@@ -83,9 +84,6 @@ interface Assessment {
   /** --discard-from names where the two topics diverge, although perhaps with an outdated tail. */
   readonly isForkNamed: boolean;
 }
-
-/** The feature level of version 0.3.0, which has copies but no timelines. */
-const COPIES_LEVEL = 9;
 
 export class Adoption {
   readonly #parts: AdoptionParts;

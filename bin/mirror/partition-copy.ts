@@ -22,7 +22,8 @@
  */
 
 import type { BatchAppender, BatchReadResult } from '../../src/client/index.ts';
-import { LogError, OPTIONS_LEVEL, readBatchHeader } from '../../src/protocol/index.ts';
+import { OPTIONS_LEVEL } from '../../src/protocol/feature-level.ts';
+import { LogError, readBatchHeader } from '../../src/protocol/index.ts';
 import type { Semaphore } from '../../storage/index.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { hasMarkedJob, MarkedJobsCheck } from '../copy/marked-jobs.ts';

@@ -6,7 +6,8 @@
  * which the export reaches later. They are imported before the jobs, because a job without a record is left out.
  */
 import type { Client } from '../../src/client/index.ts';
-import { OPTIONS_LEVEL, recordsOfJobs, splitBatches } from '../../src/protocol/index.ts';
+import { OPTIONS_LEVEL } from '../../src/protocol/feature-level.ts';
+import { recordsOfJobs, splitBatches } from '../../src/protocol/index.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { prepareForJobs } from '../copy/job-options.ts';
 import type { ExportContext, FeatureState } from './feature-state.ts';

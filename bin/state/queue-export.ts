@@ -1,12 +1,12 @@
 /** Exports work queues: job by job if the source can, and otherwise as a summary. */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
+import { OPTIONS_LEVEL } from '../../src/protocol/feature-level.ts';
 import {
   type ExportedJob,
   historyOf,
   type JobExport,
   LogError,
   levelOfQueue,
-  OPTIONS_LEVEL,
   type QueueInfo,
   type QueueSettings,
   type Timeline,

@@ -3,6 +3,7 @@
  * last. So an interrupted import has settled no job that the source had not, and the next one starts over.
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
+import { OPTIONS_LEVEL } from '../../src/protocol/feature-level.ts';
 import {
   deadLettersOf,
   type FieldsOf,
@@ -10,7 +11,6 @@ import {
   type JobExport,
   levelOfQueue,
   levelOfSetting,
-  OPTIONS_LEVEL,
   QUEUE_SETTINGS,
   type QueueSettings,
   queueSettingNames,

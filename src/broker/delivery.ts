@@ -37,6 +37,7 @@ import { Backoff } from '../base/backoff.ts';
 import type { Env } from '../base/env.ts';
 import type { Catalog, CatalogTopic } from '../machines/index.ts';
 import type { TopicLog } from '../node/index.ts';
+import { FENCE_LEVEL } from '../protocol/feature-level.ts';
 import { type ErrorCode, type ErrorDetails, LogError } from '../protocol/index.ts';
 import type { AppendRequest, AppendResult } from './api.ts';
 
@@ -110,8 +111,6 @@ export interface Stall {
 /** The size limit of a batch, unless its first item is larger. */
 export const DELIVERY_BYTES_MAX: number = 1024 * 1024;
 
-/** The feature level from which partitions apply fence entries. */
-const FENCE_LEVEL = 10;
 const APPEND_MS = 5_000;
 const DAY_MS = 24 * 3_600_000;
 const IDLE_MS_MAX = DAY_MS;

@@ -11,7 +11,8 @@
  * After a crash the topic stays demoted, and a repeated call runs the remaining steps. A transaction that was prepared
  * earlier can still be committed, because its database has decided already. Its records wait like other due records.
  */
-import { DEMOTION_LEVEL } from '../machines/index.ts';
+
+import { DEMOTION_LEVEL } from '../protocol/feature-level.ts';
 import { type Demotion, type FieldsOf, LogError } from '../protocol/index.ts';
 import { type CatalogContext, expectCurrentCatalog } from './catalog-sync.ts';
 import { failAsUnknown } from './leader-requests.ts';

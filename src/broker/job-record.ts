@@ -1,6 +1,7 @@
 /** Turns a record and its options into the record of a job, for enqueue() and for outboxes. */
 import type { CatalogTopic } from '../machines/index.ts';
 import { crc32c } from '../partition/index.ts';
+import { NAMES_LEVEL } from '../protocol/feature-level.ts';
 import {
   expectNoMarker,
   isNameKey,
@@ -8,7 +9,6 @@ import {
   type JobOptions,
   jobHeaderOf,
   LogError,
-  NAMES_LEVEL,
   type NewRecord,
   optionsHeaderOf,
   producerHeaders,

@@ -17,7 +17,6 @@ import {
   urlFor,
 } from '../cluster/index.ts';
 import {
-  BALANCING_LEVEL,
   CATALOG_GROUP,
   type Catalog,
   type CatalogCommand,
@@ -26,6 +25,7 @@ import {
   MEMBERS_MAX,
 } from '../machines/index.ts';
 import type { Host, Routes } from '../node/index.ts';
+import { BALANCING_LEVEL } from '../protocol/feature-level.ts';
 import {
   type ClusterInfo,
   FEATURE_LEVEL,

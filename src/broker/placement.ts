@@ -14,14 +14,9 @@
  */
 
 import { SerialQueue } from '../base/serial-queue.ts';
-import {
-  BALANCING_LEVEL,
-  type Catalog,
-  type CatalogCommand,
-  COMMAND_TRAITS,
-  chooseReplicas,
-} from '../machines/index.ts';
+import { type Catalog, type CatalogCommand, COMMAND_TRAITS, chooseReplicas } from '../machines/index.ts';
 import type { AppendOutcome, Partition } from '../partition/index.ts';
+import { BALANCING_LEVEL } from '../protocol/feature-level.ts';
 import { PARTITIONS_PER_TOPIC_MAX } from '../protocol/index.ts';
 
 type Log = Pick<Partition, 'proposeCommand' | 'isReadyLeader'>;

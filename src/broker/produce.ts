@@ -8,10 +8,11 @@
 
 import { sleep } from '../base/sleep.ts';
 import { type AnswerOf, ask, type CallOf } from '../cluster/index.ts';
-import { type CatalogTopic, TIMELINES_LEVEL } from '../machines/index.ts';
+import type { CatalogTopic } from '../machines/index.ts';
 import { type NodeContext, overloaded, type Route, withDeadline } from '../node/index.ts';
 import { type AppendOutcome, crc32c, type Partition, type WantedVersion } from '../partition/index.ts';
 import { baseOffsetOf, checkCopiedBatch, offsetsIn } from '../protocol/copied-batch.ts';
+import { TIMELINES_LEVEL } from '../protocol/feature-level.ts';
 import {
   APPEND_TIMEOUT_MS,
   BATCH_BYTES_MAX,

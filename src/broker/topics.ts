@@ -9,21 +9,19 @@ import { sleep } from '../base/sleep.ts';
 import { type AnswerOf, ask, CALLS, type CallServer, type ClusterCalls, type Leaders } from '../cluster/index.ts';
 import {
   areFirstOffsets,
-  BALANCING_LEVEL,
   CATALOG_GROUP,
   type CatalogCommand,
   type CatalogOutcome,
   type CatalogPartition,
   type CatalogTopic,
-  DEMOTION_LEVEL,
   isInternalName,
   levelNeededBy,
-  RETENTION_HOLD_LEVEL,
   RETENTION_HOLD_MS_MAX,
   RETENTION_HOLDS_MAX,
   replicasAfterMove,
 } from '../machines/index.ts';
 import { type CatalogPeers, type InternalTopic, type ReadLevels, waitApplied } from '../node/index.ts';
+import { BALANCING_LEVEL, DEMOTION_LEVEL, RETENTION_HOLD_LEVEL } from '../protocol/feature-level.ts';
 import {
   FEATURE_LEVEL,
   type FieldsOf,

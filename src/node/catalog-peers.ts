@@ -25,6 +25,7 @@ import {
   WithBytes,
 } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
+import { CATALOG_PEERS_LEVEL } from '../protocol/feature-level.ts';
 import type { NodeContext } from './context.ts';
 import { waitCommitFlushed } from './waits.ts';
 
@@ -56,8 +57,6 @@ export interface CatalogPeersParts extends NodeContext {
   hasCluster(): boolean;
 }
 
-/** The feature level of the first release that answers these calls. The cluster's own level does not matter. */
-const SUPPORTED_LEVEL = 11;
 /** How long a node with a leader waits for that leader's entries before it asks a peer. */
 const LEADER_FIRST_MS = 100;
 const FETCH_MS = 5_000;
@@ -191,7 +190,9 @@ export class CatalogPeers implements CallSender {
     const { peers } = this.#parts;
     const timeoutMs = also.length === 0 ? ANNOUNCE_MS : 2 * ANNOUNCE_MS;
     const asked = peers.list
-      .filter(({ id, featureLevel = 0 }) => nodes.includes(id) && featureLevel >= SUPPORTED_LEVEL && this.#isHeard(id))
+      .filter(
+        ({ id, featureLevel = 0 }) => nodes.includes(id) && featureLevel >= CATALOG_PEERS_LEVEL && this.#isHeard(id),
+      )
       .map(({ id }) =>
         sendCall(peers, id, CATALOG_PEER_CALLS.announce, { index, also }, { timeoutMs }).then(
           ({ head }) => [id, ...head.reached],

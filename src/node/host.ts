@@ -11,7 +11,6 @@ import { CurrentCatalog } from '../cluster/index.ts';
 import { CATALOG_GROUP, Catalog, type CatalogMember, isPlacedOn, type StateMachine } from '../machines/index.ts';
 import {
   type CacheBudget,
-  DOUBT_LEVEL,
   type EntryId,
   isFatal,
   isLogLost,
@@ -31,6 +30,7 @@ import {
   UnacceptedLoss,
   type WantedEntry,
 } from '../partition/index.ts';
+import { DOUBT_LEVEL } from '../protocol/feature-level.ts';
 import { LogError } from '../protocol/index.ts';
 import { CopyRate } from './copy-rate.ts';
 import type { DiskHealth } from './disk-health.ts';

@@ -48,7 +48,7 @@ export type { Replica } from './repair/readable-part.ts';
 export type { RecoveringLog } from './repair/recovering-log.ts';
 export { newMarker } from './repair/rejoining.ts';
 export type { Appended, AppendOutcome, AppendRefusal, ProposedRecords } from './replication/appends.ts';
-export { DOUBT_LEVEL, refusalAsDamaged } from './replication/peer-codec.ts';
+export { refusalAsDamaged } from './replication/peer-codec.ts';
 export type { Lane, Transport } from './replication/transport.ts';
 export { SnapshotPace } from './snapshots/snapshot-pace.ts';
 export type { FeedWaiter, WakeReason } from './state/commit-feed.ts';

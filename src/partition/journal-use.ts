@@ -2,9 +2,10 @@
  * Decides whether a replica may use the node's journal. Damage there costs it the end of its log, so the other voters
  * must be a majority, and must understand a doubtful vote.
  */
+
+import { DOUBT_LEVEL } from '../protocol/feature-level.ts';
 import type { Membership } from '../raft/index.ts';
 import type { PartitionDependencies } from './options.ts';
-import { DOUBT_LEVEL } from './replication/peer-codec.ts';
 
 /** Looking up the releases of the peers is too slow for every append. */
 const RECHECK_MS = 1_000;

@@ -1,6 +1,89 @@
 /**
  * The feature level of this release. A feature that writes something an older node would not understand has a level of
  * its own, numbered in the order of building; the first release is level 0. src/broker/feature-level.ts has the rules
- * by which the level of a cluster rises.
+ * by which the level of a cluster rises. The levels below are those that code compares with; operations, catalog
+ * commands, settings and internal topics name theirs in their own tables.
  */
 export const FEATURE_LEVEL = 12;
+
+/** The feature level from which nodes accept a cursor with tails. */
+export const TAILS_LEVEL = 6;
+
+/** The feature level of postponed and dead jobs, and of their commands. */
+export const JOBS_LEVEL = 7;
+
+/** The feature level from which nodes answer the overview calls. */
+export const OVERVIEW_LEVEL = 8;
+/** The first feature level that supports delayed records. */
+export const LATER_LEVEL = 8;
+/** The feature level of the commands `set-expiry` and `expire`. */
+export const GROUP_EXPIRY_LEVEL = 8;
+
+/** The feature level of version 0.3.0, which has copies but no timelines. */
+export const COPIES_LEVEL = 9;
+
+/** The feature level from which partitions apply fence entries. */
+export const FENCE_LEVEL = 10;
+/** The feature level of the command `mark-assigned`. */
+export const MARK_ASSIGNED_LEVEL = 10;
+/**
+ * The feature level from which producer sequences count per target, due batches that could be canceled may be moved to
+ * another partition, a leader checks the streams of a cancellation, and batches may be delivered out of order.
+ */
+export const ROUTING_LEVEL = 10;
+/** The feature level at which the state knows the names that a job waits for. */
+export const WAITS_LEVEL = 10;
+/** The feature level of the command `import`. */
+export const IMPORT_LEVEL = 10;
+/** The feature level of the entry that announces a check of a topic's keys. */
+export const ANNOUNCEMENT_LEVEL = 10;
+/** The feature level at which a queue stores when its `expiresAfterMs` was changed. */
+export const EXPIRY_START_LEVEL = 10;
+/** The feature level at which topics store timelines, and copies accept gaps. */
+export const TIMELINES_LEVEL = 10;
+/** The feature level at which the catalog's leader places and moves replicas by zone, machine and load. */
+export const BALANCING_LEVEL = 10;
+
+/** The feature level from which all nodes read packed records of attempts. */
+export const PACKED_ATTEMPTS_LEVEL = 11;
+/** The feature level at which all leaders know the call `release-letters`. */
+export const LETTER_RETENTION_LEVEL = 11;
+/** The feature level at which order barriers and cuts are stored. */
+export const BARRIER_LEVEL = 11;
+/** The feature level of the commands `lease`, `expire`, `listed` and `stopped`. */
+export const LEASES_LEVEL = 11;
+/** The feature level of the command `narrow`. */
+export const NARROW_LEVEL = 11;
+/** The feature level of the command `letter-topic`. */
+export const LETTER_TOPIC_LEVEL = 11;
+/** The feature level at which a change of retention is merged into the stored settings. */
+export const RETENTION_MERGE_LEVEL = 11;
+/** The feature level at which topics can be demoted. */
+export const DEMOTION_LEVEL = 11;
+/** The feature level of the command `hold-retention`. */
+export const RETENTION_HOLD_LEVEL = 11;
+/** The feature level of the first release that answers the calls of node/catalog-peers.ts. */
+export const CATALOG_PEERS_LEVEL = 11;
+/** The feature level from which a node can read the codes above GRANTED in a response to a vote request. */
+export const DOUBT_LEVEL = 11;
+/** The feature level at which queues store how their jobs have ended. */
+export const HISTORY_LEVEL = 11;
+/** The feature level of named and delayed jobs. An older leader would run them at once, and replace none. */
+export const NAMES_LEVEL = 11;
+/** The feature level from which every node exempts the producer ids of protocol/schedule/shared-id.ts. */
+export const SHARED_ID_LEVEL = 11;
+
+/** The feature level of the command `level`, from which on a queue stores `readyMs`, `startedMs` and late outcomes. */
+export const READY_TIMES_LEVEL = 12;
+/** The feature level from which all nodes understand relocated records. */
+export const RELOCATION_LEVEL = 12;
+/** The feature level at which the ids of new topics differ between clusters. */
+export const DISTINCT_IDS_LEVEL = 12;
+/** The feature level of the permission `jobs`. An older node would refuse what the others allow. */
+export const JOBS_RIGHT_LEVEL = 12;
+/** The feature level of lists with values or an order, and of counting and removing completed jobs. */
+export const PAGES_LEVEL = 12;
+/** The feature level of job options. An older leader would run such jobs at once, and ignore their names. */
+export const OPTIONS_LEVEL = 12;
+/** The feature level of a rate that is not a whole number. An older node would refuse or exceed it. */
+export const FRACTIONS_LEVEL = 12;

@@ -11,7 +11,7 @@ export * from './crc32c.ts';
 export * from './cursor.ts';
 export * from './errors.ts';
 export * from './failure.ts';
-export * from './feature-level.ts';
+export { FEATURE_LEVEL } from './feature-level.ts';
 export * from './fields.ts';
 export * from './frame.ts';
 export * from './groups.ts';

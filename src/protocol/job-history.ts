@@ -3,10 +3,6 @@
 import { LogError } from './errors.ts';
 import { type JobState, stepsTopicOf } from './queues.ts';
 
-/** The feature level at which queues store how their jobs have ended. */
-export const HISTORY_LEVEL = 11;
-/** The feature level of lists with values or an order, and of counting and removing completed jobs. */
-export const PAGES_LEVEL = 12;
 /** Size limits of a result and of a progress value, as JSON. */
 export const RESULT_BYTES_MAX: number = 16 * 1024;
 export const PROGRESS_BYTES_MAX = 1024;

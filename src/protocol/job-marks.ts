@@ -1,9 +1,6 @@
 /** The header that marks a record as a named or delayed job. The name of a job is the key of its record. */
 import type { RecordHeader } from './records.ts';
 
-/** The feature level of named and delayed jobs. An older leader would run them at once, and replace none. */
-export const NAMES_LEVEL = 11;
-
 /** Its value is `named`, `due=TIME` or `named,due=TIME`. With any other value, it is an ordinary header. */
 export const JOB_HEADER = 'logdrive-job';
 

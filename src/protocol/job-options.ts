@@ -10,8 +10,6 @@ import { LATER_MS_MAX, STREAM_NAME_BYTES_MAX, TIME_MS_MAX } from './limits.ts';
 import type { RecordHeader } from './records.ts';
 import { MARKER_HEADER } from './streams.ts';
 
-/** The feature level of job options. An older leader would run such jobs at once, and ignore their names. */
-export const OPTIONS_LEVEL = 12;
 /** Holds the options of a stored job as JSON. It counts only in the topic, and with the value, that it was made for. */
 export const OPTIONS_HEADER = 'logdrive-options';
 /** The last header of each record in an APPEND with `isJobList`: its JobOptions as JSON. It is never stored. */

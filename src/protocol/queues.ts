@@ -1,6 +1,7 @@
 /** Work queues, as requests and results have them. */
 import type { FailedAttempt } from './attempts.ts';
 import { LogError } from './errors.ts';
+import { FRACTIONS_LEVEL } from './feature-level.ts';
 import { jobMarkOf } from './job-marks.ts';
 import { OPTIONS_HEADER } from './job-options.ts';
 import type { PartitionTimeline } from './messages.ts';
@@ -78,9 +79,6 @@ export const QUEUE_SETTINGS: Readonly<Record<QueueSettingName, QueueSettingRow>>
   expiresAfterMs: { level: 7 },
   history: { level: 11, off: false },
 };
-
-/** The feature level of a rate that is not a whole number. An older node would refuse or exceed it. */
-const FRACTIONS_LEVEL = 12;
 
 /** The names of all settings, or of those that need at least this feature level. */
 export function queueSettingNames(levelMin = 0): readonly QueueSettingName[] {

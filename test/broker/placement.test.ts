@@ -3,7 +3,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { Placement } from '../../src/broker/placement.ts';
 import { Catalog, type CatalogCommand } from '../../src/machines/catalog/catalog.ts';
-import { BALANCING_LEVEL } from '../../src/machines/index.ts';
+import { BALANCING_LEVEL } from '../../src/protocol/feature-level.ts';
 import { encodeMachine } from '../machines/support/machine-bytes.ts';
 import { started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';

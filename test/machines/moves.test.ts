@@ -1,7 +1,6 @@
 /** The commands of the balancing level, and what that level changes for the older ones. */
 import { describe, expect, test } from 'vitest';
 import {
-  BALANCING_LEVEL,
   Catalog,
   type CatalogCommand,
   type CatalogOutcome,
@@ -10,6 +9,7 @@ import {
   levelNeededBy,
   type WantedMove,
 } from '../../src/machines/index.ts';
+import { BALANCING_LEVEL } from '../../src/protocol/feature-level.ts';
 import { atOnce } from '../partition/support/state-bytes.ts';
 import { Prng } from '../raft/support/prng.ts';
 

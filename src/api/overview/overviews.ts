@@ -17,6 +17,7 @@ import {
 import type { Groups } from '../../features/groups/index.ts';
 import { mergeStalls, type Queues, type QueueUse } from '../../features/queues/index.ts';
 import type { MeasureNode, NodeContext, Readiness } from '../../node/index.ts';
+import { OVERVIEW_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type BalanceStatus,
   type ClusterInfo,
@@ -53,8 +54,6 @@ export interface OverviewParts extends NodeContext {
   tokenUses(): Readonly<Record<string, number>>;
 }
 
-/** The feature level from which nodes answer the overview calls. */
-const LEVEL = 8;
 const ANSWER_MS = 2_000;
 const ROWS_MAX = 100;
 /** High enough to list every queue of most clusters, because users search the list by name. */
@@ -150,7 +149,7 @@ export class Overviews {
   ): Promise<readonly AnswerOf<Name, OverviewCalls>[]> {
     const { nodeId, peers } = this.#parts;
     const others = peers.list.filter(
-      ({ id, isUp, featureLevel = 0 }) => id !== nodeId && isUp && featureLevel >= LEVEL,
+      ({ id, isUp, featureLevel = 0 }) => id !== nodeId && isUp && featureLevel >= OVERVIEW_LEVEL,
     );
     const asked = others.map(({ id }) =>
       sendCall(peers, id, OVERVIEW_CALLS[name], request, { timeoutMs: ANSWER_MS }).catch(onLogError(() => undefined)),
@@ -161,7 +160,7 @@ export class Overviews {
   async #reportOf(node: string, points: number): Promise<NodeReport> {
     const { peers } = this.#parts;
     const { featureLevel = 0, version } = peers.list.find(({ id }) => id === node) ?? {};
-    if (featureLevel < LEVEL) return missing(node, `version ${version} does not report it: upgrade the node`);
+    if (featureLevel < OVERVIEW_LEVEL) return missing(node, `version ${version} does not report it: upgrade the node`);
     try {
       const { head } = await sendCall(peers, node, OVERVIEW_CALLS.overview, { points }, { timeoutMs: ANSWER_MS });
       return { hasDamage: hasLegacyDamage(head.report), ...head.report };

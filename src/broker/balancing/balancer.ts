@@ -7,7 +7,6 @@
  */
 import { runInChunks } from '../../base/chunks.ts';
 import {
-  BALANCING_LEVEL,
   CATALOG_GROUP,
   type Catalog,
   dropsAnother,
@@ -15,6 +14,7 @@ import {
   type PlannedMove,
   type WantedMove,
 } from '../../machines/index.ts';
+import { BALANCING_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { Context } from '../feature.ts';
 import type { Backlog, Inventories, Inventory } from './inventory.ts';

@@ -5,7 +5,8 @@
 import { runInChunks } from '../../base/chunks.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { CallServer } from '../../cluster/index.ts';
-import { BALANCING_LEVEL, type CatalogMember, isGivingUp, replicasWanted } from '../../machines/index.ts';
+import { type CatalogMember, isGivingUp, replicasWanted } from '../../machines/index.ts';
+import { BALANCING_LEVEL } from '../../protocol/feature-level.ts';
 import {
   BALANCE_OPERATIONS,
   type BalancePlan,

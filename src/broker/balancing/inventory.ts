@@ -13,7 +13,8 @@ import {
   sendCall,
   serveCalls,
 } from '../../cluster/index.ts';
-import { BALANCING_LEVEL, CATALOG_GROUP } from '../../machines/index.ts';
+import { CATALOG_GROUP } from '../../machines/index.ts';
+import { BALANCING_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import type { Context } from '../feature.ts';
 import { Verifier } from './verifier.ts';

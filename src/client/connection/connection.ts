@@ -11,6 +11,7 @@
  * unknown. One that finds the connection not ready fails with outcome none.
  */
 import type { TimerHandle } from '../../base/env.ts';
+import { LATER_LEVEL, NAMES_LEVEL, OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type AckMessage,
   type AppendMessage,
@@ -26,8 +27,6 @@ import {
   type Frame,
   LogError,
   type Message,
-  NAMES_LEVEL,
-  OPTIONS_LEVEL,
   type PositionMessage,
   PROTOCOL_VERSION,
   type RequestBody,
@@ -95,9 +94,6 @@ interface RequestHandler {
   readonly resolve: (answer: Answer) => void;
   readonly reject: (error: LogError) => void;
 }
-
-/** The first feature level that supports delayed records. */
-const LATER_LEVEL = 8;
 
 export class Connection {
   readonly url: string;

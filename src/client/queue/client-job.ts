@@ -1,4 +1,6 @@
 /** A job as the application sees it. Thousands are created per second, so rarely needed parts are created lazily. */
+
+import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   checkedPriority,
   type DecodedRecord,
@@ -9,7 +11,6 @@ import {
   jobIdOf,
   LogError,
   NUMBER_MAX,
-  OPTIONS_LEVEL,
   optionsIn,
   producerHeaders,
   REASON_CHARS_MAX,

@@ -1,4 +1,6 @@
 /** Stores the state of a new schedule, or the changed times of an existing one. */
+
+import { SHARED_ID_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
 import {
   begun,
@@ -10,7 +12,6 @@ import {
   parseExpression,
   redefined,
   type ScheduleState,
-  SHARED_ID_LEVEL,
   sharedIdOf,
   type Times,
 } from '../../protocol/schedule/index.ts';

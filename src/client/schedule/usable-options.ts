@@ -2,7 +2,9 @@
  * Decides whether the runs of a schedule get the job options of its record. Version 0.5.0 ignored these fields with a
  * warning, so a schedule neither fails because of them nor raises the feature level.
  */
-import { JOB_OPTION_NAMES, LogError, OPTIONS_LEVEL } from '../../protocol/index.ts';
+
+import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
+import { JOB_OPTION_NAMES, LogError } from '../../protocol/index.ts';
 import type { Requests } from '../connection/requests.ts';
 import type { SenderHost } from '../producer/partition-sender.ts';
 import { type AnyScheduledRecord, type EncodedRecord, encodeScheduled } from './scheduled-record.ts';

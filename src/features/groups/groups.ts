@@ -13,6 +13,7 @@ import { LocalLeaders } from '../../broker/leaders.ts';
 import type { CallServer } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';
+import { GROUP_EXPIRY_LEVEL, MARK_ASSIGNED_LEVEL } from '../../protocol/feature-level.ts';
 import {
   crc32cPortable,
   type FieldsOf,
@@ -34,13 +35,7 @@ import {
 import { GROUP_CALLS, type GroupCalls } from './calls.ts';
 import { CoordinatorLeader } from './coordinator-leader.ts';
 import { knownTopics } from './known-topics.ts';
-import {
-  Coordinator,
-  GROUP_EXPIRY_LEVEL,
-  type GroupPartition,
-  MARK_ASSIGNED_LEVEL,
-  type PartitionKey,
-} from './machine/index.ts';
+import { Coordinator, type GroupPartition, type PartitionKey } from './machine/index.ts';
 import { notFound } from './refusals.ts';
 import {
   type CoordinatorRequest,

@@ -16,6 +16,7 @@ import { expectTopicId } from '../../broker/topics.ts';
 import { type AnswerOf, type CallOf, type CallServer, WithBytes } from '../../cluster/index.ts';
 import type { CatalogPartition, CatalogTopic } from '../../machines/index.ts';
 import type { InternalTopic } from '../../node/index.ts';
+import { ROUTING_LEVEL } from '../../protocol/feature-level.ts';
 import {
   BATCH_BYTES_MAX,
   decodeRecords,
@@ -37,7 +38,7 @@ import { LATER_CALLS, type LaterCalls } from './calls.ts';
 import { expectTargetsExist } from './deleted-targets.ts';
 import { listedIdOf, timelineOf } from './ids.ts';
 import type { ImportedBatch } from './importer.ts';
-import { LATER_TOPIC, ROUTING_LEVEL } from './later-topic.ts';
+import { LATER_TOPIC } from './later-topic.ts';
 import { LaterLeader } from './leader.ts';
 import { bucketAt, type Due, type LaterMachine } from './machine/index.ts';
 import { Outboxes } from './outbox/outboxes.ts';

@@ -24,12 +24,13 @@ import {
 import { expectAppended } from '../../broker/leader-requests.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { StreamLog } from '../../node/index.ts';
+import { ROUTING_LEVEL } from '../../protocol/feature-level.ts';
 import { assert, decodeRecords, LogError, readBatchHeader } from '../../protocol/index.ts';
 import { BlockedKeys } from './blocked-keys.ts';
 import type { BucketCache } from './bucket-cache.ts';
 import type { BucketEntry } from './bucket-rows.ts';
 import type { CommitWaiters } from './commit-waiters.ts';
-import { ROUTING_LEVEL, SKEW_MS_MAX } from './later-topic.ts';
+import { SKEW_MS_MAX } from './later-topic.ts';
 import {
   BUCKET_MS,
   bucketAt,

@@ -3,12 +3,6 @@
 import type { InternalTopic } from '../../node/index.ts';
 import { LaterMachine } from './machine/index.ts';
 
-/**
- * The feature level from which producer sequences count per target, due batches that could be canceled may be moved to
- * another partition, a leader checks the streams of a cancellation, and batches may be delivered out of order.
- */
-export const ROUTING_LEVEL = 10;
-
 /** A target always belongs to the partition with the number of its Raft group modulo 4. */
 export const LATER_TOPIC: Omit<InternalTopic, 'lead'> = {
   name: '.later',

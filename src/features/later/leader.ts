@@ -21,6 +21,7 @@ import { expectNotDemoted } from '../../broker/mirrored-topic.ts';
 import { answerOf } from '../../broker/produce.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { type AppendOutcome, crc32c } from '../../partition/index.ts';
+import { ROUTING_LEVEL } from '../../protocol/feature-level.ts';
 import {
   encodeRecordBatch,
   LATER_MS_MAX,
@@ -37,7 +38,7 @@ import { CommitWaiters, type Delivery } from './commit-waiters.ts';
 import { DueBatches, isOutOfOrder, type LaterPartition } from './due-batches.ts';
 import { hasNumber, numberOf, offsetOf } from './ids.ts';
 import { Importer } from './importer.ts';
-import { ROUTING_LEVEL, SKEW_MS_MAX } from './later-topic.ts';
+import { SKEW_MS_MAX } from './later-topic.ts';
 import {
   BUCKET_MS,
   bucketAt,

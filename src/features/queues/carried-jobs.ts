@@ -2,7 +2,8 @@
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { recordsOf } from '../../broker/stored-records.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
-import { type DecodedRecord, OPTIONS_LEVEL, splitBatches } from '../../protocol/index.ts';
+import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
+import { type DecodedRecord, splitBatches } from '../../protocol/index.ts';
 import type { CarriedQuery } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { keyHashOf } from './key-hash.ts';

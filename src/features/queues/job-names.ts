@@ -4,15 +4,8 @@ import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
 import { withoutEffect } from '../../broker/fetch.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
-import {
-  checkedJobName,
-  LogError,
-  NAMES_LEVEL,
-  OPTIONS_LEVEL,
-  partitionOfKey,
-  routingKeyOf,
-  textProblem,
-} from '../../protocol/index.ts';
+import { NAMES_LEVEL, OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
+import { checkedJobName, LogError, partitionOfKey, routingKeyOf, textProblem } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 import { jobIdAt } from './job-ids.ts';
 

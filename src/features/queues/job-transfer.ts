@@ -1,6 +1,7 @@
 /** The operations that export and import the jobs of a queue, from any node. The partition's leader does the work. */
 import { expectRunningSupport } from '../../broker/feature-level.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
+import { BARRIER_LEVEL, HISTORY_LEVEL, IMPORT_LEVEL, OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   EXPORTED_STATES,
   type ExportedJob,
@@ -8,14 +9,12 @@ import {
   type FieldsOf,
   type FinishedJobs,
   firstChars,
-  HISTORY_LEVEL,
   integerOf,
   JOB_OUTCOMES,
   type JobExport,
   LogError,
   levelOfQueue,
   type OffsetSpan,
-  OPTIONS_LEVEL,
   objectOf,
   PRIORITY_MAX,
   REASON_CHARS_MAX,
@@ -28,15 +27,7 @@ import type { QueueContext } from './context.ts';
 import { admittedResult, checkProgress } from './history/entries.ts';
 import { keyHashOf } from './key-hash.ts';
 import { hasOptionState } from './leader/option-export.ts';
-import {
-  BARRIER_LEVEL,
-  CRASHES_MAX,
-  type DeadLetterRef,
-  ERROR_CHARS_MAX,
-  FORGIVEN_MAX,
-  IMPORT_LEVEL,
-  ROW_JOBS_MAX,
-} from './machine/index.ts';
+import { CRASHES_MAX, type DeadLetterRef, ERROR_CHARS_MAX, FORGIVEN_MAX, ROW_JOBS_MAX } from './machine/index.ts';
 import { raiseOptionsLevel } from './partition-transfer.ts';
 import { expectQueue } from './settings.ts';
 

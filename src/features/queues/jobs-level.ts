@@ -1,8 +1,8 @@
 /** Raises the cluster to feature level 7, which is needed to store postponed and dead jobs. */
 import { onLogError } from '../../base/background.ts';
 import type { Context } from '../../broker/feature.ts';
+import { JOBS_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError } from '../../protocol/index.ts';
-import { JOBS_LEVEL } from './machine/index.ts';
 
 /** Interval between background attempts while the cluster has nodes that are too old. */
 const RETRY_MS = 60_000;

@@ -10,12 +10,11 @@ import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { recordsOf, unreadable } from '../../broker/stored-records.ts';
 import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
 import type { Partition } from '../../partition/index.ts';
+import { LETTER_RETENTION_LEVEL } from '../../protocol/feature-level.ts';
 import type { IdleStream, StreamHolder } from '../streams/index.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
 
-/** The feature level at which all leaders know the call `release-letters`. */
-export const LETTER_RETENTION_LEVEL = 11;
 const SCAN_BYTES = 256 * 1024;
 /** How long the sources are left alone after one of them has kept a letter. */
 const KEPT_MS = 3_000;

@@ -9,8 +9,8 @@ import {
   type CatalogQueue,
   type CatalogTopic,
   COMMAND_TRAITS,
-  EXPIRY_START_LEVEL,
 } from '../../machines/index.ts';
+import { EXPIRY_START_LEVEL, IMPORT_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type FieldsOf,
   type Handlers,
@@ -34,7 +34,6 @@ import { getJob } from './job-details.ts';
 import { JobOperations } from './job-operations.ts';
 import { findJobs } from './job-search.ts';
 import { exportJobs, importJobs } from './job-transfer.ts';
-import { IMPORT_LEVEL } from './machine/index.ts';
 import { throughputOf } from './pages/throughput.ts';
 import { exportAdmission, exportParcels, importAdmission, importParcel } from './partition-transfer.ts';
 import { changedSettings, differencesOf, expectQueue, newSettings, queueIn, settingsOf } from './settings.ts';

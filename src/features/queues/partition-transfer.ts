@@ -5,13 +5,13 @@
 import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
 import { REQUEST_MS } from '../../broker/leader-requests.ts';
 import { expectCopy } from '../../broker/mirrored-topic.ts';
+import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   type AdmissionExport,
   type AdmissionSpan,
   type FieldsOf,
   integerOf,
   LogError,
-  OPTIONS_LEVEL,
   objectOf,
   type ParcelExport,
 } from '../../protocol/index.ts';

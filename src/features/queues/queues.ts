@@ -15,6 +15,7 @@ import { type CallServer, WithBytes } from '../../cluster/index.ts';
 import type { CatalogCommand, CatalogQueue, CatalogTopic } from '../../machines/index.ts';
 import type { TopicMachine } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
+import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   DEAD_LETTER_HEADER,
   type FieldsOf,
@@ -23,7 +24,6 @@ import {
   jobCountsOf,
   jobsTopicOf,
   LogError,
-  OPTIONS_LEVEL,
   ORIGIN_HEADER,
   QUEUE_HEADER,
   QUEUE_OPERATIONS,

@@ -18,12 +18,11 @@ import { unreadable } from '../../broker/stored-records.ts';
 import { sendCall } from '../../cluster/index.ts';
 import { waitApplied } from '../../node/index.ts';
 import { KEY_CHECK_MS, misplacedIn, type Partition } from '../../partition/index.ts';
+import { ANNOUNCEMENT_LEVEL } from '../../protocol/feature-level.ts';
 import { LogError, readBatchHeader } from '../../protocol/index.ts';
 import { type CheckedKeys, STREAM_CALLS } from './calls.ts';
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
-/** The feature level of the entry that announces a check. */
-const ANNOUNCEMENT_LEVEL = 10;
 /** Time limit of the last round over all partitions, so that every replica still expects streams when it ends. */
 const LAST_ROUND_MS: number = KEY_CHECK_MS / 4;
 const NOTICE_MS = 2_000;

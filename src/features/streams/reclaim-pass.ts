@@ -3,9 +3,10 @@ import type { Context } from '../../broker/feature.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { SegmentView } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
+import { RELOCATION_LEVEL } from '../../protocol/feature-level.ts';
 import type { StreamHolder } from './idle-streams.ts';
 import { type LiveRecord, liveRecords } from './live-records.ts';
-import { RELOCATION_LEVEL, relocate } from './relocation.ts';
+import { relocate } from './relocation.ts';
 
 /**
  * What a stream is to the feature that owns its topic. No limit on age or count removes a stream that is 'in-use' or

@@ -29,8 +29,6 @@ import {
   TRIM_HEADER,
 } from '../../protocol/index.ts';
 
-/** The feature level from which all nodes understand relocated records. */
-export const RELOCATION_LEVEL = 12;
 /** The header of the last copy of a relocation, whose original was the last write to the stream. */
 export const LAST_COPY_HEADER = 'logdrive-relocated-last';
 const NO_BYTES = new Uint8Array(0);

@@ -11,6 +11,7 @@ import { layoutOf } from '../../broker/topic-changes.ts';
 import type { AnswerOf, CallOf, CallServer } from '../../cluster/index.ts';
 import { type CatalogCommand, type CatalogPartition, type CatalogTopic, isReadOnly } from '../../machines/index.ts';
 import { crc32c, type WantedVersion } from '../../partition/index.ts';
+import { TAILS_LEVEL } from '../../protocol/feature-level.ts';
 import {
   encodeRecordBatch,
   type FieldsOf,
@@ -40,8 +41,6 @@ import { listStreams } from './lists.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { Switching } from './switching.ts';
 
-/** The feature level from which nodes accept a cursor with tails. */
-const TAILS_LEVEL = 6;
 /** The longest chain of forks that is followed. */
 const FORK_DEPTH_MAX = 16;
 

@@ -8,12 +8,22 @@
 
 import type { Chunked } from '../../base/chunks.ts';
 import {
+  BALANCING_LEVEL,
+  DEMOTION_LEVEL,
+  DISTINCT_IDS_LEVEL,
+  EXPIRY_START_LEVEL,
+  JOBS_RIGHT_LEVEL,
+  OPTIONS_LEVEL,
+  RETENTION_HOLD_LEVEL,
+  RETENTION_MERGE_LEVEL,
+  TIMELINES_LEVEL,
+} from '../../protocol/feature-level.ts';
+import {
   type Compaction,
   FEATURE_LEVEL,
   hasStreamRights,
   levelOfQueue,
   type MirrorMark,
-  OPTIONS_LEVEL,
   PARTITIONS_PER_TOPIC_MAX,
   QUEUES_PER_TOPIC_MAX,
   type Retention,
@@ -25,7 +35,7 @@ import {
 } from '../../protocol/index.ts';
 import { type AppliedAt, type FrozenState, type StateMachine, UnsupportedEntry } from '../machine.ts';
 import { type AccessCommand, type AccessState, applyToAccess, isWellFormedAccessCommand, NO_ACCESS } from './access.ts';
-import { applyToCopy, type CopyCommand, DEMOTION_LEVEL, TIMELINES_LEVEL } from './copies.ts';
+import { applyToCopy, type CopyCommand } from './copies.ts';
 import {
   applyToMembers,
   type CatalogMember,
@@ -35,8 +45,8 @@ import {
   type MemberCommand,
   placeable,
 } from './members.ts';
-import { type Applying, applyToMoves, BALANCING_LEVEL, isWellFormedMoveCommand, type MoveCommand } from './moves.ts';
-import { applyHold, type HoldCommand, isWellFormedHoldCommand, RETENTION_HOLD_LEVEL } from './retention-holds.ts';
+import { type Applying, applyToMoves, isWellFormedMoveCommand, type MoveCommand } from './moves.ts';
+import { applyHold, type HoldCommand, isWellFormedHoldCommand } from './retention-holds.ts';
 import {
   boundsOf,
   type CatalogState,
@@ -73,12 +83,6 @@ export { queueInOrder };
 
 /** The catalog's own Raft group; topic partitions count from 1. */
 export const CATALOG_GROUP = 0;
-
-/** The feature level at which a queue stores when its `expiresAfterMs` was changed. */
-export const EXPIRY_START_LEVEL = 10;
-const RETENTION_MERGE_LEVEL = 11;
-/** The feature level at which the ids of new topics differ between clusters. */
-const DISTINCT_IDS_LEVEL = 12;
 
 /** The nodes of each new partition, as the catalog's leader chose them. Needs BALANCING_LEVEL. */
 type NewReplicas = readonly (readonly string[])[];
@@ -660,9 +664,6 @@ export class Catalog implements StateMachine {
 export function isInternalName(name: string): boolean {
   return name.startsWith('.') && topicNameProblem(name.slice(1)) === undefined;
 }
-
-/** An older node would ignore the permission `jobs`, and refuse what the others allow. */
-const JOBS_RIGHT_LEVEL = 12;
 
 /** The feature level that the cluster has to have before a command is proposed. */
 export function levelNeededBy(command: CatalogCommand): number {

@@ -3,11 +3,6 @@ import { type Demotion, historyOf, type MirrorMark, TIMELINES_MAX, type Timeline
 import { mirrorInOrder } from './state.ts';
 import type { CatalogOutcome, CatalogTopic } from './types.ts';
 
-/** The feature level at which topics store timelines, and copies accept gaps. */
-export const TIMELINES_LEVEL = 10;
-/** The feature level at which topics can be demoted. */
-export const DEMOTION_LEVEL = 11;
-
 export type CopyCommand =
   /** Demotes a topic, or reinstates it if `demotion` is absent. The epoch fences late requests. */
   | {

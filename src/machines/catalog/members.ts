@@ -11,7 +11,9 @@
  * Below BALANCING_LEVEL, replan() chooses the moves for leaving nodes and for partitions with too few replicas.
  * Released versions apply the same entries, so its results must never change. From that level on, the balancer chooses.
  */
-import { type Applying, BALANCING_LEVEL, replicasWanted, withoutTarget } from './moves.ts';
+
+import { BALANCING_LEVEL } from '../../protocol/feature-level.ts';
+import { type Applying, replicasWanted, withoutTarget } from './moves.ts';
 import type {
   CatalogMember,
   CatalogMembers,

@@ -12,8 +12,6 @@ import type {
   CatalogTopic,
 } from './types.ts';
 
-export const BALANCING_LEVEL = 10;
-
 export interface WantedMove {
   readonly groupId: number;
   /** The node that loses its replica. If it is absent, the partition gets one more replica. */

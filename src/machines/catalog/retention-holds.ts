@@ -4,7 +4,6 @@
  */
 import type { CatalogTopic } from './types.ts';
 
-export const RETENTION_HOLD_LEVEL = 11;
 export const RETENTION_HOLD_MS_MAX = 3_600_000;
 export const RETENTION_HOLDS_MAX = 16;
 

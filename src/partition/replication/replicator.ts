@@ -16,6 +16,7 @@ import {
 } from '../../../storage/index.ts';
 import type { Timers } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
+import { DOUBT_LEVEL } from '../../protocol/feature-level.ts';
 import type { InstallSnapshot, LogIndex, Membership, Message, NodeId, Raft } from '../../raft/index.ts';
 import type { SnapshotWanted } from '../snapshots/snapshot-codec.ts';
 import { SNAPSHOT_CHUNK_BYTES, type SnapshotPace } from '../snapshots/snapshot-pace.ts';
@@ -23,7 +24,7 @@ import { SnapshotSender } from '../snapshots/snapshot-sender.ts';
 import type { TailCache } from '../state/tail-cache.ts';
 import { CommitNotices } from './commit-notices.ts';
 import { LearnerPace } from './learner-pace.ts';
-import { DOUBT_LEVEL, encodePeerMessage } from './peer-codec.ts';
+import { encodePeerMessage } from './peer-codec.ts';
 import type { Lane, Transport } from './transport.ts';
 
 export interface ReplicatorParts {

@@ -4,9 +4,6 @@
  * users with `names` on the schedule can read it, and they control its runs anyway.
  */
 
-/** The feature level from which every node exempts these ids. */
-export const SHARED_ID_LEVEL = 11;
-
 /** This prefix leaves 88 random bits. */
 const PREFIX = '5c4ed01e1d';
 

@@ -1,5 +1,6 @@
 /** Named and delayed jobs, and the concurrency of a queue (P27), while workers die and stall. */
-import { NAMES_LEVEL } from '../../../src/protocol/index.ts';
+
+import { NAMES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { retry } from '../clients/operators.ts';
 import { LeaderTime } from '../delayed/leader-time.ts';
 import { Members } from '../groups/members.ts';

@@ -3,7 +3,9 @@
  * carries the jobs that wait. After the faults, all due jobs must end and the log must shrink, also after further jobs.
  * Then an operator starts the others early.
  */
-import { JOB_DELAY_MS_MAX, jobIdOf, OPTIONS_LEVEL } from '../../../src/protocol/index.ts';
+
+import { OPTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
+import { JOB_DELAY_MS_MAX, jobIdOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { LeaderTime } from '../delayed/leader-time.ts';

@@ -7,7 +7,8 @@
  */
 import type { Admin } from '../../../src/client/admin.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { jobIdOf, PAGES_LEVEL } from '../../../src/protocol/index.ts';
+import { PAGES_LEVEL } from '../../../src/protocol/feature-level.ts';
+import { jobIdOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';

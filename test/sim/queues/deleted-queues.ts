@@ -3,7 +3,7 @@
  * acknowledged rejection must get its letter in that topic, although the settings of the queue are gone.
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LETTER_TOPIC_LEVEL } from '../../../src/features/queues/machine/index.ts';
+import { LETTER_TOPIC_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { DEAD_LETTER_HEADER, type DeadLetter } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';

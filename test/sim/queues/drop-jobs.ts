@@ -6,14 +6,8 @@
 import type { DropOptions } from '../../../src/client/admin.ts';
 import { type Job, Reject } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import {
-  JOB_STATES,
-  type JobState,
-  jobIdOf,
-  NAMES_LEVEL,
-  type QueueInfo,
-  sumOfCounts,
-} from '../../../src/protocol/index.ts';
+import { NAMES_LEVEL } from '../../../src/protocol/feature-level.ts';
+import { JOB_STATES, type JobState, jobIdOf, type QueueInfo, sumOfCounts } from '../../../src/protocol/index.ts';
 import { isRefusal, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';

@@ -8,7 +8,7 @@
  */
 import type { Job } from '../../../src/client/queue/job.ts';
 import { json } from '../../../src/client/records/codec.ts';
-import { BARRIER_LEVEL } from '../../../src/features/queues/machine/index.ts';
+import { BARRIER_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';

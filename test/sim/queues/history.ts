@@ -9,7 +9,8 @@
 import { type Job, Reject } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { isAck, offsetsOf } from '../../../src/features/queues/machine/index.ts';
-import { HISTORY_LEVEL, isFinishedState, jobIdOf, LogError } from '../../../src/protocol/index.ts';
+import { HISTORY_LEVEL } from '../../../src/protocol/feature-level.ts';
+import { isFinishedState, jobIdOf, LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS, type Work } from '../groups/members.ts';

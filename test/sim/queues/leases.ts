@@ -5,7 +5,7 @@
 import type { QueueChanges } from '../../../src/client/admin.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LEASES_LEVEL } from '../../../src/features/queues/machine/index.ts';
+import { LEASES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { LogError, SESSION_MS_MAX, SESSION_MS_MIN, WORKER_JOBS_MAX } from '../../../src/protocol/index.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { SimClient } from '../clients/client-world.ts';

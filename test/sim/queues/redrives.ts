@@ -8,7 +8,7 @@
  */
 import type { Job } from '../../../src/client/queue/job.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LETTER_RETENTION_LEVEL } from '../../../src/features/queues/letter-retention.ts';
+import { LETTER_RETENTION_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';

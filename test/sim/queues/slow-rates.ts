@@ -4,7 +4,7 @@
  */
 import { utf8 } from '../../../src/client/records/codec.ts';
 import { offsetsOf } from '../../../src/features/queues/machine/index.ts';
-import { PAGES_LEVEL } from '../../../src/protocol/index.ts';
+import { PAGES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';

@@ -11,7 +11,7 @@ import type { ClientJob } from '../../../src/client/queue/client-job.ts';
 import type { Job } from '../../../src/client/queue/job.ts';
 import type { Worker } from '../../../src/client/queue/worker.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
-import { LEASES_LEVEL } from '../../../src/features/queues/machine/index.ts';
+import { LEASES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { Members, SESSION_MS, type Work } from '../groups/members.ts';

@@ -10,7 +10,7 @@ import { ignoring } from '../../../bin/copy/refusal.ts';
 import { promote } from '../../../bin/mirror/promotion.ts';
 import { demotedIn, reinstate } from '../../../bin/mirror/reinstatement.ts';
 import { switchOver } from '../../../bin/mirror/switch.ts';
-import { DEMOTION_LEVEL, TIMELINES_LEVEL } from '../../../src/machines/index.ts';
+import { DEMOTION_LEVEL, TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { APPLICATIONS } from './applications/all.ts';

@@ -2,7 +2,8 @@
  * What only the previous region has after a move. Failback may delete it only after the operator has passed the
  * `--discard-from` that names it (P26).
  */
-import { DEMOTION_LEVEL } from '../../../src/machines/index.ts';
+
+import { DEMOTION_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Anomalies } from '../workloads/anomalies.ts';
 import type { Committed } from './committed-records.ts';
 import type { Region } from './region.ts';

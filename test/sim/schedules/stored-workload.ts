@@ -3,7 +3,7 @@
  * After the faults, each must reach its number of runs, with exactly one record for each run that it has counted.
  */
 import type { StoredSchedule } from '../../../src/client/index.ts';
-import { OPTIONS_LEVEL } from '../../../src/protocol/index.ts';
+import { OPTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { type Invariant, Violation } from '../invariants/view.ts';

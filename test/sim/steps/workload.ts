@@ -4,8 +4,8 @@
  * to finish.
  */
 import { json } from '../../../src/client/records/codec.ts';
-import { JOBS_LEVEL, WAITS_LEVEL } from '../../../src/features/queues/machine/index.ts';
 import { CATALOG_GROUP } from '../../../src/machines/index.ts';
+import { JOBS_LEVEL, WAITS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { jobIdOf, LogError, stepsTopicOf } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';

@@ -3,8 +3,8 @@
  * only a user who may append the records of a transaction gets its checks or decides it.
  */
 import type { Client } from '../../../src/client/index.ts';
+import { SHARED_ID_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { CHECK_MS_MAX } from '../../../src/protocol/index.ts';
-import { SHARED_ID_LEVEL } from '../../../src/protocol/schedule/index.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { untilOver } from '../queues/settling.ts';

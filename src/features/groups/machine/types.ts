@@ -69,12 +69,6 @@ export interface Group {
   readonly expiry: GroupExpiry | undefined;
 }
 
-/** The feature level of the commands `set-expiry` and `expire`. */
-export const GROUP_EXPIRY_LEVEL = 8;
-
-/** The feature level of the command `mark-assigned`. */
-export const MARK_ASSIGNED_LEVEL = 10;
-
 /** The pseudo-partition of a lock. No topic has the id 0. */
 export const LOCK: { readonly topicId: 0; readonly partition: 0 } = { topicId: 0, partition: 0 };
 

@@ -6,6 +6,7 @@
  * or packed: a JSON array of attempts, a line feed, and the end that their errors share.
  */
 import type { CatalogTopic } from '../../../machines/index.ts';
+import { PACKED_ATTEMPTS_LEVEL } from '../../../protocol/feature-level.ts';
 import type { DecodedRecord, ErrorInfo, FailedAttempt, NewRecord } from '../../../protocol/index.ts';
 import { type JobPosition, jobIdAt } from '../job-ids.ts';
 import { type PackedError, unpack } from './packed-error.ts';
@@ -31,8 +32,6 @@ export interface JobAddress {
   readonly job: string;
 }
 
-/** The feature level from which all nodes read packed records. */
-const PACKED_LEVEL = 11;
 const JOBS_PER_STREAM = 8;
 const JOB_HEADER = 'job';
 const DECODER = new TextDecoder();
@@ -53,7 +52,7 @@ export function* recordsOf(
   addressAt: (offset: number) => JobAddress,
   level: number,
 ): Generator<NewRecord> {
-  if (level < PACKED_LEVEL) {
+  if (level < PACKED_ATTEMPTS_LEVEL) {
     // The jobs of a settlement are adjacent, and share its error.
     let last: { readonly packed: PackedError; readonly error: ErrorInfo } | undefined;
     for (const { offset, error: packed, ...rest } of attempts) {

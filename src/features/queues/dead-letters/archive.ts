@@ -15,12 +15,12 @@
 import type { Env } from '../../../base/env.ts';
 import { expectAppended } from '../../../broker/leader-requests.ts';
 import type { TopicLog } from '../../../node/index.ts';
+import { NARROW_LEVEL } from '../../../protocol/feature-level.ts';
 import { NUMBER_MAX, QUEUES_PER_TOPIC_MAX } from '../../../protocol/index.ts';
 import {
   type Adopted,
   ARCHIVE_PREFIX,
   encodeQueueCommand,
-  NARROW_LEVEL,
   type Queue,
   type QueueCommand,
   type Queues as QueueMachine,

@@ -12,6 +12,7 @@ import {
 import { expectAppended } from '../../../broker/leader-requests.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { crc32c } from '../../../partition/index.ts';
+import { JOBS_LEVEL, OPTIONS_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   assert,
   BATCH_OVERHEAD_BYTES,
@@ -22,7 +23,6 @@ import {
   jobsTopicOf,
   LogError,
   type NewRecord,
-  OPTIONS_LEVEL,
   recordBytes,
 } from '../../../protocol/index.ts';
 import { jobSourceOf } from '../job-ids.ts';
@@ -31,7 +31,6 @@ import {
   type DeadLetterRef,
   type DeliveryState,
   encodeQueueCommand,
-  JOBS_LEVEL,
   offsetsOf,
   type Queue,
   type QueueCommand,

@@ -3,7 +3,8 @@
 import { onLogError } from '../../../base/background.ts';
 import { type Ask, askAll, askOne } from '../../../broker/leader-requests.ts';
 import type { CatalogPartition, CatalogTopic } from '../../../machines/index.ts';
-import { LogError, type MissingPartition, PAGES_LEVEL, stepsTopicOf } from '../../../protocol/index.ts';
+import { PAGES_LEVEL } from '../../../protocol/feature-level.ts';
+import { LogError, type MissingPartition, stepsTopicOf } from '../../../protocol/index.ts';
 import type { FinishedQuery } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { expectPagesLevel, type ListSource, type Place, type Placed } from '../pages/merge.ts';

@@ -5,10 +5,10 @@ import { notIndexed, withoutStreams } from '../../../broker/produce.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { crc32c } from '../../../partition/index.ts';
+import { HISTORY_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   encodeRecordBatch,
-  HISTORY_LEVEL,
   LogError,
   MARKER_HEADER,
   type NewRecord,

@@ -15,7 +15,8 @@ import { expectAppended } from '../../../broker/leader-requests.ts';
 import { type CatalogTopic, mirrorOf } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import type { ProposedRecords } from '../../../partition/index.ts';
-import { LogError, OPTIONS_LEVEL } from '../../../protocol/index.ts';
+import { OPTIONS_LEVEL } from '../../../protocol/feature-level.ts';
+import { LogError } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { nameHashOf } from '../key-hash.ts';
 import {

@@ -19,7 +19,8 @@ import { expectAppended, expectLeading } from '../../../broker/leader-requests.t
 import { type CatalogTopic, isReadOnly, isRetentionHeld } from '../../../machines/index.ts';
 import { SegmentTimes, type TopicLog, trimTarget } from '../../../node/index.ts';
 import { crc32c, type Partition } from '../../../partition/index.ts';
-import { BATCH_RECORDS_MAX, LogError, NUMBER_MAX, OPTIONS_LEVEL, verifyBatch } from '../../../protocol/index.ts';
+import { OPTIONS_LEVEL } from '../../../protocol/feature-level.ts';
+import { BATCH_RECORDS_MAX, LogError, NUMBER_MAX, verifyBatch } from '../../../protocol/index.ts';
 import type { CarriedQuery } from '../calls.ts';
 import { CarriedRecords } from '../carried-records.ts';
 import type { QueueContext } from '../context.ts';

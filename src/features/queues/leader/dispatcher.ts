@@ -8,11 +8,11 @@
 import type { TimerHandle } from '../../../base/env.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import type { ProposedRecords } from '../../../partition/index.ts';
+import { NAMES_LEVEL, READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   type JobBlocker,
   type JobDemand,
   type JobRange,
-  NAMES_LEVEL,
   type TakenRange,
   withinBudget,
 } from '../../../protocol/index.ts';
@@ -24,7 +24,6 @@ import {
   offsetsOf,
   type ParkedJob,
   type Queue,
-  READY_TIMES_LEVEL,
   type WantedRange,
 } from '../machine/index.ts';
 import { isSlowRate, RateLimit } from '../rate.ts';

@@ -10,8 +10,10 @@
  *
  * A job's age counts from its due time, except that a retry keeps the age that the job had.
  */
+
+import { READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
 import type { JobMark, JobState, QueuePartitionInfo } from '../../../protocol/index.ts';
-import { type OpenRecord, type Queue, READY_TIMES_LEVEL } from '../machine/index.ts';
+import type { OpenRecord, Queue } from '../machine/index.ts';
 
 /** A queue in one partition at one moment. */
 export interface QueueMoment {

@@ -2,6 +2,7 @@
 import { groupBy } from '../../../base/group-by.ts';
 import { isSilent } from '../../../broker/running-time.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
+import { LEASES_LEVEL } from '../../../protocol/feature-level.ts';
 import { firstChars, STUCK_JOBS_MAX, type TakenRange } from '../../../protocol/index.ts';
 import { expiredAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
@@ -9,7 +10,6 @@ import type { QueueContext } from '../context.ts';
 import {
   countOf,
   deliveryKey,
-  LEASES_LEVEL,
   type OffsetRange,
   offsetsOf,
   type Queue,

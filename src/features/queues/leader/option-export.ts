@@ -1,5 +1,6 @@
 /** The state of a queue that needs feature level 12, in the pages of job-export.ts. */
-import { OPTIONS_LEVEL } from '../../../protocol/index.ts';
+
+import { OPTIONS_LEVEL } from '../../../protocol/feature-level.ts';
 import type { JobExportPage, PartitionExportedJob } from '../calls.ts';
 import { type Queue, type QueueCommand, type Queues, rangesOf } from '../machine/index.ts';
 

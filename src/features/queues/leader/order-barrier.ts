@@ -11,8 +11,8 @@
  */
 import { Background } from '../../../base/background.ts';
 import type { CatalogPartition } from '../../../machines/index.ts';
+import { BARRIER_LEVEL } from '../../../protocol/feature-level.ts';
 import type { QueueContext } from '../context.ts';
-import { BARRIER_LEVEL } from '../machine/index.ts';
 import { describeAll } from './across-partitions.ts';
 import { findOlderKeys, IDLE_TICKS, type KeySearch, mayHaveWaitingJobs } from './older-keys.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';

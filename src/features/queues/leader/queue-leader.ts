@@ -4,6 +4,7 @@
  */
 import { sleep } from '../../../base/sleep.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
+import { WAITS_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   answerStreamOf,
   type JobCounts,
@@ -29,7 +30,6 @@ import {
   offsetsOf,
   type Queue,
   rangesOf,
-  WAITS_LEVEL,
 } from '../machine/index.ts';
 import { isSlowRate, SlotAllocator, type Slots } from '../rate.ts';
 import { SlowSlots } from '../slow-slots.ts';

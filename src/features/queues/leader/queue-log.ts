@@ -4,16 +4,9 @@ import type { Context } from '../../../broker/feature.ts';
 import { expectAppended } from '../../../broker/leader-requests.ts';
 import { CATALOG_GROUP, type CatalogQueue } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
-import { HISTORY_LEVEL, LogError } from '../../../protocol/index.ts';
-import {
-  encodeQueueCommand,
-  LETTER_TOPIC_LEVEL,
-  type Queue,
-  type QueueCommand,
-  type QueueOutcome,
-  type Queues,
-  READY_TIMES_LEVEL,
-} from '../machine/index.ts';
+import { HISTORY_LEVEL, LETTER_TOPIC_LEVEL, READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
+import { LogError } from '../../../protocol/index.ts';
+import { encodeQueueCommand, type Queue, type QueueCommand, type QueueOutcome, type Queues } from '../machine/index.ts';
 import { isSlowRate } from '../rate.ts';
 import { queueIn } from '../settings.ts';
 import type { Admission } from './admission.ts';

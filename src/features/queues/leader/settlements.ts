@@ -2,18 +2,17 @@
 import type { Random } from '../../../base/env.ts';
 import { groupBy } from '../../../base/group-by.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
+import { JOBS_LEVEL, WAITS_LEVEL } from '../../../protocol/feature-level.ts';
 import { firstChars, TIME_MS_MAX } from '../../../protocol/index.ts';
 import { type DecodedSettlement, type DelayIntent, namesInNote, type RetryIntent } from '../intents.ts';
 import {
   ERROR_CHARS_MAX,
-  JOBS_LEVEL,
   type OffsetRange,
   offsetsOf,
   type Queue,
   type QueueCommand,
   rangesOf,
   type Settlement,
-  WAITS_LEVEL,
 } from '../machine/index.ts';
 import { attemptsOf, isAtMostOnce, policyOf, type RetryPolicy } from './retry-policy.ts';
 

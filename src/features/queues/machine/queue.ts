@@ -4,6 +4,7 @@
  */
 import { type ByteReader, type ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
+import { READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
 import { type DropCause, firstChars } from '../../../protocol/index.ts';
 import type { CarriedJobs } from './carried.ts';
 import { RANGES } from './commands.ts';
@@ -43,9 +44,6 @@ export const REDRIVE = '.redrive';
 
 /** Maximum length of the error that is stored for a job. */
 export const ERROR_CHARS_MAX = 200;
-
-/** The feature level of the command `level`, from which on a queue stores `readyMs`, `startedMs` and late outcomes. */
-export const READY_TIMES_LEVEL = 12;
 
 /** The grant of a parked job. No log entry has this index. */
 export const PARKED_GRANT = 0;

@@ -4,6 +4,7 @@
  */
 import type { Chunked } from '../../../base/chunks.ts';
 import type { AppliedAt, FrozenState, StateMachine } from '../../../machines/index.ts';
+import { READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
 import type { AdmissionCommand } from './admission-commands.ts';
 import { Admitted } from './admitted.ts';
 import { Carried } from './carried.ts';
@@ -11,24 +12,9 @@ import { applyCarry, firstActiveOf, uncarriedOf } from './carrying.ts';
 import { decodeQueueCommand } from './commands.ts';
 import { type EnqueueCommand, Enqueues } from './enqueues.ts';
 import { type OffsetRange, rangesOf } from './offset-set.ts';
-import { Queue, READY_TIMES_LEVEL, REDRIVE } from './queue.ts';
+import { Queue, REDRIVE } from './queue.ts';
 import { decodeState, encodeState, writeState } from './state.ts';
 import type { CarryCommand, QueueCommand, QueueOutcome } from './types.ts';
-
-/** The feature level of postponed and dead jobs, and of their commands. */
-export const JOBS_LEVEL = 7;
-/** The feature level at which the state knows the names that a job waits for. */
-export const WAITS_LEVEL = 10;
-/** The feature level of the command `import`. */
-export const IMPORT_LEVEL = 10;
-/** The feature level at which order barriers and cuts are stored. */
-export const BARRIER_LEVEL = 11;
-/** The feature level of the commands `lease`, `expire`, `listed` and `stopped`. */
-export const LEASES_LEVEL = 11;
-/** The feature level of the command `narrow`. */
-export const NARROW_LEVEL = 11;
-/** The feature level of the command `letter-topic`. */
-export const LETTER_TOPIC_LEVEL = 11;
 
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';

@@ -15,13 +15,14 @@
 import { ByteReader, ByteWriter, MalformedBytes } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { UnsupportedEntry } from '../../../machines/index.ts';
+import { READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
 import type { Admitted } from './admitted.ts';
 import { Carried } from './carried.ts';
 import { BARRIER, CUTS, LETTER_TOPIC, RANGES, WORKER_ID } from './commands.ts';
 import type { Enqueues } from './enqueues.ts';
 import { OffsetSet, offsetsOf, rangesOf } from './offset-set.ts';
 import { Outcomes } from './outcomes.ts';
-import { Queue, READY_TIMES_LEVEL } from './queue.ts';
+import { Queue } from './queue.ts';
 import { RemovedJobs } from './removed-jobs.ts';
 import type { DeliveryState, OpenRecord } from './types.ts';
 

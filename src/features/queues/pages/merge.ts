@@ -3,7 +3,7 @@
  * about that many rows before it. The partitions then only count, and no skipped row is read.
  */
 import type { Context } from '../../../broker/feature.ts';
-import { PAGES_LEVEL } from '../../../protocol/index.ts';
+import { PAGES_LEVEL } from '../../../protocol/feature-level.ts';
 
 /** The position of a row in the order of a list. The key is unique among the rows of one time. */
 export type Place = readonly [timeMs: number, key: number];

@@ -1,7 +1,8 @@
 /** Dead letters when processes end, answers are lost and records are trimmed, at each step of a batch. */
 import { describe, expect, test } from 'vitest';
 import { ProducerTable } from '../../../../src/partition/state/producer-table.ts';
-import { LogError, OPTIONS_LEVEL } from '../../../../src/protocol/index.ts';
+import { OPTIONS_LEVEL } from '../../../../src/protocol/feature-level.ts';
+import { LogError } from '../../../../src/protocol/index.ts';
 import { Prng } from '../../../raft/support/prng.ts';
 import { amount, firstSeed } from '../../../support/amount.ts';
 import { aboutOf, textOf } from './support/queue-cluster.ts';

@@ -5,15 +5,11 @@
  */
 import type { AppendRequest } from '../../../../../src/api/index.ts';
 import { DeadLetterLeader } from '../../../../../src/features/queues/dead-letters/leader.ts';
-import {
-  encodeQueueCommand,
-  JOBS_LEVEL,
-  type QueueCommand,
-  Queues,
-} from '../../../../../src/features/queues/machine/index.ts';
+import { encodeQueueCommand, type QueueCommand, Queues } from '../../../../../src/features/queues/machine/index.ts';
 import { Catalog } from '../../../../../src/machines/index.ts';
 import { crc32c } from '../../../../../src/partition/index.ts';
 import { nextEpochOf, ProducerTable } from '../../../../../src/partition/state/producer-table.ts';
+import { JOBS_LEVEL } from '../../../../../src/protocol/feature-level.ts';
 import {
   BATCH_BYTES_MAX,
   type DecodedRecord,
