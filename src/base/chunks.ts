@@ -4,6 +4,7 @@
  * replica and every replay of a simulation is suspended at the same points.
  */
 import type { Timers } from './env.ts';
+import { endOfTick } from './waits.ts';
 
 /** The number of items that are sorted in one chunk. */
 const RUN = 5_000;
@@ -19,7 +20,7 @@ export async function runInChunks<T>(work: Chunked<T>, timers: Pick<Timers, 'soo
   for (;;) {
     const chunk = work.next();
     if (chunk.done === true) return chunk.value;
-    await new Promise<void>((resolve) => timers.soon(resolve));
+    await endOfTick(timers);
   }
 }
 
@@ -27,7 +28,7 @@ export async function runInChunks<T>(work: Chunked<T>, timers: Pick<Timers, 'soo
 export function onePerTick(timers: Pick<Timers, 'soon'>): () => Promise<void> {
   let last = Promise.resolve();
   return () => {
-    last = last.then(() => new Promise((resolve) => timers.soon(resolve)));
+    last = last.then(() => endOfTick(timers));
     return last;
   };
 }

@@ -14,9 +14,10 @@ import {
   readAnswer,
 } from '../cluster/index.ts';
 import type { CatalogPartition } from '../machines/index.ts';
-import { type InternalLog, type NodeContext, withDeadline } from '../node/index.ts';
+import { type InternalLog, type NodeContext } from '../node/index.ts';
 import type { AppendOutcome } from '../partition/index.ts';
 import { LogError, type MissingPartition } from '../protocol/index.ts';
+import { withDeadline } from '../base/waits.ts';
 
 export interface LeaderRequestsParts extends Pick<NodeContext, 'nodeId' | 'env' | 'routes'> {
   readonly peers: CallSender;

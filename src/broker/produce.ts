@@ -9,7 +9,7 @@
 import { sleep } from '../base/sleep.ts';
 import { type AnswerOf, ask, type CallOf } from '../cluster/index.ts';
 import type { CatalogTopic } from '../machines/index.ts';
-import { type NodeContext, overloaded, type Route, withDeadline } from '../node/index.ts';
+import { type NodeContext, overloaded, type Route } from '../node/index.ts';
 import { type AppendOutcome, crc32c, type Partition, type WantedVersion } from '../partition/index.ts';
 import { baseOffsetOf, checkCopiedBatch, offsetsIn } from '../protocol/copied-batch.ts';
 import { TIMELINES_LEVEL } from '../protocol/feature-level.ts';
@@ -32,6 +32,7 @@ import { expectAppender } from './mirrored-topic.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { type BatchLimits, checkBatch } from './record-check.ts';
 import type { Shedding } from './shedding.ts';
+import { withDeadline } from '../base/waits.ts';
 
 export interface ProduceParts extends NodeContext {
   readonly batchBytesMax: number;

@@ -14,6 +14,7 @@
  */
 import type { Env } from '../base/env.ts';
 import { Fifo } from '../base/fifo.ts';
+import { endOfTick, wait } from '../base/waits.ts';
 
 /** The length of the time slice for reads in one tick. */
 const SLICE_MS = 4;
@@ -69,14 +70,10 @@ export class ReadScheduler {
 
   async #serveLive(): Promise<void> {
     do {
-      await this.#nextTick();
+      await endOfTick(this.#env.timers);
       this.#liveReads = Math.min(this.#waitingLive.length, LIVE_READS_MAX);
       for (let left = this.#liveReads; left > 0; left--) this.#waitingLive.shift()!();
     } while (this.#liveReads > 0);
-  }
-
-  #nextTick(): Promise<void> {
-    return new Promise((resolve) => this.#env.timers.soon(resolve));
   }
 
   /** Reports an accepted connection. More may be in the backlog. */
@@ -107,14 +104,14 @@ export class ReadScheduler {
 
   async #endSlice(startMs: number): Promise<void> {
     const { clock } = this.#env;
-    await this.#nextTick();
+    await endOfTick(this.#env.timers);
     this.#sliceStartMs = undefined;
     this.#isPaused = true;
     const tookMs = clock.monotonicMs() - startMs;
     const endMs = startMs + tookMs + Math.min(tookMs * PAUSE_FACTOR, PAUSE_MS_MAX);
     while (this.#accepted !== this.#acceptedBefore && clock.monotonicMs() < endMs) {
       this.#acceptedBefore = this.#accepted;
-      await this.#nextTick();
+      await endOfTick(this.#env.timers);
     }
     // A busy machine also makes a tick long, which must not lengthen this pause.
     const limitMs = Math.min(endMs - clock.monotonicMs(), PAUSE_FACTOR * SLICE_MS);
@@ -128,15 +125,12 @@ export class ReadScheduler {
   #appendsAnswered(limitMs: number): Promise<void> | undefined {
     const started = this.#appends;
     if (this.#answered >= started || limitMs <= 0) return undefined;
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer.cancel();
-        this.#onAnswered = undefined;
-        resolve();
-      };
-      const timer = this.#env.timers.after(limitMs, end);
+    return wait(this.#env.timers, limitMs, (wake) => {
       this.#onAnswered = () => {
-        if (this.#answered >= started) end();
+        if (this.#answered >= started) wake();
+      };
+      return () => {
+        this.#onAnswered = undefined;
       };
     });
   }

@@ -15,6 +15,7 @@ import type { Platform } from './connection/platform.ts';
 import { asLogError, type RequestOptions, type Requests } from './connection/requests.ts';
 import { LAST_WORK_MS } from './ending.ts';
 import { memberName, REQUESTS_PER_SESSION, Session } from './session.ts';
+import { wait } from '../base/waits.ts';
 
 export interface LockOptions {
   /** The session timeout: after this long without a heartbeat, another process gets the lock. Default: 30000. */
@@ -145,12 +146,8 @@ class SessionLock implements Lock, OpenLock {
     this.abort(closedError('client'));
     if (isWorking) {
       // Whoever stops at the signal calls release().
-      await new Promise<void>((resolve) => {
-        const timer = this.#host.platform.timers.after(LAST_WORK_MS, resolve);
-        this.#onRelease = () => {
-          timer.cancel();
-          resolve();
-        };
+      await wait(this.#host.platform.timers, LAST_WORK_MS, (wake) => {
+        this.#onRelease = wake;
       });
     }
     await this.release();

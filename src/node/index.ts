@@ -24,4 +24,4 @@ export { Scrubber } from './scrubber.ts';
 export { SegmentTimes } from './segment-times.ts';
 export { Ticker } from './ticker.ts';
 export { TopicLogger } from './topic-logger.ts';
-export { waitApplied, waitForStream, waitPast, withDeadline } from './waits.ts';
+export { waitApplied, waitForStream, waitPast } from './waits.ts';

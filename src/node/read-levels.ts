@@ -23,7 +23,8 @@ import {
 } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
 import { NO_LEADER_RETRY_MS, type Route } from './routes.ts';
-import { waitApplied, waitPast, withDeadline } from './waits.ts';
+import { waitApplied, waitPast } from './waits.ts';
+import { withDeadline } from '../base/waits.ts';
 
 export interface ReadLevelsParts extends Omit<NodeContext, 'metrics'> {
   /** Calls the catalog's leader. */

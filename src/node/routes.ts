@@ -15,6 +15,7 @@ import {
 import { describeLostEntry, isOutOfHandles } from '../partition/index.ts';
 import { AUDIT_TOPIC, LogError, SCHEDULES_TOPIC, type TopicRef } from '../protocol/index.ts';
 import type { Host } from './host.ts';
+import { wait } from '../base/waits.ts';
 
 export interface Route {
   readonly topic: CatalogTopic;
@@ -151,16 +152,7 @@ export class Routes {
   /** Resolves when a leader is known, or after `waitMs`. */
   waitForLeader(groupId: number, waitMs: number): Promise<void> {
     if (this.leader(groupId) !== undefined || waitMs <= 0) return Promise.resolve();
-    return new Promise((resolve) => {
-      const timer = this.#timers.after(waitMs, () => {
-        stop();
-        resolve();
-      });
-      const stop = this.#leaders.whenLedByOther(groupId, undefined, () => {
-        timer.cancel();
-        resolve();
-      });
-    });
+    return wait(this.#timers, waitMs, (wake) => this.#leaders.whenLedByOther(groupId, undefined, wake));
   }
 
   /**

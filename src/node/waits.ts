@@ -1,6 +1,7 @@
-/** Waits with a time limit. */
+/** Waits for a replica's progress, with a time limit. */
 import type { Timers } from '../base/env.ts';
 import type { FeedWaiter, Partition, Replica } from '../partition/index.ts';
+import { orAfter, wait } from '../base/waits.ts';
 
 /**
  * Resolves when the high watermark is above `offset`, after `waitMs`, when `signal` aborts, or when the partition
@@ -15,7 +16,7 @@ export function waitPast(
 ): Promise<void> {
   const { reads } = partition;
   if (reads.tail > offset) return Promise.resolve();
-  return wait(timers, waitMs, signal, (wake) => reads.watch(offset, wake));
+  return waitOnFeed(timers, waitMs, signal, (wake) => reads.watch(offset, wake));
 }
 
 /**
@@ -31,7 +32,7 @@ export async function waitForStream(
   signal: AbortSignal | undefined,
 ): Promise<number> {
   let from: number | undefined;
-  await wait(timers, waitMs, signal, (wake) => {
+  await waitOnFeed(timers, waitMs, signal, (wake) => {
     const waiter = reads.watchStream(Buffer.from(stream), offset, (record) => {
       from = record ?? offset;
       wake();
@@ -49,57 +50,25 @@ export async function waitForStream(
 /** Resolves when the entry at `index` is applied, after `waitMs`, or when the partition closes. */
 export function waitApplied(timers: Timers, partition: Replica, index: number, waitMs: number): Promise<void> {
   if (partition.reads.appliedIndex >= index) return Promise.resolve();
-  return wait(timers, waitMs, undefined, (wake) => partition.reads.watchApplied(index, wake));
+  return waitOnFeed(timers, waitMs, undefined, (wake) => partition.reads.watchApplied(index, wake));
 }
 
 /** Like waitApplied(), but also waits until the replica has flushed its commit index. */
 export function waitCommitFlushed(timers: Timers, partition: Partition, index: number, waitMs: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const timer = timers.after(waitMs, resolve);
-    waitApplied(timers, partition, index, waitMs)
-      .then(() => partition.flushCommit())
-      .finally(() => timer.cancel())
-      .then(resolve, reject);
-  });
+  const flushed = waitApplied(timers, partition, index, waitMs).then(() => partition.flushCommit());
+  return orAfter(timers, waitMs, flushed, undefined);
 }
 
-function wait(
+function waitOnFeed(
   timers: Timers,
   waitMs: number,
   signal: AbortSignal | undefined,
   watch: (wake: () => void) => FeedWaiter,
 ): Promise<void> {
-  if (waitMs <= 0 || signal?.aborted === true) return Promise.resolve();
-  return new Promise((resolve) => {
-    let waiter: FeedWaiter | undefined;
-    const done = (): void => {
-      timer.cancel();
-      waiter?.cancel();
-      signal?.removeEventListener('abort', done);
-      resolve();
-    };
-    const timer = timers.after(waitMs, done);
-    signal?.addEventListener('abort', done, { once: true });
-    // watch() comes last, because a closed partition calls back at once.
-    waiter = watch(done);
-  });
-}
-
-/**
- * Returns the result of the promise, or rejects with `late()` after `delayMs`. The work behind the promise continues.
- */
-export function withDeadline<T>(timers: Timers, delayMs: number, promise: Promise<T>, late: () => Error): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = timers.after(delayMs, () => reject(late()));
-    promise.then(
-      (value) => {
-        timer.cancel();
-        resolve(value);
-      },
-      (error: unknown) => {
-        timer.cancel();
-        reject(error);
-      },
-    );
-  });
+  if (waitMs <= 0) return Promise.resolve();
+  const subscribe = (wake: () => void): (() => void) => {
+    const waiter = watch(wake);
+    return () => waiter.cancel();
+  };
+  return wait(timers, waitMs, subscribe, signal);
 }

@@ -5,6 +5,7 @@
 import { type Client, LogError, nodePlatform } from '../client/index.ts';
 import type { JobInfo, JobState, QueueInfo } from '../protocol/index.ts';
 import type { ClientTasks } from './client-tasks.ts';
+import { sleep } from '../base/sleep.ts';
 
 /** The pause between two observations grows while nothing changes. */
 const PAUSE_MS_MIN = 2;
@@ -52,7 +53,7 @@ export async function untilIdle(parts: ActivityParts, timeoutMs: number): Promis
     }
     last = { states, isIdle };
     pauseMs = isSame ? Math.min(2 * pauseMs, PAUSE_MS_MAX) : PAUSE_MS_MIN;
-    await new Promise<void>((resolve) => timers.after(pauseMs, resolve));
+    await sleep(timers, pauseMs);
   }
 }
 

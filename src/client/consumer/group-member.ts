@@ -8,6 +8,7 @@ import { withNewFields } from '../connection/new-fields.ts';
 import { asLogError } from '../connection/requests.ts';
 import { memberName, REQUESTS_PER_SESSION, Session } from '../session.ts';
 import type { SubscriptionHost } from './topic-subscription.ts';
+import { wait } from '../../base/waits.ts';
 
 export interface MemberOptions {
   readonly group: string;
@@ -141,12 +142,8 @@ export class GroupMember {
         // The next response must arrive before the session expires.
         this.#isHurried = true;
         const delayMs = retryDelayMs(this.#backoff, error, settings);
-        await new Promise<void>((resolve) => {
-          const timer = platform.timers.after(delayMs, resolve);
-          this.#endDelay = () => {
-            timer.cancel();
-            resolve();
-          };
+        await wait(platform.timers, delayMs, (wake) => {
+          this.#endDelay = wake;
         });
       }
     }

@@ -32,6 +32,7 @@ import { ClientStream, type Stream, type StreamHost, type StreamVersion } from '
 import { Reject } from './job.ts';
 import { explainRefusal } from './step-refusal.ts';
 import { decodeStored, encodeStored } from './stored-value.ts';
+import { sleep } from '../../base/sleep.ts';
 
 /** A job, as one attempt sees it. */
 export interface SteppedJob {
@@ -312,9 +313,7 @@ export class JobSteps {
       // A node has relocated the stream between two pages.
       if (error.code === 'TRIMMED') return false;
       if (!error.retriable || !settings.retries) throw error;
-      await new Promise<void>((resolve) => {
-        platform.timers.after(retryDelayMs(this.#backoff, error, settings), resolve);
-      });
+      await sleep(platform.timers, retryDelayMs(this.#backoff, error, settings));
       return false;
     }
   }

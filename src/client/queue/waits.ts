@@ -10,6 +10,7 @@
 import type { Timers } from '../../base/env.ts';
 import { LogError, shown, TIME_MS_MAX, type WaitEvent } from '../../protocol/index.ts';
 import { checkName, type JobSteps, keyOfWait, type StoredWaits } from './steps.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 /** A call of waitFor() or sleep(). */
 export interface WaitCall extends Pick<WaitEvent, 'kind' | 'name'> {
@@ -95,7 +96,7 @@ export class JobWaits {
     for (const [at, { call, value }] of over.entries()) {
       call.resolve({ isOver: true, value });
       // The pause lets the result pass through all then() callbacks between its call and a race.
-      if (at + 1 < calls.length) await new Promise<void>((resolve) => this.#timers.soon(resolve));
+      if (at + 1 < calls.length) await endOfTick(this.#timers);
     }
     for (const { call, dueMs } of open) call.resolve({ isOver: false, dueMs });
   }

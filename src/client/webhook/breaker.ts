@@ -4,6 +4,7 @@
  */
 import type { Clock, Random, Timers } from '../../base/env.ts';
 import { onAbort } from '../connection/on-abort.ts';
+import { wait } from '../../base/waits.ts';
 
 /** The number of failed or unanswered requests from which further ones are held back. */
 const DOUBTS_MAX = 5;
@@ -134,16 +135,13 @@ export class Breaker {
   }
 
   #change(withinMs: number, signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        timer.cancel();
-        offSignal();
-        this.#waiting.delete(wake);
-        resolve();
-      };
-      const timer = this.#world.timers.after(withinMs, wake);
+    return wait(this.#world.timers, withinMs, (wake) => {
       const offSignal = onAbort(signal, wake);
       this.#waiting.add(wake);
+      return () => {
+        offSignal();
+        this.#waiting.delete(wake);
+      };
     });
   }
 }

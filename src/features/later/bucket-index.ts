@@ -3,6 +3,7 @@
  * only be queried for one bucket at a time, so a leader looks up each bucket once, and adds those that it appends to.
  */
 import type { Timers } from '../../base/env.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 /** Buckets that are looked up in one event-loop tick. */
 const BUCKETS_AT_ONCE = 5_000;
@@ -41,7 +42,7 @@ export class BucketIndex {
     for (this.#next = Math.max(this.#next, first); this.#next <= last; ) {
       if (this.#isUsed(this.#next)) this.add(this.#next);
       this.#next += 1;
-      if (this.#next % BUCKETS_AT_ONCE === 0) await new Promise<void>((resolve) => this.#timers.soon(resolve));
+      if (this.#next % BUCKETS_AT_ONCE === 0) await endOfTick(this.#timers);
     }
     this.#sorted ??= [...this.#used].sort((a, b) => a - b);
     return this.#sorted;

@@ -10,6 +10,7 @@ import { type BucketEntry, BucketRows, type CacheUsage, NO_BATCHES } from './buc
 import { continues, indexAfter, START, type Window, WindowBuilder } from './bucket-windows.ts';
 import { BUCKET_MS, type DeliveryState, type Due, isAfter, isDelivered } from './machine/index.ts';
 import { isDeliveryMark, nameOf, readDelayed } from './records.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 export type LaterReads = StreamLog['reads'];
 
@@ -122,7 +123,7 @@ export class Bucket {
     const pause = async (): Promise<void> => {
       if (left > 0) return;
       left = READ_AT_ONCE;
-      await new Promise<void>((resolve) => timers.soon(resolve));
+      await endOfTick(timers);
     };
     for (let isMore = true; isMore; ) {
       const offsets = await offsetsAfter(reads, this.#name, lastOffset);

@@ -54,6 +54,7 @@ import { type Revision, recordsOfRevisions } from './revisions.ts';
 import { splitByKey } from './routing.ts';
 import { producerFor } from './sequences.ts';
 import { StrandedBatches } from './stranded.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 export interface LaterLeaderParts
   extends Omit<LaterPartition, 'cache' | 'waiters' | 'revise' | 'readyMs' | 'isEnded' | 'log'> {
@@ -702,7 +703,7 @@ export class LaterLeader {
     const { timers } = this.#parts.env;
     for (let examined = 1; this.#nextBucket < current && !this.#isEnded; examined += 1) {
       const bucket = this.#nextBucket;
-      if (examined % BUCKETS_AT_ONCE === 0) await new Promise<void>((resolve) => timers.soon(resolve));
+      if (examined % BUCKETS_AT_ONCE === 0) await endOfTick(timers);
       if (this.#cache.isUsed(bucket)) {
         const { targets } = await this.#cache.load(bucket, this.#closedMs);
         for (const target of targets) this.#dueBatchesOf(target).add(bucket);

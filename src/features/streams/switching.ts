@@ -5,10 +5,10 @@ import type { Context } from '../../broker/feature.ts';
 import { layoutOf } from '../../broker/topic-changes.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
 import { CATALOG_GROUP, type CatalogOutcome, type CatalogTopic } from '../../machines/index.ts';
-import { withDeadline } from '../../node/index.ts';
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
 import type { CheckedKeys } from './calls.ts';
 import { KeyCheck } from './key-check.ts';
+import { withDeadline } from '../../base/waits.ts';
 
 const POLL_MS = 50;
 

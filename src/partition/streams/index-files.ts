@@ -23,6 +23,7 @@ import { entryMarkOf, type IndexEntry, IndexRange, MARKS, type Mark, type Wanted
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import { trimmedBefore, visitStreams } from './stream-records.ts';
 import { type Trim, trimsIn, wordsOfTrims } from './trims.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 const JOINED = 8;
 const NAME = /^(\d+)-(\d+)\.streams$/;
@@ -473,7 +474,7 @@ export class IndexFiles {
         count += 1;
         if (mark === MARKS.create) creates.push(offset - range.from);
       });
-      await new Promise<void>((resolve) => this.#parts.timers.soon(resolve));
+      await endOfTick(this.#parts.timers);
     }
     const order = await runInChunks(sorted(hashes, count), this.#parts.timers);
     return { hashes, words, order, creates: Uint32Array.from(creates) };
@@ -541,7 +542,7 @@ class ChunkCounter {
 
   next(): Promise<void> {
     this.#left = ENTRIES_PER_CHUNK;
-    return new Promise((resolve) => this.#timers.soon(resolve));
+    return endOfTick(this.#timers);
   }
 }
 

@@ -19,6 +19,7 @@ import type { HashSecret } from './key-hash.ts';
 import { awaitsRepair, indexOf, type LogReadParts, readLog } from './opening.ts';
 import { StreamIndex, type StreamIndexSize } from './stream-index.ts';
 import { KEY_CHECK_MS } from './stream-placement.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 export interface LogStreamsParts extends LogReadParts {
   readonly log: Log;
@@ -352,7 +353,7 @@ export class LogStreams {
         made.copy(followed, next, next + COPIED_PER_CHUNK);
         made.committed(next);
         await onGrown(made);
-        await new Promise<void>((resolve) => env.timers.soon(resolve));
+        await endOfTick(env.timers);
       }
       this.#expectWanted(followed);
       // The rest runs without an await, so that nothing is appended or truncated in between.

@@ -18,6 +18,7 @@ import { StreamFeed, type StreamWake } from './stream-feed.ts';
 import { trimmedBefore } from './stream-records.ts';
 import { type NewestRecord, NewestRecords, newRow, type StreamRow, StreamTable } from './stream-table.ts';
 import { type Trim, Trims } from './trims.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 export interface KnownStream extends StreamRow {
   /** The offset of its last record, even if that record was trimmed. */
@@ -135,7 +136,7 @@ export class StreamIndex {
 
   /** Yields to the event loop, for work on many streams. */
   yieldToEventLoop(): Promise<void> {
-    return new Promise((resolve) => this.#files.timers.soon(resolve));
+    return endOfTick(this.#files.timers);
   }
 
   /** Whether any stream may be closed. */

@@ -9,6 +9,7 @@ import { tokenIn } from '../../config/text.ts';
 import { LogError } from '../../protocol/index.ts';
 import { credentialOf, hasProxyHeader } from '../socket/identity.ts';
 import type { ConnectionUsers } from './connection-users.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 /**
  * Requests of a connection that wait for their answer. Each takes kilobytes, and a client needs thirty bytes for one;
@@ -156,7 +157,7 @@ export class HttpConnection {
     const isAlone = this.#waiting === 0;
     this.#begin(request, response);
     await closeOf(before);
-    if (!isAlone) await new Promise<void>((resolve) => this.#timers.soon(resolve));
+    if (!isAlone) await endOfTick(this.#timers);
     if (request.socket.destroyed) throw new LogError('ABORTED', 'the client hung up', { outcome: 'none' });
   }
 

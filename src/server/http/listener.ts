@@ -38,6 +38,7 @@ import { sendProblem } from './problem-response.ts';
 import { Router } from './router.ts';
 import { isForEvents, RECORDS_PATH, type Route, Routes, type RoutesWorld } from './routes.ts';
 import { ignoreOffer, isWebSocketOffer, UPGRADE_OPTIONS } from './upgrades.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 const HEADER_BYTES_MAX = 8 * 1024;
 /** Time limit for a connection to send its first byte and complete a TLS handshake. */
@@ -286,7 +287,7 @@ export class HttpListener {
     for (let turn = 0; turn < QUIET_TURNS_MAX; turn++) {
       const beganMs = clock.monotonicMs();
       accepted = 0;
-      await new Promise<void>((resolve) => timers.soon(resolve));
+      await endOfTick(timers);
       // The first tick was already under way.
       if (turn > 0 && accepted === 0 && clock.monotonicMs() - beganMs <= QUIET_TURN_MS) return;
     }

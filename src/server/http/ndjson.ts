@@ -27,6 +27,7 @@ import {
 import { bodyFailure } from './body.ts';
 import { splitLines } from './ndjson-lines.ts';
 import { withTrace } from './trace.ts';
+import { orAfter } from '../../base/waits.ts';
 
 /** Size at which lines are appended: large enough for a good flush, small enough to overlap with input. */
 const BATCH_BYTES = 1024 * 1024;
@@ -164,14 +165,8 @@ async function* withoutPauses(
 
 /** Whether `promise` is fulfilled or rejected before the time is over. */
 function settlesWithin(promise: Promise<unknown>, ms: number, timers: Env['timers']): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = timers.after(Math.max(0, ms), () => resolve(false));
-    const settled = (): void => {
-      timer.cancel();
-      resolve(true);
-    };
-    promise.then(settled, settled);
-  });
+  const settled = (): boolean => true;
+  return orAfter(timers, Math.max(0, ms), promise.then(settled, settled), false);
 }
 
 /** To JSON the \r of a file with \r\n is white space after a record, but no record by itself. */

@@ -6,7 +6,7 @@
  */
 
 import type { BrokerApi, ReadScheduler } from '../../api/index.ts';
-import type { Env, TimerHandle, Timers } from '../../base/env.ts';
+import type { Env, Timers } from '../../base/env.ts';
 import { captureError, ERROR_BYTES_MAX, shortReason, summarizeError } from '../../base/error-info.ts';
 import { parseJson } from '../../base/json.ts';
 import { quoteInexactNumbers } from '../../base/json-text.ts';
@@ -41,6 +41,7 @@ import {
 import { type ReadDependencies, type ShownRecord, shownRecord } from './read.ts';
 import type { TakeLatencies } from './take-latencies.ts';
 import { idOf } from './values.ts';
+import { endOfTick, orAfter } from '../../base/waits.ts';
 
 /** Maximum number of partitions in one request. */
 const PARTITIONS_MAX = 64;
@@ -372,12 +373,8 @@ class Taking {
     return Math.min(longestMs, Math.max(this.#partitionMs, 2 * Math.max(...latencies)));
   }
 
-  async #waitAtMost<T>(limitMs: number, call: Promise<T>): Promise<T | 'late'> {
-    let timer: TimerHandle | undefined;
-    const late = new Promise<'late'>((resolve) => {
-      timer = this.#env.timers.after(limitMs, () => resolve('late'));
-    });
-    return await Promise.race([call, late]).finally(() => timer?.cancel());
+  #waitAtMost<T>(limitMs: number, call: Promise<T>): Promise<T | 'late'> {
+    return orAfter(this.#env.timers, limitMs, call, 'late');
   }
 
   async #ask(partition: number, max: number, waitMs = 0): Promise<void> {
@@ -519,7 +516,7 @@ async function settlementsOf(settled: readonly Fields[], timers: Timers): Promis
   let errors = 0;
   for (const fields of settled) {
     if (errors === ERRORS_PER_TICK) {
-      await new Promise<void>((resolve) => timers.soon(resolve));
+      await endOfTick(timers);
       errors = 0;
     }
     const settlement = settlementOf(fields, errorBytesMax);

@@ -15,6 +15,7 @@ import { addressesOf } from '../socket/identity.ts';
 import type { UnknownCallers } from '../socket/unknown-callers.ts';
 import type { Certificate } from './certificate.ts';
 import type { Certificates, TlsPort } from './certificates.ts';
+import { endOfTick } from '../../base/waits.ts';
 
 const TLS_HANDSHAKE = 0x16;
 /**
@@ -168,7 +169,7 @@ export class TlsOrPlain {
         await undefined;
       } while (this.#waiting.length > 0 && clock.monotonicMs() < endMs);
       // Connections that arrive within the same tick wait for the next one too.
-      await new Promise<void>((resolve) => timers.soon(resolve));
+      await endOfTick(timers);
     }
     this.#isBeginning = false;
   }

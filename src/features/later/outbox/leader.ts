@@ -56,6 +56,7 @@ import type { LaterLeader } from '../leader.ts';
 import { deletionOf, type TargetBatch } from '../records.ts';
 import { type Destination, firstForbidden, type MayAppend } from './permission.ts';
 import { type Outcome, Verdicts } from './verdicts.ts';
+import { orAfter } from '../../../base/waits.ts';
 
 export interface OutboxLeaderParts {
   readonly env: Env;
@@ -265,13 +266,7 @@ export class OutboxLeader {
     // For a commit by an earlier leader, the log only tells whether it was a repeat.
     if (delivery === undefined)
       return (await this.#verdicts.find(name))?.outcome === 'repeated' ? 'repeated' : 'pending';
-    return await new Promise((resolve) => {
-      const timer = this.#parts.env.timers.after(waitMs, () => resolve('pending'));
-      void delivery.then((result) => {
-        timer.cancel();
-        resolve(result);
-      });
-    });
+    return await orAfter(this.#parts.env.timers, waitMs, delivery, 'pending');
   }
 
   #track(name: string, delivery: Promise<Delivery>): void {

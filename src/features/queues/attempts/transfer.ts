@@ -5,9 +5,9 @@
 import { captureError, shortReason } from '../../../base/error-info.ts';
 import type { Context } from '../../../broker/feature.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
-import { withDeadline } from '../../../node/index.ts';
 import { type ExportedJob, type FailedAttempt, integerOf, LogError, objectOf } from '../../../protocol/index.ts';
 import type { Attempts } from './attempts.ts';
+import { withDeadline } from '../../../base/waits.ts';
 
 /** The limits of one partition of a queue. */
 const JOBS_MAX = 256;

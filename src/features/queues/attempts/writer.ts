@@ -7,6 +7,7 @@ import type { Env } from '../../../base/env.ts';
 import { Fifo } from '../../../base/fifo.ts';
 import { type LogError, type NewRecord, recordBytes } from '../../../protocol/index.ts';
 import { countAttempts } from './records.ts';
+import { wait } from '../../../base/waits.ts';
 
 export interface WriterParts {
   readonly env: Pick<Env, 'clock' | 'timers'>;
@@ -61,12 +62,8 @@ export class AttemptWriter {
     this.tick();
     const leftMs = oldestMs + waitMs - sinceMs;
     if (leftMs <= 0) return Promise.resolve();
-    return new Promise((resolve) => {
-      const timer = env.timers.after(leftMs, resolve);
-      last.done = () => {
-        timer.cancel();
-        resolve();
-      };
+    return wait(env.timers, leftMs, (wake) => {
+      last.done = wake;
     });
   }
 

@@ -4,6 +4,7 @@ import { crc32c } from '../../../partition/index.ts';
 import { isFinishedState } from '../../../protocol/index.ts';
 import type { InspectedJob } from '../calls.ts';
 import { offsetsOf } from '../machine/index.ts';
+import { wait } from '../../../base/waits.ts';
 
 type Observed = Pick<InspectedJob, 'offset' | 'state' | 'progress'>;
 
@@ -34,16 +35,13 @@ export class JobWaiters {
   /** Resolves when the job may have changed, or after `waitMs`. */
   wait(offset: number, waitMs: number): Promise<void> {
     this.#onWait();
-    return new Promise((resolve) => {
+    return wait(this.#timers, waitMs, (wake) => {
       const waiters = this.#waiters.get(offset) ?? new Set();
-      const wake = (): void => {
-        timer.cancel();
+      this.#waiters.set(offset, waiters.add(wake));
+      return () => {
         waiters.delete(wake);
         if (waiters.size === 0) this.#waiters.delete(offset);
-        resolve();
       };
-      const timer = this.#timers.after(waitMs, wake);
-      this.#waiters.set(offset, waiters.add(wake));
     });
   }
 

@@ -30,6 +30,7 @@ import { indexedReads, jobsNamed } from './name-index.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { KEY_READ_BYTES } from './record-keys.ts';
 import { mayHaveOptions } from './scanned-jobs.ts';
+import { wait } from '../../../base/waits.ts';
 
 export interface MarkedJob extends JobMark {
   readonly offset: number;
@@ -123,16 +124,12 @@ export class MarkedJobs {
     const { tail } = this.#queue.log.reads;
     if (this.appliedBelow >= tail || !(isForced || this.isEager)) return undefined;
     this.#wantedBelow = tail;
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        timer.cancel();
-        this.#waiters.delete(wake);
-        resolve();
-      };
-      const timer = this.#context.env.timers.after(CATCH_UP_MS, wake);
+    const caughtUp = wait(this.#context.env.timers, CATCH_UP_MS, (wake) => {
       this.#waiters.set(wake, tail);
-      if (!this.#isCatchingUp) this.#log.inBackground(this.#applyWanted());
+      return () => this.#waiters.delete(wake);
     });
+    if (!this.#isCatchingUp) this.#log.inBackground(this.#applyWanted());
+    return caughtUp;
   }
 
   async #applyWanted(): Promise<void> {

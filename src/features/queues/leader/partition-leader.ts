@@ -46,6 +46,7 @@ import { importOptionState, withOptionState } from './option-export.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand, levelCommand } from './queue-log.ts';
 import { keepRedrivenNames, replacedWhileDead } from './redriven-names.ts';
+import { wait } from '../../../base/waits.ts';
 
 /** How long the creation of a queue waits here for its start, before the caller retries. */
 const START_MS = 100;
@@ -499,16 +500,12 @@ export class PartitionLeader implements Leader {
     // This node has heard of the queue's entry, but may not have applied it yet.
     await this.#context.lag.wait();
     if (this.#isEnded || this.#queues.has(name)) return;
-    await new Promise<void>((resolve) => {
-      const wake = (): void => {
-        timer.cancel();
-        this.#startWaiters.delete(wake);
-        resolve();
-      };
-      const timer = this.#context.env.timers.after(START_MS, wake);
+    const started = wait(this.#context.env.timers, START_MS, (wake) => {
       this.#startWaiters.set(wake, name);
-      this.#followCatalog();
+      return () => this.#startWaiters.delete(wake);
     });
+    this.#followCatalog();
+    await started;
   }
 
   #followCatalog(): void {
