@@ -4,7 +4,7 @@
  */
 import type { Client } from '../../src/client/index.ts';
 import type { FieldsOf, ResultOf } from '../../src/protocol/index.ts';
-import { isUnknownField } from './refusal.ts';
+import { isUnknownField } from '../../src/protocol/refusals.ts';
 
 type LookupName =
   | 'listTopics'

@@ -2,8 +2,9 @@
 import type { Client } from '../../src/client/index.ts';
 import { NAMES_LEVEL } from '../../src/protocol/feature-level.ts';
 import { JOB_HEADER, jobMarkIn, LogError, recordsOfJobs } from '../../src/protocol/index.ts';
+import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { hasJobWithOptions, prepareForJobs } from './job-options.ts';
-import { isRefusal, isUnknownField } from './refusal.ts';
+import { isRefusal } from './refusal.ts';
 
 export class MarkedJobsCheck {
   readonly #target: Client;

@@ -17,10 +17,3 @@ export function ignoring(...codes: readonly ErrorCode[]): (error: unknown) => un
     return undefined;
   };
 }
-
-/** Whether a node refused a request because its version does not know a field. */
-export function isUnknownField(error: unknown, field: string): boolean {
-  if (isRefusal(error, 'INVALID')) return error.message.includes(`unknown member "${field}"`);
-  // The client itself refuses the field for a node of 0.1.0.
-  return isRefusal(error, 'UNSUPPORTED') && error.message.includes(`has no field ${field}`);
-}

@@ -1,5 +1,7 @@
 /** Keeps a request away from a topic that has replaced the intended one. */
-import { isRefusal, isUnknownField } from './refusal.ts';
+
+import { isUnknownField } from '../../src/protocol/refusals.ts';
+import { isRefusal } from './refusal.ts';
 
 /** @param send Adds its argument to the fields of a request. Nodes before 0.5.0 get the request without it. */
 export async function ifSameTopic<Result>(

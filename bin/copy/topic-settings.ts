@@ -1,7 +1,8 @@
 /** The settings of a topic that carry over to a backup or to a copy in another cluster. */
 import type { RetentionSpec, TopicInfo, TopicSpec } from '../../src/client/index.ts';
 import type { LogError } from '../../src/protocol/index.ts';
-import { isRefusal, isUnknownField } from './refusal.ts';
+import { isUnknownField } from '../../src/protocol/refusals.ts';
+import { isRefusal } from './refusal.ts';
 
 /** Backup files store these fields under the same names. */
 export interface TopicSettings {

@@ -15,6 +15,7 @@
 import type { Client, MirrorMark, Timeline, TopicInfo } from '../../src/client/index.ts';
 import { COPIES_LEVEL } from '../../src/protocol/feature-level.ts';
 import { forkOf, historyOf, isSameTimeline, LogError, type OpenTransactions } from '../../src/protocol/index.ts';
+import { isTooOld } from '../../src/protocol/refusals.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
@@ -33,7 +34,7 @@ import {
 } from '../state/index.ts';
 import { firstDifference, firstMarker } from './records.ts';
 import { hashOf, type MirrorState } from './state.ts';
-import { hasFinalStreamsFrom, isCopy, isTooOld, onlyThisCopy, tailOf } from './topics.ts';
+import { hasFinalStreamsFrom, isCopy, onlyThisCopy, tailOf } from './topics.ts';
 
 export interface AdoptionParts {
   readonly source: Client;

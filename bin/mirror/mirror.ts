@@ -6,10 +6,11 @@
 import { sleep } from '../../src/base/sleep.ts';
 import type { Lock } from '../../src/client/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
+import { isTooOld } from '../../src/protocol/refusals.ts';
 import { UsageError } from '../cli/exit.ts';
 import { type Lags, Session, type SessionParts } from './session.ts';
 import { lockOf } from './state.ts';
-import { clusterIdOf, isTooOld } from './topics.ts';
+import { clusterIdOf } from './topics.ts';
 
 export interface MirrorParts extends SessionParts {
   /** Is called when this mirror begins to copy, and with undefined when it stops. */

@@ -1,6 +1,7 @@
 /** Follows one topic: adopts it, polls its source, and applies changes of its settings. */
 import type { BatchAppender, PartitionInfo, TopicInfo } from '../../src/client/index.ts';
 import { historyOf, isCovered, LogError } from '../../src/protocol/index.ts';
+import { isTooOld } from '../../src/protocol/refusals.ts';
 import { CopyWriter } from '../copy/copy-writer.ts';
 import { emptyAs, erasedAs } from '../copy/fill-gaps.ts';
 import { Lookups } from '../copy/lookups.ts';
@@ -18,7 +19,7 @@ import { earliestOf } from './recovery-point.ts';
 import type { Report } from './state.ts';
 import type { Intervals, MirrorEnv } from './timing.ts';
 import { TopicRounds } from './topic-rounds.ts';
-import { hasFinalStreamsFrom, hasSameRetention, isCopy, isTooOld, onlyThisCopy, retentionOf } from './topics.ts';
+import { hasFinalStreamsFrom, hasSameRetention, isCopy, onlyThisCopy, retentionOf } from './topics.ts';
 
 export interface TopicCopyParts extends AdoptionParts, Pick<PartitionCopyParts, 'slots'> {
   readonly env: MirrorEnv;

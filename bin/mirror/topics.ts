@@ -42,14 +42,6 @@ export function hasSameRetention(
   return JSON.stringify(wanted) === JSON.stringify(retentionOf(copy.info));
 }
 
-/**
- * Whether a cluster has refused a call because a node is too old. It uses the same code when it cannot raise its
- * feature level because a node is down, and only the message tells the two apart.
- */
-export function isTooOld({ code, message }: LogError): boolean {
-  return code === 'UNSUPPORTED' && (message.includes('upgrade first') || !message.includes('cannot be reached'));
-}
-
 export async function clusterIdOf({ admin }: Client, side: 'source' | 'target'): Promise<string> {
   const { clusterId } = await admin.cluster();
   if (clusterId !== undefined) return clusterId;

@@ -1,10 +1,11 @@
 /** The state of consumer groups: one item for the positions of each group in each topic. */
 import type { Client } from '../../src/client/index.ts';
 import type { FieldsOf } from '../../src/protocol/index.ts';
+import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
-import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
 import type { StateItem } from './items.ts';

@@ -2,7 +2,7 @@
  * Makes a change conditional on its topic still being a copy. A request that the network has delayed then cannot undo
  * the work of a later mirror, or of the applications after a promotion.
  */
-import { isUnknownField } from '../copy/refusal.ts';
+import { isUnknownField } from '../../src/protocol/refusals.ts';
 
 /** The value of the field `ifCopy` for each topic. Changes of other topics are unconditional. */
 export type CopyConditions = ReadonlyMap<string, string>;

@@ -12,11 +12,12 @@ import {
   REQUEST_HEADER_BYTES_MAX,
   readBatchHeader,
 } from '../../src/protocol/index.ts';
+import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { MarkedJobsCheck } from '../copy/marked-jobs.ts';
-import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { ifSameTopic } from '../copy/same-topic.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';

@@ -15,9 +15,10 @@ import {
   type QueueSettings,
   queueSettingNames,
 } from '../../src/protocol/index.ts';
+import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently } from '../copy/concurrently.ts';
-import { ignoring, isRefusal, isUnknownField } from '../copy/refusal.ts';
+import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
 import type { ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';

@@ -1,8 +1,8 @@
 /** Brings this node's replica of the catalog up to date, for a request whose answer a stale catalog could change. */
 import { sleep } from '../base/sleep.ts';
-import { type CatalogPeers, type NodeContext, type ReadLevels } from '../node/index.ts';
-import { LogError } from '../protocol/index.ts';
 import { withDeadline } from '../base/waits.ts';
+import type { CatalogPeers, NodeContext, ReadLevels } from '../node/index.ts';
+import { LogError } from '../protocol/index.ts';
 
 export interface CatalogContext extends Pick<NodeContext, 'env' | 'host' | 'routes'> {
   readonly levels: ReadLevels;

@@ -88,5 +88,6 @@ export function mustRaise(parts: FeatureLevelParts, level: number): boolean {
   if (old.length > 0) what.push(`It is missing on ${old.join(', ')}: upgrade first.`);
   if (holding.length > 0) what.push(`featureLevelMax holds the level on ${holding.join(', ')}: raise or remove it.`);
   if (down.length > 0) what.push(`${down.join(', ')} cannot be reached: every node must run when this is first used.`);
-  throw new LogError('UNSUPPORTED', what.join(' '));
+  const obstacle = old.length > 0 ? 'old' : down.length > 0 ? 'unreachable' : 'held';
+  throw new LogError('UNSUPPORTED', what.join(' '), { details: { obstacle } });
 }

@@ -2,6 +2,7 @@
 
 import type { Env } from '../base/env.ts';
 import { sleep } from '../base/sleep.ts';
+import { withDeadline } from '../base/waits.ts';
 import {
   type AnswerOf,
   type AnyCalls,
@@ -14,10 +15,9 @@ import {
   readAnswer,
 } from '../cluster/index.ts';
 import type { CatalogPartition } from '../machines/index.ts';
-import { type InternalLog, type NodeContext } from '../node/index.ts';
+import type { InternalLog, NodeContext } from '../node/index.ts';
 import type { AppendOutcome } from '../partition/index.ts';
 import { LogError, type MissingPartition } from '../protocol/index.ts';
-import { withDeadline } from '../base/waits.ts';
 
 export interface LeaderRequestsParts extends Pick<NodeContext, 'nodeId' | 'env' | 'routes'> {
   readonly peers: CallSender;

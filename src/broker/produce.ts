@@ -7,6 +7,7 @@
  */
 
 import { sleep } from '../base/sleep.ts';
+import { withDeadline } from '../base/waits.ts';
 import { type AnswerOf, ask, type CallOf } from '../cluster/index.ts';
 import type { CatalogTopic } from '../machines/index.ts';
 import { type NodeContext, overloaded, type Route } from '../node/index.ts';
@@ -32,7 +33,6 @@ import { expectAppender } from './mirrored-topic.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { type BatchLimits, checkBatch } from './record-check.ts';
 import type { Shedding } from './shedding.ts';
-import { withDeadline } from '../base/waits.ts';
 
 export interface ProduceParts extends NodeContext {
   readonly batchBytesMax: number;

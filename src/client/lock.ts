@@ -7,6 +7,7 @@
 // The declarations need AsyncDisposable, which the ES2022 library lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../base/env.ts';
+import { wait } from '../base/waits.ts';
 import { LogError, nameProblem, SESSION_MS_DEFAULT, SESSION_MS_MAX, SESSION_MS_MIN } from '../protocol/index.ts';
 import { onAbort } from './connection/on-abort.ts';
 import { abortedError, closedError } from './connection/operation.ts';
@@ -15,7 +16,6 @@ import type { Platform } from './connection/platform.ts';
 import { asLogError, type RequestOptions, type Requests } from './connection/requests.ts';
 import { LAST_WORK_MS } from './ending.ts';
 import { memberName, REQUESTS_PER_SESSION, Session } from './session.ts';
-import { wait } from '../base/waits.ts';
 
 export interface LockOptions {
   /** The session timeout: after this long without a heartbeat, another process gets the lock. Default: 30000. */

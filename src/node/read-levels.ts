@@ -10,6 +10,7 @@
  */
 
 import { sleep } from '../base/sleep.ts';
+import { withDeadline } from '../base/waits.ts';
 import { type AnswerOf, ask, type CallOf, type CallSender } from '../cluster/index.ts';
 import { CATALOG_GROUP } from '../machines/index.ts';
 import type { Replica } from '../partition/index.ts';
@@ -24,7 +25,6 @@ import {
 import type { NodeContext } from './context.ts';
 import { NO_LEADER_RETRY_MS, type Route } from './routes.ts';
 import { waitApplied, waitPast } from './waits.ts';
-import { withDeadline } from '../base/waits.ts';
 
 export interface ReadLevelsParts extends Omit<NodeContext, 'metrics'> {
   /** Calls the catalog's leader. */

@@ -4,6 +4,7 @@
  */
 
 import type { Timers } from '../base/env.ts';
+import { wait } from '../base/waits.ts';
 import { type Leaders, type Peers, removalOf, urlFor } from '../cluster/index.ts';
 import {
   CATALOG_GROUP,
@@ -15,7 +16,6 @@ import {
 import { describeLostEntry, isOutOfHandles } from '../partition/index.ts';
 import { AUDIT_TOPIC, LogError, SCHEDULES_TOPIC, type TopicRef } from '../protocol/index.ts';
 import type { Host } from './host.ts';
-import { wait } from '../base/waits.ts';
 
 export interface Route {
   readonly topic: CatalogTopic;

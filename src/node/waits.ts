@@ -1,7 +1,7 @@
 /** Waits for a replica's progress, with a time limit. */
 import type { Timers } from '../base/env.ts';
-import type { FeedWaiter, Partition, Replica } from '../partition/index.ts';
 import { orAfter, wait } from '../base/waits.ts';
+import type { FeedWaiter, Partition, Replica } from '../partition/index.ts';
 
 /**
  * Resolves when the high watermark is above `offset`, after `waitMs`, when `signal` aborts, or when the partition

@@ -191,6 +191,10 @@ export interface ErrorDetails {
   readonly resumeFrom?: string;
   /** The last error of a job that has failed. */
   readonly reason?: string;
+  /** The field of the request that the node does not know. Not sent over HTTP. */
+  readonly unknownField?: string;
+  /** What prevents a feature level: a node that is `old` or `unreachable`, or has it `held`. Not sent over HTTP. */
+  readonly obstacle?: string;
 }
 
 export interface LogErrorOptions {

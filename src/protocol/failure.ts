@@ -42,6 +42,8 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   resumeOffset: 'number',
   resumeFrom: 'string',
   reason: 'string',
+  unknownField: 'string',
+  obstacle: 'string',
 };
 const DETAIL_NAMES = Object.keys(DETAIL_TYPES) as (keyof ErrorDetails)[];
 

@@ -143,7 +143,9 @@ export function requestToWire(body: RequestBody): Body {
   const fields = Object.entries(body.fields).filter(([, value]) => value !== undefined);
   const unknown = fields.find(([field]) => !Object.hasOwn(members, field));
   if (unknown !== undefined) {
-    throw new LogError('UNSUPPORTED', `The operation ${name} of version 0.1.0 has no field ${unknown[0]}.`);
+    const [unknownField] = unknown;
+    const what = `The operation ${name} of version 0.1.0 has no field ${unknownField}.`;
+    throw new LogError('UNSUPPORTED', what, { details: { unknownField } });
   }
   return { ...DEFAULTS[name], ...Object.fromEntries(fields), kind: name };
 }

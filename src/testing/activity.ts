@@ -2,10 +2,11 @@
  * Observes queues, delayed records, schedules and outboxes, to tell when a test broker is idle and what is due next.
  * Only their state decides, never the time without progress, so a slow machine gets the same answer.
  */
+
+import { sleep } from '../base/sleep.ts';
 import { type Client, LogError, nodePlatform } from '../client/index.ts';
 import type { JobInfo, JobState, QueueInfo } from '../protocol/index.ts';
 import type { ClientTasks } from './client-tasks.ts';
-import { sleep } from '../base/sleep.ts';
 
 /** The pause between two observations grows while nothing changes. */
 const PAUSE_MS_MIN = 2;

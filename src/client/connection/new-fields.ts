@@ -1,5 +1,6 @@
 /** Requests with fields that older nodes do not know. */
 import { LogError, type WelcomeMessage } from '../../protocol/index.ts';
+import { isUnknownField } from '../../protocol/refusals.ts';
 import { resentAfter } from './operation.ts';
 
 /**
@@ -46,8 +47,4 @@ export function tooOldError({ nodeId, serverVersion }: WelcomeMessage, feature: 
     'UNSUPPORTED',
     `Node ${nodeId} (version ${serverVersion}) is too old for ${feature}: upgrade it.`,
   );
-}
-
-function isUnknownField(error: unknown, name: string): boolean {
-  return LogError.is(error) && error.code === 'INVALID' && error.message.includes(`unknown member "${name}"`);
 }

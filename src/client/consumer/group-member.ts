@@ -2,13 +2,14 @@
  * A consumer's membership in its group: it joins, sends heartbeats, and learns its assignment. One long poll is always
  * in flight; it returns when something changes, or after a fraction of the session timeout.
  */
+
+import { wait } from '../../base/waits.ts';
 import type { AssignedPartition, GrantedPartition, LogError, PositionUpdate } from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { withNewFields } from '../connection/new-fields.ts';
 import { asLogError } from '../connection/requests.ts';
 import { memberName, REQUESTS_PER_SESSION, Session } from '../session.ts';
 import type { SubscriptionHost } from './topic-subscription.ts';
-import { wait } from '../../base/waits.ts';
 
 export interface MemberOptions {
   readonly group: string;

@@ -6,6 +6,8 @@
  * What becomes of a combined promise is invisible. But arguments are evaluated first, so an all() inside a race is
  * called just before that race, and its async stack trace ends with that of the race. Such a race is decided if its
  * only wait or all its calls of all() are over, or if the handler gets past it before any wait has thrown.
+ *
+ * Add no further heuristic here. If another case matters, offer an explicit combinator instead.
  */
 
 /** The resolve functions of the combinators that one wait takes part in. It also identifies that wait. */

@@ -15,6 +15,7 @@
  */
 
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { sleep } from '../../base/sleep.ts';
 import {
   answerStreamOf,
   LogError,
@@ -32,7 +33,6 @@ import { ClientStream, type Stream, type StreamHost, type StreamVersion } from '
 import { Reject } from './job.ts';
 import { explainRefusal } from './step-refusal.ts';
 import { decodeStored, encodeStored } from './stored-value.ts';
-import { sleep } from '../../base/sleep.ts';
 
 /** A job, as one attempt sees it. */
 export interface SteppedJob {

@@ -8,9 +8,9 @@
  *    resolves. Calls that end in a later attempt come after those, so a Promise.race() keeps its winner.
  */
 import type { Timers } from '../../base/env.ts';
+import { endOfTick } from '../../base/waits.ts';
 import { LogError, shown, TIME_MS_MAX, type WaitEvent } from '../../protocol/index.ts';
 import { checkName, type JobSteps, keyOfWait, type StoredWaits } from './steps.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 /** A call of waitFor() or sleep(). */
 export interface WaitCall extends Pick<WaitEvent, 'kind' | 'name'> {

@@ -3,8 +3,8 @@
  * pauses. Other jobs do not wait for it here, because they would occupy the slots of jobs for other URLs.
  */
 import type { Clock, Random, Timers } from '../../base/env.ts';
-import { onAbort } from '../connection/on-abort.ts';
 import { wait } from '../../base/waits.ts';
+import { onAbort } from '../connection/on-abort.ts';
 
 /** The number of failed or unanswered requests from which further ones are held back. */
 const DOUBTS_MAX = 5;

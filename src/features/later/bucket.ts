@@ -3,6 +3,7 @@
 import { runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { endOfTick } from '../../base/waits.ts';
 import { recordsOf, unreadable } from '../../broker/stored-records.ts';
 import type { StreamLog } from '../../node/index.ts';
 import { BATCH_RECORDS_MAX, type DecodedRecord, LogError, readBatchHeader } from '../../protocol/index.ts';
@@ -10,7 +11,6 @@ import { type BucketEntry, BucketRows, type CacheUsage, NO_BATCHES } from './buc
 import { continues, indexAfter, START, type Window, WindowBuilder } from './bucket-windows.ts';
 import { BUCKET_MS, type DeliveryState, type Due, isAfter, isDelivered } from './machine/index.ts';
 import { isDeliveryMark, nameOf, readDelayed } from './records.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 export type LaterReads = StreamLog['reads'];
 

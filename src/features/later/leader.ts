@@ -15,6 +15,7 @@
 import { onLogError } from '../../base/background.ts';
 import type { TimerHandle } from '../../base/env.ts';
 import { sleep } from '../../base/sleep.ts';
+import { endOfTick } from '../../base/waits.ts';
 import type { Delay } from '../../broker/api.ts';
 import { expectAppended, expectLeading } from '../../broker/leader-requests.ts';
 import { expectNotDemoted } from '../../broker/mirrored-topic.ts';
@@ -54,7 +55,6 @@ import { type Revision, recordsOfRevisions } from './revisions.ts';
 import { splitByKey } from './routing.ts';
 import { producerFor } from './sequences.ts';
 import { StrandedBatches } from './stranded.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 export interface LaterLeaderParts
   extends Omit<LaterPartition, 'cache' | 'waiters' | 'revise' | 'readyMs' | 'isEnded' | 'log'> {

@@ -1,4 +1,6 @@
 /** Reads the records of jobs on any node, and converts them to the text that operators see. */
+
+import { withDeadline } from '../../base/waits.ts';
 import type { Caller, ReadRequest, ReadResult } from '../../broker/api.ts';
 import { recordsOf } from '../../broker/stored-records.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
@@ -17,7 +19,6 @@ import type { QueueContext } from './context.ts';
 import { recordIn } from './dead-letters/index.ts';
 import { jobIdAt } from './job-ids.ts';
 import { storedOptionsOf } from './leader/named-records.ts';
-import { withDeadline } from '../../base/waits.ts';
 
 const VALUE_BYTES_MAX = 64 * 1024;
 /** Limit for the key of a record, and for the name and the value of each header. */

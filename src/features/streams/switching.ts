@@ -1,6 +1,7 @@
 /** Switches an existing topic to streams: checks its keys, starts the switch, and completes it in the catalog. */
 import { Background } from '../../base/background.ts';
 import { sleep } from '../../base/sleep.ts';
+import { withDeadline } from '../../base/waits.ts';
 import type { Context } from '../../broker/feature.ts';
 import { layoutOf } from '../../broker/topic-changes.ts';
 import { OPERATION_TIMEOUT_MS, topicNotFound } from '../../broker/topics.ts';
@@ -8,7 +9,6 @@ import { CATALOG_GROUP, type CatalogOutcome, type CatalogTopic } from '../../mac
 import { type FieldsOf, LogError } from '../../protocol/index.ts';
 import type { CheckedKeys } from './calls.ts';
 import { KeyCheck } from './key-check.ts';
-import { withDeadline } from '../../base/waits.ts';
 
 const POLL_MS = 50;
 

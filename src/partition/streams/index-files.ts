@@ -7,6 +7,7 @@ import { type Disk, isStorageError, type Offset } from '../../../storage/index.t
 import { type Chunked, runInChunks } from '../../base/chunks.ts';
 import type { Timers } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { endOfTick } from '../../base/waits.ts';
 import {
   type BlockCache,
   FILE_SPAN_MAX,
@@ -23,7 +24,6 @@ import { entryMarkOf, type IndexEntry, IndexRange, MARKS, type Mark, type Wanted
 import { type HashSecret, hashKey, type KeyHash } from './key-hash.ts';
 import { trimmedBefore, visitStreams } from './stream-records.ts';
 import { type Trim, trimsIn, wordsOfTrims } from './trims.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 const JOINED = 8;
 const NAME = /^(\d+)-(\d+)\.streams$/;

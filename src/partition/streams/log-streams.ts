@@ -11,6 +11,7 @@
  */
 import { isStorageError, type Log, type LogIndex, type Offset, StorageError } from '../../../storage/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
+import { endOfTick } from '../../base/waits.ts';
 import { announcesKeyCheck, beginsStreams } from '../state/control.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import type { PendingEntries, PendingEntry } from '../state/pending-entries.ts';
@@ -19,7 +20,6 @@ import type { HashSecret } from './key-hash.ts';
 import { awaitsRepair, indexOf, type LogReadParts, readLog } from './opening.ts';
 import { StreamIndex, type StreamIndexSize } from './stream-index.ts';
 import { KEY_CHECK_MS } from './stream-placement.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 export interface LogStreamsParts extends LogReadParts {
   readonly log: Log;

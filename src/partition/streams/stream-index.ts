@@ -9,6 +9,7 @@
 import assert from 'node:assert';
 import type { Offset } from '../../../storage/index.ts';
 import { runInChunks } from '../../base/chunks.ts';
+import { endOfTick } from '../../base/waits.ts';
 import type { FeedWaiter } from '../state/commit-feed.ts';
 import { markOf, offsetOf, type Runs } from './index-file.ts';
 import { type IndexFiles, visitEntries } from './index-files.ts';
@@ -18,7 +19,6 @@ import { StreamFeed, type StreamWake } from './stream-feed.ts';
 import { trimmedBefore } from './stream-records.ts';
 import { type NewestRecord, NewestRecords, newRow, type StreamRow, StreamTable } from './stream-table.ts';
 import { type Trim, Trims } from './trims.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 export interface KnownStream extends StreamRow {
   /** The offset of its last record, even if that record was trimmed. */

@@ -5,11 +5,11 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { BrokerApi, Identity } from '../../api/index.ts';
 import type { Timers } from '../../base/env.ts';
+import { endOfTick } from '../../base/waits.ts';
 import { tokenIn } from '../../config/text.ts';
 import { LogError } from '../../protocol/index.ts';
 import { credentialOf, hasProxyHeader } from '../socket/identity.ts';
 import type { ConnectionUsers } from './connection-users.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 /**
  * Requests of a connection that wait for their answer. Each takes kilobytes, and a client needs thirty bytes for one;

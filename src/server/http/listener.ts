@@ -10,6 +10,7 @@ import { createServer, type Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
 import type { BrokerApi } from '../../api/index.ts';
 import { sleep } from '../../base/sleep.ts';
+import { endOfTick } from '../../base/waits.ts';
 import { APPEND_TIMEOUT_MS, checkNames, LogError, STREAM_NAME_BYTES_MAX } from '../../protocol/index.ts';
 import { Refusal } from '../durable-streams/refusal.ts';
 import { toLogError } from '../socket/client-errors.ts';
@@ -38,7 +39,6 @@ import { sendProblem } from './problem-response.ts';
 import { Router } from './router.ts';
 import { isForEvents, RECORDS_PATH, type Route, Routes, type RoutesWorld } from './routes.ts';
 import { ignoreOffer, isWebSocketOffer, UPGRADE_OPTIONS } from './upgrades.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 const HEADER_BYTES_MAX = 8 * 1024;
 /** Time limit for a connection to send its first byte and complete a TLS handshake. */

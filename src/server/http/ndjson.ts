@@ -7,6 +7,7 @@ import { IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { Env } from '../../base/env.ts';
 import { parseJson, recordOfJson } from '../../base/json.ts';
+import { orAfter } from '../../base/waits.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   BATCH_RECORDS_MAX,
@@ -27,7 +28,6 @@ import {
 import { bodyFailure } from './body.ts';
 import { splitLines } from './ndjson-lines.ts';
 import { withTrace } from './trace.ts';
-import { orAfter } from '../../base/waits.ts';
 
 /** Size at which lines are appended: large enough for a good flush, small enough to overlap with input. */
 const BATCH_BYTES = 1024 * 1024;

@@ -30,7 +30,9 @@ export interface Problem {
 export function problemOf(error: LogError, status?: number, extra: Readonly<Record<string, unknown>> = {}): Problem {
   const row = ERROR_TABLE[error.code];
   const shown = status ?? row.httpStatus;
-  const { retryAfterMs } = error.details;
+  // Clients that were generated from the OpenAPI document of 0.5.0 fail on fields that it lacks.
+  const { unknownField: _unknownField, obstacle: _obstacle, ...details } = error.details;
+  const { retryAfterMs } = details;
   const retry = retryAfterMs === undefined ? {} : { 'retry-after': String(Math.ceil(retryAfterMs / 1_000)) };
   const body = JSON.stringify({
     type: `urn:logdrive:error:${error.code}`,
@@ -40,7 +42,7 @@ export function problemOf(error: LogError, status?: number, extra: Readonly<Reco
     detail: error.message,
     outcome: error.outcome,
     retriable: error.retriable,
-    ...error.details,
+    ...details,
     ...extra,
   });
   const login = shown === 401 ? { 'www-authenticate': 'Bearer' } : {};

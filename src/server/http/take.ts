@@ -10,6 +10,7 @@ import type { Env, Timers } from '../../base/env.ts';
 import { captureError, ERROR_BYTES_MAX, shortReason, summarizeError } from '../../base/error-info.ts';
 import { parseJson } from '../../base/json.ts';
 import { quoteInexactNumbers } from '../../base/json-text.ts';
+import { endOfTick, orAfter } from '../../base/waits.ts';
 import {
   checkedPriority,
   encodeOutput,
@@ -41,7 +42,6 @@ import {
 import { type ReadDependencies, type ShownRecord, shownRecord } from './read.ts';
 import type { TakeLatencies } from './take-latencies.ts';
 import { idOf } from './values.ts';
-import { endOfTick, orAfter } from '../../base/waits.ts';
 
 /** Maximum number of partitions in one request. */
 const PARTITIONS_MAX = 64;

@@ -11,11 +11,11 @@ import type { Server, Socket } from 'node:net';
 import { createServer, DEFAULT_CIPHERS, type TLSSocket, type TlsOptions, type Server as TlsServer } from 'node:tls';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
+import { endOfTick } from '../../base/waits.ts';
 import { addressesOf } from '../socket/identity.ts';
 import type { UnknownCallers } from '../socket/unknown-callers.ts';
 import type { Certificate } from './certificate.ts';
 import type { Certificates, TlsPort } from './certificates.ts';
-import { endOfTick } from '../../base/waits.ts';
 
 const TLS_HANDSHAKE = 0x16;
 /**

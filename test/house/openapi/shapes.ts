@@ -244,7 +244,7 @@ interface Version {
   node_js: string;
 }
 
-interface ErrorResponse extends ErrorDetails {
+interface ErrorResponse extends Omit<ErrorDetails, 'unknownField' | 'obstacle'> {
   type: string;
   title: string;
   status: number;

@@ -33,6 +33,7 @@ import { onePerTick } from '../../../base/chunks.ts';
 import type { Env } from '../../../base/env.ts';
 import { largestOf, usedFraction } from '../../../base/shares.ts';
 import { sleep } from '../../../base/sleep.ts';
+import { orAfter } from '../../../base/waits.ts';
 import { expectLeading } from '../../../broker/leader-requests.ts';
 import { answerOf } from '../../../broker/produce.ts';
 import { unreadable } from '../../../broker/stored-records.ts';
@@ -56,7 +57,6 @@ import type { LaterLeader } from '../leader.ts';
 import { deletionOf, type TargetBatch } from '../records.ts';
 import { type Destination, firstForbidden, type MayAppend } from './permission.ts';
 import { type Outcome, Verdicts } from './verdicts.ts';
-import { orAfter } from '../../../base/waits.ts';
 
 export interface OutboxLeaderParts {
   readonly env: Env;

@@ -3,11 +3,11 @@
  * and an import holds it in memory. The other jobs keep only the summary of their last error.
  */
 import { captureError, shortReason } from '../../../base/error-info.ts';
+import { withDeadline } from '../../../base/waits.ts';
 import type { Context } from '../../../broker/feature.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import { type ExportedJob, type FailedAttempt, integerOf, LogError, objectOf } from '../../../protocol/index.ts';
 import type { Attempts } from './attempts.ts';
-import { withDeadline } from '../../../base/waits.ts';
 
 /** The limits of one partition of a queue. */
 const JOBS_MAX = 256;

@@ -5,9 +5,9 @@
 import { onLogError } from '../../../base/background.ts';
 import type { Env } from '../../../base/env.ts';
 import { Fifo } from '../../../base/fifo.ts';
+import { wait } from '../../../base/waits.ts';
 import { type LogError, type NewRecord, recordBytes } from '../../../protocol/index.ts';
 import { countAttempts } from './records.ts';
-import { wait } from '../../../base/waits.ts';
 
 export interface WriterParts {
   readonly env: Pick<Env, 'clock' | 'timers'>;

@@ -1,10 +1,10 @@
 /** The requests that wait for jobs of one queue to finish or to change. */
 import type { Timers } from '../../../base/env.ts';
+import { wait } from '../../../base/waits.ts';
 import { crc32c } from '../../../partition/index.ts';
 import { isFinishedState } from '../../../protocol/index.ts';
 import type { InspectedJob } from '../calls.ts';
 import { offsetsOf } from '../machine/index.ts';
-import { wait } from '../../../base/waits.ts';
 
 type Observed = Pick<InspectedJob, 'offset' | 'state' | 'progress'>;
 

@@ -3,11 +3,11 @@
  * fail nor stall while a partition of the dead-letter topic is unavailable.
  */
 import { onLogError } from '../../../base/background.ts';
+import { withDeadline } from '../../../base/waits.ts';
 import { type DecodedRecord, LogError } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { recordInLetter } from '../job-records.ts';
 import type { DeadLetterRef } from '../machine/index.ts';
-import { withDeadline } from '../../../base/waits.ts';
 
 /** How much longer than the last successful read a read may take. A slow partition is therefore still read. */
 const GRACE_MS = 200;

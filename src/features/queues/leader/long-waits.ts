@@ -3,6 +3,7 @@
  * them with its steps. If they cannot be read, the job keeps the worker's delay, and then checks for answers itself.
  */
 import { onLogError } from '../../../base/background.ts';
+import { withDeadline } from '../../../base/waits.ts';
 import { LogError } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import type { DecodedSettlement } from '../intents.ts';
@@ -10,7 +11,6 @@ import { jobIdAt } from '../job-ids.ts';
 import { readOpenWaits } from '../job-timeline.ts';
 import { offsetsOf } from '../machine/index.ts';
 import type { QueuePartition } from './queue-log.ts';
-import { withDeadline } from '../../../base/waits.ts';
 
 /** Limit for the names of one job, which stay in the state of its queue. */
 const NAMES_BYTES_MAX = 64 * 1024;

@@ -6,6 +6,8 @@
  * replaced job does not hold back its successor or retention. A `replace` command follows the successor in the log, and
  * cannot commit without it.
  */
+
+import { wait } from '../../../base/waits.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import { crc32c } from '../../../partition/index.ts';
 import {
@@ -30,7 +32,6 @@ import { indexedReads, jobsNamed } from './name-index.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 import { KEY_READ_BYTES } from './record-keys.ts';
 import { mayHaveOptions } from './scanned-jobs.ts';
-import { wait } from '../../../base/waits.ts';
 
 export interface MarkedJob extends JobMark {
   readonly offset: number;

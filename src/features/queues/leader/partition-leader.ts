@@ -3,6 +3,7 @@
  * QueueLeader for each, and answers the calls about their jobs.
  */
 import { onLogError } from '../../../base/background.ts';
+import { wait } from '../../../base/waits.ts';
 import { expectAppended, expectLeading } from '../../../broker/leader-requests.ts';
 import type { Leader } from '../../../broker/leaders.ts';
 import { expectJobsChangeable } from '../../../broker/mirrored-topic.ts';
@@ -46,7 +47,6 @@ import { importOptionState, withOptionState } from './option-export.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand, levelCommand } from './queue-log.ts';
 import { keepRedrivenNames, replacedWhileDead } from './redriven-names.ts';
-import { wait } from '../../../base/waits.ts';
 
 /** How long the creation of a queue waits here for its start, before the caller retries. */
 const START_MS = 100;

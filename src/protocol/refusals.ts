@@ -1,0 +1,20 @@
+/**
+ * Classifies the refusals of nodes that are older than their caller. The details decide. Nodes up to 0.5.0 send none,
+ * so their messages are the fallback. Released clients and tools match the same messages, which must therefore stay.
+ */
+import { LogError } from './errors.ts';
+
+/** Whether a request was refused because the node's version does not know a field. */
+export function isUnknownField(error: unknown, field: string): boolean {
+  if (!LogError.is(error)) return false;
+  const { code, message, details } = error;
+  if (details.unknownField !== undefined) return details.unknownField === field;
+  return code === 'INVALID' && message.includes(`unknown member "${field}"`);
+}
+
+/** Whether a call stays refused until nodes are upgraded or reconfigured, rather than until a node is back. */
+export function isTooOld({ code, message, details }: LogError): boolean {
+  if (code !== 'UNSUPPORTED') return false;
+  if (details.obstacle !== undefined) return details.obstacle !== 'unreachable';
+  return message.includes('upgrade first') || !message.includes('cannot be reached');
+}
