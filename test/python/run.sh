@@ -25,7 +25,9 @@ check mypy --strict --python-version 3.10 --cache-dir "$work/mypy" src/python/lo
 
 echo '> pytest'
 code=0
-"$tools/pytest" -c test/python/pytest.ini --quiet --color=no -rfEs --no-fold-skipped test/python "$@" | tee "$work/log" || code=1
+# The tests wait for real time, so three processes keep two cores busy.
+"$tools/pytest" -c test/python/pytest.ini --quiet --color=no -rfEs --no-fold-skipped --numprocesses 3 --dist loadfile \
+  test/python "$@" | tee "$work/log" || code=1
 count() { tail -n 1 "$work/log" | grep -oE "[0-9]+ $1" | grep -oE '[0-9]+' || echo 0; }
 passed=$((passed + $(count passed)))
 failed_tests=$(($(count failed) + $(count error)))

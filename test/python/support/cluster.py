@@ -1,6 +1,8 @@
 """A cluster of real node processes on this machine."""
 
 import contextlib
+import itertools
+import os
 import socket
 import subprocess
 
@@ -9,11 +11,22 @@ from support.processes import DEADLINE, ROOT, eventually, output_of
 from support.relay import Relay
 
 EXECUTABLE = ROOT / "dist/bin/logdrive.cjs"
+#: Nothing listens on a node's port while it restarts. So each process of pytest has its own ports, which are below the
+#: ephemeral range and below those of bin/crash-lab/free-ports.ts.
+FIRST_PORT = 10_000 + 1_000 * int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+PORTS = iter(range(FIRST_PORT, FIRST_PORT + 1_000))
+
+
+def is_free(port):
+    try:
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
 
 
 def free_ports(count):
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    return list(itertools.islice(filter(is_free, PORTS), count))
 
 
 class Cluster:
