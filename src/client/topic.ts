@@ -116,7 +116,7 @@ export interface ReadResult<V, K = Uint8Array> extends ReadStamp {
   readonly records: readonly LogRecord<V, K>[];
   /** Where the next read continues. */
   readonly nextOffset: number;
-  /** The position after this page, to save and pass as `from`. Nodes before 0.6.0 return none. */
+  /** The position after this page, to save and pass as `from`. */
   readonly cursor?: Cursor;
   /** First offset still stored. */
   readonly earliest: number;

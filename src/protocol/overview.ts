@@ -70,7 +70,7 @@ export interface TopicOverview {
 export interface QueueOverview {
   readonly topic: string;
   readonly queue: string;
-  /** The number of jobs in each state, as listJobs() lists them. Absent from a node before 0.6.0. */
+  /** The number of jobs in each state, as listJobs() lists them. */
   readonly jobs?: JobCounts | undefined;
   /** Jobs that no worker has had yet. */
   readonly waiting: number;

@@ -62,7 +62,7 @@ export const SECTIONS: readonly Section[] = [
       'A [work queue](work-queues.md) delivers each record of a topic to one worker. Jobs can have [steps](steps.md).',
     example: 'working',
     items:
-      'Client.queue QueueOptions Topic.enqueue NewJobOptions PartlyEnqueued Topic.queue WorkQueue WorkQueue.work WorkQueue.jobs WorkQueue.answer Job Reject webhook continueTrace',
+      'Client.queue QueueOptions WorkQueue WorkQueue.work Worker WorkQueue.jobs WorkQueue.answer Answered Job Reject Client.work Topic.queue Topic.enqueue NewJobOptions PartlyEnqueued webhook continueTrace',
   },
   {
     title: 'Using streams',
