@@ -70,12 +70,23 @@ afterEach(async () => {
   rmSync(project, { recursive: true, force: true });
 });
 
-test('the example of the README reads each record, and retries each job after its first step', async () => {
-  save('first.mjs', '`first.mjs`', 'README.md');
-  const first = node('first.mjs');
-  const expected = ['created', 'mailed', 'read'].flatMap((verb) => [`${verb} ann`, `${verb} bob`]);
-  for (const line of expected) await first.prints(line);
-  expect(first.lines().sort()).toEqual(expected);
+test("the README's consumer resumes at its saved position after a kill", async () => {
+  save('log.mjs', '`log.mjs`', 'README.md');
+  const first = node('log.mjs');
+  await first.prints('0 book');
+  const { admin } = broker.client();
+  const position = async () => (await admin.describeGroup('billing')).partitions[0]?.next;
+  await expect.poll(position).toBe(1);
+  first.child.kill('SIGKILL');
+
+  const second = node('log.mjs');
+  await second.prints('1 book');
+  expect(second.lines()).toEqual(['1 book']);
+});
+
+test("the README's delayed, named job returns its result after a retry", async () => {
+  save('queue.mjs', '`queue.mjs`', 'README.md');
+  expect(await outputOf('queue.mjs')).toEqual(['mailed ann']);
 });
 
 test('the worker resumes after a kill without charging again, and survives the loss of a node', async () => {
