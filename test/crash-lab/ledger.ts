@@ -1,7 +1,4 @@
-/**
- * The runs of the lab: one report a line in ledger.jsonl, appended by `logdrive crash-lab --ledger` and never edited.
- * results.md shows all of them, bad runs included.
- */
+/** The recorded run of the lab: its report is in ledger.jsonl, which record.sh replaces. results.md shows it. */
 import { readFileSync } from 'node:fs';
 import type { LabReport } from '../../bin/crash-lab/report.ts';
 

@@ -1,6 +1,8 @@
-/** The runs of the simulator: one per line of ledger.jsonl, appended by `npm run sim`. */
-import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+/** The simulator's runs of the last recorded commit: one per line of ledger.jsonl, written by `npm run sim`. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Report } from './simulation.ts';
+
+export const LEDGER = 'test/sim/ledger.jsonl';
 
 export interface Tally {
   readonly seeds: number;
@@ -30,8 +32,11 @@ export interface Tally {
 export interface LedgerLine extends Tally {
   /** Short commit; with a '+' when the checkout had changes. */
   readonly commit: string;
+  /** The first seed. */
   readonly from: number;
-  readonly failures: number;
+  /** The flags that select the seeds and their faults, as on the command line. */
+  readonly flags: string;
+  readonly failedSeeds: readonly number[];
 }
 
 export const NO_TALLY: Tally = {
@@ -103,6 +108,10 @@ export function readLedger(path: string): LedgerLine[] {
   return lines.filter((line) => line !== '').map((line) => ({ ...NO_TALLY, ...(JSON.parse(line) as LedgerLine) }));
 }
 
-export function appendToLedger(path: string, line: LedgerLine): void {
-  appendFileSync(path, `${JSON.stringify(line)}\n`);
+/** A run replaces the runs of other commits, and an earlier run of the same seeds. */
+export function recordRun(path: string, run: LedgerLine): void {
+  const kept = readLedger(path).filter(
+    ({ commit, from, flags }) => commit === run.commit && (from !== run.from || flags !== run.flags),
+  );
+  writeFileSync(path, [...kept, run].map((line) => `${JSON.stringify(line)}\n`).join(''));
 }

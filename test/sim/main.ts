@@ -6,16 +6,17 @@
 import { execFileSync, fork } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { onStopSignal } from '../../bin/cli/signals.ts';
-import { addTally, appendToLedger, NO_TALLY, type Tally, tallyOf } from './ledger.ts';
+import { addTally, LEDGER, NO_TALLY, recordRun, type Tally, tallyOf } from './ledger.ts';
 import { LOSS_KINDS } from './losses/plan.ts';
 import { FEATURE_CLIENTS, KINDS } from './plan.ts';
 import { APPLICATIONS } from './regions/applications/all.ts';
 import { REGION_KINDS } from './regions/plan.ts';
-import { EXIT_CODES, type FailureKind, type Outcome, planOf, replayCommand, runSeed } from './run-seed.ts';
+import { EXIT_CODES, type FailureKind, flagsOf, type Outcome, planOf, replayCommand, runSeed } from './run-seed.ts';
 import { shrink } from './shrink.ts';
 import type { SimulationOptions } from './simulation.ts';
 
-const LEDGER_PATH = 'test/sim/ledger.jsonl';
+/** Recording a run changes these files, but not the code that the next run tests. */
+const RESULT_FILES_EXCLUDED = [':!*ledger.jsonl', ':!*results.md'];
 const PRINT_EVERY_MS = 10_000;
 
 interface Settings {
@@ -167,7 +168,7 @@ function printDoubts({ killStarts, powerStarts, killDoubts, powerDoubts, doubtWa
 
 function commitName(): string {
   const git = (...words: string[]): string => execFileSync('git', words, { encoding: 'utf8' }).trim();
-  const isClean = git('status', '--porcelain', '--untracked-files=no') === '';
+  const isClean = git('status', '--porcelain', '--untracked-files=no', '--', ...RESULT_FILES_EXCLUDED) === '';
   return git('rev-parse', '--short', 'HEAD') + (isClean ? '' : '+');
 }
 
@@ -179,19 +180,19 @@ async function main(): Promise<number> {
   // Read now, because the checkout may change during the run.
   const commit = all.hasLedger ? commitName() : '';
   let tally = NO_TALLY;
-  let failures = 0;
+  const failedSeeds: number[] = [];
   let printedMs = beganMs;
   const printProgress = (): void => {
     const { seeds, hours, events, crashes, partitions, corruptions } = tally;
     const rate = Math.round((events / Math.max(1, Date.now() - beganMs)) * 1_000);
     print(
-      `${seeds} seeds passed, ${failures} failed: ${hours.toFixed(2)} simulated hours, ${events} events (${rate}/s), ` +
-        `${crashes} crashes, ${partitions} partitions, ${corruptions} corruptions`,
+      `${seeds} seeds passed, ${failedSeeds.length} failed: ${hours.toFixed(2)} simulated hours, ` +
+        `${events} events (${rate}/s), ${crashes} crashes, ${partitions} partitions, ${corruptions} corruptions`,
     );
   };
   const onMessage = (word: WorkerMessage): void => {
     if ('tally' in word) tally = addTally(tally, word.tally);
-    else failures += 1;
+    else failedSeeds.push(word.seed);
     if (Date.now() - printedMs < PRINT_EVERY_MS) return;
     printedMs = Date.now();
     printProgress();
@@ -199,7 +200,8 @@ async function main(): Promise<number> {
   const code = all.jobs === 1 ? await many(all, onMessage) : await shared(all, onMessage);
   printProgress();
   if (all.options.regions !== true && all.options.losses !== true) printDoubts(tally);
-  if (all.hasLedger) appendToLedger(LEDGER_PATH, { commit, from: all.from, failures, ...tally });
+  const flags = [...flagsOf(all.options), ...(all.needed.length > 0 ? [`--with ${all.needed}`] : [])].join(' ');
+  if (all.hasLedger) recordRun(LEDGER, { commit, from: all.from, flags, failedSeeds, ...tally });
   return code;
 }
 

@@ -52,12 +52,17 @@ function kindOf(error: unknown): FailureKind {
 }
 
 /** The command that repeats this run. */
-export function replayCommand({ seed, regions, losses, chaosMs, nodes, without = [] }: SimulationOptions): string {
-  const parts = [`npm run sim -- --seed ${seed}`];
+export function replayCommand(options: SimulationOptions): string {
+  return [`npm run sim -- --seed ${options.seed}`, ...flagsOf(options)].join(' ');
+}
+
+/** The options as flags of `npm run sim`. */
+export function flagsOf({ regions, losses, chaosMs, nodes, without = [] }: Omit<SimulationOptions, 'seed'>): string[] {
+  const parts: string[] = [];
   if (regions === true) parts.push('--regions');
   if (losses === true) parts.push('--losses');
   if (nodes !== undefined) parts.push(`--nodes ${nodes}`);
   if (chaosMs !== undefined) parts.push(`--chaos-ms ${chaosMs}`);
   if (without.length > 0) parts.push(`--without ${without.join(',')}`);
-  return parts.join(' ');
+  return parts;
 }

@@ -69,6 +69,12 @@ describe('a cell', () => {
     expect(evidenceText(rows, [good, bad])).toContain('4 ×, **1 not good**: 4 × a fault; 0 × another');
   });
 
+  test('whose faults were not run claims no result', () => {
+    expect(evidenceText([{ fault: 'f', cells }], [{ ...good, runs: {} }])).toContain(
+      '| not in this run: a fault; another |',
+    );
+  });
+
   test('without a test says so', () => {
     expect(evidenceText([{ fault: 'f', cells }], [good])).toContain('| a majority | **no test**: why | - | - |');
   });

@@ -54,6 +54,7 @@ function labText({ lab = [] }: Cell, reports: readonly LabReport[]): string {
   if (lab.length === 0) return '-';
   const results = lab.map((fault) => ({ fault, ...resultOf(fault, reports) }));
   const sum = (of: 'runs' | 'troubles'): number => results.reduce((total, result) => total + result[of], 0);
+  if (sum('runs') + sum('troubles') === 0) return `not in this run: ${lab.join('; ')}`;
   const verdict = sum('troubles') === 0 ? '0 lost' : `**${sum('troubles')} not good**`;
   const each = results.map(({ fault, runs }) => `${runs} × ${fault}`).join('; ');
   return lab.length === 1 ? `${each}, ${verdict}` : `${sum('runs')} ×, ${verdict}: ${each}`;
