@@ -137,7 +137,10 @@ export interface WorkQueue<V, K = Uint8Array, In = V> {
   listJobs(options?: JobPageOptions): AsyncIterable<WithValue<ListedJob, V>>;
   /** Finds the jobs of a key in any state. It scans the topic as far as you iterate. */
   findJobs(key: string, options?: CallOptions): AsyncIterable<ListedJob>;
-  /** Ends the delay of a postponed job. @returns false if the job is not postponed. */
+  /**
+   * Runs a postponed job now. If its handler still calls the waitFor() or sleep() that had suspended it, it waits again.
+   * @returns false if the job is not postponed.
+   */
   runJob(job: string | JobName<K>, options?: CallOptions): Promise<boolean>;
   /** Permanently cancels one job, or all jobs in one state. @returns the number of jobs. */
   dropJobs(options: Omit<DropOptions, 'key'> & { readonly key?: K | undefined }): Promise<number>;

@@ -46,6 +46,43 @@ async function scene(records = 1) {
   };
 }
 
+describe('runJob()', () => {
+  test.each([
+    ['wait', 'waits for "approval"', (job: Order) => job.waitFor('approval')],
+    ['sleep', 'sleeps in "trial"', (job: Order) => job.sleep('trial', DAY_MS)],
+  ])('completes a job whose %s a deployment has removed', async (_, reason, wait) => {
+    const { queue, id, work, postponed, isDone } = await scene();
+    const steps: string[] = [];
+    const step = (job: Order, name: string): Promise<number> => job.step(name, () => steps.push(name));
+    const old = work((job) => step(job, 'reserve').then(() => wait(job)));
+    await postponed(reason);
+    await old.drain();
+    work((job) => step(job, 'reserve').then(() => step(job, 'ship')));
+    expect(await queue.runJob(id)).toBe(true);
+    await isDone();
+    expect(steps).toEqual(['reserve', 'ship']);
+  });
+
+  test('runs the handler again, and a wait that remains keeps its timeout', async () => {
+    const { broker, queue, id, work, postponed, isDone } = await scene();
+    const seen: unknown[] = [];
+    work(async (job) => {
+      seen.push(job.deliveries);
+      seen.push(await job.waitFor('approval', { timeoutMs: 2 * DAY_MS }));
+    });
+    await postponed('waits for "approval"');
+    await broker.advance(DAY_MS);
+    expect(await queue.runJob(id)).toBe(true);
+    await eventually(() => seen.length === 2, { what: 'the second run' });
+    await postponed('waits for "approval"');
+    await broker.advance(DAY_MS - HOUR_MS);
+    expect(seen).toEqual([1, 1]);
+    await broker.advance(2 * HOUR_MS);
+    await isDone();
+    expect(seen).toEqual([1, 1, 1, undefined]);
+  });
+});
+
 describe('sleep()', () => {
   test('holds no worker, runs nothing before its end, and survives a restart', async () => {
     const { broker, work, postponed, isDone, jobs } = await scene();
