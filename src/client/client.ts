@@ -46,6 +46,7 @@ import {
   type ScheduleInfo,
   type ScheduleOptions,
 } from './schedule/schedule.ts';
+import { ShutdownWaits, type Work } from './shutdown-waits.ts';
 import { TimeSlicer } from './time-slicer.ts';
 import { ClientTopic, type Topic, type TopicHost } from './topic.ts';
 import type { TopicOrName } from './topic-record.ts';
@@ -115,6 +116,7 @@ export interface Client extends AsyncDisposable {
   /**
    * Shuts down gracefully. It stops workers, job loops, group consumers and locks, then flushes producers and append()
    * calls, and closes the client. Unstarted work goes to other processes immediately, and running work may finish.
+   * If a loop or handler awaits the call, it resolves without that work, and the client closes after it.
    * @throws the first failure of a producer, or TIMEOUT if the shutdown takes longer than `timeoutMs`.
    */
   drain(options?: DrainOptions): Promise<void>;
@@ -171,6 +173,9 @@ class PooledClient implements Client {
   readonly #outboxes = new Set<ClientOutbox>();
   #phase: 'open' | 'draining' | 'closed' = 'open';
   #drained: Promise<void> | undefined;
+  #drainCalls = 0;
+  /** The schedules that drain() has stopped, while their handlers may still run. */
+  readonly #stopping = new Set<OpenSchedule>();
   /** See Ending. */
   readonly #stop = new AbortController();
   readonly #over = new AbortController();
@@ -209,6 +214,8 @@ class PooledClient implements Client {
       oneShots,
       laterAppends: new OneShotAppends(sending),
       results: new AwaitedResults(platform, requests),
+      shutdowns: new ShutdownWaits(platform),
+      appendBytes: (topic, record) => new ClientTopic(this.#core, topic, bytes).append(record),
       checkOpen: () => this.#checkOpen(),
       buffers: new BatchBuffers(),
       locks: new Set(),
@@ -315,7 +322,39 @@ class PooledClient implements Client {
     const { timeoutMs } = options;
     if (timeoutMs !== undefined) this.#limit(number('timeoutMs', timeoutMs, 0, Number.MAX_SAFE_INTEGER));
     if (this.#phase === 'open') this.#drained ??= this.#drain();
-    return this.#drained ?? Promise.resolve();
+    const ended = this.#drained;
+    if (ended === undefined) return Promise.resolve();
+    const call = ++this.#drainCalls;
+    return this.#core.shutdowns.wait({
+      ended,
+      work: () => this.#workInFlight(),
+      flush: async () => {
+        ended.catch((error: unknown) => {
+          if (call === this.#drainCalls)
+            this.#core.platform.warn(`logdrive: drain() failed after it resolved: ${error}`);
+        });
+        await this.#flush();
+      },
+      mustBeHandled: () => call === this.#drainCalls,
+    });
+  }
+
+  /** A drain() with a time limit waits for that limit, even if the work awaits it. */
+  #workInFlight(): readonly Work[] {
+    if (this.#limits.length > 0) return [];
+    const consumers = [...this.#subscriptions].filter((subscription) => subscription.drain !== undefined);
+    return [...consumers, ...this.#stopping].flatMap((each): readonly Work[] => {
+      const work = each.workInFlight?.() ?? [];
+      // Without work, it is still leaving its group or queue.
+      return work.length > 0 ? work : ['other'];
+    });
+  }
+
+  /** Saves the positions and appends of finished work, and leaves the client open for the rest. */
+  async #flush(): Promise<void> {
+    const { oneShots, laterAppends } = this.#core;
+    const flushes = [...this.#producers, ...this.#subscriptions].map((each) => each.flush?.());
+    await Promise.all([...flushes, oneShots.ended(), laterAppends.ended()]);
   }
 
   /** Sets a time limit for the drain, even if an earlier drain() call started it. */
@@ -341,7 +380,8 @@ class PooledClient implements Client {
     const consumers = [...this.#subscriptions].flatMap((subscription) => subscription.drain?.(ending) ?? []);
     this.#resultsWatch = this.#core.results.watch(ending);
     const schedules = [...this.#schedules];
-    const schedulesEnded = Promise.all(schedules.map((schedule) => schedule.stop()));
+    for (const schedule of schedules) this.#stopping.add(schedule);
+    const schedulesEnded = Promise.all(schedules.map((each) => each.end().then(() => this.#stopping.delete(each))));
     const isOver = new Promise<void>((resolve) => onAbort(this.#over.signal, resolve));
     onAbort(ending.stop, () => {
       void release([...locks].filter(({ isOwned }) => !isOwned));

@@ -93,6 +93,7 @@ export type { Cursor, SavedPosition, StartAt } from './connection/start-at.ts';
 export type {
   GroupSubscribeOptions,
   GroupSubscription,
+  OnUndecodable,
   Position,
   SubscribeOptions,
   Subscription,

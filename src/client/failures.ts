@@ -1,7 +1,7 @@
 /**
- * Reports failures that no call of the application receives: those of jobs, schedules, outbox checks and workers. They
- * are client events. If nobody listens, they are written to stderr or to the browser's console, so that no failure goes
- * unnoticed.
+ * Reports failures that no call of the application receives: those of jobs, schedules, outbox checks, workers and
+ * skipped records. They are client events. If nobody listens, they are written to stderr or to the browser's console,
+ * so that no failure goes unnoticed.
  */
 import { escapeControls, escapeForTerminal } from '../base/control-characters.ts';
 import { captureError, formatError, summarizeError } from '../base/error-info.ts';
@@ -11,7 +11,7 @@ import type { Platform } from './connection/platform.ts';
 
 export type Failure = Extract<
   ClientEvent,
-  { readonly kind: 'job-failed' | 'worker-ended' | 'schedule-failed' | 'check-failed' }
+  { readonly kind: 'job-failed' | 'worker-ended' | 'schedule-failed' | 'check-failed' | 'undecodable' }
 >;
 
 /** An identical line is written at most once in this period. */
@@ -56,6 +56,9 @@ export class Failures {
 function whatFailed(failure: Failure): string {
   if (failure.kind === 'schedule-failed') return `A run of schedule "${failure.schedule}" failed`;
   if (failure.kind === 'check-failed') return `A check of outbox "${failure.outbox}" failed`;
+  if (failure.kind === 'undecodable') {
+    return failure.parkedIn === undefined ? 'A record was skipped' : `A record was parked in "${failure.parkedIn}"`;
+  }
   const of = `of queue "${failure.queue}" of topic "${failure.topic}"`;
   return failure.kind === 'job-failed' ? `A job ${of} failed` : `A worker ${of} has ended`;
 }

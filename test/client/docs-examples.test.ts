@@ -170,6 +170,13 @@ describe('the example under', () => {
     expect(handled.sort()).toEqual([0, 1, 3, 4, 5]);
   });
 
+  under('Records that cannot be decoded', async () => {
+    await client.admin.createTopic({ name: 'orders.failed' });
+    await client.topic('orders', utf8).append({ value: 'no JSON' });
+    const isParked = async (): Promise<boolean> => (await client.topic('orders.failed').tail()).offset === 1;
+    await example('Records that cannot be decoded', {}, async () => handled.length === 6 && (await isParked()));
+  });
+
   under('Requests and responses', async () => {
     for (const name of ['requests', 'answers']) await client.admin.createTopic({ name });
     const answer = async (): Promise<void> => {

@@ -49,6 +49,15 @@ export type ClientEvent =
       readonly deliveries: number;
       readonly error: Error;
     }
+  /** A subscription with `onUndecodable` has skipped a record, after copying it to `parkedIn` if that is set. */
+  | {
+      readonly kind: 'undecodable';
+      readonly topic: string;
+      readonly partition: number;
+      readonly offset: number;
+      readonly parkedIn: string | undefined;
+      readonly error: LogError;
+    }
   /** A worker takes no more jobs, because of `error`. */
   | { readonly kind: 'worker-ended'; readonly topic: string; readonly queue: string; readonly error: LogError }
   /** A run of a schedule has failed, or its state could not be read or saved. It is retried. */

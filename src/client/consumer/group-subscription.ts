@@ -17,6 +17,7 @@ import {
   SESSION_MS_MIN,
   type StartAt as WireStartAt,
 } from '../../protocol/index.ts';
+import { LoopSite } from '../awaiters.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';
 import { checkOptions, integer } from '../connection/options.ts';
@@ -27,6 +28,7 @@ import { type Ending, isEnding } from '../ending.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
+import type { Work } from '../shutdown-waits.ts';
 import { warnIfSlow } from '../slow-callback.ts';
 import { GroupMember } from './group-member.ts';
 import { MergedRecords } from './merged-records.ts';
@@ -46,6 +48,7 @@ import {
   type OpenSubscription,
   type SubscriptionHost,
 } from './topic-subscription.ts';
+import { passOverFor } from './undecodable.ts';
 
 /** The record that one loop of the application has in flight. */
 interface LoopState {
@@ -54,6 +57,7 @@ interface LoopState {
   offset: number;
   /** False if the application has left the loop, so that this consumer never handles the record. */
   isBusy: boolean;
+  readonly site: LoopSite;
 }
 
 const SAVE_MS_MAX = 3_600_000;
@@ -185,6 +189,7 @@ export class ConsumerSubscription<V, K>
     integer('revokeMs', revokeMs, 1, REVOKE_MS_MAX);
     if (saveMs !== false) integer('saveMs', saveMs, 1, SAVE_MS_MAX);
     if (expiresAfterMs !== undefined) integer('expiresAfterMs', expiresAfterMs, 1, Number.MAX_SAFE_INTEGER);
+    this.passOver = passOverFor(host, topicName, options);
     this.#host = host;
     this.#options = options;
     this.#maxBufferedBytes = integer('maxBufferedBytes', maxBufferedBytes, BUFFERED_BYTES_MIN, BUFFERED_BYTES_MAX);
@@ -400,7 +405,7 @@ export class ConsumerSubscription<V, K>
       (one.isReady && !one.hasRecordInFlight) || one.isLost || this.#ending?.over.aborted === true;
     await this.waitFor(() => this.isClosed || owned.every(isHandled));
     await this.#callOnLost(owned);
-    if (this.#options.saveMs !== false) await this.#saver.save();
+    await this.flush();
   }
 
   async #callOnLost(lost: readonly OwnedPartition[]): Promise<void> {
@@ -428,16 +433,27 @@ export class ConsumerSubscription<V, K>
   // Shutdown.
 
   drain(ending?: Ending): Promise<void> {
-    if (isEnding(ending)) {
-      this.#ending = ending;
-      const stop = (): void => this.#abort(asLogError(ending.stop.reason));
-      if (ending.stop.aborted) stop();
-      this.#offEnding.push(
-        onAbort(ending.stop, stop),
-        onAbort(ending.over, () => this.onChange()),
-      );
+    if (!isEnding(ending)) {
+      const shutdown = { ended: this.#finish(), work: () => this.workInFlight(), flush: () => this.flush() };
+      return this.#host.shutdowns.wait(shutdown);
     }
+    this.#ending = ending;
+    const stop = (): void => this.#abort(asLogError(ending.stop.reason));
+    if (ending.stop.aborted) stop();
+    this.#offEnding.push(
+      onAbort(ending.stop, stop),
+      onAbort(ending.over, () => this.onChange()),
+    );
     return this.#finish();
+  }
+
+  workInFlight(): readonly Work[] {
+    const readers = new Set<unknown>([...this.#owned.values()].map(({ reader }) => reader));
+    return [...this.#loopStates].filter(({ reader, isBusy }) => isBusy && readers.has(reader)).map(({ site }) => site);
+  }
+
+  async flush(): Promise<void> {
+    if (this.#options.saveMs !== false) await this.#saver.save();
   }
 
   /** Aborts the work in flight, because other consumers will get the partitions. */
@@ -463,6 +479,7 @@ export class ConsumerSubscription<V, K>
   fail(error: LogError): void {
     if (this.#isDraining) return;
     this.failure = error;
+    for (const { site } of this.#loopStates) site.end();
     void this.#finish();
   }
 
@@ -493,6 +510,7 @@ export class ConsumerSubscription<V, K>
   #release(): void {
     this.isClosed = true;
     this.#saver.stop();
+    for (const { site } of this.#loopStates) site.end();
     this.#offSignal?.();
     for (const off of this.#offEnding) off();
     for (const { reader } of this.#owned.values()) reader.stop();
@@ -511,11 +529,11 @@ export class ConsumerSubscription<V, K>
   // The methods below serve the iterators.
 
   override [Symbol.asyncIterator](): AsyncIterator<LogRecord<V, K>> {
-    return new ConsumerIterator(this, this.topicName, this.codec, this.#newLoopState());
+    return new ConsumerIterator(this, this.topicName, this.codec, this.#newLoopState(new LoopSite(1)));
   }
 
   protected override batchIterator(): AsyncIterator<RecordBatch<V, K>> {
-    const loopState = this.#newLoopState();
+    const loopState = this.#newLoopState(new LoopSite(2));
     const batches = batchIterator<V, K>(
       this,
       (taken) => this.decodeBatch(taken),
@@ -539,8 +557,8 @@ export class ConsumerSubscription<V, K>
     };
   }
 
-  #newLoopState(): LoopState {
-    const loopState = { reader: undefined, offset: 0, isBusy: false };
+  #newLoopState(site: LoopSite): LoopState {
+    const loopState = { reader: undefined, offset: 0, isBusy: false, site };
     this.#loopStates.add(loopState);
     return loopState;
   }
@@ -556,7 +574,7 @@ export class ConsumerSubscription<V, K>
   /** Ends the subscription. Other loops finish their records first, so that no other consumer repeats them. */
   leaveLoop(loopState: LoopState): Promise<void> {
     loopState.isBusy = false;
-    return this.drain();
+    return this.#finish();
   }
 
   /** Serves throw() of an iterator, which `Readable.from()` calls when its stream fails. */

@@ -10,17 +10,19 @@ import { type CursorParts, formatCursor, type LogError } from '../../protocol/in
 import { Changes } from '../changes.ts';
 import { closedError } from '../connection/operation.ts';
 import type { Decoder } from '../records/codec.ts';
-import { decodeBatch, type RecordBatch } from '../records/decode.ts';
+import { decodeBatch, type RecordBatch, type UndecodableRecord } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
 import type { PartitionReader } from './partition-reader.ts';
 import { batchIterator, isDiscarded, RecordIterator, type RecordSource, type Taken } from './record-iterator.ts';
 import type { Position } from './subscription.ts';
+import type { PassOver } from './undecodable.ts';
 
 export abstract class MergedRecords<V, K> implements RecordSource {
   protected readonly topicName: string;
   protected readonly codec: Decoder<V, K>;
   readonly slicer: TimeSlicer;
+  passOver: PassOver | undefined;
   protected readers: PartitionReader[] = [];
   protected isClosed = false;
   /** The error that the iteration throws. */
@@ -113,8 +115,12 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     return batchIterator(this, (taken) => this.decodeBatch(taken));
   }
 
-  protected decodeBatch({ reader, batch }: Taken): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
-    return decodeBatch(batch, reader, this.topicName, this.codec);
+  protected decodeBatch(taken: Taken): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
+    const { reader, batch } = taken;
+    const { passOver } = this;
+    const isWanted = (): boolean => !isDiscarded(taken);
+    const onRefused = passOver && ((bad: UndecodableRecord) => passOver(bad, reader.partition, isWanted));
+    return decodeBatch(batch, reader, this.topicName, this.codec, onRefused);
   }
 
   async started(): Promise<Position> {

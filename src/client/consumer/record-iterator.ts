@@ -12,6 +12,7 @@ import type { LogRecord } from '../records/record.ts';
 import { isPromise } from '../records/schema.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
 import type { PartitionReader } from './partition-reader.ts';
+import type { PassOver } from './undecodable.ts';
 
 /** A batch taken for the application, and the reader to which its progress is reported. */
 export interface Taken {
@@ -25,6 +26,8 @@ export interface Taken {
 export interface RecordSource {
   readonly slicer: TimeSlicer;
   readonly isPaused: boolean;
+  /** Handles a record that the codec refuses. Without it, such a record fails the iteration. */
+  readonly passOver: PassOver | undefined;
   /** Whether its records may be delivered now. */
   isCurrent(taken: Taken): boolean;
   /** The next received batch, if there is one. */
@@ -44,6 +47,8 @@ export function isDiscarded({ reader, generation }: Taken): boolean {
   return reader.generation !== generation;
 }
 
+type Delivery<V, K> = IteratorYieldResult<LogRecord<V, K>> & { readonly done: false };
+
 const NO_RECORDS: readonly DecodedRecord[] = Object.freeze([]);
 /** How many records are decoded at a time. */
 const PART_RECORDS = 256;
@@ -61,7 +66,7 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
   #end = 0;
   /** Set while a call yields to the event loop. Later calls queue behind it. */
   #pause: Promise<void> | undefined;
-  /** Set while the codec converts a value. Later calls queue behind it. */
+  /** Set while the codec converts a value, or a record is passed over. Later calls queue behind it. */
   #conversion: Promise<void> | undefined;
 
   constructor(subscription: RecordSource, topic: string, codec: Decoder<V, K>) {
@@ -77,8 +82,9 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
   #next(): Promise<IteratorResult<LogRecord<V, K>>> {
     if (this.#conversion !== undefined) return this.#conversion.then(() => this.#next());
     const taken = this.#taken;
-    if (taken !== undefined && this.#at < this.#end && this.#subscription.isCurrent(taken)) return this.#deliver(taken);
-    return this.#nextLater();
+    if (taken === undefined || this.#at >= this.#end || !this.#subscription.isCurrent(taken)) return this.#nextLater();
+    const result = this.#deliver(taken);
+    return 'done' in result ? Promise.resolve(result) : result.then((later) => later ?? this.#nextLater());
   }
 
   /** Called when the application leaves the loop. */
@@ -87,44 +93,56 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
     return { value: undefined, done: true };
   }
 
-  #deliver(taken: Taken): Promise<IteratorResult<LogRecord<V, K>>> {
+  /** A promise resolves with undefined if the application does not get this record now. */
+  #deliver(taken: Taken): Delivery<V, K> | Promise<Delivery<V, K> | undefined> {
     const { reader, batch } = taken;
+    let record: LogRecord<V, K> | Promise<LogRecord<V, K>>;
     try {
-      const record = decodeRecord(this.#records[this.#at]!, batch, this.#topic, reader.partition, this.#codec);
-      if (isPromise(record)) return this.#deliverLater(taken, record);
-      this.delivered(taken, record);
-      return Promise.resolve({ value: record, done: false });
+      record = decodeRecord(this.#records[this.#at]!, batch, this.#topic, reader.partition, this.#codec);
     } catch (error) {
-      this.#subscription.fail(asLogError(error));
-      return Promise.reject(error);
+      record = Promise.reject(error);
     }
-  }
-
-  #deliverLater(taken: Taken, converted: Promise<LogRecord<V, K>>): Promise<IteratorResult<LogRecord<V, K>>> {
-    const delivery = converted.then(
-      (record) => {
-        this.#conversion = undefined;
-        // The subscription was paused, closed or repositioned meanwhile.
-        if (!this.#subscription.isCurrent(taken)) return this.#next();
-        this.delivered(taken, record);
-        return { value: record, done: false } as const;
-      },
-      (error) => {
-        this.#conversion = undefined;
-        if (isDiscarded(taken)) return this.#next();
-        this.#subscription.fail(asLogError(error));
-        throw error;
-      },
-    );
-    this.#conversion = converted.then(
-      () => undefined,
-      () => undefined,
-    );
+    if (!isPromise(record)) {
+      this.delivered(taken, record);
+      return { value: record, done: false };
+    }
+    const delivery = this.#deliverLater(taken, record);
+    this.#conversion = delivery.then(noop, noop);
     return delivery;
   }
 
+  async #deliverLater(taken: Taken, converted: Promise<LogRecord<V, K>>): Promise<Delivery<V, K> | undefined> {
+    const subscription = this.#subscription;
+    const source = this.#records[this.#at]!;
+    try {
+      const record = await converted.catch((error: LogError) => this.#passOver(taken, source, error));
+      // The subscription was paused, closed or repositioned meanwhile.
+      if (record === undefined || !subscription.isCurrent(taken)) return undefined;
+      this.delivered(taken, record);
+      return { value: record, done: false };
+    } catch (error) {
+      subscription.fail(asLogError(error));
+      throw error;
+    } finally {
+      this.#conversion = undefined;
+    }
+  }
+
+  async #passOver(taken: Taken, record: DecodedRecord, error: LogError): Promise<undefined> {
+    const isWanted = (): boolean => !isDiscarded(taken);
+    const { passOver } = this.#subscription;
+    if (!isWanted()) return;
+    if (passOver === undefined) throw error;
+    await passOver({ record, error }, taken.reader.partition, isWanted);
+    if (isWanted()) this.#advance(taken, record.offset);
+  }
+
   /** Called just before the application receives this record. */
-  protected delivered({ reader, batch }: Taken, { offset }: LogRecord<V, K>): void {
+  protected delivered(taken: Taken, { offset }: LogRecord<V, K>): void {
+    this.#advance(taken, offset);
+  }
+
+  #advance({ reader, batch }: Taken, offset: number): void {
     this.#at++;
     // Only the next part says whether there is another record for the application.
     if (this.#at < this.#records.length || this.#decodePart()) reader.delivered(batch, offset + 1);
@@ -136,16 +154,23 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
 
   async #nextLater(): Promise<IteratorResult<LogRecord<V, K>>> {
     const subscription = this.#subscription;
-    this.#pause ??= subscription.slicer.next();
-    if (this.#pause !== undefined) await this.#pause;
-    this.#pause = undefined;
-    for (;;) {
+    for (let mayPause = true; ; ) {
+      if (mayPause) {
+        this.#pause ??= subscription.slicer.next();
+        if (this.#pause !== undefined) await this.#pause;
+        this.#pause = undefined;
+      }
+      mayPause = false;
       while (this.#conversion !== undefined) await this.#conversion;
       const taken = this.#taken;
       const hasMore = taken !== undefined && this.#at < this.#records.length && !isDiscarded(taken);
       if (hasMore && subscription.isCurrent(taken)) {
         this.#end = Math.min(this.#records.length, this.#at + subscription.slicer.steps);
-        return await this.#deliver(taken);
+        const result = await this.#deliver(taken);
+        if (result !== undefined) return result;
+        // A long run of skipped records must not block the event loop.
+        mayPause = true;
+        continue;
       }
       if (!hasMore) {
         this.#take();
@@ -223,3 +248,5 @@ export function batchIterator<V, K>(
     },
   };
 }
+
+function noop(): void {}

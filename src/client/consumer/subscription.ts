@@ -8,6 +8,9 @@ import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { EndAt } from './partition-reader.ts';
 
+/** What a subscription does with a record that its codec cannot decode: fail, skip it, or copy it to another topic. */
+export type OnUndecodable = 'error' | 'skip' | { readonly parkIn: string };
+
 export interface SubscribeOptions {
   /** Where to start. Partitions that a cursor or a saved position omits use the default. Default: `'earliest'`. */
   readonly from?: StartAt | Cursor | SavedPosition | undefined;
@@ -26,14 +29,21 @@ export interface SubscribeOptions {
   readonly maxBufferedBytes?: number;
   /** What to do if retention removed the next record before it was read. Default: `'error'`. */
   readonly onTrimmed?: 'error' | 'earliest';
+  /**
+   * What to do with a record that the codec cannot decode: fail, skip it, or first copy it to the topic `parkIn`.
+   * Default: `'error'`.
+   */
+  readonly onUndecodable?: OnUndecodable;
   /** Aborting it closes the subscription; the iteration throws ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }
 
-export const SUBSCRIBE_DEFAULTS: Required<Pick<SubscribeOptions, 'from' | 'maxBufferedBytes' | 'onTrimmed'>> = {
+type Defaults = Required<Pick<SubscribeOptions, 'from' | 'maxBufferedBytes' | 'onTrimmed' | 'onUndecodable'>>;
+export const SUBSCRIBE_DEFAULTS: Defaults = {
   from: 'earliest',
   maxBufferedBytes: 4 * 1024 * 1024,
   onTrimmed: 'error',
+  onUndecodable: 'error',
 };
 
 export const SUBSCRIBE_OPTIONS: OptionNames<SubscribeOptions> = {
@@ -44,11 +54,13 @@ export const SUBSCRIBE_OPTIONS: OptionNames<SubscribeOptions> = {
   partitions: true,
   maxBufferedBytes: true,
   onTrimmed: true,
+  onUndecodable: true,
   signal: true,
 };
 
 /** Options of a consumer in a group. */
-export interface GroupSubscribeOptions extends Pick<SubscribeOptions, 'maxBufferedBytes' | 'onTrimmed'> {
+export interface GroupSubscribeOptions
+  extends Pick<SubscribeOptions, 'maxBufferedBytes' | 'onTrimmed' | 'onUndecodable'> {
   /** The consumers of a group divide the partitions of the topic, and share its saved positions. */
   readonly group: string;
   /**
@@ -103,6 +115,7 @@ export const GROUP_SUBSCRIBE_OPTIONS: OptionNames<GroupSubscribeOptions> = {
   onLost: true,
   maxBufferedBytes: true,
   onTrimmed: true,
+  onUndecodable: true,
   signal: true,
 };
 
@@ -162,8 +175,8 @@ export interface GroupSubscription<V, K = Uint8Array> extends Subscription<V, K>
    */
   save(position?: SavedPosition): Promise<void>;
   /**
-   * Stops delivering, waits until the records in flight are handled, saves the positions and leaves the group. Do not
-   * await it inside the loop, which has to ask for the next record first.
+   * Stops delivering, waits until the records in flight are handled, saves the positions and leaves the group. If the
+   * loop itself awaits the call, it resolves without the current record, and the consumer leaves when the loop ends.
    */
   drain(): Promise<void>;
 }

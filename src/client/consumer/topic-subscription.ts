@@ -24,6 +24,8 @@ import { checkedCount, type SavedPosition, type StartAt, savedPosition, wireStar
 import type { Ending } from '../ending.ts';
 import type { Failures } from '../failures.ts';
 import type { Decoder } from '../records/codec.ts';
+import type { NewRecord } from '../records/record.ts';
+import type { ShutdownWaits, Work } from '../shutdown-waits.ts';
 import { MergedRecords } from './merged-records.ts';
 import { PartitionReader, type ReadEnd, type ReaderHost, type ReaderStart, wireEndAt } from './partition-reader.ts';
 import {
@@ -33,9 +35,12 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from './subscription.ts';
+import { passOverFor } from './undecodable.ts';
 
 export interface SubscriptionHost extends ReaderHost {
   readonly failures: Failures;
+  readonly shutdowns: ShutdownWaits;
+  appendBytes(topic: string, record: NewRecord<Uint8Array>): Promise<unknown>;
   onSubscriptionOpened(subscription: OpenSubscription): void;
   onSubscriptionClosed(subscription: OpenSubscription): void;
 }
@@ -45,6 +50,10 @@ export interface OpenSubscription {
   endWithClient(cause?: unknown): void;
   /** Called when the client drains, while it is still open. Only workers and consumers in groups have it. */
   drain?(ending: Ending): Promise<void>;
+  /** The work for which drain() waits. */
+  workInFlight?(): readonly Work[];
+  /** Saves the progress of the work that has ended. */
+  flush?(): Promise<void>;
 }
 
 export const BUFFERED_BYTES_MIN: number = 64 * 1024;
@@ -84,6 +93,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
   ) {
     super(host.slicer, topicName, codec);
     checkOptions('subscribe()', options, SUBSCRIBE_OPTIONS);
+    this.passOver = passOverFor(host, topicName, options);
     this.#stream = stream;
     this.#host = host;
     this.#options = options;

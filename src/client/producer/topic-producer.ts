@@ -51,6 +51,7 @@ import { StickyPartition } from './sticky-partition.ts';
 
 /** A producer as its client uses it. */
 export interface OpenProducer {
+  flush(): Promise<void>;
   /** Accepts no more records, flushes, then ends. */
   close(): Promise<void>;
   /** Closes immediately: unacknowledged records fail with CLOSED and this cause. */

@@ -74,11 +74,18 @@ export class NewRecords {
   }
 }
 
+export interface UndecodableRecord {
+  readonly record: DecodedRecord;
+  readonly error: LogError;
+}
+
+/** @param passOver Handles the records that the codec refuses, in order, which are then omitted. */
 export function decodeBatch<V, K>(
   batch: ReceivedBatch,
   scope: ReadScope,
   topic: string,
   codec: Decoder<V, K>,
+  passOver?: (bad: UndecodableRecord) => Promise<void>,
 ): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
   const { topicId, partition, endOffset = batch.nextOffset } = scope;
   const decoded = decodeNew(batch, scope);
@@ -92,8 +99,29 @@ export function decodeBatch<V, K>(
     token:
       last === undefined ? undefined : formatReadToken({ topicId, partition, offset: last.offset, term: batch.term }),
   });
-  const records = decoded.map((record) => decodeRecord(record, batch, topic, partition, codec));
-  return records.some(isPromise) ? inOrder(records).then(batchOf) : batchOf(records as readonly LogRecord<V, K>[]);
+  const records = decoded.map((record) => {
+    try {
+      return decodeRecord(record, batch, topic, partition, codec);
+    } catch (error) {
+      if (passOver === undefined) throw error;
+      return Promise.reject(error);
+    }
+  });
+  if (!records.some(isPromise)) return batchOf(records as readonly LogRecord<V, K>[]);
+  return (passOver === undefined ? inOrder(records) : withoutRefused(decoded, records, passOver)).then(batchOf);
+}
+
+async function withoutRefused<T>(
+  sources: readonly DecodedRecord[],
+  values: readonly (T | Promise<T>)[],
+  passOver: (bad: UndecodableRecord) => Promise<void>,
+): Promise<readonly T[]> {
+  const kept: T[] = [];
+  for (const [at, result] of (await Promise.allSettled(values)).entries()) {
+    if (result.status === 'fulfilled') kept.push(result.value as T);
+    else await passOver({ record: sources[at]!, error: result.reason });
+  }
+  return kept;
 }
 
 /** Awaits all values. If several fail, it throws the error of the first one in the list. */

@@ -25,6 +25,7 @@ import {
   type Step,
   settledUntil,
 } from '../../protocol/schedule/index.ts';
+import type { RunningHandler } from '../awaiters.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import type { TimerTask, WallTimers } from '../connection/platform.ts';
 import { asLogError } from '../connection/requests.ts';
@@ -90,6 +91,7 @@ export class Runner {
   #series: Series | undefined;
   #noticedVersion = -1;
   #work: Promise<void> = Promise.resolve();
+  #handler: RunningHandler | undefined;
 
   constructor(host: RunnerHost, store: ScheduleStore, task: Task) {
     this.#host = host;
@@ -98,6 +100,11 @@ export class Runner {
     this.#task = task;
     this.#joinedMs = this.#nowMs;
     this.#paused.abort();
+  }
+
+  /** The handler of the current attempt. */
+  get handler(): RunningHandler | undefined {
+    return this.#handler;
   }
 
   resume(): void {
@@ -249,10 +256,12 @@ export class Runner {
     const timers = [this.#watch(stored, dueMs, timeout), this.#heartbeat(stored, dueMs)];
     try {
       // After the timeout the handler is not awaited: it may never return.
-      await new Promise((resolve, reject) => {
+      await new Promise<void>((resolve, reject) => {
         onAbort(timeout.signal, () => reject(timeout.signal.reason));
-        (async () => await handler({ dueMs, token: lock.token, signal }))().then(resolve, reject);
+        const result = (async () => await handler({ dueMs, token: lock.token, signal }))();
+        this.#handler = result.then(() => resolve(), reject);
       }).finally(() => {
+        this.#handler = undefined;
         for (const timer of timers) timer.cancel();
       });
     } catch (cause) {

@@ -26,6 +26,7 @@ import {
   timesOf,
 } from '../../protocol/schedule/index.ts';
 import { checkOptions, integer } from '../connection/options.ts';
+import type { Work } from '../shutdown-waits.ts';
 import { typedTopicOf } from '../topic-record.ts';
 import { admit } from './admission.ts';
 import { clockOf } from './cluster-clock.ts';
@@ -59,7 +60,7 @@ export interface ScheduleOptions {
 /** This process's participation in a schedule. */
 export interface Schedule extends AsyncDisposable {
   readonly name: string;
-  /** Stops starting runs in this process. Resolves when its handler has returned or timed out. */
+  /** Stops starting runs in this process. Resolves when its handler has ended, unless that awaits the call. */
   stop(): Promise<void>;
 }
 
@@ -80,6 +81,9 @@ export interface ScheduleInfo extends Times, Pick<ScheduleState, 'runs' | 'lastM
 }
 
 export interface OpenSchedule extends Schedule {
+  /** Like stop(), but it always waits for the handler. */
+  end(): Promise<void>;
+  workInFlight(): readonly Work[];
   /** Stops the schedule and aborts its handler, because the client closes. */
   abort(): void;
 }
@@ -204,16 +208,18 @@ function infoOf(name: string, state: ScheduleState, nowMs: number): ScheduleInfo
 function start(host: ScheduleHost, name: string, runner: Runner): Schedule {
   const watcher = WATCHERS.get(host) ?? new Watcher(host);
   WATCHERS.set(host, watcher);
-  const stop = (): Promise<void> => {
+  const end = (): Promise<void> => {
     watcher.remove(name, runner);
     host.onScheduleClosed(schedule);
     return runner.pause();
   };
+  const workInFlight = (): readonly Work[] => [runner.handler ?? 'other'];
+  const stop = (): Promise<void> => host.shutdowns.wait({ ended: end(), work: workInFlight });
   const abort = (): void => {
-    void stop();
+    void end();
     runner.abort();
   };
-  const schedule: OpenSchedule = { name, stop, abort, [Symbol.asyncDispose]: stop };
+  const schedule: OpenSchedule = { name, stop, end, workInFlight, abort, [Symbol.asyncDispose]: stop };
   host.onScheduleOpened(schedule);
   watcher.add(name, runner);
   return schedule;

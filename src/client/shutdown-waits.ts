@@ -1,0 +1,98 @@
+/**
+ * The pending calls of drain(), and of others that wait for the work in flight. If that work itself awaits such a call,
+ * neither could ever end. The call then resolves as soon as all other work has ended, and the shutdown completes after
+ * the caller's record or job. A call that the work does not await, or has only started, waits for everything.
+ */
+import { canSeeAwaiters, currentAwaiters, LoopSite, nameHandler, type RunningHandler } from './awaiters.ts';
+import type { Platform } from './connection/platform.ts';
+import { warnIfSlow } from './slow-callback.ts';
+
+/** A loop with a record or job in flight, a running handler, or anything that ends by itself. */
+export type Work = LoopSite | RunningHandler | 'other';
+
+export interface Shutdown {
+  /** Settles when the shutdown is complete. */
+  readonly ended: Promise<void>;
+  /** What it waits for now. */
+  work(): readonly Work[];
+  /** Makes the finished work durable before a call resolves early, because the process may exit then. */
+  flush?(): Promise<void>;
+  /** Whether a failure may be an unhandled rejection of this call. Default: never. */
+  mustBeHandled?(): boolean;
+}
+
+interface Call {
+  /** The loops that could be told from concurrent ones when the call was made. */
+  readonly loops: ReadonlySet<Work>;
+  awaiters: ReadonlySet<string>;
+}
+
+/** The interval of checks: other work ends, and a caller may await the call only later. */
+const CHECK_MS = 50;
+
+export class ShutdownWaits {
+  readonly #platform: Pick<Platform, 'timers' | 'warn' | 'omitsStacks'>;
+  readonly #calls = new Set<Call>();
+
+  constructor(platform: Pick<Platform, 'timers' | 'warn' | 'omitsStacks'>) {
+    this.#platform = platform;
+  }
+
+  /** Returns the promise for the application. Nothing else may wait for it, or its awaiters would be hidden. */
+  wait(shutdown: Shutdown): Promise<void> {
+    const work = shutdown.work();
+    if (this.#platform.omitsStacks === true || work.length === 0) return shutdown.ended;
+    if (!canSeeAwaiters()) {
+      const what = 'the work in flight. In this runtime, a loop or handler must not await its own shutdown';
+      return warnIfSlow(this.#platform, what, shutdown.ended);
+    }
+    const loops = new Set(work.filter((each) => each instanceof LoopSite && each.isDistinct));
+    const result: Promise<void> = this.#watch(shutdown, { loops, awaiters: new Set() }).catch((error: unknown) => {
+      if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
+      throw error;
+    });
+    return result;
+  }
+
+  async #watch(shutdown: Shutdown, call: Call): Promise<void> {
+    let isEnded = false;
+    let wake = (): void => undefined;
+    const onEnd = (): void => {
+      isEnded = true;
+      wake();
+    };
+    shutdown.ended.then(onEnd, onEnd);
+    // Unlike after(), every() does not keep the process alive.
+    const checks = this.#platform.timers.every(CHECK_MS, () => wake());
+    this.#calls.add(call);
+    try {
+      do {
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+        });
+        if (isEnded) return await shutdown.ended;
+      } while (!this.#isDeadlocked(call, shutdown.work()));
+      await shutdown.flush?.();
+    } finally {
+      checks.cancel();
+      this.#calls.delete(call);
+    }
+  }
+
+  /** Whether some of the work awaits this call, and all the rest awaits other calls. */
+  #isDeadlocked(call: Call, work: readonly Work[]): boolean {
+    for (const each of work) if (each !== 'other' && !(each instanceof LoopSite)) nameHandler(each);
+    call.awaiters = currentAwaiters();
+    const own = work.filter((each) => awaits(each, call));
+    for (const each of own) if (each instanceof LoopSite) each.awaitsShutdown = true;
+    // Concurrent loops of one function look alike, so each needs a call of its own.
+    const unused = new Set(this.#calls);
+    const isBlocked = (each: Work): boolean => [...unused].some((other) => awaits(each, other) && unused.delete(other));
+    return own.length > 0 && work.every(isBlocked);
+  }
+}
+
+function awaits(work: Work, { loops, awaiters }: Call): boolean {
+  if (work === 'other') return false;
+  return work instanceof LoopSite ? loops.has(work) && work.isAmong(awaiters) : awaiters.has(nameHandler(work));
+}

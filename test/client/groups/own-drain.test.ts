@@ -1,0 +1,153 @@
+/** Loops over a group, and handlers of schedules, that await their own shutdown. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, test } from 'vitest';
+import { type Client, type GroupSubscription, utf8 } from '../../../src/client/index.ts';
+import { eventually } from '../../support/eventually.ts';
+import { connect, shareBroker } from '../support/shared-broker.ts';
+
+shareBroker();
+
+const SLOW_MS = 3_000;
+let topics = 0;
+
+/** A group with three records, each in its own batch. */
+async function scene(client = connect()) {
+  topics += 1;
+  const name = `orders-${topics}`;
+  const { admin } = connect();
+  await admin.createTopic({ name });
+  const topic = client.topic(name, utf8);
+  for (const value of 'abc') await topic.append({ value });
+  const group = async () => {
+    const { partitions, consumers } = await admin.describeGroup(name);
+    return { next: partitions[0]?.next, consumers: consumers.length };
+  };
+  return { client, topic, group, subscription: topic.subscribe({ group: name, saveMs: 60_000 }) };
+}
+
+interface Scene {
+  readonly client: Client;
+  readonly subscription: GroupSubscription<string, string>;
+}
+
+const DRAINS: Record<string, (given: Scene) => Promise<unknown>> = {
+  'subscription.drain()': ({ subscription }) => subscription.drain(),
+  'client.drain()': ({ client }) => client.drain(),
+  'a function that drains both': async ({ client, subscription }) => {
+    await sleep(10);
+    await Promise.all([subscription.drain(), client.drain()]);
+  },
+};
+
+describe.each(Object.entries(DRAINS))('%s', (_, drain) => {
+  test('awaited in the loop, saves the earlier records, and the current one when the loop ends', async () => {
+    const given = await scene();
+    const seen: string[] = [];
+    for await (const { value } of given.subscription) {
+      if (seen.push(value) < 2) continue;
+      await drain(given);
+      expect(await given.group()).toEqual({ next: 1, consumers: 1 });
+      await given.topic.append({ value: 'the client is still open' });
+    }
+    expect([seen, await given.group()]).toEqual([['a', 'b'], { next: 2, consumers: 0 }]);
+  });
+
+  test('awaited in a loop over batches, which then breaks, leaves the batch to the next consumer', async () => {
+    const given = await scene();
+    for await (const { offset } of given.subscription.batches()) {
+      if (offset === 0) continue;
+      await drain(given);
+      break;
+    }
+    expect(await given.group()).toEqual({ next: 1, consumers: 0 });
+  });
+
+  test('started by the loop, but awaited elsewhere, waits for the current record', async () => {
+    const given = await scene();
+    let drained: Promise<unknown> | undefined;
+    for await (const _ of given.subscription) {
+      drained = (async () => {
+        await drain(given);
+        return await given.group();
+      })();
+      await sleep(SLOW_MS);
+    }
+    expect(await drained).toEqual({ next: 1, consumers: 0 });
+  });
+
+  test('awaited by the caller of the loop, waits for the current record', async () => {
+    const given = await scene();
+    let isBusy = false;
+    const loop = (async () => {
+      for await (const _ of given.subscription) {
+        isBusy = true;
+        await sleep(SLOW_MS);
+      }
+    })();
+    await eventually(() => isBusy, { what: 'the first record' });
+    await drain(given);
+    expect(await given.group()).toEqual({ next: 1, consumers: 0 });
+    await loop;
+  });
+});
+
+test('a loop may await the drain later, and through a generator', async () => {
+  const { subscription, group } = await scene();
+  async function* values(): AsyncGenerator<string> {
+    for await (const { value } of subscription) yield value;
+  }
+  for await (const _ of values()) {
+    const drained = subscription.drain();
+    await sleep(SLOW_MS);
+    await drained;
+  }
+  expect(await group()).toEqual({ next: 1, consumers: 0 });
+});
+
+test.each(['inside', 'after'])('a drain %s one loop waits for another loop of the same function', async (where) => {
+  const quick = await scene();
+  const { client } = quick;
+  const slow = await scene(client);
+  let isBusy = false;
+  async function consume({ subscription }: Scene, isSlow: boolean): Promise<unknown> {
+    for await (const _ of subscription) {
+      isBusy ||= isSlow;
+      await (isSlow ? sleep(SLOW_MS) : eventually(() => isBusy, { what: 'the slow record' }));
+      if (isSlow) continue;
+      if (where === 'after') break;
+      await client.drain();
+      return await slow.group();
+    }
+    await client.drain();
+    return await slow.group();
+  }
+  const [seen] = await Promise.all([consume(quick, false), consume(slow, true)]);
+  expect(seen).toEqual({ next: 1, consumers: 0 });
+  await client.drain();
+  expect(client.state).toBe('closed');
+});
+
+test('client.drain() in the loop flushes the producers', async () => {
+  const { client, topic, subscription } = await scene();
+  const producer = topic.producer({ lingerMs: 10_000 });
+  for await (const _ of subscription) {
+    producer.enqueue({ value: 'd' });
+    await client.drain();
+    expect((await topic.tail()).offset).toBe(4);
+  }
+});
+
+test.each(['stop', 'drain'])('the handler of a schedule may await %s(), and its run counts', async (call) => {
+  const client = connect();
+  let hasEnded = false;
+  const schedule = await client.schedule(call, { everyMs: 1_000 }, async () => {
+    await (call === 'stop' ? schedule.stop() : client.drain());
+    hasEnded = true;
+  });
+  await eventually(() => hasEnded, { what: 'the end of the handler' });
+  await (call === 'stop' ? schedule.stop() : client.drain());
+  const runs: number[] = [];
+  for await (const info of connect().schedules()) if (info.name === call) runs.push(info.runs);
+  expect(runs).toEqual([1]);
+});
