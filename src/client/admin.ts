@@ -322,8 +322,14 @@ export interface Admin {
    * @throws LogError NO_LEADER after the streams that were found, if a partition did not respond.
    */
   listStreams(topic: string, options?: AdminCallOptions): AsyncIterable<ListedStream>;
-  /** Lists a topic's delayed records in due order. With `batches`, it includes their contents. */
-  listLater(topic: string, options?: { readonly batches?: boolean } & AdminCallOptions): AsyncIterable<LaterInfo>;
+  /**
+   * Lists a topic's delayed records in due order. With `batches`, it includes their contents. With
+   * `destinations`, it says where records go whose keys have moved to added partitions.
+   */
+  listLater(
+    topic: string,
+    options?: { readonly batches?: boolean; readonly destinations?: boolean } & AdminCallOptions,
+  ): AsyncIterable<LaterInfo>;
   /** Cancels a delayed record. @returns false if it was too late. */
   cancelLater(topic: string, id: string, options?: AdminCallOptions): Promise<boolean>;
   /**
@@ -689,13 +695,21 @@ export class ClientAdmin implements Admin {
 
   async *listLater(
     topic: string,
-    options: { readonly batches?: boolean } & AdminCallOptions = {},
+    options: { readonly batches?: boolean; readonly destinations?: boolean } & AdminCallOptions = {},
   ): AsyncGenerator<LaterInfo> {
-    checkOptions('listLater()', options, { batches: true, ...CALL_OPTIONS });
-    const { batches, ...call } = options;
+    checkOptions('listLater()', options, { batches: true, destinations: true, ...CALL_OPTIONS });
+    const { batches, destinations, ...call } = options;
     const missing: MissingPartition[] = [];
     const fields = { topic, max: LATER_PER_PAGE_MAX, batches };
-    for await (const { later } of this.#pages('listLater', fields, missing, call)) yield* later;
+    let after: string | undefined;
+    do {
+      const page = await withNewFields({ destinations }, (added) =>
+        this.#runPartial('listLater', { ...fields, ...added, after }, call),
+      );
+      yield* page.later;
+      missing.push(...(page.missing ?? []));
+      after = page.next;
+    } while (after !== undefined);
     expectWhole(missing);
   }
 
@@ -1215,22 +1229,6 @@ export class ClientAdmin implements Admin {
     checkOptions('overview()', options, { points: true, signal: true });
     const { signal, points } = options;
     return await this.#run('overview', { points }, { signal });
-  }
-
-  /** @param missing Gets the partitions that could not be asked. */
-  async *#pages<Name extends 'listLater'>(
-    name: Name,
-    fields: FieldsOf<Name>,
-    missing: MissingPartition[],
-    options?: AdminCallOptions,
-  ): AsyncGenerator<ResultOf<Name>> {
-    for (let after: string | undefined; ; ) {
-      const page = await this.#runPartial(name, { ...fields, after }, options);
-      yield page;
-      missing.push(...(page.missing ?? []));
-      if (page.next === undefined) return;
-      after = page.next;
-    }
   }
 
   /** Asks for the answer of the partitions that can be reached. */

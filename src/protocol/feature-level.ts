@@ -79,6 +79,8 @@ export const READY_TIMES_LEVEL = 12;
 export const RELOCATION_LEVEL = 12;
 /** The feature level at which the ids of new topics differ between clusters. */
 export const DISTINCT_IDS_LEVEL = 12;
+/** The feature level from which the ids of delayed records differ from those of deleted topics. */
+export const LATER_IDS_LEVEL = 12;
 /** The feature level of the permission `jobs`. An older node would refuse what the others allow. */
 export const JOBS_RIGHT_LEVEL = 12;
 /** The feature level of lists with values or an order, and of counting and removing completed jobs. */

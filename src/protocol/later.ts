@@ -6,7 +6,10 @@ import type { MissingPartition } from './topics.ts';
 export interface LaterInfo {
   /** The id for cancelLater(). */
   readonly id: string;
+  /** The partition that it was accepted for. */
   readonly partition: number;
+  /** With `destinations`: the partitions that get its records instead, because partitions were added. */
+  readonly destinations?: readonly number[] | undefined;
   /** When it will be appended, in ms since the epoch. */
   readonly dueMs: number;
   /** The number of records. */

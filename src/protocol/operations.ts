@@ -944,6 +944,7 @@ export const LATER_OPERATIONS = {
       batchFrom: 'number?',
       partial: 'flag?',
       linearizable: 'flag?',
+      destinations: 'flag?',
     },
     result: 'later',
     level: 8,
