@@ -1,17 +1,30 @@
 /**
- * Decides how many jobs a worker prefetches beyond its free slots. It prefetches only while its handlers are fast, so
- * that the next job is ready when one ends. With slow handlers, that job would wait here while other workers are idle.
+ * Decides how many jobs a worker prefetches beyond its free slots: as many as its handlers will start while the next
+ * ones are on their way. More than those would wait here while other workers are idle.
  */
 
-/** A job is prefetched only if it can start within about this time. */
+/** Jobs that can start within about this time are prefetched, however short the round trip is. */
 const AHEAD_MS = 10;
+/** A lead time multiplies the limit by at most this. It bounds the jobs that a dead worker holds until its lease ends. */
+const LEAD_FACTOR_MAX = 10;
+/** A fraction of a job counts as a whole one from two thirds on. Below that, it would be returned before its turn. */
+const ROUNDING = 1 / 3;
+/** The worker's own time per job, which the duration of an empty handler does not show. */
+const JOB_MS_MIN = 0.05;
 /** The weight of the last duration in the mean. */
 const WEIGHT = 1 / 8;
 
 export class Pace {
   /** The mean duration of a job. Undefined until the first job has ended. */
   #meanMs: number | undefined;
+  /** The most handlers that have run at once. Handlers that only compute run one at a time, whatever their limit. */
+  #parallel = 1;
   #isPaused = false;
+
+  /** @param running How many handlers run, including the new one. */
+  began(running: number): void {
+    this.#parallel = Math.max(this.#parallel, running);
+  }
 
   ended(durationMs: number): void {
     this.#isPaused = false;
@@ -23,8 +36,11 @@ export class Pace {
     this.#isPaused = true;
   }
 
-  ahead(handlers: number, most: number): number {
+  /** @param most The limit without a lead time. */
+  ahead(handlers: number, most: number, leadMs: number): number {
     if (this.#meanMs === undefined || this.#isPaused) return 0;
-    return Math.min(most, Math.floor((handlers * AHEAD_MS) / this.#meanMs));
+    const soon = Math.floor((handlers * AHEAD_MS) / this.#meanMs);
+    const inLead = (Math.min(handlers, this.#parallel) * leadMs) / Math.max(JOB_MS_MIN, this.#meanMs);
+    return Math.max(Math.min(most, soon), Math.min(LEAD_FACTOR_MAX * most, Math.floor(inLead + ROUNDING)));
   }
 }

@@ -30,7 +30,8 @@ import { HeldJob, INTERRUPTED, type JobHolder } from './client-job.ts';
 import { type HowSettled, merged, packed, sendable, splitBySize } from './settlements.ts';
 
 export interface PartitionEvents {
-  onAnswer(): void;
+  /** @param tookMs The round trip. Undefined if the node may have held the request. */
+  onAnswer(tookMs: number | undefined): void;
   onJobs(jobs: readonly HeldJob[]): void;
   /** Called after a response, a lost job or a settlement, when the next request may be due. */
   onChange(): void;
@@ -87,6 +88,10 @@ export class PartitionJobs implements JobHolder {
   readonly ref: PartitionRef;
   hasHistory = false;
   mayPrioritize = false;
+  /** Whether the last response, if any, allows a lead time. With one, a leader before 0.6.0 would starve retries. */
+  mayLead = true;
+  /** Whether the partition has a job that goes only to a free handler, so that prefetching would starve it. */
+  needsHandler = false;
   readonly #host: SubscriptionHost;
   readonly #queue: string;
   readonly #worker: string;
@@ -337,7 +342,7 @@ export class PartitionJobs implements JobHolder {
         isLeaving: false,
         mayDefer: mayDefer || undefined,
       });
-      const isInTime = this.#answered(sentMs, answer.holdMs);
+      const isInTime = this.#answered(sentMs, answer.holdMs, isWaiting || mayDefer);
       // A request that has left the budget to the others tells nothing about the jobs of the partition.
       const hasAsked = demand.recordsMax > 0 || (slots > 0 && held.length >= WORKER_JOBS_MAX);
       if (hasAsked && request === this.#lastRequest) {
@@ -345,6 +350,9 @@ export class PartitionJobs implements JobHolder {
         this.#isCaughtUp = answer.jobs.length < demand.recordsMax;
         this.#hadJobs = answer.jobs.length > 0;
       }
+      // Only the first such response counts as a sign of jobs, or a job that cannot start would be polled in a loop.
+      if (answer.needsHandler && !this.needsHandler) this.#hadJobs = true;
+      this.needsHandler = answer.needsHandler;
       this.#settled(pending, answer.notHeld);
       // The jobs in a late response may belong to another worker by now. Those that are still leased here are resent.
       if (isInTime) this.#received(answer.jobs);
@@ -367,6 +375,7 @@ export class PartitionJobs implements JobHolder {
 
   #failed(error: LogError, pending: readonly Pending[]): void {
     const { settings, platform, hub } = this.#host;
+    this.needsHandler = false;
     if (error.code === 'UNSUPPORTED' && this.#end === undefined && pending.some(hasPriority)) {
       // The feature level could still be raised when the jobs were delivered. The refusal has settled nothing.
       platform.warn(`logdrive: A job of queue "${this.#queue}" is settled without its new priority. ${error.message}`);
@@ -423,6 +432,7 @@ export class PartitionJobs implements JobHolder {
     readonly notHeld: readonly JobRange[];
     readonly holdMs: number;
     readonly jobs: readonly HeldJob[];
+    readonly needsHandler: boolean;
   }> {
     const { requests, directory, platform } = this.#host;
     const { topic, topicId, partition } = this.ref;
@@ -447,6 +457,7 @@ export class PartitionJobs implements JobHolder {
     // A node of 0.3.0 does not send its time.
     const { taken, notHeld, holdMs, timelines, stalled, nowMs = platform.clock.nowMs() } = body;
     this.hasHistory = body.hasHistory === true;
+    this.mayLead = 'mayLead' in body && body.mayLead === true;
     if (taken.length > 0) this.mayPrioritize = body.mayPrioritize === true;
     const source = { topicId, partition, timelines };
     const receivedMs = platform.clock.monotonicMs();
@@ -464,7 +475,7 @@ export class PartitionJobs implements JobHolder {
         jobs.push(job);
       }
     }
-    return { notHeld, holdMs, jobs };
+    return { notHeld, holdMs, jobs, needsHandler: 'needsHandler' in body && body.needsHandler === true };
   }
 
   #received(jobs: readonly HeldJob[]): void {
@@ -526,12 +537,12 @@ export class PartitionJobs implements JobHolder {
   }
 
   /** Renews the lease after a response. @returns whether the leases in the response are certainly still valid. */
-  #answered(sentMs: number, holdMs: number): boolean {
+  #answered(sentMs: number, holdMs: number, mayHaveWaited: boolean): boolean {
     this.#backoff.reset();
     this.#answeredMs = this.#host.platform.clock.monotonicMs();
     this.#silentSinceMs = undefined;
     this.#holdMs = holdMs;
-    this.#events.onAnswer();
+    this.#events.onAnswer(mayHaveWaited ? undefined : this.#answeredMs - sentMs);
     if (this.#end !== undefined) return false;
     // A worker without jobs renews too, because a lost response may have carried some.
     this.#renewal ??= this.#host.platform.timers.after(Math.floor(holdMs / REQUESTS_PER_SESSION), () => {

@@ -3,8 +3,8 @@
  * queues before it seem empty, so jobs are not leased just to be returned. Unless the order is strict, a queue earns a
  * turn for every JOBS_PER_TURN jobs that start from the queues before it, and then goes first for one job.
  *
- * Nothing is prefetched. The cluster does not prefetch retries, woken jobs or last deliveries, so a queue full of those
- * would seem empty.
+ * Nothing is prefetched. The cluster does not prefetch last deliveries or jobs that have lost a lease, so a queue full
+ * of those would seem empty.
  */
 import type { LogError } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';

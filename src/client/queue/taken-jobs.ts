@@ -3,6 +3,7 @@
  * slots. The others get a long poll, which reserves no slot, or are polled in turn if the worker is short of slots.
  *
  * A job is buffered here only briefly. If it has not started by then, it is returned, so that an idle worker gets it.
+ * See lead-time.ts.
  */
 import type { Random, TimerHandle } from '../../base/env.ts';
 import { isForQueue, jobIdOf, LogError, type TopicInfo } from '../../protocol/index.ts';
@@ -15,16 +16,18 @@ import type { Ending } from '../ending.ts';
 import type { Decoder } from '../records/codec.ts';
 import { decodeRecord } from '../records/decode.ts';
 import { isPromise } from '../records/schema.ts';
+import { RoundTrip } from '../round-trip.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { ClientJob, type HeldJob } from './client-job.ts';
 import { rejectionOf } from './failure.ts';
+import { GRACE_MS, leadMsOf } from './lead-time.ts';
 import { PartitionJobs } from './partition-jobs.ts';
 
 export interface Taker {
   /** The free slots: how many jobs the application can start now. */
   freeSlots(): number;
-  /** How many jobs may be prefetched for the slots that become free during a request. */
-  ahead(): number;
+  /** How many jobs may be prefetched for the slots that become free within the lead time. */
+  ahead(leadMs: number): number;
   /** Called when prefetched jobs have waited too long. */
   onLate(): void;
 }
@@ -48,8 +51,8 @@ export interface QueueRef<V, K> {
 const NO_BATCH = { appendTime: undefined } as ReceivedBatch;
 /** A request that only ends a long poll, or makes the worker known. */
 const NO_JOBS = { slots: 0, ahead: 0, waits: false } as const;
-/** A job that has not started within this time is returned. */
-const BEGIN_MS = 50;
+/** The share of the lead time for which jobs that have arrived are kept. The pace varies while they are in flight. */
+const KEPT_LEAD = 1.5;
 const TICK_MS = 250;
 /** A request reserves slots for at most this long. It may take longer, for example if its partition has no leader. */
 const RESERVED_MS = 250;
@@ -77,6 +80,7 @@ export class TakenJobs<V, K> {
   readonly #stopWatching: () => void;
   #stopTracking: (() => void) | undefined;
   readonly #ticks: TimerHandle;
+  readonly #roundTrip = new RoundTrip();
   #worker = '';
   #topicId: number | undefined;
   /** Whether the queue has existed since the worker started. */
@@ -269,7 +273,8 @@ export class TakenJobs<V, K> {
     for (const { partition } of topic.partitions.slice(this.#partitions.length)) {
       const ref = { topic: topic.name, topicId: topic.id, partition };
       const jobs: PartitionJobs = new PartitionJobs(this.#host, ref, this.#ref.queue, this.#worker, {
-        onAnswer: () => {
+        onAnswer: (tookMs) => {
+          if (tookMs !== undefined) this.#roundTrip.add(tookMs);
           this.#hasWorked = true;
           this.#failingSinceMs = undefined;
         },
@@ -325,14 +330,22 @@ export class TakenJobs<V, K> {
     });
   }
 
+  get #leadMs(): number {
+    const isAllowed = this.#sharing === undefined && this.#partitions.every(({ mayLead }) => mayLead);
+    return isAllowed ? leadMsOf(this.#roundTrip.ms) : 0;
+  }
+
   #ask(): void {
     // The application may have settled jobs in its own loop.
     this.#changes.notify();
     const nowMs = this.#host.platform.clock.monotonicMs();
     const freeSlots = this.#isOver ? 0 : this.#taker.freeSlots();
-    const room = this.#isOver ? 0 : freeSlots + this.#taker.ahead();
+    const leadMs = this.#leadMs;
+    const roomFor = (ms: number): number => (this.#isOver ? 0 : freeSlots + this.#taker.ahead(ms));
+    // A worker with a full buffer never has a free handler, so it lets the buffer run empty if a job needs one.
+    const room = this.#partitions.some(({ needsHandler }) => needsHandler) ? freeSlots : roomFor(leadMs);
     // A long poll reserves no slots, so it may have brought more jobs than fit.
-    if (this.#hasNew) this.#handBack(this.#waiting.splice(Math.max(0, room)));
+    if (this.#hasNew) this.#handBack(this.#waiting.splice(Math.max(0, roomFor(KEPT_LEAD * leadMs))));
     this.#hasNew = false;
     this.#watchWaiting(nowMs);
     if (this.#busySinceMs !== undefined) this.#busyUntilMs = nowMs;
@@ -452,9 +465,10 @@ export class TakenJobs<V, K> {
     const [oldest] = this.#waiting;
     if (oldest === undefined || this.#lateTimer !== undefined) return;
     const { clock, timers } = this.#host.platform;
-    this.#lateTimer = timers.after(Math.max(0, oldest.receivedMs + BEGIN_MS - nowMs), () => {
+    const waitMs = GRACE_MS + this.#leadMs;
+    this.#lateTimer = timers.after(Math.max(0, oldest.receivedMs + waitMs - nowMs), () => {
       this.#lateTimer = undefined;
-      const untilMs = clock.monotonicMs() - BEGIN_MS;
+      const untilMs = clock.monotonicMs() - waitMs;
       const late = this.#waiting.findIndex(({ receivedMs }) => receivedMs > untilMs);
       const jobs = this.#waiting.splice(0, late < 0 ? this.#waiting.length : late);
       if (jobs.length > 0) this.#taker.onLate();

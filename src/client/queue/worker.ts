@@ -107,7 +107,7 @@ export class JobLoop<V, K> implements OpenSubscription {
     const freeSlots = (): number => (this.#isWaiting && hasFreeSlot() ? 1 : 0);
     this.#jobs = new TakenJobs(host, ref, {
       freeSlots,
-      ahead: () => Math.min(this.#pace.ahead(1, inHand), inHand - this.#countInFlight() - freeSlots()),
+      ahead: (leadMs) => Math.min(this.#pace.ahead(1, inHand, leadMs), inHand - this.#countInFlight() - freeSlots()),
       onLate: () => this.#pace.pause(),
     });
     host.results.addWorker(ref);
@@ -220,7 +220,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     const isTaking = (): boolean => !this.#isPaused && this.#running <= this.#concurrency;
     const taker: Taker = {
       freeSlots: () => (isTaking() ? this.#concurrency - this.#running : 0),
-      ahead: () => (isTaking() ? this.#pace.ahead(this.#concurrency, Math.max(2, this.#concurrency)) : 0),
+      ahead: (leadMs) => (isTaking() ? this.#pace.ahead(this.#concurrency, Math.max(2, this.#concurrency), leadMs) : 0),
       onLate: () => this.#pace.pause(),
     };
     this.#jobs =
@@ -307,6 +307,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
       return;
     }
     this.#running += 1;
+    this.#pace.began(this.#running);
     const begunMs = this.#host.platform.clock.monotonicMs();
     job.takeSlot();
     const { onStalled, onCompleted, onLost } = this.#options.listeners;
