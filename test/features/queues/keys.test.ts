@@ -827,6 +827,80 @@ test.each([
   expect(await valuesForB(cluster, 2_000)).toEqual(['a2']);
 });
 
+describe.each([false, true])('redriven jobs keep the order of their key, with a new leader: %s', (hasNewLeader) => {
+  const PLACE = { topic: 'mails', queue: 'send' };
+
+  async function settleNext(cluster: SimCluster, how: 'ack' | 'reject' | 'retry'): Promise<readonly string[]> {
+    const { taken, values } = await cluster.wait(take(cluster, A, { max: 1, waitMs: 2_000 }));
+    await cluster.wait(take(cluster, A, { settle: taken.map((range) => ({ ...range, how })), max: 0 }));
+    return values;
+  }
+
+  /** Lets a1 and a2 die. */
+  async function withDeadJobs(settings: object): Promise<SimCluster> {
+    const cluster = await withQueue(0, { holdMs: 60_000, backoffMs: [1_000], ...settings });
+    await appendKeyed(cluster, ['a1', 'a2', 'a3', 'a4']);
+    for (const value of ['a1', 'a2']) expect(await settleNext(cluster, 'reject')).toEqual([value]);
+    await cluster.time.advance(1_000);
+    return cluster;
+  }
+
+  async function redrive(cluster: SimCluster, letters: readonly number[]): Promise<void> {
+    for (const offset of letters) await cluster.wait(cluster.broker('n1').run('redriveQueue', { ...PLACE, offset }));
+    if (hasNewLeader) await changeLeader(cluster);
+  }
+
+  test.each([{ order: 'key' }, {}])('oldest first, also through a retry, if they died under %j', async (settings) => {
+    const cluster = await withDeadJobs(settings);
+    await orderByKey(cluster);
+    await redrive(cluster, [1, 0]);
+    expect(await settleNext(cluster, 'retry')).toEqual(['a1']);
+    await appendKeyed(cluster, ['b1']);
+    expect(await settleNext(cluster, 'ack')).toEqual(['b1']);
+    expect(await valuesForB(cluster, 300)).toEqual([]);
+    await cluster.time.advance(1_000);
+    expect(await workThrough(cluster)).toEqual(['a1', 'a2', 'a3', 'a4']);
+  });
+
+  test.each(['retry', 'return'] as const)('they follow a running job, and precede its %s', async (how) => {
+    const cluster = await withDeadJobs({ order: 'key' });
+    const { taken } = await cluster.wait(take(cluster, A, { waitMs: 500 }));
+    await redrive(cluster, [0, 1]);
+    expect(await valuesForB(cluster, 300)).toEqual([]);
+    await cluster.wait(take(cluster, A, { settle: [{ ...taken[0]!, how }], max: 0 }));
+    expect(await settleNext(cluster, 'retry')).toEqual(['a1']);
+    await cluster.time.advance(2_000);
+    expect(await workThrough(cluster)).toEqual(['a1', 'a2', 'a3', 'a4']);
+  });
+
+  test('one that dies again or is dropped lets the next one run', async () => {
+    const cluster = await withDeadJobs({ order: 'key' });
+    await redrive(cluster, [0, 1]);
+    expect(await settleNext(cluster, 'reject')).toEqual(['a1']);
+    expect(await settleNext(cluster, 'retry')).toEqual(['a2']);
+    await cluster.wait(cluster.broker('n1').run('dropJobs', { ...PLACE, state: 'postponed' }));
+    expect(await workThrough(cluster)).toEqual(['a3', 'a4']);
+  });
+});
+
+test.each([false, true])(
+  'a new perKey counts the jobs that are running, with a new leader: %s',
+  async (hasNewLeader) => {
+    const cluster = await withQueue(0, { holdMs: 60_000 });
+    await appendKeyed(cluster, ['a1', 'a2', 'a3', '-1', 'a4', 'a5', 'b1']);
+    const { taken } = await cluster.wait(take(cluster, A, { max: 4, waitMs: 500 }));
+    const jobs = [0, 1, 2, 3].map((offset) => ({ ...taken[0]!, first: offset, last: offset }));
+    await cluster.wait(cluster.broker('n1').run('setQueue', { topic: 'mails', queue: 'send', perKey: 2 }));
+    if (hasNewLeader) await changeLeader(cluster);
+    expect(await valuesForB(cluster, 600)).toEqual(['b1']);
+    const afterAck = async (at: number): Promise<readonly string[]> => {
+      await cluster.wait(take(cluster, A, { held: jobs.slice(at + 1), settle: acked([jobs[at]!]), max: 0 }));
+      return (await cluster.wait(take(cluster, `${at}`.repeat(32), { waitMs: 600 }))).values;
+    };
+    expect([await afterAck(0), await afterAck(1), await afterAck(2)]).toEqual([[], ['a4'], ['a5']]);
+  },
+);
+
 describe('a job that is redriven from an unordered queue does not block its key forever', () => {
   /** Lets the job die in another queue, and redrives it into `send`. */
   async function redriveFromOther(cluster: SimCluster, offset: number): Promise<void> {
@@ -863,7 +937,7 @@ describe('a job that is redriven from an unordered queue does not block its key 
     const again = await cluster.wait(take(cluster, A));
     await cluster.time.advance(1_000);
     await cluster.wait(take(cluster, A, { settle: acked(again.taken), max: 0 }));
-    expect([...again.values, ...(await workThrough(cluster))]).toEqual(['a2', 'a1']);
+    expect([...again.values, ...(await workThrough(cluster))]).toEqual(['a1', 'a2']);
   });
 
   test('if the leader had inherited it', async () => {
@@ -895,6 +969,6 @@ describe('a job that is redriven from an unordered queue does not block its key 
     const meanwhile = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
     await cluster.wait(take(cluster, B, { settle: acked(again.taken), max: 0 }));
     await cluster.wait(take(cluster, A, { settle: acked(meanwhile.taken), max: 0 }));
-    expect([...again.values, ...meanwhile.values, ...(await workThrough(cluster))]).toEqual(['a3', 'a4', 'a1']);
+    expect([...again.values, ...meanwhile.values, ...(await workThrough(cluster))]).toEqual(['a1', 'a3', 'a4']);
   });
 });

@@ -1,7 +1,8 @@
 /**
  * Jobs of one key stay within `perKey`, and never overlap under `order`. There, jobs without a delay or a priority
  * also keep their order, and only a job that has started may hold back a due one. `order` also holds between the jobs
- * from before partitions were added and those in the key's new partition.
+ * from before partitions were added and those in the key's new partition. A redriven job precedes all later jobs of its
+ * key and partition, except for one lease, which the leader may have chosen before the redrive.
  */
 import {
   isUnfinished,
@@ -21,6 +22,8 @@ export class KeyRules implements Oracle {
   readonly #world: StoryWorld;
   readonly #jobs: readonly Job[];
   readonly #beforeGrowth = new Set<Job>();
+  /** The redriven jobs whose key has had no lease since. */
+  readonly #justRedriven = new Set<Run>();
   #starts: readonly Start[] = [];
 
   constructor(world: StoryWorld, jobs: readonly Job[]) {
@@ -33,12 +36,15 @@ export class KeyRules implements Oracle {
   }
 
   moved(run: Run, kind: MoveKind): void {
+    if (kind === 'redriven') this.#justRedriven.add(run);
     if (kind !== 'leased') return;
     const { report } = this.#world;
     const others = this.#rivalsOf(run);
     const leased = others.filter(({ state }) => state === 'leased');
     if (leased.length >= limitOf(run)) report('key-overlap', `${shown(run)} is leased beside ${leased.map(shown)}`);
-    if (run.queue.order === undefined || !isInLine(run)) return;
+    if (run.queue.order === undefined) return;
+    this.#checkRedriven(run, others);
+    if (!isInLine(run)) return;
     const overtaken = others.find(
       (other) =>
         isUnfinished(other) &&
@@ -48,6 +54,21 @@ export class KeyRules implements Oracle {
         other.job.appended.event < run.job.appended.event,
     );
     if (overtaken !== undefined) report('reordered-job', `${shown(run)} overtakes ${shown(overtaken)}`);
+  }
+
+  #checkRedriven(run: Run, others: readonly Run[]): void {
+    const neighbors = others.filter(({ job }) => job.partition === run.job.partition);
+    const overtaken = neighbors.find(
+      (other) =>
+        other.isRedriven === true &&
+        other.state === 'waiting' &&
+        other.isWithdrawn !== true &&
+        other.job.offset < run.job.offset &&
+        !this.#justRedriven.has(other),
+    );
+    for (const each of [run, ...neighbors]) this.#justRedriven.delete(each);
+    if (overtaken !== undefined)
+      this.#world.report('reordered-job', `${shown(run)} overtakes the redriven ${shown(overtaken)}`);
   }
 
   /** Only the workers know of a job that was canceled while it ran. */

@@ -403,6 +403,16 @@ describe('keys', () => {
     expect(it.found).toEqual(unless('afterMs' in options, 'reordered-job'));
   });
 
+  test.each([1, 2])('%i later jobs of its key pass a redriven job', (count) => {
+    const it = new History({ order: 'key' });
+    const dead = it.add({ key: 'k' });
+    it.deliver(dead, 'rejected', { end: { how: 'reject', atMs: 0 } });
+    it.move(dead, 'left');
+    it.move(dead, 'redriven');
+    for (let left = count; left > 0; left -= 1) it.deliver(it.add({ key: 'k' }), 'completed');
+    expect(it.found).toEqual(unless(count === 1, 'reordered-job'));
+  });
+
   test.each([true, false])('a job waits behind one that is not due, and has started: %s', (hasStarted) => {
     const it = new History({ order: 'key' });
     const first = it.add({ key: 'k' });

@@ -2,6 +2,7 @@
  * Checks what a queue by key gives out, by the keys in the log: the product compares hashes of them.
  *
  * - With an order, a record is given out only when all earlier ones of its key are settled or dead letters.
+ *   That includes redriven ones, except for one lease, which the leader may have chosen before the redrive.
  * - With a limit, workers have at most so many records of a key at a time.
  * - Only markers and records of deleted streams are skipped, and dead letters whose record was trimmed before they were
  *   moved: they have no value.
@@ -27,8 +28,10 @@ export class KeyOracle {
   readonly #keys = new Map<number, (string | undefined)[]>();
   readonly #marks = new Map<number, Mark[]>();
   readonly #isNew = firstSteps();
-  /** Dead letters that were sent back have no place in the order, by group and offset. */
+  /** The redriven jobs, by group and offset. */
   readonly #reopened = new Set<string>();
+  /** Those whose key has had no lease since their redrive. */
+  readonly #justReopened = new Set<string>();
   /** By group: the records before it were trimmed. */
   readonly #logStarts = new Map<number, number>();
   readonly invariant: Invariant;
@@ -70,7 +73,10 @@ export class KeyOracle {
     const change = changeOf(step);
     if (change.kind === 'trim') this.#logStarts.set(group, change.logStart);
     if (change.kind === 'skip' && change.queue === this.#queue) this.#skipped(group, offsetsOf(change.ranges));
-    if (change.kind === 'reopen') for (const at of offsetsOf(change.ranges)) this.#reopened.add(`${group}/${at}`);
+    for (const at of change.kind === 'reopen' ? offsetsOf(change.ranges) : []) {
+      this.#reopened.add(`${group}/${at}`);
+      this.#justReopened.add(`${group}/${at}`);
+    }
     if (change.kind !== 'take') return;
     const keys = this.#keysOf(group);
     const before = step.before.get(this.#queue);
@@ -80,6 +86,7 @@ export class KeyOracle {
       const others = keys.flatMap((other, at) => (other === key && at !== offset ? [at] : []));
       const problem = this.#problemOf(group, queue, offset, others);
       if (problem !== undefined) throw new Violation(`group ${group}: ${offset} with key ${key} is given, ${problem}`);
+      for (const at of [offset, ...others]) this.#justReopened.delete(`${group}/${at}`);
     }
   }
 
@@ -97,7 +104,7 @@ export class KeyOracle {
     const { order, perKey = Number.POSITIVE_INFINITY } = this.rules;
     const isDone = (other: number): boolean => {
       const record = queue.find(other);
-      if (this.#reopened.has(`${group}/${other}`)) return true;
+      if (this.#justReopened.has(`${group}/${other}`)) return true;
       return record === undefined ? queue.isDispatched(other) : record.reason !== undefined;
     };
     const open = order === undefined ? undefined : others.find((other) => other < offset && !isDone(other));

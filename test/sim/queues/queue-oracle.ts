@@ -230,7 +230,7 @@ export class QueueOracle {
     const { records, logStart } = this.#partitionOf(group);
     const late = [...records].filter(([, story]) => isLate(story, this.horizonMs()));
     const offsets = late.flatMap(([offset]) => [offset, ...this.keys.behind(group, offset)]);
-    // A redriven job blocks its key only under a new leader, so later jobs of the key may have ended.
+    // Later jobs of the key may have ended while a redriven job was dead.
     const isOpen = (offset: number): boolean =>
       records.has(offset) ? records.get(offset)!.end === undefined : offset >= logStart;
     return new Set(offsets.filter(isOpen));

@@ -93,6 +93,11 @@ export class Candidates {
     this.#place(offset, dueMs);
   }
 
+  /** Adds a job that was redriven, or whose delay was ended early. */
+  addReopened(offset: number): void {
+    this.add(offset);
+  }
+
   #place(offset: number, dueMs: number): void {
     if (this.isParkedRecord(offset)) return;
     const queue = this.#parts.queue();

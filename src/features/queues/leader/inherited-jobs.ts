@@ -3,7 +3,10 @@
  * the queue may have been unordered before, or a dead job may have been redriven. They continue one at a time, oldest
  * first, and the new records of their key wait for all of them.
  *
- * A postponed job whose key has nothing else to do joins them, so that its key can leave the read-ahead index.
+ * A job that is redriven later joins them, and so does the job that has its key then. A postponed job whose key has
+ * nothing else to do joins them too, so that its key can leave the read-ahead index.
+ *
+ * An unordered queue with a limit per key inherits only the leases that began before it needed their keys.
  */
 import type { TopicLog } from '../../../node/index.ts';
 import { PARKED_GRANT, type ParkedJob } from '../machine/index.ts';
@@ -12,6 +15,7 @@ import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
 export interface InheritedJobsParts extends Pick<CandidatesParts, 'queue' | 'nextTick'> {
   readonly reads: TopicLog['reads'];
+  readonly rules: { readonly isOrdered: boolean; readonly perKey: number };
   /** Gets the parked jobs during load(), in log order. They have not started, so they are not inherited. */
   onParked(job: ParkedJob): void;
 }
@@ -40,19 +44,24 @@ export class InheritedJobs {
   readonly #unkeyed = new Set<number>();
   readonly #loadedKeys = new Map<number, number>();
   /** The postponed jobs from this offset on are not inherited yet. Undefined if all are. */
-  #postponedFrom: number | undefined = 0;
+  #postponedFrom: number | undefined;
   #isLoading: boolean;
   #isEnded = false;
 
-  /** @param isOrdered An unordered queue inherits nothing. */
-  constructor(parts: InheritedJobsParts, isOrdered: boolean) {
+  constructor(parts: InheritedJobsParts) {
+    const { isOrdered, perKey } = parts.rules;
     this.#parts = parts;
     this.#isLoading = isOrdered;
+    this.#postponedFrom = isOrdered ? 0 : undefined;
+    if (isOrdered || perKey === 0) return;
+    for (const [offset, { keyHash, worker }] of parts.queue()?.open ?? []) {
+      if (keyHash === 0 && worker !== undefined) this.#unkeyed.add(offset);
+    }
   }
 
   /** Whether load() has yet to succeed. Nothing may be dispatched meanwhile. */
   get isLoading(): boolean {
-    return this.#isLoading;
+    return this.#isLoading || this.#unkeyed.size > 0;
   }
 
   end(): void {
@@ -62,7 +71,7 @@ export class InheritedJobs {
   /** Finds the keys of the jobs that were dispatched earlier. @returns false if the log cannot be read now. */
   async load(): Promise<boolean> {
     if (this.#postponedFrom === 0) {
-      for (const [offset, { keyHash }] of this.#parts.queue()?.open ?? []) this.#inheritJob(offset, keyHash);
+      for (const [offset, { keyHash }] of this.#parts.queue()?.open ?? []) this.inherit(offset, keyHash);
     }
     while (this.#postponedFrom !== undefined) await this.#inheritPostponed(this.#postponedFrom);
     this.#isLoading = !(await this.#loadMissingKeys());
@@ -82,17 +91,18 @@ export class InheritedJobs {
       visits += 1;
       if (grant === PARKED_GRANT) this.#parts.onParked({ offset, keyHash });
       // A job that was enqueued with a delay has not had its turn, and blocks no other.
-      else if (grant !== queue?.id) this.#inheritJob(offset, keyHash);
+      else if (grant !== queue?.id) this.inherit(offset, keyHash);
     }
   }
 
-  #inheritJob(offset: number, keyHash: number): void {
+  /** Like add(). For a key hash of 0, load() must read the key. */
+  inherit(offset: number, keyHash: number): void {
     if (keyHash === 0) this.#unkeyed.add(offset);
     else this.add(offset, keyHash);
   }
 
   /**
-   * Reads the keys of records that were dispatched before the queue was ordered, so that the order covers them too.
+   * Reads the keys of records that were dispatched before a rule needed them, so that the rule covers them too.
    * @returns false if the log cannot be read now.
    */
   async #loadMissingKeys(): Promise<boolean> {
@@ -115,9 +125,12 @@ export class InheritedJobs {
   }
 
   add(offset: number, keyHash: number): void {
-    this.#all.set(offset, keyHash);
-    if (this.#byKey.has(keyHash)) this.#unsorted.add(keyHash);
-    addTo(this.#byKey, keyHash, offset);
+    if (this.#all.has(offset)) return;
+    if (this.#parts.rules.isOrdered) {
+      this.#all.set(offset, keyHash);
+      if (this.#byKey.has(keyHash)) this.#unsorted.add(keyHash);
+      addTo(this.#byKey, keyHash, offset);
+    }
     const record = this.#parts.queue()?.open.get(offset);
     if (record?.worker !== undefined) addTo(this.#leases, keyHash, { offset, grant: record.grant });
   }
@@ -158,7 +171,16 @@ export class InheritedJobs {
     return next !== undefined && this.#heldBack.delete(next) ? next : undefined;
   }
 
-  /** Whether an inherited lease of the key lasts. The state may not count it toward that key. */
+  /** How many inherited leases of the key last. In an unordered queue, the state counts none of them toward that key. */
+  leasesOf(keyHash: number): number {
+    const leases = this.#leases.get(keyHash)?.filter((lease) => this.#isHeld(lease));
+    if (leases === undefined) return 0;
+    if (leases.length === 0) this.#leases.delete(keyHash);
+    else this.#leases.set(keyHash, leases);
+    return leases.length;
+  }
+
+  /** Like leasesOf(), but it stops at the first lease that lasts. */
   isLeased(keyHash: number): boolean {
     const leases = this.#leases.get(keyHash);
     if (leases === undefined) return false;

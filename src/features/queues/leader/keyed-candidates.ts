@@ -146,7 +146,7 @@ export class KeyedCandidates extends Candidates {
     super(parts);
     this.#parts = parts;
     const onParked = ({ offset, keyHash }: ParkedJob): void => this.#index(this.#keyState(keyHash), offset);
-    this.#inherited = new InheritedJobs({ ...parts, onParked }, parts.rules.isOrdered);
+    this.#inherited = new InheritedJobs({ ...parts, onParked });
     // In log order, no key is passed over: the reader stops when the index is full.
     const passFrom = this.#takesTurns ? this.#limits.indexed : Number.POSITIVE_INFINITY;
     this.#passed = new PassedKeys(passFrom, () => this.#indexSize);
@@ -286,6 +286,7 @@ export class KeyedCandidates extends Candidates {
 
   #blockOfRetry(offset: number): Block | undefined {
     const keyHash = this.#keyHashOf(offset);
+    this.#inheritLast(keyHash);
     const behind = this.#inherited.holds(offset, keyHash) ? this.#inherited.oldest(keyHash) : offset;
     if (behind !== offset) return { blockedBy: 'order', behind };
     return blockBy(this.#reachedLimit(this.#knownKey(keyHash)));
@@ -362,6 +363,34 @@ export class KeyedCandidates extends Candidates {
     this.#release(this.#keyHashOf(offset));
   }
 
+  override addReopened(offset: number): void {
+    const job = this.#parts.rules.isOrdered ? this.#startedJob(offset) : undefined;
+    // A job that has died in a queue without key rules lacks its key hash. Any other one without it has no key.
+    if (job !== undefined && (job.keyHash !== 0 || job.copy !== undefined))
+      this.#inherited.inherit(offset, job.keyHash);
+    this.add(offset);
+  }
+
+  /** Finds an unsettled job that has had its turn among the records of its key. */
+  #startedJob(offset: number): OpenRecord | undefined {
+    const queue = this.#parts.queue();
+    return queue === undefined || queue.isDeferred(offset) || queue.isParked(offset) ? undefined : queue.find(offset);
+  }
+
+  /** Puts the job that has the key in line with the key's inherited jobs, as a new leader would. */
+  #inheritLast(keyHash: number): void {
+    if (this.#inherited.oldest(keyHash) === undefined) return;
+    const { last = -1 } = this.#keys.get(keyHash) ?? {};
+    if (last >= 0 && !this.#chosen.has(last) && this.#startedJob(last)) this.#inherited.add(last, keyHash);
+  }
+
+  /** @returns whether the retry must wait for an older job of its key. See InheritedJobs.holdBack(). */
+  #holdBack(offset: number): boolean {
+    const keyHash = this.#keyHashOf(offset);
+    this.#inheritLast(keyHash);
+    return this.#inherited.holdBack(offset, keyHash);
+  }
+
   override takeRetry(nowMs: number, isWanted: IsWanted): number | undefined {
     if (this.#inherited.isLoading) return undefined;
     const offset = super.takeRetry(nowMs, this.#unlessHeldBack(isWanted));
@@ -376,10 +405,12 @@ export class KeyedCandidates extends Candidates {
   }
 
   #unlessHeldBack(isWanted: IsWanted): IsWanted {
-    return (offset, record) => !this.#inherited.holdBack(offset, this.#keyHashOf(offset)) && isWanted(offset, record);
+    return (offset, record) => !this.#holdBack(offset) && isWanted(offset, record);
   }
 
   override tryChoose(offset: number): boolean {
+    // An older job may have been redriven since this one was set aside.
+    if (this.#holdBack(offset)) return false;
     const isLaned = this.laneOf(offset) !== undefined;
     const isBlocked = isLaned ? !this.mayStart(offset, this.turnKeyOf(offset)) : this.isKeyBlocked(offset);
     if (!isBlocked) this.#chooseRetry(offset);
@@ -909,7 +940,7 @@ export class KeyedCandidates extends Candidates {
   /** The chosen or dispatched job for which the new records of a key wait. */
   #jobInFront({ keyHash, last }: KeyState, queue: Queue): number | undefined {
     const isOpen = this.#parts.rules.isOrdered && last >= 0 && !queue.isDecided(last);
-    // Redriven jobs are unordered, and their key may be unknown when they are settled, so they must not block it.
+    // A redriven job blocks its key only as an inherited job. Otherwise its key may be unknown when it is settled.
     return isOpen && !isRedriven(queue.find(last)) ? last : this.#inherited.oldest(keyHash);
   }
 
@@ -924,13 +955,14 @@ export class KeyedCandidates extends Candidates {
 
   /** How many jobs of the key may be chosen now. */
   #freeSlots({ keyHash, chosen, removed, throttledUntilMs }: KeyState): number {
-    const { perKey, ratePerKey } = this.#parts.rules;
+    const { isOrdered, perKey, ratePerKey } = this.#parts.rules;
     if (keyHash === 0) return Number.POSITIVE_INFINITY;
     if (throttledUntilMs > this.#nowMs) return 0;
-    if (this.#inherited.isLeased(keyHash)) return 0;
+    if (isOrdered && this.#inherited.isLeased(keyHash)) return 0;
     const byRate = ratePerKey === undefined ? Number.POSITIVE_INFINITY : 1;
     if (perKey === 0) return byRate;
-    return Math.min(byRate, perKey - (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) - chosen - removed);
+    const leased = (this.#parts.queue()?.leasedOfKey(keyHash) ?? 0) + this.#inherited.leasesOf(keyHash);
+    return Math.min(byRate, perKey - leased - chosen - removed);
   }
 
   /** Leaves the key's last free slot to a new job that has the turn and may run. @returns whether it did. */

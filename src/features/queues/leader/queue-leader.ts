@@ -409,7 +409,7 @@ export class QueueLeader {
   /** Makes jobs available to the workers, after a `reopen` command has added them to this queue. */
   reopened(offsets: readonly number[]): void {
     for (const offset of offsets) {
-      if (this.#log.state?.postponed.get(offset)?.timeMs === 0) this.#dispatcher.candidates.add(offset);
+      if (this.#log.state?.postponed.get(offset)?.timeMs === 0) this.#dispatcher.candidates.addReopened(offset);
     }
     this.#dispatcher.wake();
   }

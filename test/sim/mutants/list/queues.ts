@@ -51,6 +51,11 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'redriven-out-of-order',
+    mistake: 'A redriven job does not join the order of its key, so later jobs overtake it.',
+    edits: [{ file: KEYED, from: 'this.#inherited.inherit(offset, job.keyHash);', to: 'void job;' }],
+  },
+  {
     id: 'run-now-needs-an-answer',
     mistake: '`runJob()` ends the delay of a job only if the job has an answer.',
     edits: [{ file: 'src/features/queues/job-operations.ts', from: 'isForced: true', to: 'isForced: false' }],
