@@ -71,6 +71,8 @@ export interface AppendRequest {
   readonly job?: JobOptions | undefined;
   /** Enqueues each record as a job, with the options in its ENQUEUE_HEADER. */
   readonly isJobList?: boolean | undefined;
+  /** Each job of the list is stored as if it had been enqueued alone. */
+  readonly isMerged?: boolean | undefined;
   /** Set by the node for jobs that the leader has to check before it appends them. */
   readonly jobOrigin?: 'job' | 'list' | undefined;
   /** Fails with NOT_LEADER instead of forwarding if this node is not the leader. */

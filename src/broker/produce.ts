@@ -321,8 +321,11 @@ function conditionsOf({
   isAnywhere,
   isFence,
   mirrorEpoch,
+  jobOrigin,
 }: Attempt | CallOf<'append'>): JobAppend['demands'] {
-  return { ifVersion, isAnywhere, isCopy: mirrorEpoch !== undefined, isFence };
+  // A leader of 0.5.0 ignores the origin, and refuses a condition on several streams.
+  const condition = jobOrigin === 'list' && ifVersion === 'new' ? 'each-new' : ifVersion;
+  return { ifVersion: condition, isAnywhere, isCopy: mirrorEpoch !== undefined, isFence };
 }
 
 /** The leader recognizes the records of an outbox by itself, because their sender may have an outdated catalog. */

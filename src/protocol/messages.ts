@@ -66,6 +66,7 @@ export const MESSAGES = {
       job: [11, 'JobOptions?'], // enqueues the only record as a job; a node below feature level 11 would ignore it
       // enqueues each record as a job; see "Jobs" in protocol.md. A node below feature level 12 would ignore it
       isJobList: [12, 'flag?', 'job_list'],
+      isMerged: [13, 'flag?', 'merged'], // each job of the list is stored as if it had been enqueued alone
     },
   },
   // A majority of the replicas has flushed the batch. Its records have the offsets baseOffset to

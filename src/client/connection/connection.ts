@@ -243,7 +243,7 @@ export class Connection {
   ): void {
     assert(this.#isUsable(), 'appends need a usable connection');
     const { topic, partition, producer, timeoutMs, redirect, ifVersion, isAnywhere, mirrorEpoch, job, later } = message;
-    const { isJobList } = message;
+    const { isJobList, isMerged } = message;
     const { featureLevel } = this.welcome;
     let missing: string | undefined;
     if (later !== undefined && featureLevel < LATER_LEVEL) missing = 'delayed records';
@@ -278,6 +278,7 @@ export class Connection {
             mirrorEpoch,
             job,
             isJobList,
+            isMerged,
           }
         : { kind: 'appendLater', requestId, topic, partition, producer, timeoutMs, ...later },
       [batch],

@@ -130,6 +130,12 @@ export class PartitionSender {
     return this.#queue.inFlight;
   }
 
+  /** Whether the oldest batch is in flight, or may be in the log. */
+  get mayHaveAppended(): boolean {
+    const { head } = this.#queue;
+    return head !== undefined && (head.attempt !== 0 || head.mayBeInLog);
+  }
+
   /** Why no more batches are accepted: the outcome of one stayed unknown. */
   get halt(): LogError | undefined {
     return this.#halt;
@@ -291,6 +297,7 @@ export class PartitionSender {
         later: batch.later,
         job: batch.job,
         isJobList: batch.isJobList,
+        isMerged: batch.isMerged,
         redirect: false,
         timeoutMs: Math.max(1, Math.round((this.#dueMs(pending) - this.#nowMs()) * ATTEMPT_SHARE)),
       },
@@ -342,6 +349,7 @@ export class PartitionSender {
     else if (error.code === 'SEQUENCE_GAP') this.#onGap(pending, error);
     else if (error.code === 'TOPIC_NOT_FOUND') this.#isStale = true;
     else if (!error.retriable && !mayMove) pending.failure = error;
+    else if (!pending.mayBeInLog && pending.batch.isFinal?.(error) === true) pending.failure = error;
     if (needsOtherNode(error)) {
       this.#isStale = true;
       this.#avoid = this.#connection?.nodeId;

@@ -31,10 +31,14 @@ export interface SealedBatch {
   readonly job?: JobOptions | undefined;
   /** Each record is enqueued as a job, with the options in its last header. */
   readonly isJobList?: boolean | undefined;
+  /** The jobs of the list come from separate calls. */
+  readonly isMerged?: boolean | undefined;
   onAck(ack: AckMessage): void;
   onFailure(error: LogError): void;
   /** Sends it to another partition, within the same time limit. Absent: it belongs to this one. */
   elsewhere?(deadlineMs: number): void;
+  /** Whether a refusal fails the batch although a retry may succeed. Asked only if it is certainly not in the log. */
+  isFinal?(error: LogError): boolean;
   /** Fails only the records that the error names. Returns a batch of the others, if there are any. */
   without?(error: LogError, bytes: Uint8Array): SealedBatch | undefined;
 }

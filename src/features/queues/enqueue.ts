@@ -1,11 +1,14 @@
 /**
  * Enqueues one job or a list, on any node. That is one append whose records carry their options, so a crash leaves
  * either all new jobs of the partition or none. The leader leaves out those whose names are taken (leader/enqueuer.ts).
+ *
+ * The jobs of a merged list come from separate calls, so each is stored in the form that it would have alone. Names in
+ * the released form then make the whole append conditional. After a refusal, the client sends each job on its own.
  */
 
 import { parseJson } from '../../base/json.ts';
 import type { AppendRequest, AppendResult } from '../../broker/api.ts';
-import { allowForms, confirmForms, formOf, jobRecord, type NewJob } from '../../broker/job-record.ts';
+import { allowForms, confirmForms, formOf, type JobForm, jobRecord, type NewJob } from '../../broker/job-record.ts';
 import { checkBatch } from '../../broker/record-check.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import { crc32c } from '../../partition/index.ts';
@@ -38,13 +41,15 @@ export async function enqueue(context: QueueContext, request: AppendRequest, app
   const { partition } = request;
   const route = routes.partition(request.topic, partition);
   const origin = request.isJobList === true ? 'list' : 'job';
+  const calledAs = request.isMerged === true ? 'job' : origin;
   expectShape(request, checkBatch(route, request.batch, options).recordCount);
   const jobs = jobsIn(request, env.clock.nowMs());
-  await confirmForms(context, route.topic, jobs, origin);
+  await confirmForms(context, route.topic, jobs, calledAs);
   const topic = routes.topic({ id: route.topic.id });
   const nowMs = env.clock.nowMs();
-  const records = jobs.map((job, at) => forJob(request, at, () => jobRecord(topic, job, origin, nowMs)));
-  const forms = jobs.map((job) => formOf(topic, job, origin));
+  const records = jobs.map((job, at) => forJob(request, at, () => jobRecord(topic, job, calledAs, nowMs)));
+  const forms = jobs.map((job) => formOf(topic, job, calledAs));
+  if (jobs.length > 1) expectOneCondition(jobs, forms);
   await allowForms(context, topic, forms);
   const { name, replace } = jobs[0]!.options;
   const isChecked = forms.includes('options');
@@ -59,6 +64,7 @@ export async function enqueue(context: QueueContext, request: AppendRequest, app
       result = await append(Object.assign({}, request, { topic: { id: topic.id }, batch, ifVersion, jobOrigin }));
     } catch (error) {
       if (ifVersion === undefined || !LogError.is(error) || error.code !== 'VERSION_CONFLICT') throw error;
+      if (origin === 'list') throw error;
       const id = await findJobNamed(context, topic, { name: name! });
       if (id === undefined) continue;
       throw nameTaken(name!, id);
@@ -90,6 +96,15 @@ function expectShape({ job, isJobList, ifVersion, mirrorEpoch, isAnywhere }: App
   if (count <= JOBS_PER_LIST_MAX && isPlain && job === undefined) return;
   const what = `A list has at most ${JOBS_PER_LIST_MAX} jobs, and takes no job, ifVersion, isAnywhere or mirrorEpoch.`;
   throw new LogError('INVALID', what);
+}
+
+/** @throws LogError INVALID unless no job has a released name, or each needs a new stream of its own. */
+function expectOneCondition(jobs: readonly NewJob[], forms: readonly JobForm[]): void {
+  const released = jobs.filter(({ options }, at) => forms[at] === 'released' && options.name !== undefined);
+  const unique = new Set(released.flatMap(({ options }) => (options.replace === true ? [] : options.name)));
+  if (released.length === 0 || unique.size === jobs.length) return;
+  const what = 'Names that are streams can be merged only with each other, once each, and without replace.';
+  throw new LogError('INVALID', `${what} Enqueue these jobs one by one.`);
 }
 
 /** @throws LogError INVALID */

@@ -1,7 +1,7 @@
 /** What can be appended to the log of a leader, and the outcomes. */
 import type { ProducerTuple } from '../../../storage/index.ts';
 import type { BatchHeader, LogError, PartlyKnown } from '../../protocol/index.ts';
-import type { StreamRefusal, WantedVersion } from '../streams/append-check.ts';
+import type { AppendCondition, StreamRefusal } from '../streams/append-check.ts';
 import type { Misplaced } from '../streams/stream-placement.ts';
 
 /** The new records of a round, which have their offsets but are not committed. */
@@ -60,7 +60,7 @@ export interface QueuedBatch {
   readonly header: BatchHeader;
   readonly producer: ProducerTuple | undefined;
   /** The append is refused unless its stream has this version. */
-  readonly ifVersion?: WantedVersion | undefined;
+  readonly ifVersion?: AppendCondition | undefined;
   /** The records may be in a different partition than their streams. */
   readonly isAnywhere?: boolean | undefined;
   /** The batch is a copy, and is refused unless its base offset is the next one. */

@@ -14,6 +14,8 @@ import { mayHaveMarkers, visitStreams } from './stream-records.ts';
  * be the stream that began at `began`, with no marker after `marked`.
  */
 export type WantedVersion = Offset | 'new' | { readonly began: Offset; readonly marked?: Offset | undefined };
+/** `each-new` admits a batch for several streams, if all of them are new. */
+export type AppendCondition = WantedVersion | 'each-new';
 
 export type StreamRefusal =
   /** `at` lists the refused records by their index in the batch. */
@@ -34,7 +36,7 @@ export function refusalOf(
   streams: StreamIndex,
   batch: Uint8Array,
   logStart: Offset,
-  wanted: WantedVersion | undefined,
+  wanted: AppendCondition | undefined,
 ): Refused | undefined {
   const isWithoutEnds = !streams.hasClosed && !(readBatchHeader(batch).recordCount > 1 && mayHaveMarkers(batch));
   if (wanted === undefined && isWithoutEnds && !streams.isFull) return undefined;
@@ -44,6 +46,7 @@ export function refusalOf(
   let by: Offset | undefined;
   const unknown: number[] = [];
   let [name, isOther, at]: [Uint8Array | undefined, boolean, number] = [undefined, false, 0];
+  let existing: { readonly version: Offset | undefined; readonly last: Offset } | undefined;
   const first = firstOffsetOf(batch);
   visitStreams(batch, (offset, key, mark) => {
     at = offset - first;
@@ -54,6 +57,7 @@ export function refusalOf(
     if (mark >= MARKS.delete) return;
     const row = streams.row(key, logStart);
     if (row === undefined) unknown.push(at);
+    else if (!row.isDeleted) existing ??= { version: row.version, last: row.last };
     const isClosedHere = ended.size === 0 ? undefined : ended.get(nameOf(key));
     if (mark === MARKS.close) ended.set(nameOf(key), true);
     if (!(isClosedHere ?? row?.isClosed === true)) return;
@@ -63,6 +67,9 @@ export function refusalOf(
   if (closed.length > 0) return { refusal: { kind: 'stream-closed', at: closed }, by };
   if (unknown.length > 0 && streams.isFull) return { refusal: { kind: 'streams-full', at: unknown }, by: undefined };
   if (wanted === undefined) return undefined;
+  if (wanted === 'each-new') {
+    return existing && { refusal: { kind: 'version', actual: existing.version }, by: existing.last };
+  }
   if (name === undefined || isOther) return { refusal: { kind: 'many-streams' }, by: undefined };
   const row = streams.row(name, logStart);
   const actual = row === undefined || row.isDeleted ? undefined : row.version;

@@ -593,7 +593,7 @@ function requestOf(
   if (message.kind === 'appendLater') {
     return { topic, partition, batch, producer, isLowPriority, timeoutMs, redirect: false, later: message };
   }
-  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job, isJobList } = message;
+  const { ifVersion, isAnywhere, mirrorEpoch, redirect, job, isJobList, isMerged } = message;
   return {
     topic,
     partition,
@@ -607,5 +607,6 @@ function requestOf(
     redirect,
     job,
     isJobList,
+    isMerged,
   };
 }
