@@ -22,6 +22,10 @@ export interface BenchClusterOptions {
   readonly isSecure?: boolean;
   /** Client ports, then peer ports. Default: free ports. */
   readonly ports?: readonly number[];
+  /** The ports of relays to `ports`, which clients and other nodes use. The bench's own requests bypass them. */
+  readonly relayPorts?: readonly number[];
+  /** Added to the environment of the nodes. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 interface TopicAnswer {
@@ -52,7 +56,9 @@ export class BenchCluster {
     const dir = join(context.dir, name);
     const certificates = isSecure ? await createCertificates(join(dir, 'tls')) : undefined;
     const ids = Array.from({ length: count }, (_, at) => `n${at + 1}`);
-    const peers = count === 1 ? '' : ids.map((id, at) => `${id}=127.0.0.1:${ports[count + at]}`).join(',');
+    const { relayPorts, env } = options;
+    const addressOf = (at: number): string => `127.0.0.1:${(relayPorts ?? ports)[at]}`;
+    const peers = count === 1 ? '' : ids.map((id, at) => `${id}=${addressOf(count + at)}`).join(',');
     const nodes = ids.map(
       (id, at) =>
         new BenchNode({
@@ -61,7 +67,8 @@ export class BenchCluster {
           clientPort: ports[at]!,
           peerPort: ports[count + at]!,
           peers,
-          flags: [...flags, ...(certificates?.flags ?? [])],
+          flags: [...flags, ...(certificates?.flags ?? []), ...(relayPorts ? ['--advertise', addressOf(at)] : [])],
+          env,
           profileDir: context.profileDir === undefined ? undefined : join(context.profileDir, name),
         }),
     );

@@ -22,6 +22,7 @@ export interface BenchNodeOptions {
   /** Value of --peers; empty for a cluster of one node. */
   readonly peers: string;
   readonly flags?: readonly string[];
+  readonly env?: Readonly<Record<string, string>> | undefined;
   readonly profileDir?: string | undefined;
 }
 
@@ -88,7 +89,7 @@ export class BenchNode {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       // The node has its own process group, so that Ctrl-C only reaches the bench, which then stops the node.
       detached: true,
-      env: { ...ENVIRONMENT, ...process.env },
+      env: { ...ENVIRONMENT, ...process.env, ...this.#options.env },
     });
     this.#child = child;
     for (const stream of [child.stdout, child.stderr]) {

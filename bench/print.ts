@@ -16,12 +16,13 @@ export function renderResult(result: Result): string {
       `1 MiB a flush ${number(diskLimit.bytesPerSecond / 1e6)} MB/s (${diskLimit.method})`,
     ...(options.length === 0 ? [] : [`  options: ${options.join(' ')}`]),
   ];
-  // For ratios, the figures have long names and are not shown.
-  if (result.ratios === undefined) {
-    const head = ['figure', 'median', 'least', 'most', 'runs', 'target'];
-    lines.push('', ...table([head, ...result.figures.map((figure) => figureRow(figure))]));
-  }
   const { distributions = [], processes = [], notes = [], ratios = [] } = result;
+  // The two sides of a ratio have long names, and the table of ratios shows them.
+  const figures = result.figures.filter(({ name }) => !ratios.some(({ work }) => name.startsWith(`${work}: `)));
+  if (figures.length > 0) {
+    const head = ['figure', 'median', 'least', 'most', 'runs', 'target'];
+    lines.push('', ...table([head, ...figures.map((figure) => figureRow(figure))]));
+  }
   if (distributions.length > 0) {
     lines.push(
       '',

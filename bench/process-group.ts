@@ -20,6 +20,10 @@ export interface ProcessGroupOptions {
   readonly args: readonly string[];
   readonly cwd: string;
   readonly env?: Readonly<Record<string, string>>;
+  /** The id of the user and group that run the program. Only root can set it. */
+  readonly user?: number;
+  /** Default: SIGKILL. */
+  readonly killSignal?: NodeJS.Signals;
 }
 
 export class ProcessGroup {
@@ -61,11 +65,12 @@ export class ProcessGroup {
 
   start(): void {
     if (this.#isOver) throw new Error(`cannot start ${this.name}: the bench is cleaning up`);
-    const { program, args, cwd, env } = this.#options;
+    const { program, args, cwd, env, user } = this.#options;
     const child = spawn(program, args, {
       stdio: ['ignore', 'pipe', 'pipe'],
       cwd,
       env: { ...process.env, ...env },
+      ...(user !== undefined && { uid: user, gid: user }),
       // The program has its own process group, so that Ctrl-C does not reach it, and its child processes can be killed
       // with it.
       detached: true,
@@ -120,7 +125,7 @@ export class ProcessGroup {
     const pid = this.#child?.pid;
     if (pid === undefined) return;
     try {
-      process.kill(-pid, 'SIGKILL');
+      process.kill(-pid, this.#options.killSignal ?? 'SIGKILL');
     } catch (error) {
       // The process has already ended.
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;

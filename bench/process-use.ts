@@ -20,12 +20,24 @@ export async function sampleProcess(pid: number): Promise<ProcessSample> {
 }
 
 /** Sum over all processes of a group, for servers with child processes. Peaks are added up as well. */
-export async function sampleGroup(groupId: number): Promise<ProcessSample> {
+export function sampleGroup(groupId: number): Promise<ProcessSample> {
+  return sampleAll((stat) => groupIdOf(stat) === groupId);
+}
+
+/** Sum over a process and its children, which may be in other groups. The CPU time includes children that ended. */
+export async function sampleFamily(pid: number): Promise<ProcessSample> {
+  // ppid is field 4; cutime and cstime are fields 16 and 17.
+  const sum = await sampleAll((stat) => Number.parseInt(stat, 10) === pid || fieldOf(stat, 4) === pid);
+  const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
+  return { ...sum, cpuSeconds: sum.cpuSeconds + (fieldOf(stat, 16) + fieldOf(stat, 17)) / CLOCK_TICKS_PER_SECOND };
+}
+
+async function sampleAll(isIncluded: (stat: string) => boolean): Promise<ProcessSample> {
   const sum = { cpuSeconds: 0, rssBytes: 0, rssBytesPeak: 0 };
   for (const name of await readdir('/proc')) {
     if (!/^\d+$/.test(name)) continue;
     try {
-      if (groupIdOf(await readFile(`/proc/${name}/stat`, 'utf8')) !== groupId) continue;
+      if (!isIncluded(await readFile(`/proc/${name}/stat`, 'utf8'))) continue;
       const sample = await sampleProcess(Number(name));
       sum.cpuSeconds += sample.cpuSeconds;
       // Zombie processes have no memory.
@@ -39,16 +51,18 @@ export async function sampleGroup(groupId: number): Promise<ProcessSample> {
   return { atMs: performance.now(), ...sum };
 }
 
-export function groupIdOf(stat: string): number {
-  // pgrp is field 5, the state is field 3.
-  return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[2]);
+/** The process name in field 2 may contain spaces and brackets, so fields are counted after it. */
+function fieldOf(stat: string, field: number): number {
+  return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[field - 3]);
 }
 
-/** The process name in field 2 may contain spaces and brackets, so fields are counted after it. */
+export function groupIdOf(stat: string): number {
+  return fieldOf(stat, 5);
+}
+
+/** The sum of utime and stime. */
 export function cpuSecondsOf(stat: string): number {
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  // utime and stime are fields 14 and 15, the state is field 3.
-  return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_PER_SECOND;
+  return (fieldOf(stat, 14) + fieldOf(stat, 15)) / CLOCK_TICKS_PER_SECOND;
 }
 
 export function memoryOf(status: string): { rssBytes: number; rssBytesPeak: number } {

@@ -22,7 +22,7 @@ import { PeersDir } from './peers/peers-dir.ts';
 import { renderResult } from './print.ts';
 import { renderProfile } from './profile.ts';
 import { RESULT_VERSION, type Result } from './result.ts';
-import { type OptionSpecs, optionValues, type Scenario, type TextSpec } from './scenario.ts';
+import { type OptionSpec, type OptionSpecs, optionValues, type Scenario, type TextSpec } from './scenario.ts';
 import { runScenarioProcess, SIGNALS } from './scenario-process.ts';
 import { SCENARIOS } from './scenarios/index.ts';
 import { mixed } from './scenarios/mixed.ts';
@@ -57,18 +57,31 @@ const MANUAL_OPTIONS: OptionSpecs = {
   minutes: { default: 60, least: 0.1, description: 'time for the whole run' },
 };
 
+const MANUAL_TEXTS: Readonly<Record<string, TextSpec>> = {
+  'peers-dir': PEER_TEXTS['peers-dir'],
+  step: {
+    default: '',
+    description: 'measures only the steps whose command contains this text, also if they are stored',
+  },
+};
+
+function optionLines(specs: Readonly<Record<string, OptionSpec | TextSpec>>): string[] {
+  return Object.entries(specs).map(([name, spec]) => {
+    return `             --${name.padEnd(14)} ${spec.description}${spec.default === '' ? '' : ` (${spec.default})`}`;
+  });
+}
+
 function usage(): string {
   const scenarios = SCENARIOS.flatMap((scenario) => [
     `  ${scenario.name.padEnd(10)} ${scenario.description}`,
-    ...Object.entries({ ...scenario.options, ...scenario.texts }).map(
-      ([name, spec]) => `             --${name.padEnd(14)} ${spec.description} (${spec.default})`,
-    ),
+    ...optionLines({ ...scenario.options, ...scenario.texts }),
   ]);
   return [
     'npm run bench                       the scenario `mixed`, beside its last result',
     'npm run bench -- NAME [options]     one scenario',
     'npm run bench -- all                every scenario with its defaults, each in a separate process',
-    'npm run bench -- manual             measures and writes the tables of docs/performance.md; --minutes N limits the time',
+    'npm run bench -- manual             measures and writes the tables of docs/performance.md',
+    ...optionLines({ ...MANUAL_OPTIONS, ...MANUAL_TEXTS }),
     'npm run bench -- manual-write       writes those tables from the stored results',
     'npm run bench -- compare A B        compares two results, or two directories of results',
     'npm run bench -- profile FILE...    shows where the time was spent, from .cpuprofile files',
@@ -144,17 +157,25 @@ async function runAll(args: readonly string[]): Promise<number> {
 }
 
 async function measureManual(args: readonly string[]): Promise<number> {
-  const { flags, given } = parse(args, Object.keys(MANUAL_OPTIONS));
+  const { flags, given } = parse(args, Object.keys({ ...MANUAL_OPTIONS, ...MANUAL_TEXTS }));
   if (flags.json || flags.profile) throw new UsageError('manual does not support --json or --profile');
   const { minutes } = readOptions(MANUAL_OPTIONS, given);
+  const { step, 'peers-dir': peersDir } = readTexts(MANUAL_TEXTS, given);
+  const again = step === '' ? undefined : PLAN.filter(({ command }) => command.includes(step!));
+  if (again?.length === 0) throw new UsageError(`--step: no command of the plan contains "${step}"`);
+  const placesFor = (name: string | undefined): string[] => {
+    const hasPeers = SCENARIOS.find((each) => each.name === name)?.texts?.['peers-dir'] !== undefined;
+    return ['--dir', flags.dir, ...(hasPeers ? ['--peers-dir', peersDir!] : [])];
+  };
   if (IS_OLD_NODE) throw new UsageError(`${NODE_HINT} -- manual`);
   const out = manualDir(flags);
   const end = await measurePlan(PLAN, {
     out,
+    again,
     budgetMs: minutes! * 60_000,
     nowMs: () => performance.now(),
     machine: () => describeMachine(flags.dir),
-    run: (words, limitMs) => runScenarioProcess([import.meta.filename, ...words, '--dir', flags.dir], limitMs),
+    run: (words, limitMs) => runScenarioProcess([import.meta.filename, ...words, ...placesFor(words[0])], limitMs),
     log: (line) => log(`manual: ${line}`),
   });
   return end === 'interrupted' ? EXIT_INTERRUPTED : writeManual(out);
@@ -172,7 +193,7 @@ async function writeManual(out: string): Promise<number> {
   const gaps = [
     ...PLAN.filter((step) => !measured.some((each) => each.step === step)).map(({ command }) => command),
     ...measured.flatMap((each) => missingFigures(each).map((name) => `${each.step.command}: figure "${name}"`)),
-    ...measured.flatMap(({ result }) => result.notes?.filter((note) => note.includes(' FAILED ')) ?? []),
+    ...measured.flatMap(({ result }) => result.notes?.filter((note) => / FAILED\b| is skipped/.test(note)) ?? []),
   ];
   log(`wrote ${page} from ${measured.length} of ${PLAN.length} results in ${out}`);
   for (const gap of gaps) log(`left out: ${gap}`);

@@ -5,15 +5,20 @@
 
 export class Schedule {
   readonly #perSecond: number;
+  readonly #isRandom: boolean;
   #beginMs = 0;
+  /** The planned starts of a random schedule, in mean gaps after its beginning. */
+  #starts: Float64Array | undefined;
 
-  constructor(perSecond: number) {
+  /** @param gaps 'random': operations start independently of each other, as a Poisson process. */
+  constructor(perSecond: number, gaps: 'even' | 'random' = 'even') {
     this.#perSecond = perSecond;
+    this.#isRandom = gaps === 'random';
   }
 
   /** Planned start of operation n, on the clock of performance.now(). Only valid after run() was called. */
   dueMs(n: number): number {
-    return this.#beginMs + (n * 1_000) / this.#perSecond;
+    return this.#beginMs + ((this.#starts?.[n] ?? n) * 1_000) / this.#perSecond;
   }
 
   /** @returns the duration of each operation in ms. @throws the first error after all operations have ended. */
@@ -21,6 +26,9 @@ export class Schedule {
     const tookMs = new Float64Array(count);
     const failures: unknown[] = [];
     let open = count;
+    let start = 0;
+    if (this.#isRandom)
+      this.#starts = Float64Array.from({ length: count }, () => (start -= Math.log(1 - Math.random())));
     this.#beginMs = performance.now();
     await new Promise<void>((resolve) => {
       const ended = (): void => {

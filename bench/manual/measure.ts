@@ -16,6 +16,8 @@ export interface PlanRun {
   readonly out: string;
   /** Time for the whole run. A step is skipped if it is not expected to finish in time. */
   readonly budgetMs: number;
+  /** Runs only these steps, even if they have a stored result. */
+  readonly again?: readonly Step[] | undefined;
   nowMs(): number;
   machine(): Promise<Machine>;
   /** Runs the bench with these arguments. */
@@ -38,11 +40,11 @@ export async function loadMeasured(plan: readonly Step[], out: string): Promise<
 export async function measurePlan(plan: readonly Step[], context: PlanRun): Promise<'ended' | 'interrupted'> {
   const { out, log } = context;
   const deadlineMs = context.nowMs() + context.budgetMs;
-  for (const step of plan) {
+  for (const step of context.again ?? plan) {
     // The check is repeated for each step, because the checkout may change during the run.
     const stored = await loadMeasured(plan, out);
     checkOrigin(await context.machine(), stored, out);
-    if (stored.some((each) => each.step === step)) continue;
+    if (context.again === undefined && stored.some((each) => each.step === step)) continue;
     const begunMs = context.nowMs();
     const [expectedMs, leftMs] = [step.seconds * 1_000, deadlineMs - begunMs];
     if (expectedMs > leftMs) {
@@ -50,6 +52,7 @@ export async function measurePlan(plan: readonly Step[], context: PlanRun): Prom
       continue;
     }
     const dir = dirOf(step, out);
+    await rm(dir, { recursive: true, force: true });
     const args = [...step.command.split(' '), '--out', dir];
     const outcome = await context.run(args, Math.min(LIMIT_FACTOR * expectedMs, leftMs));
     log(`${step.command}: ${outcome} after ${Math.round((context.nowMs() - begunMs) / 1_000)} s`);

@@ -1,6 +1,7 @@
 /** Renders stored results into the marked sections of docs/performance.md. Whatever was not measured is left out. */
+import { durabilityOf } from '../bench-cluster.ts';
 import type { Machine } from '../machine.ts';
-import type { RatioName } from '../peers/peer.ts';
+import type { JobRatioName, RatioName } from '../peers/peer.ts';
 import type { Ratio, Result } from '../result.ts';
 import { median } from '../statistics.ts';
 import { type OwnStep, type PeerStep, SECTIONS, type Step } from './plan.ts';
@@ -11,8 +12,11 @@ export interface Measured<S extends Step = Step> {
 }
 
 const FAILOVER = 'failover gap';
+const NOT_MEASURED = 'Not measured.';
+/** The size of logdrive's cluster in every comparison. */
+const PAIRED_NODES = 3;
 
-const PEER_COLUMNS: Readonly<Record<Exclude<RatioName, typeof FAILOVER>, string>> = {
+const PEER_COLUMNS: Readonly<Record<Exclude<RatioName, typeof FAILOVER | JobRatioName>, string>> = {
   'produce 100 B': 'Batches',
   'produce 1 KiB': 'Batches, 1 KiB',
   'consume 100 B': 'Reading',
@@ -21,7 +25,7 @@ const PEER_COLUMNS: Readonly<Record<Exclude<RatioName, typeof FAILOVER>, string>
   'one in flight p50, cold': 'p50, cold',
   singles: '200 connections',
   'HTTP POST': 'HTTP',
-  work: 'Jobs',
+  work: 'Bulk jobs',
   '100 partitions': '100 partitions',
   '1,000 partitions': '1,000',
 };
@@ -38,7 +42,7 @@ export function renderPage(page: string, measured: readonly Measured[]): string 
   const peers = measured.filter((each): each is Measured<PeerStep> => 'peer' in each.step);
   const blocks: (readonly [name: string, text: string])[] = [
     ['machine', machineText(measured.map(({ result }) => result))],
-    ...SECTIONS.map((name) => [name, ownTable(own.filter(({ step }) => step.section === name))] as const),
+    ...SECTIONS.map((name) => [name, sectionText(own.filter(({ step }) => step.section === name))] as const),
     ['ratios', ratioTable(peers)],
     ['peers', peerTable(peers)],
   ];
@@ -65,6 +69,34 @@ function machineText(results: readonly Result[]): string {
   if (origins.length > 1) throw new Error(`the results mix commits or machines: ${origins.join('; ')}`);
   const flushes = results.map(({ diskLimit }) => diskLimit.flush4KiBMsP50);
   return `Measured at ${origins[0]}.\nA durable 4 KiB write to its disk takes ${summary(flushes, 'ms')}.`;
+}
+
+function sectionText(measured: readonly Measured<OwnStep>[]): string {
+  const withRows = measured.filter(({ step }) => step.rows.length > 0);
+  const tables = [...(withRows.length > 0 ? [ownTable(withRows)] : []), ...pairTables(measured)];
+  return tables.length === 0 ? NOT_MEASURED : tables.join('\n\n');
+}
+
+/** One table for each other system, below a line with the durability of both sides. */
+function pairTables(measured: readonly Measured<OwnStep>[]): string[] {
+  const all = measured.flatMap(({ step, result: { ratios = [], machine } }) =>
+    ratios.map((ratio) => ({ ratio, command: `\`${step.command}\``, fileSystem: machine.fileSystem })),
+  );
+  return [...new Set(all.map(({ ratio }) => ratio.client))].map((client) => {
+    const own = all.filter(({ ratio }) => ratio.client === client);
+    const commands = [...new Set(own.map(({ command }) => command))].join(', ');
+    const rows = own.map(({ ratio }) => [
+      ratio.work,
+      ...[ratio.logdriveMedian, ratio.peerMedian].map((value) => summary([value], ratio.unit)),
+      speedup(ratio),
+    ]);
+    return [
+      `**${client}** on ${own[0]!.ratio.peer}.`,
+      `logdrive: ${durabilityOf(PAIRED_NODES, own[0]!.fileSystem)}. Measured with ${commands}.`,
+      '',
+      table(['Load', 'logdrive', client, "logdrive's advantage"], rows),
+    ].join('\n');
+  });
 }
 
 function ownTable(measured: readonly Measured<OwnStep>[]): string {
@@ -116,7 +148,7 @@ function peerTable(measured: readonly Measured<PeerStep>[]): string {
 }
 
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  if (rows.length === 0) return 'Not measured.';
+  if (rows.length === 0) return NOT_MEASURED;
   const line = (cells: readonly string[]): string => `|${cells.map((cell) => cell && ` ${cell} `).join('|')}|`;
   return [line(head), `|${'---|'.repeat(head.length)}`, ...rows.map(line)].join('\n');
 }

@@ -1,10 +1,10 @@
 /**
  * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the plan takes about half an hour on two cores.
+ * that the plan takes about 25 minutes on two cores.
  */
 
-/** The marked sections of the page that hold figures of logdrive alone. */
-export const SECTIONS = ['log', 'jobs', 'scale', 'operations'] as const;
+/** The marked sections of the page. Each shows the rows of its steps, and then their ratios to other systems. */
+export const SECTIONS = ['queues', 'delays', 'log', 'jobs', 'scale', 'operations'] as const;
 
 /** The label of a row, and the names of the figures that it shows. */
 export type Row = readonly [label: string, ...figures: string[]];
@@ -22,7 +22,7 @@ export interface OwnStep extends Command {
 }
 
 export interface PeerStep extends Command {
-  /** The short name of the other system. Its version comes from the result. */
+  /** The other system and its durability, in short. Its version comes from the result. */
   readonly peer: string;
 }
 
@@ -36,71 +36,97 @@ function peer(name: string, seconds: number, command: string): PeerStep {
   return { peer: name, seconds, command };
 }
 
-function mixedRows(rate: string, label: string): Row[] {
-  return [
-    [`${label}: CPU in use`, `${rate}: CPU of all processes`],
-    ['p99: consumer group; job', `${rate}: record to a consumer of a group, p99`, `${rate}: job to its handler, p99`],
-    [
-      'p99: stream reader; HTTP POST',
-      `${rate}: record to the reader of its stream, p99`,
-      `${rate}: HTTP POST until its response, p99`,
-    ],
-  ];
+function delayRow(label: string, figure: string): Row {
+  return [label, figure, `${figure}, in floors`];
 }
 
 export const PLAN: readonly Step[] = [
-  own('log', 14, 'produce --repeats 3', ['Batched appends', 'acknowledged']),
-  own('log', 16, 'produce --size 1024 --records 200000 --repeats 3', ['Batched appends, 1 KiB', 'acknowledged values']),
+  own('queues', 115, 'peers --only bullmq --seconds 1'),
+  own('queues', 135, 'peers --only pg-boss --seconds 1'),
+  own(
+    'delays',
+    110,
+    'delays --megabytes 40 --seconds 1',
+    delayRow('One `append()` at a time, p50', 'lone append, p50'),
+    delayRow('`producer.send()` at 100 records/s, p50', 'steady send(), p50'),
+    delayRow('500 callers that await `append()`, p50', '500 callers, p50'),
+    delayRow('20 appends/s beside a bulk load on 12 partitions, p50', 'beside a bulk load, p50'),
+    delayRow('The same, p90', 'beside a bulk load, p90'),
+    ['Rate of that bulk load', 'bulk load'],
+  ),
+  own('log', 18, 'produce --repeats 3', ['Batched appends', 'acknowledged']),
+  own('log', 14, 'produce --size 1024 --records 100000 --repeats 3', ['Batched appends, 1 KiB', 'acknowledged values']),
   own(
     'log',
-    28,
-    'latency --seconds 1.5 --repeats 3',
+    30,
+    'latency --seconds 1 --repeats 3',
     ['One append at a time, p50; p99', 'append() p50', 'append() p99'],
     ['Cold, p50', 'append() p50, cold'],
   ),
-  own(
-    'log',
-    13,
-    'singles --seconds 2 --repeats 3',
-    ['200 connections, one append in flight each', 'acknowledged, 200 connections'],
-    ['Cold', 'acknowledged, cold'],
-  ),
-  own('log', 12, 'http --seconds 2 --repeats 3', ['HTTP POST, 100 connections', 'POST of one record, 100 connections']),
-  own('log', 32, 'rate --rate 10000 --seconds 3', [
+  own('log', 15, 'singles --seconds 2 --repeats 3', [
+    '200 connections, one append in flight each',
+    'acknowledged, 200 connections',
+  ]),
+  own('log', 15, 'http --seconds 2 --repeats 3', ['HTTP POST, 100 connections', 'POST of one record, 100 connections']),
+  own('log', 32, 'rate --rate 10000 --seconds 2', [
     'Producer to consumer, p50; p99',
     '10,000 records/s, due to consumed, p50',
     '10,000 records/s, due to consumed, p99',
   ]),
-  own('log', 12, 'consume --repeats 3', ['Reading by record; by batch', 'for await (record)', 'batches()']),
-  own('jobs', 24, 'work --records 100000 --repeats 3', ['Jobs appended and completed, 150 handlers', 'settled']),
-  own('jobs', 35, 'job-start', [
-    'Append to start at 250 jobs/s, p50; p99',
-    'append to start, p50',
-    'append to start, p99',
-  ]),
-  own('operations', 28, 'failover --kills 7 --seconds 2', [
+  own('log', 15, 'consume --repeats 3', ['Reading by record; by batch', 'for await (record)', 'batches()']),
+  own('operations', 22, 'failover --kills 5 --seconds 2', [
     'Pause in appends after SIGKILL of the leader',
     'longest time between two acks',
   ]),
-  peer('NATS, flushed', 85, 'peers --only nats-always --seconds 1'),
-  peer('NATS', 150, 'peers --only nats --seconds 1 --kills 1'),
-  peer('Kafka', 255, 'peers --only kafka --seconds 1 --kills 1'),
-  peer('Redis', 85, 'peers --only redis --seconds 0.5'),
-  peer('etcd', 70, 'peers --only etcd --seconds 1 --kills 1'),
-  peer('NATS, flushed', 135, 'peers --only nats-always --partitions 1000 --seconds 2 --repeats 2'),
-  peer('NATS', 115, 'peers --only nats --partitions 1000 --seconds 2 --repeats 2'),
-  peer('Kafka', 135, 'peers --only kafka --partitions 1000 --seconds 2 --repeats 2'),
+  own('operations', 35, 'memory', [
+    'Node memory, idle; while appending 2 GB',
+    'idle, a node',
+    'while appending, a node',
+  ]),
   own(
     'operations',
     35,
-    'mirror --megabytes 100 --seconds 3 --topics 100',
+    'mirror --megabytes 100 --seconds 2 --topics 100',
     ['Mirror: CPU time per 100 MB', 'processor time per 100 MB'],
     ['Lag at 10,000 records/s, p99', 'lag, p99'],
     ['One round of state, 50 ms round trip', 'round of state'],
   ),
+  peer('NATS, flushed', 80, 'peers --only nats-always --seconds 0.7'),
+  peer('NATS, not flushed', 130, 'peers --only nats --seconds 0.7 --kills 1'),
+  peer('Redis, flushed, no replica', 55, 'peers --only redis --seconds 0.5'),
+  peer('Kafka, not flushed', 240, 'peers --only kafka --seconds 1 --repeats 2 --kills 1'),
+  own('jobs', 14, 'job-result --jobs 25 --repeats 3', [
+    '`enqueue()` to `result()` on an idle cluster',
+    'enqueue to result',
+  ]),
+  own('jobs', 30, 'urgent', [
+    'An urgent job behind a million: enqueue to start; jobs that start first, at most',
+    'enqueue to handler',
+    'jobs that started first, at most',
+  ]),
+  own(
+    'jobs',
+    70,
+    'reminders --ordered 1 --kills 1',
+    ['A million named reminders with ordered keys: added memory, largest node', 'memory beyond an idle node'],
+    ['SIGKILL of their leader to the next job', 'kill to first job'],
+  ),
+  own('queues', 15, 'job-list'),
+  own(
+    'operations',
+    20,
+    'backup --gigabytes 0.4 --repeats 1',
+    ['0.4 GB: full backup; increment with 1% new records', '0.4 GB, full backup', '0.4 GB, increment'],
+    ['Bytes of the increment, relative to the full backup', '0.4 GB, bytes of the increment'],
+    [
+      'Peak memory of a full backup of 0.1 GB; of 0.4 GB',
+      '0.1 GB, peak memory of the full backup',
+      '0.4 GB, peak memory of the full backup',
+    ],
+  ),
   own(
     'scale',
-    42,
+    50,
     'streams --records 200000 --reads 1000 --subscribers 1000 --seconds 2',
     ['A million streams: memory per stream', 'memory of a stream'],
     ['Batched appends to random streams, 256 B', 'appended at random'],
@@ -108,54 +134,11 @@ export const PLAN: readonly Step[] = [
     ['Delivery at 10,000 records/s, p99', 'due to delivered, p99'],
     ['Restart until all are indexed', 'restart of a node until all streams are there'],
   ),
-  own(
-    'scale',
-    65,
-    'topics --seconds 2 --warm 2',
-    ['100; 1,000 topics: batched appends', '100 topics, acknowledged', '1,000 topics, acknowledged'],
-    ['One append in flight per topic', '100 topics, one in flight on each', '1,000 topics, one in flight on each'],
-    ['Creating topics together, per topic', '1,000 topics, creating one'],
-  ),
-  own('operations', 25, 'memory', [
-    'Node memory, idle; while appending 2 GB',
-    'idle, a node',
-    'while appending, a node',
-  ]),
-  own('operations', 22, 'start --repeats 3', ['`npm start` to first acknowledgment', 'npm start, empty directory']),
-  own(
-    'log',
-    50,
-    'mixed --seconds 3',
-    ...mixedRows('light', 'Unsaturated, four loads at 50/s each'),
-    ...mixedRows('heavy', 'Saturated, at 250/s each'),
-  ),
-  own('jobs', 15, 'job', [
-    '`getJob()` beside a million waiting jobs, by id; by key',
-    'dead job with steps',
-    'oldest job by key',
-  ]),
-  own('log', 16, 'tls --repeats 3', ['Throughput with TLS, relative to plaintext', 'share']),
-  own('scale', 18, 'fanout --records 5000 --repeats 3', [
+  own('scale', 35, 'idle --seconds 10', ['1,000 idle partitions: share of a core per node', 'of one core, a node']),
+  own('log', 20, 'tls --repeats 3', ['Throughput with TLS, relative to plaintext', 'share']),
+  own('scale', 20, 'fanout --records 5000 --repeats 3', [
     'Deliveries to 1,000 subscribers',
     'delivered to 1000 subscribers of 1 nodes',
   ]),
-  own('jobs', 18, 'turns --jobs 100', [
-    'Start of a job beside a million of another key, p99',
-    'append to handler, p99',
-  ]),
-  own('scale', 30, 'idle --seconds 10', ['1,000 idle partitions: share of a core per node', 'of one core, a node']),
-  own('jobs', 40, 'urgent', [
-    'An urgent job behind a million: enqueue to start; jobs that start first, at most',
-    'enqueue to handler',
-    'jobs that started first, at most',
-  ]),
-  own(
-    'jobs',
-    90,
-    'reminders',
-    ['A million named reminders with keys: added memory, largest node', 'memory beyond an idle node'],
-    ['SIGKILL of their leader to the next job', 'kill to first job'],
-  ),
-  own('jobs', 300, 'failures', ['Node memory after a million failures with 4 KB stacks', 'memory, largest node']),
-  own('jobs', 80, 'failures --stack 0', ['Node memory after a million without stacks', 'memory, largest node']),
+  peer('NATS, not flushed', 115, 'peers --only nats --partitions 1000 --seconds 1 --repeats 2'),
 ];

@@ -1,56 +1,76 @@
-/** BullMQ on one Redis. Jobs are added in bulk, and removed when they are done. */
-import { inLanes, Settled, timed } from './pace.ts';
-import type { Driver } from './peer.ts';
+/** BullMQ on one Redis that flushes once a second, as BullMQ's users usually run it. */
+import { randomUUID } from 'node:crypto';
+import type { Driver, JobQueue, JobValue, PortSettings, QueuePeer, QueueSpec } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
-import type { RedisSettings } from './redis.ts';
+import { missingRedis, startRedis } from './redis.ts';
 
-const HANDLERS = 500;
-const JOBS_A_CALL = 500;
-const CALLS_IN_FLIGHT = 4;
+export const bullmq: QueuePeer = {
+  name: 'bullmq',
+  missing: async (tools) => [...missingRedis(), ...tools.missingPackages(['bullmq'])],
+  async start(context, tools, dir, env) {
+    const { settings, ...server } = await startRedis(context, dir, 'everysec', env);
+    return { ...server, clients: [{ label: `BullMQ ${tools.packageVersion('bullmq')}`, driver: 'bullmq', settings }] };
+  },
+};
 
 // The types of the library that are used here.
-interface Queue {
-  addBulk(jobs: readonly object[]): Promise<unknown>;
+interface Connected {
+  on(event: 'error', listener: (error: Error) => void): void;
   waitUntilReady(): Promise<unknown>;
   close(): Promise<void>;
 }
-interface Worker {
-  on(event: 'completed' | 'error', listener: () => void): void;
-  waitUntilReady(): Promise<unknown>;
-  close(): Promise<void>;
+interface Queue extends Connected {
+  add(name: string, data: JobValue, options: object): Promise<unknown>;
+  addBulk(jobs: readonly object[]): Promise<unknown>;
+  obliterate(): Promise<void>;
 }
 interface Library {
   readonly Queue: new (name: string, options: object) => Queue;
-  readonly Worker: new (name: string, handler: () => Promise<void>, options: object) => Worker;
+  readonly Worker: new (
+    name: string,
+    handler: (job: { data: JobValue }) => Promise<unknown>,
+    options: object,
+  ) => Connected;
 }
 
-export async function openBullmq({ port }: RedisSettings, tools: PeersDir): Promise<Driver> {
+export async function openBullmq({ port }: PortSettings, tools: PeersDir): Promise<Driver> {
   const library = await tools.load<Library>('bullmq');
-  const connection = { host: '127.0.0.1', port, maxRetriesPerRequest: null };
   return {
     // A queue is created by its first job.
     createTopic: async () => undefined,
-    async work(topic, { values, seconds }) {
-      const queue = new library.Queue(topic, { connection });
-      const worker = new library.Worker(topic, async () => undefined, { connection, concurrency: HANDLERS });
-      const settled = new Settled();
-      worker.on('completed', () => settled.add());
-      worker.on('error', () => undefined);
-      await Promise.all([queue.waitUntilReady(), worker.waitUntilReady()]);
-      const texts = values.map((value) => Buffer.from(value).toString('latin1'));
-      const opts = { removeOnComplete: true };
-      const result = await timed(async () => {
-        const { records } = await inLanes(CALLS_IN_FLIGHT, seconds, async (call) => {
-          const at = (n: number): string => texts[(call * JOBS_A_CALL + n) % texts.length]!;
-          await queue.addBulk(Array.from({ length: JOBS_A_CALL }, (_, n) => ({ name: 'j', data: at(n), opts })));
-          return JOBS_A_CALL;
-        });
-        return settled.all(records);
-      });
-      await worker.close();
-      await queue.close();
-      return result;
-    },
+    openQueue: (spec) => openQueue(library, port, spec),
     close: async () => undefined,
+  };
+}
+
+async function openQueue(library: Library, port: number, spec: QueueSpec): Promise<JobQueue> {
+  const { name, jobs, handlers, clients = 1 } = spec;
+  const connection = { host: '127.0.0.1', port };
+  const errors: Error[] = [];
+  const ready = async <T extends Connected>(part: T): Promise<T> => {
+    part.on('error', (error) => errors.push(error));
+    await part.waitUntilReady();
+    return part;
+  };
+  const queues = await Promise.all(
+    Array.from({ length: clients }, () => ready(new library.Queue(name, { connection }))),
+  );
+  const options = (): object => (jobs === 'named' ? { jobId: randomUUID() } : { removeOnComplete: jobs === 'plain' });
+  let worker: Connected | undefined;
+  return {
+    add: (value, client) => queues[client]!.add('job', value, options()),
+    addAll: (values) => queues[0]!.addBulk(values.map((data) => ({ name: 'job', data, opts: options() }))),
+    async work(handler) {
+      const settings = { connection, ...(handlers !== undefined && { concurrency: handlers }) };
+      worker = await ready(new library.Worker(name, async ({ data }) => handler(data), settings));
+    },
+    async drain() {
+      await worker?.close();
+      if (errors.length > 0) throw errors[0];
+    },
+    async remove() {
+      await queues[0]!.obliterate();
+      await Promise.all(queues.map((queue) => queue.close()));
+    },
   };
 }

@@ -4,7 +4,8 @@
  * which the bench kills.
  */
 import { openDriver } from './drivers.ts';
-import type { Driver, DriverName, GroupMembership, Offer } from './peer.ts';
+import { arriving, looping, oneAtATime } from './job-loads.ts';
+import type { Driver, DriverName, GroupMembership, JobQueue, Offer, QueueSpec } from './peer.ts';
 import { PeersDir } from './peers-dir.ts';
 import {
   Beat,
@@ -34,6 +35,11 @@ export interface ClientCalls {
   work: OnOpened<typeof work>;
   createPartitions: OnOpened<typeof createPartitions>;
   spread: OnOpened<typeof spread>;
+  openQueue(args: QueueSpec): Promise<void>;
+  looping: OnOpened<typeof looping>;
+  arriving: OnOpened<typeof arriving>;
+  oneAtATime: OnOpened<typeof oneAtATime>;
+  removeQueue(args: Record<string, never>): Promise<void>;
   startLoad(args: { topic: string; size: number; loops: number }): Promise<void>;
   gap(args: { watchMs: number; timeoutMs: number }): Promise<number>;
   stopLoad(args: Record<string, never>): Promise<void>;
@@ -45,8 +51,8 @@ export interface ClientCalls {
   close(args: Record<string, never>): Promise<void>;
 }
 
-/** Runs a kind of work with the open driver. */
-type OnOpened<F> = F extends (driver: Driver, args: infer A) => infer R ? (args: A) => R : never;
+/** Runs a kind of work with the open driver or queue. */
+type OnOpened<F> = F extends (opened: never, args: infer A) => infer R ? (args: A) => R : never;
 
 export interface CallMessage {
   readonly id: number;
@@ -59,6 +65,7 @@ export type AnswerMessage =
   | { readonly id: number; readonly error: string };
 
 let opened: Driver | undefined;
+let openedQueue: JobQueue | undefined;
 let load: SteadyLoad | undefined;
 let beat: Beat | undefined;
 const received: [partition: number, atMs: number][] = [];
@@ -66,6 +73,11 @@ const received: [partition: number, atMs: number][] = [];
 function driver(): Driver {
   if (opened === undefined) throw new Error('no driver is open');
   return opened;
+}
+
+function queue(): JobQueue {
+  if (openedQueue === undefined) throw new Error('no queue is open');
+  return openedQueue;
 }
 
 const CALLS: ClientCalls = {
@@ -80,6 +92,7 @@ const CALLS: ClientCalls = {
       'singlesOverHttp',
       'work',
       'spread',
+      'openQueue',
     ] as const;
     const offered = names.filter((each) => opened?.[each] !== undefined);
     return Object.fromEntries(offered.map((each) => [each, true]));
@@ -98,6 +111,16 @@ const CALLS: ClientCalls = {
   work: (args) => work(driver(), args),
   createPartitions: (args) => createPartitions(driver(), args),
   spread: (args) => spread(driver(), args),
+  async openQueue(args) {
+    openedQueue = await driver().openQueue?.(args);
+  },
+  looping: (args) => looping(queue(), args),
+  arriving: (args) => arriving(queue(), args),
+  oneAtATime: (args) => oneAtATime(queue(), args),
+  async removeQueue() {
+    await queue().remove();
+    openedQueue = undefined;
+  },
   async startLoad(args) {
     load = await SteadyLoad.start(driver(), args);
   },

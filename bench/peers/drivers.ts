@@ -12,6 +12,7 @@ const OPENERS: { readonly [K in DriverName]: () => Promise<Open> } = {
   platformatic: async () => (await import('./platformatic.ts')).openPlatformatic,
   redis: async () => (await import('./redis.ts')).openRedis,
   bullmq: async () => (await import('./bullmq.ts')).openBullmq,
+  'pg-boss': async () => (await import('./pg-boss.ts')).openPgBoss,
   amqplib: async () => (await import('./amqplib.ts')).openAmqplib,
   etcd: async () => (await import('./etcd.ts')).openEtcd,
 };

@@ -1,9 +1,21 @@
 /** logdrive as one of the compared systems: three nodes, used with its client library and over HTTP. */
-import { type Client, connect } from '../../src/client/index.ts';
+import { randomUUID } from 'node:crypto';
+import { type Client, connect, type Worker } from '../../src/client/index.ts';
+import { deadLettersOf, stepsTopicOf } from '../../src/protocol/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import type { BenchContext } from '../scenario.ts';
 import { closeAll, forEachBelow, inLanes, Settled, timed, untilTimeIsUp } from './pace.ts';
-import type { ClientSpec, Driver, ProduceLoad, RunningPeer, Sender, Throughput } from './peer.ts';
+import type {
+  ClientSpec,
+  Driver,
+  JobQueue,
+  JobValue,
+  ProduceLoad,
+  QueueSpec,
+  RunningPeer,
+  Sender,
+  Throughput,
+} from './peer.ts';
 
 const NODES = 3;
 const CREATE_MS_MAX = 30_000;
@@ -70,6 +82,7 @@ export async function openLogdrive(settings: LogdriveSettings): Promise<Driver> 
     produce: (topic, load) => produceAll(client, topic, load),
     consume: (topic, records) => readAll(client, topic, records),
     work: (topic, load) => workAll(client, topic, load),
+    openQueue: (spec) => openQueue(servers, spec),
     createPartitions: (name, partitions) =>
       forEachBelow(partitions, CREATED_AT_ONCE, (n) =>
         client.admin.createTopic({ name: `${name}-${n}`, replicas: servers.length }),
@@ -99,6 +112,32 @@ export async function openLogdrive(settings: LogdriveSettings): Promise<Driver> 
     async close() {
       await closeAll(senders);
       await client.close();
+    },
+  };
+}
+
+export async function openQueue(servers: readonly string[], spec: QueueSpec): Promise<JobQueue> {
+  const { name, jobs, handlers, clients = 1 } = spec;
+  const open = async () => {
+    const client = await connect([...servers], { requestTimeoutMs: CREATE_MS_MAX });
+    return { client, queue: await client.queue<JobValue>(name, jobs === 'plain' ? { history: false } : {}) };
+  };
+  const own = await open();
+  const producers = await Promise.all(Array.from({ length: clients }, open));
+  const jobOf = (value: JobValue) => (jobs === 'named' ? { value, name: randomUUID() } : { value });
+  let worker: Worker | undefined;
+  return {
+    add: (value, client) => producers[client]!.queue.enqueue(jobOf(value)),
+    addAll: (values) => producers[0]!.queue.enqueue(values.map(jobOf)),
+    async work(handler) {
+      worker = own.queue.work(({ value }) => handler(value), handlers === undefined ? {} : { concurrency: handlers });
+    },
+    drain: async () => worker?.drain(),
+    async remove() {
+      for (const topic of [name, stepsTopicOf(name), deadLettersOf(name, undefined)]) {
+        if (topic !== false) await own.client.admin.deleteTopic(topic);
+      }
+      await Promise.all([own, ...producers].map(({ client }) => client.close()));
     },
   };
 }

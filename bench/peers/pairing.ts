@@ -7,6 +7,7 @@ import { useOf } from '../bench-cluster.ts';
 import { type Figure, figureOf, type ProcessUse, type Ratio } from '../result.ts';
 import type { BenchContext } from '../scenario.ts';
 import { ClientProcess } from './client-process.ts';
+import { JOB_WORKS, warmUpQueue } from './job-rounds.ts';
 import type { ClientSpec, NamedSample, RatioName, RunningPeer } from './peer.ts';
 import type { PeersDir } from './peers-dir.ts';
 import { ratioOf } from './ratios.ts';
@@ -57,6 +58,11 @@ export class Pairing {
 
   async run(options: PairingOptions): Promise<void> {
     const { partitions, kills } = options;
+    if (this.#theirs.some(({ offer }) => offer.openQueue === true)) {
+      // Job queues have no partitions.
+      if (partitions === 0) await this.#runJobs(options);
+      return;
+    }
     const takesPart = ({ offer }: Contestant): boolean => partitions === 0 || offer.spread === true;
     await this.#warmUp([this.#ours]);
     await this.#warmUp(this.#theirs.filter(takesPart));
@@ -97,6 +103,13 @@ export class Pairing {
         return [ratioOf({ spec: figure, peer: system.label, client: spec.label, logdrive, theirs })];
       }),
     );
+  }
+
+  async #runJobs(options: PairingOptions): Promise<void> {
+    for (const client of [this.#ours, ...this.#theirs]) {
+      await this.#attempt(client, { name: 'warm-up' }, () => warmUpQueue(client));
+    }
+    await this.#rounds(JOB_WORKS, options);
   }
 
   /** Only the first client of a system finds its servers cold, so only its figure is kept. */

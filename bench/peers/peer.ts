@@ -47,6 +47,8 @@ export interface Driver {
   leader?(topic: string): Promise<number | undefined>;
   /** Appends for the given time, while workers of the same process settle each record. Resolves with the last one. */
   work?(topic: string, load: ProduceLoad): Promise<Throughput>;
+  /** Creates a job queue, and connects its clients. */
+  openQueue?(spec: QueueSpec): Promise<JobQueue>;
   /** Creates partitions for spread(), as many topics or streams as the system needs for them. */
   createPartitions?(name: string, partitions: number): Promise<void>;
   /** Keeps one record in flight on each of these partitions for the given time. */
@@ -56,6 +58,38 @@ export interface Driver {
   /** Reads as a consumer in a group until the process ends. Resolves when the library has joined. */
   joinGroup?(membership: GroupMembership, onRecord: (partition: number) => void): Promise<void>;
   close(): Promise<void>;
+}
+
+export interface QueueSpec {
+  readonly name: string;
+  /**
+   * 'plain': no names, and no results. 'named': each job has a unique name, and its result is stored. 'default': no
+   * option is given to the queue, its jobs or its worker.
+   */
+  readonly jobs: 'plain' | 'named' | 'default';
+  /** How many jobs may run at a time. It is given unless `jobs` is 'default'. */
+  readonly handlers?: number;
+  /** Clients that add jobs, each with its own connections. The worker has another. Default: 1. */
+  readonly clients?: number;
+}
+
+export interface JobValue {
+  readonly n: number;
+  readonly text: string;
+}
+
+export interface JobQueue {
+  /** Limits the waiting jobs if the worker is so slow that the backlog of a load would take minutes. */
+  readonly backlogMax?: number;
+  /** Resolves when the job is acknowledged. */
+  add(job: JobValue, client: number): Promise<unknown>;
+  addAll(jobs: readonly JobValue[]): Promise<unknown>;
+  /** Starts the worker. The handler returns the job's result, or a promise of it. */
+  work(handler: (job: JobValue) => unknown): Promise<void>;
+  /** Ends the worker. Resolves when the completions of its jobs are acknowledged. */
+  drain(): Promise<void>;
+  /** Deletes the queue, and closes its clients. */
+  remove(): Promise<void>;
 }
 
 export interface GroupMembership {
@@ -76,7 +110,10 @@ export interface Throughput {
 
 /** The methods of an opened driver. */
 export type Offer = Partial<
-  Record<'sender' | 'produce' | 'consume' | 'httpRequest' | 'leader' | 'singlesOverHttp' | 'work' | 'spread', true>
+  Record<
+    'sender' | 'produce' | 'consume' | 'httpRequest' | 'leader' | 'singlesOverHttp' | 'work' | 'spread' | 'openQueue',
+    true
+  >
 >;
 
 /** Name of the driver, for the client process. */
@@ -89,6 +126,7 @@ export type DriverName =
   | 'kafka-java'
   | 'redis'
   | 'bullmq'
+  | 'pg-boss'
   | 'amqplib';
 
 export interface ClientSpec {
@@ -112,7 +150,19 @@ export type RatioName =
   | 'HTTP POST'
   | 'work'
   | 'failover gap'
+  | JobRatioName
   | PartitionsName;
+
+export type JobRatioName =
+  | '50 awaiting callers, 50 handlers'
+  | '50 awaiting callers, 50 handlers, names and results'
+  | '50 awaiting callers, 10 handlers, names and results'
+  | '50 awaiting callers, default settings'
+  | 'independent arrivals: time to start, p50'
+  | 'independent arrivals: time to start, p99'
+  | 'independent arrivals: CPU time per job'
+  | 'one named enqueue at a time, p50'
+  | 'bulk: lists of 500, 500 handlers';
 
 /** The name of the ratio for a number of busy partitions, such as '1,000 partitions'. */
 export type PartitionsName = `${string} partitions`;
@@ -144,4 +194,21 @@ export interface Peer {
   missing(tools: PeersDir): Promise<string[]>;
   /** Starts the system in a new directory below that of the context. */
   start(context: BenchContext, tools: PeersDir, dir: string): Promise<RunningPeer>;
+}
+
+export type Environment = Readonly<Record<string, string>>;
+
+export interface PortSettings {
+  readonly port: number;
+}
+
+/** A system of one server, without its client libraries. */
+export interface StartedServer extends Pick<RunningPeer, 'label' | 'look'> {
+  readonly settings: PortSettings;
+}
+
+/** A job queue on one server. Its one client has PortSettings. */
+export interface QueuePeer extends Peer {
+  /** @param env Added to the server's environment. */
+  start(context: BenchContext, tools: PeersDir, dir: string, env?: Environment): Promise<RunningPeer>;
 }

@@ -6,7 +6,7 @@ import { freePorts } from '../../bin/crash-lab/free-ports.ts';
 import { listens, ProcessGroup } from '../process-group.ts';
 import type { BenchContext } from '../scenario.ts';
 import { inLanes, timed } from './pace.ts';
-import type { Driver, Peer, RunningPeer } from './peer.ts';
+import type { Driver, Environment, Peer, PortSettings, StartedServer } from './peer.ts';
 import { missingOnPath, onPath, type PeersDir } from './peers-dir.ts';
 import { startServers, versionOf } from './servers.ts';
 
@@ -14,44 +14,50 @@ const READY_MS_MAX = 20_000;
 /** Commands in flight on one connection. The library sends those of one event-loop tick together. */
 const COMMANDS_IN_FLIGHT = 1_000;
 const READ_RECORDS = 5_000;
-
-export interface RedisSettings {
-  readonly port: number;
-}
+const DURABILITY = { always: 'flushed', everysec: 'flushed once a second' } as const;
 
 export const redis: Peer = {
   name: 'redis',
-  missing: async (tools) => [
-    ...missingOnPath('redis-server', 'a package of the system, such as Debian redis-server'),
-    ...tools.missingPackages(['redis', 'bullmq']),
-  ],
-  start,
+  missing: async (tools) => [...missingRedis(), ...tools.missingPackages(['redis'])],
+  async start(context, tools, dir) {
+    const { settings, ...server } = await startRedis(context, dir, 'always');
+    return {
+      ...server,
+      clients: [{ label: `node-redis ${tools.packageVersion('redis')}`, driver: 'redis', settings }],
+    };
+  },
 };
 
-async function start(context: BenchContext, tools: PeersDir, dir: string): Promise<RunningPeer> {
-  const [port] = await freePorts(1);
+export function missingRedis(): string[] {
+  return missingOnPath('redis-server', 'a package of the system, such as Debian redis-server');
+}
+
+export async function startRedis(
+  context: BenchContext,
+  dir: string,
+  appendfsync: keyof typeof DURABILITY,
+  env: Environment = {},
+): Promise<StartedServer> {
+  const [port] = (await freePorts(1)) as [number];
   const program = onPath('redis-server')!;
   const server = new ProcessGroup(context.cleanup, {
     name: 'redis',
     program,
     cwd: dir,
+    env,
     args: [
       ...['--port', String(port), '--bind', '127.0.0.1', '--dir', dir, '--save', '', '--daemonize', 'no'],
-      ...['--appendonly', 'yes', '--appendfsync', 'always'],
+      ...['--appendonly', 'yes', '--appendfsync', appendfsync],
     ],
   });
   const { look } = await startServers(context, [server], {
-    isReady: () => () => listens(port!),
+    isReady: () => () => listens(port),
     timeoutMs: READY_MS_MAX,
   });
   const version = await versionOf(context, program);
-  const settings: RedisSettings = { port: port! };
   return {
-    label: `Redis ${version}, one process, appendfsync always: flushed, not replicated`,
-    clients: [
-      { label: `node-redis ${tools.packageVersion('redis')}`, driver: 'redis', settings },
-      { label: `BullMQ ${tools.packageVersion('bullmq')}`, driver: 'bullmq', settings },
-    ],
+    label: `Redis ${version}, one process, appendfsync ${appendfsync}: ${DURABILITY[appendfsync]}, not replicated`,
+    settings: { port },
     look,
   };
 }
@@ -70,7 +76,7 @@ interface Library {
 /** An id and its fields, in the format of XRANGE. */
 type Entry = readonly [string, readonly string[]];
 
-export async function openRedis({ port }: RedisSettings, tools: PeersDir): Promise<Driver> {
+export async function openRedis({ port }: PortSettings, tools: PeersDir): Promise<Driver> {
   const { createClient } = await tools.load<Library>('redis');
   const open = async (): Promise<Client> => {
     const client = createClient({ socket: { host: '127.0.0.1', port } });

@@ -24,6 +24,15 @@ const SPECS: Readonly<Record<RatioName, Spec>> = {
   'HTTP POST': { unit: 'requests/s', better: 'higher' },
   work: { unit: 'records/s', better: 'higher' },
   'failover gap': { unit: 'ms', better: 'lower' },
+  '50 awaiting callers, 50 handlers': { unit: 'jobs/s', better: 'higher' },
+  '50 awaiting callers, 50 handlers, names and results': { unit: 'jobs/s', better: 'higher' },
+  '50 awaiting callers, 10 handlers, names and results': { unit: 'jobs/s', better: 'higher' },
+  '50 awaiting callers, default settings': { unit: 'jobs/s', better: 'higher' },
+  'independent arrivals: time to start, p50': { unit: 'ms', better: 'lower' },
+  'independent arrivals: time to start, p99': { unit: 'ms', better: 'lower' },
+  'independent arrivals: CPU time per job': { unit: 'ms', better: 'lower' },
+  'one named enqueue at a time, p50': { unit: 'ms', better: 'lower' },
+  'bulk: lists of 500, 500 handlers': { unit: 'jobs/s', better: 'higher' },
 };
 
 export function specOf(name: RatioName): Spec {

@@ -7,6 +7,7 @@ import { backup } from './backup.ts';
 import { badClients } from './bad-clients.ts';
 import { codec } from './codec.ts';
 import { consume } from './consume.ts';
+import { delays } from './delays.ts';
 import { durableStreams } from './durable-streams.ts';
 import { failover } from './failover.ts';
 import { failures } from './failures.ts';
@@ -87,6 +88,7 @@ export const SCENARIOS: readonly Scenario[] = [
   badClients,
   durableStreams,
   peers,
+  delays,
   takeover,
   jobList,
 ];

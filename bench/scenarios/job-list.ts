@@ -6,11 +6,12 @@ import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { connectTo } from '../load.ts';
+import { bullmq } from '../peers/bullmq.ts';
 import { PEER_TEXTS } from '../peers/index.ts';
 import { Settled } from '../peers/pace.ts';
-import { missingOnPath, PeersDir } from '../peers/peers-dir.ts';
+import type { PortSettings } from '../peers/peer.ts';
+import { PeersDir } from '../peers/peers-dir.ts';
 import { ratioOf } from '../peers/ratios.ts';
-import { type RedisSettings, redis } from '../peers/redis.ts';
 import { type Figure, figureOf, type Ratio } from '../result.ts';
 import { type BenchContext, defineScenario, type Scenario } from '../scenario.ts';
 
@@ -29,6 +30,8 @@ interface Value {
 
 interface Side {
   readonly label: string;
+  /** The server behind the library, with its durability. */
+  readonly server: string;
   add(values: readonly Value[]): Promise<unknown>;
   /** Runs this many jobs, which are all that the queue has. */
   complete(count: number): Promise<void>;
@@ -47,7 +50,7 @@ export const jobList: Scenario = defineScenario({
   texts: { 'peers-dir': PEER_TEXTS['peers-dir'] },
   async run(context, { count, backlog, size, repeats }, texts) {
     const tools = new PeersDir(resolve(texts['peers-dir']!));
-    const missing = [...missingOnPath('redis-server', 'a package of the system'), ...tools.missingPackages(['bullmq'])];
+    const missing = await bullmq.missing(tools);
     const sides = [await openLogdrive(context)];
     if (missing.length === 0) sides.push(await openBullmq(context, tools));
     const total = backlog + count;
@@ -77,7 +80,7 @@ export const jobList: Scenario = defineScenario({
       );
       const [logdrive, theirs] = samples as [number[], number[]?];
       if (theirs === undefined) continue;
-      const pairs = { peer: 'Redis', client: sides[1]!.label, logdrive, theirs };
+      const pairs = { peer: sides[1]!.server, client: sides[1]!.label, logdrive, theirs };
       ratios.push(ratioOf({ spec: { ...spec, target: TARGET_RATIO }, ...pairs }));
     }
     return {
@@ -96,6 +99,7 @@ async function openLogdrive(context: BenchContext): Promise<Side> {
   const queue = await client.queue<Value>(QUEUE);
   return {
     label: 'logdrive',
+    server: durabilityOf(NODES, context.machine.fileSystem),
     add: (values) => queue.enqueue(values.map((value) => ({ value }))),
     async complete(count) {
       const settled = new Settled();
@@ -131,14 +135,15 @@ interface Library {
 async function openBullmq(context: BenchContext, tools: PeersDir): Promise<Side> {
   const dir = join(context.dir, 'redis');
   await mkdir(dir);
-  const { clients } = await redis.start(context, tools, dir);
-  const { label, settings } = clients.find(({ driver }) => driver === 'bullmq')!;
-  const connection = { host: '127.0.0.1', port: (settings as RedisSettings).port };
+  const { label: server, clients } = await bullmq.start(context, tools, dir);
+  const { label, settings } = clients[0]!;
+  const connection = { host: '127.0.0.1', port: (settings as PortSettings).port };
   const library = await tools.load<Library>('bullmq');
   const queue = new library.Queue(QUEUE, { connection });
   context.cleanup.defer('the queue of BullMQ', () => queue.close());
   return {
     label,
+    server,
     add: (values) => queue.addBulk(values.map((data) => ({ name: 'j', data }))),
     async complete(count) {
       const settled = new Settled();

@@ -22,7 +22,7 @@ const NOTES = [
 
 export const peers: Scenario = defineScenario({
   name: 'peers',
-  description: 'Kafka, NATS, etcd, Redis and RabbitMQ: the same work in the same run, as ratios.',
+  description: 'BullMQ, pg-boss, Kafka, NATS, etcd, Redis and RabbitMQ: the same work in the same run, as ratios.',
   options: {
     seconds: { default: 1.5, least: 0.1, description: 'duration of each measurement in seconds' },
     repeats: { default: 3, least: 1, description: 'pairs of measurements, after one that is not counted' },

@@ -102,7 +102,7 @@ export class Relay {
       return;
     }
     const write = (): void => {
-      if (to.destroyed || to.write(chunk)) return;
+      if (to.destroyed || to.write(chunk) || from.isPaused()) return;
       from.pause();
       to.once('drain', () => from.resume());
     };

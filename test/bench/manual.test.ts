@@ -68,6 +68,26 @@ describe('the page', () => {
     expect(block(page, 'peers').slice(2)).toEqual(['| `peers --only other` | Other 1.2 | 3,000 ms; 80 ms |']);
   });
 
+  test("shows both sides of a job queue's loads below their durability, with all ratios in one direction", () => {
+    const sides = { peer: 'Store 7, not flushed', client: 'Jobs 5', logdrive: [4], theirs: [2] };
+    const measured = [
+      { command: 'peers --only jobs', spec: { name: 'bulk', unit: 'jobs/s', better: 'higher' } as const },
+      { command: 'job-list', spec: { name: 'listing', unit: 'ms', better: 'lower' } as const },
+    ].map(({ command, spec }) => ({
+      step: { ...stepOf(command), section: 'queues' as const },
+      result: resultOf([], { ratios: [ratioOf({ ...sides, spec })] }),
+    }));
+    expect(block(renderPage(PAGE, measured), 'queues')).toEqual([
+      '**Jobs 5** on Store 7, not flushed.',
+      'logdrive: fsync on a majority of 3 nodes. Measured with `peers --only jobs`, `job-list`.',
+      '',
+      "| Load | logdrive | Jobs 5 | logdrive's advantage |",
+      '|---|---|---|---|',
+      '| bulk | 4 jobs/s | 2 jobs/s | 2 |',
+      '| listing | 4 ms | 2 ms | **0.5** |',
+    ]);
+  });
+
   test('joins the steps that measure one system and client in one row', () => {
     const measured = ['produce 100 B', '1,000 partitions'].map((name, at) => {
       const spec = { name, unit: 'records/s', better: 'higher' } as const;
@@ -106,11 +126,17 @@ describe('a run of the plan', () => {
   afterEach(() => rm(out, { recursive: true }));
 
   /** Each step takes 10 s and stores a result. @returns the steps that ran, with their time limits. */
-  async function run(outcomes: Record<string, Outcome>, machine: Machine = MACHINE, budgetMs = 100_000) {
+  async function run(
+    outcomes: Record<string, Outcome>,
+    machine: Machine = MACHINE,
+    budgetMs = 100_000,
+    again?: OwnStep[],
+  ) {
     const ran: string[] = [];
     await measurePlan(plan, {
       out,
       budgetMs,
+      again,
       nowMs: () => ran.length * 10_000,
       machine: async () => machine,
       log: () => undefined,
@@ -129,6 +155,13 @@ describe('a run of the plan', () => {
     expect(await run({ a: 'interrupted' })).toEqual(['a 30000']);
     expect(await run({})).toEqual(['a 30000', 'b 30000']);
     expect((await loadMeasured(plan, out)).map(({ step }) => step)).toEqual(plan);
+  });
+
+  test('repeats a stored step alone, but not at another commit', async () => {
+    await run({ a: 'failed' });
+    await expect(run({}, { ...MACHINE, commit: '1234567' }, 100_000, [plan[1]!])).rejects.toThrow('has results of');
+    expect(await run({}, MACHINE, 100_000, [plan[1]!])).toEqual(['b 30000']);
+    expect((await loadMeasured(plan, out)).map(({ step }) => step.command)).toEqual(['b', 'c']);
   });
 
   test('keeps to its time', async () => {

@@ -9,6 +9,7 @@ const REAL_TIME: readonly string[] = [
   'test/bench/manual.test.ts',
   'test/bench/peers.test.ts',
   'test/bench/run.long.test.ts',
+  'test/bench/volume.test.ts',
   'test/bin/backup/s3-store.test.ts',
   'test/bin/cli/child-program.test.ts',
   'test/bin/client-package.test.ts',
