@@ -22,6 +22,7 @@ import {
 import { asLogError } from './connection/requests.ts';
 import type { PartitionRef } from './connection/topic-directory.ts';
 import { type Enqueued, type EnqueueOptions, jobOptionsOf, type NewJob } from './enqueue.ts';
+import type { MergeKind } from './producer/merging.ts';
 import type { OneShotAppends } from './producer/one-shot.ts';
 import type { SenderHost } from './producer/partition-sender.ts';
 import type { Encoder } from './records/codec.ts';
@@ -128,7 +129,7 @@ export class JobList<V, K> {
   async #sendUnanswered(router: Router, topic: TopicInfo): Promise<readonly LogError[]> {
     let sends: readonly (() => Promise<void>)[];
     try {
-      sends = this.#partsOf(router, topic).map((part) => this.#prepare(part));
+      sends = this.#partsOf(router, topic).map((part) => this.#prepare(topic, part));
     } catch (error) {
       return [asLogError(error)];
     }
@@ -154,7 +155,7 @@ export class JobList<V, K> {
   }
 
   /** Encodes the batch of a partition, and returns the function that sends it. */
-  #prepare({ refs, jobs }: Part): () => Promise<void> {
+  #prepare(topic: TopicInfo, { refs, jobs }: Part): () => Promise<void> {
     const { oneShots, pool } = this.#host;
     const signal = this.#signal;
     const limitBytes = pool.limits?.recordBytesMax ?? Number.POSITIVE_INFINITY;
@@ -164,7 +165,8 @@ export class JobList<V, K> {
     // metadata cannot tell that, because it may predate them.
     const isReleased = !this.#isList && isReleasedForm({ streams: true }, { key: record.key, ...options });
     const batch = isReleased ? encodeBatch([record], this.#host) : this.#batchOf(jobs);
-    const how = isReleased ? { signal, job: options } : { signal, isJobList: true };
+    const jobKind = this.#isList ? undefined : mergeKindOf(topic, jobs[0]!);
+    const how = isReleased ? { signal, jobKind, job: options } : { signal, jobKind, isJobList: true };
     return async () => {
       const answers = await answersOf(oneShots.append(refs, batch, jobs.length, how)).catch((error: LogError) => {
         const refused = jobs[Number.parseInt(error.details.records ?? '', 10)];
@@ -221,6 +223,13 @@ function encodeJob<V, K>(
   const record = ownedCopy(scratch);
   const options = jobOptionsOf(job, record.key, host.platform.clock.nowMs(), common);
   return { index, record, options, target: content.partition ?? routingKeyOf({ key: record.key, name }) };
+}
+
+/** If the metadata is outdated, the node refuses the jobs that it cannot take together. */
+function mergeKindOf(topic: TopicInfo, { record, options }: JobRecord): MergeKind | undefined {
+  if (!isReleasedForm(topic, { key: record.key, ...options })) return 'job-options';
+  if (options.name === undefined) return 'plain-jobs';
+  return options.replace === true ? undefined : 'released-names';
 }
 
 /**

@@ -113,7 +113,8 @@ describe('a signal', () => {
     const { world, cluster, client, partition } = await scene();
     cluster.incoming = (_, { message }) => message.kind === 'append';
     const topic = client.topic('orders', utf8);
-    const first = Array.from({ length: 64 }, () => outcomeOf(topic.append({ value: 'a' })));
+    // These are too large to be merged, so they occupy all producers.
+    const first = Array.from({ length: 64 }, () => outcomeOf(topic.append({ value: 'a'.repeat(70_000) })));
     const controller = new AbortController();
     const outcome = outcomeOf(topic.append({ value: 'b' }, { signal: controller.signal }));
     await world.settle();

@@ -238,15 +238,14 @@ describe('single appends', () => {
 
   test('concurrent calls use a limited number of producers, and fail independently', async () => {
     const { world, cluster, client, partition } = await scene();
-    let seen = 0;
     cluster.incoming = (session, frame) => {
-      if (frame.message.kind !== 'append' || seen++ !== 10) return false;
+      if (frame.message.kind !== 'append' || !Buffer.from(frame.payload).includes('<10>')) return false;
       session.nack(frame.message.requestId, 'STORAGE_CORRUPT');
       return true;
     };
     const topic = client.topic('orders', utf8);
     const outcomes = await world.run(
-      Promise.all(Array.from({ length: 300 }, (_, at) => outcomeOf(topic.append({ value: `${at}` })))),
+      Promise.all(Array.from({ length: 300 }, (_, at) => outcomeOf(topic.append({ value: `<${at}>` })))),
     );
     expect(outcomes.filter((outcome) => outcome === 'ok')).toHaveLength(299);
     expect(outcomes.filter((outcome) => outcome === 'STORAGE_CORRUPT none')).toHaveLength(1);

@@ -30,7 +30,8 @@ test('an aborted waiting append immediately frees its memory', async () => {
   const { world, cluster, client } = await scene();
   cluster.incoming = (_, { message }) => message.kind === 'append';
   const topic = client.topic('orders', utf8);
-  const sent = Array.from({ length: 64 }, () => outcomeOf(topic.append({ value: 'a' })));
+  // These are too large to be merged, so they occupy all producers.
+  const sent = Array.from({ length: 64 }, () => outcomeOf(topic.append({ value: 'a'.repeat(70_000) })));
   const callers = Array.from({ length: 33 }, () => new AbortController());
   const value = 'b'.repeat(1_000_000);
   const waiting = callers.map(({ signal }) => outcomeOf(topic.append({ value }, { signal })));

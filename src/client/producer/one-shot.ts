@@ -1,28 +1,23 @@
 /**
- * append() and appendBatch(): each call sends one batch immediately, and retries do not duplicate it. For that the
- * batch belongs to one of a small pool of internal producers, with one batch in flight each, so that calls do not wait
- * for each other and do not fail together. The order of concurrent calls is not defined.
+ * append(), appendBatch() and enqueue(): no call lingers, and retries do not duplicate it. For that its batch belongs
+ * to one of a small pool of internal producers (slot-pool.ts), so that calls do not wait for each other's responses and
+ * do not fail together. Concurrent calls are merged. They are sent in order, but a retry can change that order.
  *
  * The producers are reused: every producer id needs a row in the partition's replicated table, and many new ones would
  * displace the rows of the application's producers.
  */
 import { type AckMessage, assert, type JobOptions, LogError } from '../../protocol/index.ts';
-import { onAbort } from '../connection/on-abort.ts';
-import { abortedError, closedError, withOutcome } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
-import { PartitionSender, type SenderHost } from './partition-sender.ts';
-import { randomProducerId } from './producer-options.ts';
-import type { SealedBatch, When } from './send-queue.ts';
+import type { MergeKind } from './merging.ts';
+import type { SenderHost } from './partition-sender.ts';
+import type { When } from './send-queue.ts';
+import { SlotPool, type Wanted } from './slot-pool.ts';
 
-/** The maximum number of internal producers per partition, and so of its concurrent appends. */
-const SLOTS_MAX = 64;
 /**
  * Partitions with a pool; the least recently used pools are removed first. More than the partitions of one topic,
  * because new producers need new rows.
  */
 const POOLS_MAX = 1_000;
-/** Bytes of appends that wait for a free producer. */
-const WAITING_BYTES_MAX = 32 * 1024 * 1024;
 
 export interface OneShotOptions {
   readonly signal?: AbortSignal | undefined;
@@ -31,30 +26,8 @@ export interface OneShotOptions {
   readonly later?: When | undefined;
   readonly job?: JobOptions | undefined;
   readonly isJobList?: boolean | undefined;
-}
-
-interface Wanted {
-  readonly bytes: Uint8Array;
-  readonly recordCount: number;
-  readonly signal: AbortSignal | undefined;
-  readonly ifVersion: number | 'new' | undefined;
-  readonly later: When | undefined;
-  readonly job: JobOptions | undefined;
-  readonly isJobList: boolean | undefined;
-}
-
-interface Call {
-  readonly wanted: Wanted;
-  /** Appends it to another partition. */
-  readonly elsewhere: ((deadlineMs: number) => Promise<AckMessage>) | undefined;
-  /** The deadline on the monotonic clock. If undefined, the time limit begins when the batch is sent. */
-  readonly deadlineMs: number | undefined;
-  readonly resolve: (ack: AckMessage | Promise<AckMessage>) => void;
-  readonly reject: (error: LogError) => void;
-  /** Called when its signal aborts while it waits. */
-  readonly giveUp: () => void;
-  /** Removes the listener from its signal. */
-  offSignal: (() => void) | undefined;
+  /** The calls with which a single job may be merged. */
+  readonly jobKind?: MergeKind | undefined;
 }
 
 export class OneShotAppends {
@@ -105,7 +78,7 @@ export class OneShotAppends {
     candidates: readonly PartitionRef[],
     bytes: Uint8Array,
     recordCount: number,
-    { signal, ifVersion, later, job, isJobList }: OneShotOptions,
+    { signal, ifVersion, later, job, isJobList, jobKind }: OneShotOptions,
   ): Promise<AckMessage> {
     const limitBytes = this.#host.pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
     if (bytes.length > limitBytes) {
@@ -113,12 +86,13 @@ export class OneShotAppends {
         details: { limitBytes, actualBytes: bytes.length },
       });
     }
-    return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later, job, isJobList });
+    const kind = (ifVersion ?? later ?? job ?? isJobList) === undefined ? 'records' : jobKind;
+    return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later, job, isJobList, kind }, 0);
   }
 
-  #append([ref, ...others]: readonly PartitionRef[], wanted: Wanted, deadlineMs?: number): Promise<AckMessage> {
+  #append([ref, ...others]: readonly PartitionRef[], wanted: Wanted, spentMs: number): Promise<AckMessage> {
     assert(ref !== undefined, 'an append has a partition');
-    const elsewhere = others.length === 0 ? undefined : (dueMs: number) => this.#append(others, wanted, dueMs);
+    const elsewhere = others.length === 0 ? undefined : (usedMs: number) => this.#append(others, wanted, usedMs);
     const key = `${ref.topicId}/${ref.partition}`;
     let pool = this.#pools.get(key);
     if (pool === undefined || this.#pools.size > POOLS_MAX / 2) {
@@ -127,7 +101,7 @@ export class OneShotAppends {
       this.#pools.set(key, pool);
       if (this.#pools.size > POOLS_MAX) this.#removeIdlePool();
     }
-    return pool.append(wanted, elsewhere, deadlineMs);
+    return pool.append(wanted, elsewhere, spentMs);
   }
 
   #removeIdlePool(): void {
@@ -143,128 +117,5 @@ export class OneShotAppends {
   close(cause?: unknown): void {
     for (const pool of this.#pools.values()) pool.close(cause);
     this.#pools.clear();
-  }
-}
-
-class SlotPool {
-  readonly #host: SenderHost;
-  readonly #ref: PartitionRef;
-  readonly #free: PartitionSender[] = [];
-  readonly #senders: PartitionSender[] = [];
-  /** Calls that wait for a free sender, in order. */
-  readonly #waiting = new Set<Call>();
-  #waitingBytes = 0;
-
-  constructor(host: SenderHost, ref: PartitionRef) {
-    this.#host = host;
-    this.#ref = ref;
-  }
-
-  /** No append is in progress. False for a new pool, which would otherwise be removed before its first append. */
-  get isIdle(): boolean {
-    return this.#senders.length > 0 && this.#free.length === this.#senders.length;
-  }
-
-  append(wanted: Wanted, elsewhere: Call['elsewhere'], deadlineMs: number | undefined): Promise<AckMessage> {
-    return new Promise((resolve, reject) => {
-      const giveUp = (): void => {
-        this.#removeWaiting(call);
-        reject(abortedError(wanted.signal!, 'none'));
-      };
-      const call: Call = { wanted, elsewhere, deadlineMs, resolve, reject, giveUp, offSignal: undefined };
-      const sender = this.#free.pop() ?? this.#newSender();
-      if (sender === undefined) this.#wait(call);
-      else if (!this.#start(sender, call)) this.#free.push(sender);
-    });
-  }
-
-  close(cause?: unknown): void {
-    const error = closedError('client', cause);
-    for (const call of this.#waiting) {
-      this.#removeWaiting(call);
-      call.reject(withOutcome(error, 'none'));
-    }
-    for (const sender of this.#senders) sender.close(error);
-  }
-
-  #newSender(): PartitionSender | undefined {
-    if (this.#senders.length >= SLOTS_MAX) return undefined;
-    const identity = { producerId: randomProducerId(this.#host.platform), epoch: 0, isAnonymous: true };
-    const sender = new PartitionSender(this.#host, this.#ref, identity, 1, () => {});
-    this.#senders.push(sender);
-    return sender;
-  }
-
-  #wait(call: Call): void {
-    const { bytes, signal } = call.wanted;
-    const actualBytes = this.#waitingBytes + bytes.length;
-    if (actualBytes > WAITING_BYTES_MAX) {
-      call.reject(
-        new LogError('OVERLOADED', `${this.#waitingBytes} bytes of appends are waiting already.`, {
-          details: { limitBytes: WAITING_BYTES_MAX, actualBytes },
-        }),
-      );
-      return;
-    }
-    this.#waitingBytes = actualBytes;
-    this.#waiting.add(call);
-    if (signal) call.offSignal = onAbort(signal, call.giveUp);
-  }
-
-  /** Removes a waiting call. */
-  #removeWaiting(call: Call): void {
-    this.#waiting.delete(call);
-    this.#waitingBytes -= call.wanted.bytes.length;
-    call.offSignal?.();
-    call.offSignal = undefined;
-  }
-
-  /** @returns false if the call was aborted before. */
-  #start(sender: PartitionSender, call: Call): boolean {
-    const { bytes, recordCount, signal, ifVersion, later, job, isJobList } = call.wanted;
-    if (signal?.aborted === true) {
-      call.reject(abortedError(signal, 'none'));
-      return false;
-    }
-    const offSignal = signal && onAbort(signal, () => sender.abandon(batch, abortedError(signal, 'none')));
-    const end = (): void => {
-      offSignal?.();
-      // An unknown outcome concerns only the caller of that append, not the next one.
-      if (sender.halt !== undefined) sender.resume();
-      this.#next(sender);
-    };
-    const { elsewhere } = call;
-    const batch: SealedBatch = {
-      bytes,
-      recordCount,
-      ifVersion,
-      later,
-      job,
-      isJobList,
-      onAck: (ack) => {
-        call.resolve(ack);
-        end();
-      },
-      onFailure: (error) => {
-        call.reject(error);
-        end();
-      },
-      ...(elsewhere !== undefined && {
-        elsewhere: (deadlineMs) => {
-          call.resolve(elsewhere(deadlineMs));
-          end();
-        },
-      }),
-    };
-    sender.submit(batch, call.deadlineMs);
-    return true;
-  }
-
-  #next(sender: PartitionSender): void {
-    for (const call of this.#waiting) {
-      this.#removeWaiting(call);
-      if (this.#start(sender, call)) return;
-    }
-    this.#free.push(sender);
   }
 }

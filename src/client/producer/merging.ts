@@ -1,0 +1,88 @@
+/** Merges the batches of concurrent calls into one, and derives each call's result from the response. */
+import {
+  type AckMessage,
+  decodeRecords,
+  type ErrorCode,
+  encodeRecordBatch,
+  enqueueHeaderOf,
+  LogError,
+  type NewRecord,
+  offsetAt,
+} from '../../protocol/index.ts';
+import type { Platform } from '../connection/platform.ts';
+import type { SealedBatch } from './send-queue.ts';
+
+/**
+ * Only calls of one kind are merged, because a leader waits for different things before it answers each kind.
+ * `released-names` are names that become the keys of their records.
+ */
+export type MergeKind = 'records' | 'plain-jobs' | 'released-names' | 'job-options';
+
+/** What one APPEND carries. */
+export type Payload = Pick<
+  SealedBatch,
+  'bytes' | 'recordCount' | 'ifVersion' | 'later' | 'job' | 'isJobList' | 'isMerged'
+>;
+
+/** These failures say nothing about the records of a batch. */
+const COMMON_FAILURES: readonly ErrorCode[] = [
+  'ABORTED',
+  'CLOSED',
+  'CONNECTION',
+  'CRC',
+  'DRAINING',
+  'NO_LEADER',
+  'NOT_LEADER',
+  'PRODUCER_FENCED',
+  'SEQUENCE_GAP',
+  'TIMEOUT',
+  'TOPIC_NOT_FOUND',
+  'UNAUTHENTICATED',
+];
+
+/** Whether some calls of a merged batch might have succeeded without the others. */
+export function mayConcernOneCall({ code }: LogError): boolean {
+  return !COMMON_FAILURES.includes(code);
+}
+
+/** One batch with the records of all calls, in order. Jobs form a list. */
+export function mergedPayload(kind: MergeKind, payloads: readonly Payload[], { crc32c }: Platform): Payload {
+  const records: NewRecord[] = [];
+  for (const { bytes, job } of payloads) {
+    for (const record of decodeRecords(bytes)) {
+      const { key, value, timestampMs, headers } = record;
+      records.push(job ? { key, value, timestampMs, headers: [...headers, enqueueHeaderOf(job)] } : record);
+    }
+  }
+  const bytes = encodeRecordBatch(records, { nowMs: 0, crc32c, isStored: true });
+  const isJobList = kind !== 'records' || undefined;
+  return { bytes, recordCount: records.length, isJobList, isMerged: isJobList };
+}
+
+/** The ack of `recordCount` records of a merged batch, from the index `first` on. */
+export function ackOfPart(ack: AckMessage, first: number, recordCount: number): AckMessage {
+  const { requestId, topicId, partition, term, appendTimeMs } = ack;
+  const knownCount = ack.duplicate ? recordCount : (ack.partly?.knownCount ?? 0) - first;
+  return {
+    kind: 'ack',
+    requestId,
+    topicId,
+    partition,
+    baseOffset: offsetAt(ack, first),
+    recordCount,
+    term,
+    appendTimeMs,
+    duplicate: knownCount >= recordCount,
+    jobs: ack.jobs?.slice(first, first + recordCount),
+  };
+}
+
+/**
+ * The error of each call of a merged batch that cannot be sent again. A refusal may be meant for another call, so it
+ * is only the cause.
+ */
+export function errorOfPart(error: LogError): LogError {
+  if (error.outcome === 'none' || error.retriable || !mayConcernOneCall(error)) return error;
+  const what = `The response to a batch of concurrent calls was lost, and its retry failed with ${error.code}.`;
+  return new LogError('CONNECTION', what, { outcome: 'unknown', cause: error });
+}

@@ -1,0 +1,167 @@
+/** Calls that a client has merged have the results and the stored records that they would have one by one. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Connection } from '../../../src/client/connection/connection.ts';
+import { connect, LogError, type NewJob, utf8 } from '../../../src/client/index.ts';
+import { OPTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
+import { JOB_HEADER } from '../../../src/protocol/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { outcomeOf } from '../../client/support/setup.ts';
+import { listOf } from '../../support/copies.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
+
+type Mail = Omit<NewJob<string, string>, 'value'>;
+type Append = Connection['append'];
+
+const value = 'a';
+
+async function setUp(streams: boolean, options: Parameters<typeof testBroker>[0] = {}) {
+  const broker = await testBroker(options);
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const { admin } = client;
+  await admin.createTopic({ name: 'mails', streams });
+  await admin.ensureQueue({ topic: 'mails', name: 'send' });
+  const mails = client.topic('mails', utf8);
+  await mails.append({ value });
+  return { broker, client, admin, mails };
+}
+
+/** @returns the function that counts the merged lists so far. */
+function watchLists(intercept?: (send: Append, ...call: Parameters<Append>) => void): () => number {
+  const { append } = Connection.prototype;
+  const spy = vi.spyOn(Connection.prototype, 'append').mockImplementation(function (this: Connection, ...call) {
+    if (call[0].isMerged === true && intercept !== undefined) intercept(append.bind(this), ...call);
+    else append.apply(this, call);
+  });
+  onTestFinished(() => spy.mockRestore());
+  return () => spy.mock.calls.filter(([message]) => message.isMerged === true).length;
+}
+
+/** Enqueues the jobs, and returns everything that a program can see of them. */
+async function observe(streams: boolean, jobs: readonly Mail[], isConcurrent: boolean): Promise<unknown> {
+  const { admin, mails } = await setUp(streams);
+  const results: Promise<string>[] = [];
+  for (const [at, job] of jobs.entries()) {
+    const result = mails.enqueue({ ...job, value: String(at) }).then(
+      ({ id, isNew }) => `${isNew} ${id.split(/\D/).at(-1)}`,
+      (error: LogError) => `${error.code} ${error.outcome} ${error.message}`,
+    );
+    results.push(result);
+    if (!isConcurrent) await result;
+  }
+  return {
+    results: await Promise.all(results),
+    records: (await mails.read()).records.map((one) => [one.key, one.value, one.headers.map(({ key }) => key)]),
+    states: (await listOf(admin.listJobs('mails', 'send'))).map(({ state }) => state),
+    hasJobOptions: (await admin.describeTopic('mails')).hasJobOptions,
+    level: (await admin.cluster()).featureLevel,
+  };
+}
+
+const named = (names: string, options: Mail = {}): Mail[] => [...names].map((name) => ({ name, ...options }));
+const MANY_HEADERS = Object.fromEntries(Array.from({ length: 64 }, (_, at) => [`h${at}`, '']));
+
+describe.each([false, true])('concurrent jobs on a topic with streams: %s', (streams) => {
+  test.each<[string, Mail[]]>([
+    ['without options', [{}, { key: 'k' }, { headers: { traceparent: 't' } }, { headers: MANY_HEADERS }]],
+    ['with delays', [{ afterMs: 9_000 }, { afterMs: 9_000 }, { afterMs: 8_000 }]],
+    ['with names', named('abcd')],
+    ['with names that are taken', named('abac')],
+    ['with one name twice', named('abcb')],
+    ['with names that end with their jobs', named('abcbca', { keepNameMs: 0 })],
+    ['with all options', named('abcb', { key: 'k', priority: 3, maxDeliveries: 2, backoffMs: [5], afterMs: 9_000 })],
+    [
+      'with replacements',
+      [...named('ab', { key: 'k' }), { key: 'k', name: 'b', replace: true }, ...named('b', { key: 'k' })],
+    ],
+  ])('%s end as they would one by one', async (_, jobs) => {
+    foundClustersAt(OPTIONS_LEVEL - 1);
+    const lists = watchLists();
+    const expected = await observe(streams, jobs, false);
+    expect(lists()).toBe(0);
+    expect(await observe(streams, jobs, true)).toEqual(expected);
+    expect(lists()).toBe(1);
+  });
+
+  test('get their first answers after a lost response', async () => {
+    const { mails } = await setUp(streams, { nodes: 3 });
+    const lists = watchLists((send, message, batch, handler) => {
+      const lose = (): void => handler.onNack(new LogError('CONNECTION', undefined, { outcome: 'unknown' }));
+      send(message, batch, lists() === 1 ? { ...handler, onAck: lose } : handler);
+    });
+    const results = await Promise.all([...'abcd'].map((name) => mails.enqueue({ name, value })));
+    expect([results.map(({ isNew }) => isNew), lists()]).toEqual([[true, true, true, true], 2]);
+    expect(new Set(results.map(({ id }) => id)).size).toBe(4);
+    expect((await mails.tail()).offset).toBe(5);
+  });
+
+  test('are sent singly for a while after a node was too old for their list', async () => {
+    const { mails } = await setUp(streams);
+    const lists = watchLists((_send, _message, _batch, handler) => {
+      setTimeout(() => handler.onNack(new LogError('UNSUPPORTED')));
+    });
+    for (const _ of [1, 2]) await Promise.all([...'abc'].map((each) => mails.enqueue({ value: each })));
+    expect((await mails.read({ from: { offset: 1 } })).records.map((record) => record.value).join('')).toBe('abcabc');
+    expect(lists()).toBe(1);
+  });
+});
+
+describe('names that are streams', () => {
+  test('are found taken although the first refusal of their list was lost', async () => {
+    const { mails } = await setUp(true);
+    const taken = await mails.enqueue({ name: 'c', value });
+    const lists = watchLists((send, message, batch, handler) => {
+      const lose = (): void => handler.onNack(new LogError('CONNECTION', undefined, { outcome: 'unknown' }));
+      send(message, batch, lists() === 1 ? { ...handler, onNack: lose } : handler);
+    });
+    const results = await Promise.all([...'abcd'].map((name) => mails.enqueue({ name, value })));
+    expect([results.map(({ isNew }) => isNew), results[2]!.id]).toEqual([[true, true, false, true], taken.id]);
+  });
+
+  test('collide with the same names in the table', async () => {
+    const { mails } = await setUp(true);
+    const taken = await mails.enqueue({ name: 'c', keepNameMs: 0, value });
+    const results = await Promise.all([...'abcd'].map((name) => mails.enqueue({ name, value })));
+    expect([results.map(({ isNew }) => isNew), results[2]!.id]).toEqual([[true, true, false, true], taken.id]);
+    expect((await mails.tail()).offset).toBe(5);
+  });
+
+  test('keep their form if the client does not know of the streams yet', async () => {
+    const { broker, admin, mails } = await setUp(false);
+    await broker.client().admin.enableStreams('mails');
+    const jobs = [...named('ab'), { name: 'b', replace: true }, ...named('c')];
+    const results = await Promise.all(jobs.map((job) => mails.enqueue({ ...job, value })));
+    expect(results.map(({ isNew }) => isNew)).toEqual([true, true, true, true]);
+    const { records } = await mails.read({ from: { offset: 1 } });
+    expect(records.flatMap(({ headers }) => headers.map(({ key }) => key))).toEqual(jobs.map(() => JOB_HEADER));
+    expect((await admin.describeTopic('mails')).hasJobOptions).toBeUndefined();
+  });
+});
+
+describe('concurrent appends to streams', () => {
+  test('are read, closed and deleted stream by stream', async () => {
+    const { mails } = await setUp(true);
+    await mails.stream('closed').append(value, { close: true });
+    const names = ['first', 'kept', 'closed', 'deleted'];
+    const outcomes = await Promise.all(names.map((name) => outcomeOf(mails.stream(name).append(name))));
+    expect(outcomes).toEqual(['ok', 'ok', 'CLOSED_STREAM none', 'ok']);
+    const acks = await Promise.all(['first', 'kept', 'deleted'].map((name) => mails.stream(name).append('more')));
+    await mails.stream('deleted').delete();
+    await mails.stream('kept').append('last', { ifVersion: acks[1]!.offset!, close: true });
+    const records = await listOf(mails.stream('kept').read());
+    expect(records.map((record) => record.value)).toEqual(['kept', 'more', 'last']);
+  });
+
+  test('each need their own permission', async () => {
+    const { broker, admin } = await setUp(true, { listen: true });
+    await admin.setUser({ name: 'ann', append: ['mails/ann-*'] });
+    const client = await connect(broker.url!, { auth: { token: (await admin.createToken('ann')).token } });
+    onTestFinished(() => client.close());
+    const mails = client.topic('mails', utf8);
+    const keys = ['ann-1', 'ann-2', 'bob-1', undefined, 'ann-3'];
+    const expected = ['ok', 'ok', 'FORBIDDEN none', 'FORBIDDEN none', 'ok'];
+    expect(await Promise.all(keys.map((key) => outcomeOf(mails.append({ key, value }))))).toEqual(expected);
+    const jobs = keys.map((key) => outcomeOf(mails.enqueue({ name: `${key ?? 'bob'}-job`, value })));
+    expect(await Promise.all(jobs)).toEqual(expected);
+  });
+});
