@@ -23,6 +23,7 @@ import type {
   RemoveCompletedOptions,
   ThroughputOptions,
 } from '../admin.ts';
+import { LoopSite } from '../awaiters.ts';
 import { requiringNewFields } from '../connection/new-fields.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
 import {
@@ -290,7 +291,7 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
   async *jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {
     checkOptions('jobs()', options, { inHand: true, signal: true });
     const inHand = integer('inHand', options.inHand ?? CONCURRENCY_DEFAULT, 1, CONCURRENCY_MAX);
-    const loop = new JobLoop(this.#host, this.#ref, { inHand, signal: options.signal });
+    const loop = new JobLoop(this.#host, this.#ref, { inHand, signal: options.signal, site: new LoopSite(2) });
     try {
       for (let job = await loop.next(); job !== undefined; job = await loop.next()) yield job;
     } finally {

@@ -6,13 +6,15 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../../base/env.ts';
 import { LogError } from '../../protocol/index.ts';
+import type { LoopSite, RunningHandler } from '../awaiters.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { closedError } from '../connection/operation.ts';
 import { integer } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
-import { type Ending, isEnding } from '../ending.ts';
+import { type Ending, isEnding, LAST_WORK_MS } from '../ending.ts';
 import type { Failure } from '../failures.ts';
+import type { Work } from '../shutdown-waits.ts';
 import { warnIfSlow } from '../slow-callback.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
@@ -26,13 +28,16 @@ import { type QueueRef, TakenJobs, type Taker } from './taken-jobs.ts';
 
 /** A running worker, as returned by work(). */
 export interface Worker extends AsyncDisposable {
-  /** Stops taking jobs, waits until the running handlers have ended, and returns the jobs that have not started. */
+  /**
+   * Stops taking jobs, waits until the running handlers have ended, and returns the jobs that have not started. It does
+   * not wait for a handler that awaits it.
+   */
   drain(): Promise<void>;
   /** Settles when the worker has ended. Rejects when it failed, for example because the queue was deleted. */
   readonly closed: Promise<void>;
   /**
    * Starts no more jobs until resume(), and returns the prefetched ones. Running handlers continue. Resolves when they
-   * have ended or the worker is resumed, so a handler must not await it.
+   * have ended, except one that awaits this call, or when the worker is resumed.
    */
   pause(): Promise<void>;
   /** Ends a pause. */
@@ -45,6 +50,7 @@ export interface Worker extends AsyncDisposable {
 
 export interface LoopOptions {
   readonly inHand: number;
+  readonly site: LoopSite;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -75,12 +81,14 @@ export interface HandlerOptions<V, K> {
 export const CONCURRENCY_MAX = 1_000;
 /** Jobs that are still in flight when their loop ends are returned after this many lease periods. */
 const HOLDS_AFTER_LOOP = 3;
-/** How long a drain() of the client without `timeoutMs` waits for an abandoned job. Docker allows 10 s for a stop. */
-const ABANDONED_DRAIN_MS = 8_000;
+/** How long a drain() of the client waits for a job that may run in the background. Docker allows 10 s for a stop. */
+const BACKGROUND_MS = 8_000;
+const IDLE_CHECK_MS = 100;
 
 /** A loop over jobs that the application settles itself. */
 export class JobLoop<V, K> implements OpenSubscription {
   readonly #host: StreamHost;
+  readonly #site: LoopSite;
   readonly #jobs: TakenJobs<V, K>;
   readonly #offSignal: (() => void) | undefined;
   readonly #pace = new Pace();
@@ -89,19 +97,27 @@ export class JobLoop<V, K> implements OpenSubscription {
   #isWaiting = false;
   #givenMs: number | undefined;
   #ended: Promise<void> | undefined;
-  /** The first of these timers hands back the jobs that are still in flight. */
-  readonly #graces: TimerHandle[] = [];
+  /** Either timer hands back the jobs that are still in flight. */
+  #grace: TimerHandle | undefined;
+  #idleChecks: TimerHandle | undefined;
   #isGraceOver = false;
   /** The job of the current iteration. It remains set after a `break` or an error. */
   #current: ClientJob<V, K> | undefined;
   /** An iteration has ended with its job unsettled, so the application also works on jobs outside the loop's body. */
   #settlesLater = false;
+  /** An iteration has ended with its job settled. */
+  #settlesInBody = false;
+  /** The longest time that a job was in flight, if the application settles jobs later. */
+  #longestMs = 0;
+  /** The monotonic time of the last sign of work during a drain. */
+  #busyMs: number | undefined;
   #isLeft = false;
   /** Set while the client drains. */
   #ending: Ending | undefined;
 
-  constructor(host: StreamHost, ref: QueueRef<V, K>, { inHand, signal }: LoopOptions) {
+  constructor(host: StreamHost, ref: QueueRef<V, K>, { inHand, signal, site }: LoopOptions) {
     this.#host = host;
+    this.#site = site;
     // This runs for each job, so the jobs in flight are recounted only when no slot seems to be free.
     const hasFreeSlot = (): boolean => this.#inFlight.size < inHand || this.#countInFlight() < inHand;
     const freeSlots = (): number => (this.#isWaiting && hasFreeSlot() ? 1 : 0);
@@ -119,7 +135,10 @@ export class JobLoop<V, K> implements OpenSubscription {
   async next(): Promise<ClientJob<V, K> | undefined> {
     const { clock } = this.#host.platform;
     if (this.#givenMs !== undefined) this.#pace.ended(clock.monotonicMs() - this.#givenMs);
-    if (this.#current?.isSettled === false && !this.#current.isLost) this.#settlesLater = true;
+    // A loop that has awaited the client's drain() gets no further job, and has dropped one that is still unsettled.
+    if (this.#site.awaitsShutdown) return undefined;
+    if (this.#current?.isSettled === true) this.#settlesInBody = true;
+    else if (this.#current?.isLost === false) this.#settlesLater = true;
     this.#current = undefined;
     this.#isWaiting = true;
     this.#jobs.changed();
@@ -134,9 +153,11 @@ export class JobLoop<V, K> implements OpenSubscription {
   /** Ends the loop. The jobs that the application has in flight stay leased for a grace period. */
   async leave(): Promise<void> {
     this.#isLeft = true;
+    this.#site.end();
+    this.#busyMs = undefined;
     const ended = this.drain();
     if (this.#countInFlight() === 0) return await ended;
-    this.#endGraceAfter(HOLDS_AFTER_LOOP * this.#jobs.holdMs, () => true);
+    this.#grace = this.#host.platform.timers.after(HOLDS_AFTER_LOOP * this.#jobs.holdMs, () => this.#endGrace());
   }
 
   drain(ending?: Ending): Promise<void> {
@@ -146,7 +167,9 @@ export class JobLoop<V, K> implements OpenSubscription {
     }
     if (this.#ending !== undefined && this.#isLeft && this.#countInFlight() > 0) {
       const { hasLimit } = this.#ending;
-      this.#endGraceAfter(ABANDONED_DRAIN_MS, () => !hasLimit() && this.#isAbandoned);
+      this.#idleChecks ??= this.#host.platform.timers.every(IDLE_CHECK_MS, () => {
+        if (!hasLimit() && this.#isCurrentIdle()) this.#endGrace();
+      });
     }
     if (this.#ended === undefined) {
       this.#ended = this.#end();
@@ -154,10 +177,12 @@ export class JobLoop<V, K> implements OpenSubscription {
       this.#ended.catch(() => undefined);
     }
     if (ending === undefined || ending.hasLimit() || this.#isLeft) return this.#ended;
-    // A loop that awaits this drain() cannot be told from one that works on a long job.
-    const what =
-      'the jobs of a loop over jobs(). If that loop awaits drain(), settle its jobs first, or pass timeoutMs';
-    return warnIfSlow(this.#host.platform, what, this.#ended);
+    return warnIfSlow(this.#host.platform, 'the unsettled jobs of a loop over jobs()', this.#ended);
+  }
+
+  workInFlight(): readonly Work[] {
+    // A loop that was left hands its job back by itself, which is sooner if its function awaits the drain.
+    return !this.#isLeft && this.#isCurrentIdle() ? [this.#site] : [this.#site, 'other'];
   }
 
   endWithClient(cause?: unknown): void {
@@ -172,27 +197,41 @@ export class JobLoop<V, K> implements OpenSubscription {
       await this.#jobs.until(() => this.#isGraceOver || this.#jobs.isTimeOver || this.#countInFlight() === 0);
       await this.#jobs.leave();
     } finally {
-      for (const grace of this.#graces) grace.cancel();
+      this.#grace?.cancel();
+      this.#idleChecks?.cancel();
       this.#offSignal?.();
       this.#host.onSubscriptionClosed(this);
     }
   }
 
-  /** Whether the loop was left in the middle of a job, and nothing suggests that the application still works on it. */
-  get #isAbandoned(): boolean {
-    return this.#current !== undefined && !this.#settlesLater && this.#current.attempt?.isIdle !== false;
+  /**
+   * Whether only the job of the last iteration is unsettled, and nothing has suggested for a while that the application
+   * works on it in the background.
+   */
+  #isCurrentIdle(): boolean {
+    const nowMs = this.#host.platform.clock.monotonicMs();
+    const job = this.#current;
+    const isAlone = job !== undefined && this.#countInFlight() === 1 && this.#inFlight.has(job);
+    const isIdle = isAlone && job.attempt?.isIdle !== false;
+    if (!isIdle || this.#busyMs === undefined) this.#busyMs = nowMs;
+    if (!isIdle) return false;
+    const idleMs = nowMs - this.#busyMs;
+    if (this.#settlesLater) return idleMs >= BACKGROUND_MS && nowMs - job.receivedMs >= 2 * this.#longestMs;
+    return idleMs >= (this.#settlesInBody || this.#site.awaitsShutdown ? LAST_WORK_MS : BACKGROUND_MS);
   }
 
-  #endGraceAfter(ms: number, applies: () => boolean): void {
-    const end = (): void => {
-      this.#isGraceOver ||= applies();
-      this.#jobs.changed();
-    };
-    this.#graces.push(this.#host.platform.timers.after(ms, end));
+  #endGrace(): void {
+    this.#isGraceOver = true;
+    this.#jobs.changed();
   }
 
   #countInFlight(): number {
-    for (const job of this.#inFlight) if (job.isSettled || job.isLost) this.#inFlight.delete(job);
+    for (const job of this.#inFlight) {
+      if (!job.isSettled && !job.isLost) continue;
+      this.#inFlight.delete(job);
+      if (!this.#settlesLater) continue;
+      this.#longestMs = Math.max(this.#longestMs, this.#host.platform.clock.monotonicMs() - job.receivedMs);
+    }
     return this.#inFlight.size;
   }
 }
@@ -207,6 +246,10 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   readonly #pace = new Pace();
   #concurrency: number;
   #running = 0;
+  /** The running handlers that have returned a promise. */
+  readonly #handlers = new Set<RunningHandler>();
+  /** The settlements of ended handlers that the cluster has not confirmed. */
+  #settling = 0;
   #isPaused = false;
   #isDraining = false;
   #failure: LogError | undefined;
@@ -237,7 +280,16 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   drain(ending?: Ending): Promise<void> {
     if (isEnding(ending)) this.#jobs.limit(ending);
     this.#end();
-    return this.closed;
+    return isEnding(ending) ? this.closed : this.#afterWork(this.closed);
+  }
+
+  workInFlight(): readonly Work[] {
+    const hasOthers = this.#settling > 0 || this.#running > this.#handlers.size;
+    return hasOthers ? [...this.#handlers, 'other'] : [...this.#handlers];
+  }
+
+  #afterWork(ended: Promise<void>): Promise<void> {
+    return this.#host.shutdowns.wait({ ended, work: () => this.workInFlight() });
   }
 
   get isPaused(): boolean {
@@ -246,7 +298,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
 
   pause(): Promise<void> {
     this.#setPaused(true);
-    return this.#jobs.until(() => this.#running === 0 || !this.#isPaused);
+    return this.#afterWork(this.#jobs.until(() => this.#running === 0 || !this.#isPaused));
   }
 
   resume(): void {
@@ -347,10 +399,13 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
         // A job does not wait for an answer while the step that asks for it may be unfinished.
         late = known === undefined || known.kind === 'waiting' ? { kind: 'failed', error } : known;
         job.timeOut(error, waitForHandler);
-        if (!waitForHandler) resolve(late);
+        if (waitForHandler) return;
+        this.#handlers.delete(handler);
+        resolve(late);
       };
       const timer = Number.isFinite(timeoutMs) ? this.#host.platform.timers.after(timeoutMs, onTimeout) : undefined;
       const onEnd = (end: HandlerEnd): void => {
+        this.#handlers.delete(handler);
         const { attempt } = job;
         if (attempt === undefined) {
           finish(end);
@@ -360,10 +415,11 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
         outcome = afterSteps;
         void attempt.close().then(() => finish(afterSteps()));
       };
-      Promise.resolve(result).then(
+      const handler = Promise.resolve(result).then(
         (value) => onEnd({ kind: 'done', result: value }),
         (error: unknown) => onEnd({ kind: 'failed', error }),
       );
+      this.#handlers.add(handler);
     });
   }
 
@@ -385,7 +441,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     this.#pace.ended(this.#host.platform.clock.monotonicMs() - begunMs);
     job.freeSlot();
     const settled = isInterrupted ? job.interrupt() : job.end(outcome);
-    settled?.catch((error: unknown) => this.#unsettled(asLogError(error)));
+    if (settled !== undefined) this.#settling += 1;
+    settled?.then(this.#onSettled, this.#onUnsettled);
     if (onLost) job.ifLost(() => void this.#notify(job, 'onLost', () => onLost(job)));
     this.#jobs.changed();
   }
@@ -400,10 +457,16 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     }
   }
 
-  #unsettled(error: LogError): void {
+  readonly #onSettled = (): void => {
+    this.#settling -= 1;
+  };
+
+  readonly #onUnsettled = (thrown: unknown): void => {
+    this.#settling -= 1;
+    const error = asLogError(thrown);
     // The job is redelivered if it was lost, or if the application has closed the client.
     if (this.#isDraining && error.code !== 'NOT_HELD' && error.code !== 'CLOSED') this.#failure ??= error;
-  }
+  };
 }
 
 function failureOf(job: Job<unknown, unknown>, error: Error): Failure {

@@ -1,0 +1,170 @@
+/** Loops over jobs() and handlers that await their own shutdown, or leave a job behind. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { type Client, type Job, utf8, type Worker } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
+
+type Mail = Job<string, string>;
+
+async function scene(values: string) {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const [client, { admin }] = [broker.client(), broker.client()];
+  await admin.createTopic({ name: 'mails' });
+  await admin.ensureQueue({ topic: 'mails', name: 'send', steps: true });
+  const topic = client.topic('mails', utf8);
+  await topic.appendBatch([...values].map((value) => ({ value })));
+  const counts = async () => {
+    const { held, waiting } = (await admin.describeQueue('mails', 'send')).partitions[0]!;
+    return { held, waiting };
+  };
+  return { client, counts, queue: topic.queue('send') };
+}
+
+/** The virtual time that a call takes. */
+async function secondsOf(call: () => Promise<unknown>): Promise<number> {
+  const beganMs = Date.now();
+  await call();
+  return Math.floor((Date.now() - beganMs) / 1_000);
+}
+
+describe('a loop that awaits client.drain()', () => {
+  test('can still settle its job, and the client closes after that', async () => {
+    const { client, queue, counts } = await scene('a');
+    for await (const job of queue.jobs()) {
+      expect(await secondsOf(() => client.drain())).toBe(0);
+      await job.ack();
+    }
+    await eventually(() => client.state === 'closed', { what: 'the end of the client' });
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
+  });
+
+  test.each(['break', 'continue'])('hands back its job after %s', async (how) => {
+    const { client, queue, counts } = await scene('a');
+    for await (const _ of queue.jobs()) {
+      await client.drain();
+      if (how === 'break') break;
+    }
+    await sleep(1_000);
+    expect([client.state, await counts()]).toEqual(['closed', { held: 0, waiting: 1 }]);
+  });
+
+  test('waits for its jobs in the background, including the current one', async () => {
+    const { client, queue, counts } = await scene('ab');
+    for await (const job of queue.jobs()) {
+      void sleep(job.value === 'a' ? 10_000 : 19_000).then(() => job.ack());
+      if (job.value === 'a') continue;
+      await client.drain();
+      expect(await counts()).toEqual({ held: 0, waiting: 0 });
+    }
+  });
+});
+
+describe('after a loop was left with its job, client.drain()', () => {
+  test('hands it back within a second if the same function awaits the call', async () => {
+    const { client, queue, counts } = await scene('a');
+    for await (const _ of queue.jobs()) break;
+    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([0, { held: 0, waiting: 1 }]);
+  });
+
+  test('hands it back within a second if the loop has settled the earlier jobs in its body', async () => {
+    const { client, queue, counts } = await scene('ab');
+    const loop = async (): Promise<void> => {
+      for await (const job of queue.jobs()) {
+        if (job.value === 'b') throw new Error('no database');
+        await job.ack();
+      }
+    };
+    await expect(loop()).rejects.toThrow('no database');
+    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([0, { held: 0, waiting: 1 }]);
+  });
+
+  test('waits for a job that a function has taken for its caller', async () => {
+    const { client, queue, counts } = await scene('a');
+    const take = async (): Promise<Mail | undefined> => {
+      for await (const job of queue.jobs()) return job;
+      return undefined;
+    };
+    const job = await take();
+    await Promise.all([client.drain(), sleep(7_000).then(() => job!.ack())]);
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
+  });
+
+  test('waits only as long as a step runs', async () => {
+    const { client, queue, counts } = await scene('a');
+    for await (const job of queue.jobs()) {
+      void job.step('print', () => sleep(10_000));
+      break;
+    }
+    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([10, { held: 0, waiting: 1 }]);
+  });
+
+  test('waits eight seconds after the last job in the background', async () => {
+    const { client, queue, counts } = await scene('ab');
+    for await (const job of queue.jobs()) {
+      if (job.value === 'b') break;
+      void sleep(1_500).then(() => job.ack());
+    }
+    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([9, { held: 0, waiting: 1 }]);
+  });
+});
+
+const CALLS: Record<string, (worker: Worker, client: Client) => Promise<void>> = {
+  'worker.drain()': (worker) => worker.drain(),
+  'worker.pause()': (worker) => worker.pause(),
+  'client.drain()': (_, client) => client.drain(),
+};
+
+describe.each(Object.entries(CALLS))('%s', (_, call) => {
+  test('awaited by two handlers, waits for the third, and all jobs complete', async () => {
+    const { client, queue, counts } = await scene('abc');
+    const ended: string[] = [];
+    let begun = 0;
+    const worker: Worker = queue.work(async ({ value }) => {
+      begun += 1;
+      await eventually(() => begun === 3, { what: 'all handlers' });
+      await (value === 'c' ? sleep(3_000) : call(worker, client));
+      ended.push(value);
+    });
+    await eventually(() => ended.length === 3, { what: 'the end of the handlers' });
+    await client.drain();
+    expect([ended[0], await counts()]).toEqual(['c', { held: 0, waiting: 0 }]);
+  });
+
+  test('may be the first call of a handler', async () => {
+    const { client, queue, counts } = await scene('a');
+    const worker: Worker = queue.work(() => call(worker, client));
+    await sleep(1_000);
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
+  });
+
+  test('started by a handler, but awaited elsewhere, waits for that handler', async () => {
+    const { client, queue } = await scene('a');
+    const events: string[] = [];
+    const worker: Worker = queue.work(async () => {
+      void call(worker, client).then(() => events.push('resolved'));
+      await sleep(3_000);
+      events.push('handled');
+    });
+    await eventually(() => events.length === 2, { what: 'both ends' });
+    expect(events).toEqual(['handled', 'resolved']);
+  });
+});
+
+test('an engine without call sites waits for the handler, and warns after a minute', async () => {
+  const { queue } = await scene('a');
+  using warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  let isRunning = false;
+  const worker = queue.work(() => {
+    isRunning = true;
+    return sleep(61_000);
+  });
+  await eventually(() => isRunning, { what: 'the handler' });
+  vi.stubGlobal('Error', function OtherError() {});
+  const drained = worker.drain();
+  vi.unstubAllGlobals();
+  expect(await secondsOf(() => drained)).toBeGreaterThanOrEqual(60);
+  expect(warn.mock.calls.join()).toContain('must not await its own shutdown');
+});
