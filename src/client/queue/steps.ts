@@ -30,6 +30,7 @@ import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { asLogError } from '../connection/requests.ts';
 import { bytes } from '../records/codec.ts';
 import { ClientStream, type Stream, type StreamHost, type StreamVersion } from '../stream/stream.ts';
+import { textOf } from './failure.ts';
 import { Reject } from './job.ts';
 import { explainRefusal } from './step-refusal.ts';
 import { decodeStored, encodeStored } from './stored-value.ts';
@@ -215,18 +216,34 @@ export class JobSteps {
 
   /** Stores a result. The step has had its effect, so a result that fits only without its exact types loses them. */
   async #keep(name: string, value: unknown): Promise<void> {
-    if ((await this.#store(name, value, true)) === undefined) return;
-    const refusal = await this.#store(name, value, false);
-    if (refusal === undefined) return;
-    const what = `The result of step ${JSON.stringify(name)} cannot be kept: ${refusal.message.replace(/\.?$/, '.')}`;
-    throw new Reject(`${what} Return less, such as the name of a file.`, { cause: refusal });
+    let loss: unknown;
+    const inexact = await this.#store(name, value, (error) => {
+      loss ??= error;
+    });
+    const refusal = inexact && (await this.#store(name, value, undefined));
+    const subject = `The result of step ${JSON.stringify(name)}`;
+    if (refusal !== undefined) {
+      const what = `${subject} cannot be kept: ${refusal.message.replace(/\.?$/, '.')}`;
+      throw new Reject(`${what} Return less, such as the name of a file.`, { cause: refusal });
+    }
+    loss = inexact ?? loss;
+    if (loss === undefined) return;
+    const what = inexact === undefined ? 'a Map or Set' : 'its Maps, Sets and array types';
+    this.#host.platform.warn(`logdrive: ${subject} of job ${this.#job.id} was stored without ${what}: ${textOf(loss)}`);
   }
 
-  /** @returns the reason if the result has no JSON, or is too large. */
-  async #store(name: string, value: unknown, isExact: boolean): Promise<Error | undefined> {
+  /**
+   * @param onOmitted See encodeStored(). Without it, no exact types are stored.
+   * @returns the reason if the result has no JSON, or is too large.
+   */
+  async #store(
+    name: string,
+    value: unknown,
+    onOmitted: ((error: unknown) => void) | undefined,
+  ): Promise<Error | undefined> {
     let isEncoded = false;
     try {
-      const entry = encodeStored({ step: name, result: value } satisfies Entry, isExact);
+      const entry = encodeStored({ step: name, result: value } satisfies Entry, onOmitted !== undefined, onOmitted);
       isEncoded = true;
       await this.#inTurn(async () => {
         // After an append with an unknown outcome, the claim reads whether the result is there.

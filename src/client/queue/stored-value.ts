@@ -43,23 +43,26 @@ interface Walk {
   objects: number;
   /** The Maps and Sets so far. Undefined if exact types are omitted. */
   readonly collections: Collections | undefined;
+  /** Called for a Map or a Set whose contents have no JSON, and are omitted. Without it, they make the walk throw. */
+  readonly onOmitted?: ((error: unknown) => void) | undefined;
 }
 
 /**
  * @param isExact False leaves out the exact types, as version 0.3.0 does.
+ * @param onOmitted See Walk.
  * @throws for what has no JSON, such as a circular reference or a bigint.
  */
-export function encodeStored(value: object, isExact = true): Uint8Array {
-  return ENCODER.encode(JSON.stringify(stored(value, isExact)));
+export function encodeStored(value: object, isExact = true, onOmitted?: Walk['onOmitted']): Uint8Array {
+  return ENCODER.encode(JSON.stringify(stored(value, isExact, onOmitted)));
 }
 
 export function decodeStored(bytes: Uint8Array): unknown {
   return restored(JSON.parse(DECODER.decode(bytes)));
 }
 
-function stored(value: object, isExact: boolean): object {
+function stored(value: object, isExact: boolean, onOmitted?: Walk['onOmitted']): object {
   const collections: Collections = {};
-  const fields = plain(value, { objects: 0, collections: isExact ? collections : undefined }) as object;
+  const fields = plain(value, { objects: 0, collections: isExact ? collections : undefined, onOmitted }) as object;
   return Object.keys(collections).length === 0 ? fields : { ...fields, $collections: collections };
 }
 
@@ -88,7 +91,15 @@ function plain(value: unknown, walk: Walk): unknown {
   if (walk.collections !== undefined && (kind === 'Map' || kind === 'Set')) {
     // A subclass of Map may have an iterator that yields no pairs.
     const items = kind === 'Map' ? (value as Map<unknown, unknown>).entries() : (value as Set<unknown>);
-    walk.collections[walk.objects] = stored({ kind, items: [...items] }, true);
+    try {
+      const contents = stored({ kind, items: [...items] }, true);
+      // This throws for a bigint.
+      if (walk.onOmitted !== undefined) JSON.stringify(contents);
+      walk.collections[walk.objects] = contents;
+    } catch (error) {
+      if (walk.onOmitted === undefined) throw error;
+      walk.onOmitted(error);
+    }
   }
   return fieldsOf(value, (name, field) => [name.startsWith('$') ? `$${name}` : name, plain(field, walk)]);
 }

@@ -1,6 +1,6 @@
 /** Steps of a job that are remembered, on a real broker in memory. */
 // @module-tag slow
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { type Job, type JobInfo, json, LogError, Reject, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
@@ -201,4 +201,18 @@ test('an answer is found at whatever moment it comes', async () => {
   });
   expect(await Promise.all(answers)).toEqual(values.map(() => ({ wasWaiting: expect.any(Boolean) })));
   expect(results.sort()).toEqual(values.sort());
+});
+
+test('a Map or Set that cannot be stored costs the result nothing else, and causes a warning', async () => {
+  using write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const kept = { names: new Set(['ann']), bytes: Buffer.from('hi') };
+  const results = await work(await queueWith(['book']), 1, async (job) => [
+    await job.step('mixed', () => ({ hooks: new Set([() => 1]), ids: new Map([['a', 1n]]), ...kept })),
+    await job.step('large', () => new Set(['x'.repeat(2_000_000)])),
+  ]);
+  expect(results).toStrictEqual([[{ hooks: {}, ids: {}, ...kept }, {}]]);
+  expect(write.mock.calls.map(([line]) => line)).toEqual([
+    expect.stringMatching(/step "mixed" .* without a Map or Set: .*no JSON for a function/),
+    expect.stringMatching(/step "large" .* without its Maps, Sets and array types/),
+  ]);
 });
