@@ -1,5 +1,6 @@
 """Addresses, tokens, retries and failover."""
 
+import asyncio
 import pickle
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -7,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import logdrive
+from logdrive import aio
 from logdrive._addresses import Address
 from support.calls import create_topic, fails_with, values
 from support.cluster import EXECUTABLE, Cluster, free_ports
@@ -118,11 +120,25 @@ def test_the_ca_file_is_read_for_each_new_connection(tmp_path):
     with Cluster(tmp_path, secure=True) as cluster:
         output_of("node", EXECUTABLE, "cert", "create", "n1=127.0.0.1", "--out", tmp_path / "other")
         ca = tmp_path / "other/ca.crt"
+        other = ca.read_bytes()
         with cluster.client(ca=ca, request_timeout_ms=2_000) as client:
             with fails_with("CONNECTION"):
                 client.request("GET", "/v1/topics")
             ca.write_bytes(cluster.ca.read_bytes())
             assert client.request("GET", "/v1/topics")["topics"] == []
+        asyncio.run(replace_the_ca(cluster, ca, other))
+
+
+async def replace_the_ca(cluster, ca, other):
+    """No connection of the asyncio client fails before the file changes."""
+    async with aio.Client(f"https://127.0.0.1:{cluster.ports['n1']}", ca=ca, token=cluster.token) as client:
+        await client.request("GET", "/v1/topics")
+        ca.write_text("half written")
+        await client.request("GET", "/v1/topics")
+        ca.write_bytes(other)
+        client._transport._timeout = 0.2
+        with fails_with("CONNECTION"):
+            await client.request("GET", "/v1/topics")
 
 
 @pytest.mark.parametrize("content", ["", "text", "0", "-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----"])

@@ -53,6 +53,6 @@ def test_a_worker_waits_for_a_node_that_is_always_slow(transport):
 
 
 def test_a_session_counts_from_the_attempt_that_renewed_it(transport):
-    member = _member.Member(transport, "t", "g", "earliest", 1_000, Limits(None, None))
+    member = _member.Member(transport, "t", "g", "earliest", 1_000, Limits(None, None), "error", None)
     run(member._sync(0))
     assert member._session_end - transport.runtime.now == pytest.approx(1 - 0.333 - LATENCY)

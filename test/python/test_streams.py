@@ -6,6 +6,7 @@ import pytest
 
 import logdrive
 from support.calls import create_topic, fails_with, values
+from support.processes import DEADLINE
 from support.proxy import Proxy
 
 
@@ -124,3 +125,16 @@ def test_one_value_is_not_taken_for_a_batch(client, topic, value):
     for append_batch in (client.stream(topic, "chat").append_batch, lambda items: client.append_batch(topic, items)):
         with fails_with("INVALID"):
             append_batch(value)
+
+
+def test_a_follower_knows_the_partition_and_ends_when_its_stream_is_deleted(client, topic):
+    stream = client.stream(topic, "chat")
+    stream.append("a")
+    reader = stream.read(timeout_ms=DEADLINE * 1_000)
+    assert next(reader).partition == client.request("GET", f"/v1/topics/{topic}/streams/chat/info")["partition"]
+    client.request("DELETE", f"/v1/topics/{topic}/streams/chat")
+    assert values(reader) == []
+    # A reader that begins after the deletion waits for the next stream of that name.
+    late = stream.read(timeout_ms=200)
+    with fails_with("TIMEOUT"):
+        next(late)

@@ -18,6 +18,7 @@ from ._records import NewRecord, Record
 from ._streams import StreamAck
 from ._subscription import Subscription
 from ._topics import Ack, Enqueued
+from ._undecodable import ParkIn
 from ._work_queue import Queue
 
 __all__ = [
@@ -29,6 +30,7 @@ __all__ = [
     "LogError",
     "NewJob",
     "NewRecord",
+    "ParkIn",
     "Queue",
     "Record",
     "Reject",

@@ -77,6 +77,13 @@ class Trust:
         except OSError as error:
             raise LogError("INVALID", f"ca must be the path of a PEM or DER file: {error}") from error
 
+    def version(self) -> object:
+        """Return a value that changes when the file is written or replaced, or raise OSError."""
+        if isinstance(self._source, ssl.SSLContext):
+            return None
+        status = self._source.stat()
+        return status.st_ino, status.st_mtime_ns, status.st_size
+
     def context(self) -> ssl.SSLContext:
         """Return a TLS context, or raise OSError. The file is read again, so that the CA can be rotated."""
         if isinstance(self._source, ssl.SSLContext):

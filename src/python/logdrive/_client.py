@@ -21,13 +21,14 @@ from ._queue_setup import QueueSetup
 from ._queues import JobRef, OnProgress
 from ._readers import Limits, Reader, Start, partition_reader
 from ._records import Headers, Json, Key, Record
-from ._runners import ExecutorRunner, ThreadRunner
+from ._runners import ExecutorRunner, ThreadRunner, watching_leases
 from ._schedules import ScheduleCalls
 from ._signals import on_stop_signal
 from ._streams import BaseStream, StreamAck, Version
 from ._subscription import Subscription
 from ._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from ._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
+from ._undecodable import OnUndecodable, screen_for
 from ._work_queue import Queue
 from ._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 
@@ -78,7 +79,7 @@ class Stream(BaseStream):
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
     ) -> Iterator[Record]:
-        """Yield the records after an offset or a saved cursor, then new ones until the stream is closed.
+        """Yield the records after an offset or a saved cursor, then new ones until the stream is closed or deleted.
 
         With `follow=False`, stop at the last record instead of waiting. `stop` and `timeout_ms` work as in
         `Client.read`.
@@ -247,6 +248,7 @@ class Client(ScheduleCalls):
         follow: bool = False,
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
+        on_undecodable: OnUndecodable = "error",
     ) -> Iterator[Record]:
         """Yield the records of a partition from an offset on, through the last one acknowledged when the loop begins.
 
@@ -254,11 +256,10 @@ class Client(ScheduleCalls):
         defaults to that of the cursor, or to 0.
 
         With `follow=True`, go on with new records indefinitely, and wait out outages. Setting `stop` ends the loop.
-        It raises TIMEOUT when it has waited `timeout_ms` for the next record.
+        It raises TIMEOUT when it has waited `timeout_ms` for the next record. `on_undecodable` works as in `subscribe`.
         """
-        return _Records(
-            partition_reader(self._transport, topic, partition, offset, from_, follow, Limits(stop, timeout_ms))
-        )
+        limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable)
+        return _Records(partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen))
 
     def subscribe(
         self,
@@ -269,6 +270,8 @@ class Client(ScheduleCalls):
         session_ms: float = DEFAULT_SESSION_MS,
         stop: threading.Event | None = None,
         timeout_ms: float | None = None,
+        on_trimmed: Literal["error", "earliest"] = "error",
+        on_undecodable: OnUndecodable = "error",
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions.
 
@@ -279,8 +282,12 @@ class Client(ScheduleCalls):
             session_ms: How long this consumer may be silent before others get its partitions.
             stop: Setting this event ends the loop after the current record.
             timeout_ms: The loop raises TIMEOUT when it has waited this long for the next record.
+            on_trimmed: If retention has removed the group's next record, raise TRIMMED, or continue at the earliest.
+            on_undecodable: What to do with a value that is not JSON. With "error", `record.value` raises INVALID.
+                "skip" omits the record, and `ParkIn(topic)` first copies it to that topic.
         """
-        return Subscription(Member(self._transport, topic, group, start, session_ms, Limits(stop, timeout_ms)))
+        limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable, group)
+        return Subscription(Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen))
 
     def stream(self, topic: str, name: str) -> Stream:
         """Return a stream of a topic that has streams. This sends no request."""
@@ -453,11 +460,11 @@ class Client(ScheduleCalls):
         limits = concurrency, timeout_ms, wait_for_handler
         worker = Worker(self._transport, topic, queue, runner, *limits, partition, stop, control, listeners)
         if isinstance(runner, ThreadRunner):
-            with contextlib.closing(runner), on_stop_signal(worker.drain):
+            with contextlib.closing(runner), watching_leases(worker), on_stop_signal(worker.drain):
                 run(worker.run())
         else:
             runner.prepare(concurrency)
-            with on_stop_signal(worker.drain, runner.kill):
+            with watching_leases(worker), on_stop_signal(worker.drain, runner.kill):
                 run(worker.run())
 
     def request(self, method: str, path: str, body: Any = None) -> Any:

@@ -61,6 +61,26 @@ class Reporting:
     has_new_progress: bool = False
 
 
+class Lost(threading.Event):
+    """The event `job.lost`. It remembers whether the handler has found it set, and so may have ended early."""
+
+    was_seen = False
+
+    def is_set(self) -> bool:
+        return self._note(super().is_set())
+
+    def wait(self, timeout: float | None = None) -> bool:
+        return self._note(super().wait(timeout))
+
+    def peek(self) -> bool:
+        return super().is_set()
+
+    def _note(self, is_set: bool) -> bool:
+        if is_set:
+            self.was_seen = True
+        return is_set
+
+
 class Job(Record):
     """A record that a work queue has leased to this worker.
 
@@ -71,8 +91,8 @@ class Job(Record):
         name: The name that the job was enqueued with, or None.
         deliveries: The number of this delivery, from 1.
         grant: A fencing token that grows with each delivery.
-        lost: Set when the job timed out, was canceled or went to another worker. The handler's result is then ignored.
-            It is never set in another process.
+        lost: Set when the job timed out, was canceled, or may have gone to another worker. A handler that notices it
+            should return, and its result is ignored. It is never set in another process.
     """
 
     __slots__ = ("_progress", "_reporting", "_result", "deliveries", "event_id", "grant", "id", "lost", "name")
@@ -85,7 +105,7 @@ class Job(Record):
         self.name: str | None = fields.get("name")
         self.deliveries: int = fields["deliveries"]
         self.grant: int = fields["grant"]
-        self.lost = threading.Event()
+        self.lost = Lost()
         # In another process, the queue's setting is unknown. The worker discards a result that is not needed.
         self._reporting = reporting or Reporting(has_history=True)
         self._progress: Json = {}

@@ -14,10 +14,11 @@ from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from ._errors import LogError, milliseconds
-from ._readers import POLL_MS, FollowingPager, Limits, Start
+from ._readers import POLL_MS, FollowingPager, Limits, Start, try_to_pass_over
 from ._records import Json, Record
 from ._runtime import Mailbox, Task
 from ._transport import Request, Transport, logger, route
+from ._undecodable import Screen
 
 DEFAULT_SESSION_MS = 30_000
 _SAVE_INTERVAL_MS = 1_000
@@ -87,7 +88,11 @@ class Member:
         start: Literal["earliest", "latest"],
         session_ms: float,
         limits: Limits,
+        on_trimmed: Literal["error", "earliest"],
+        screen: Screen | None,
     ) -> None:
+        if on_trimmed not in ("error", "earliest"):
+            raise LogError("INVALID", f'on_trimmed must be "error" or "earliest", not {on_trimmed!r}.')
         if start not in ("earliest", "latest"):
             raise LogError("INVALID", f'start must be "earliest" or "latest", not {start!r}.')
         self._transport = transport
@@ -96,6 +101,8 @@ class Member:
         self._topic = topic
         self._group = group
         self._start = start
+        self._skips_trimmed = on_trimmed == "earliest"
+        self._screen = screen
         self._session_ms = milliseconds("session_ms", session_ms, 1_000, 3_600_000)
         #: A dead connection must be given up while another one can still renew the session.
         self._patience = self._session_ms / 4_000
@@ -140,11 +147,17 @@ class Member:
                 if not page.claim.is_revoked:
                     page.claim.position = page.next_offset
                 self._page = None
-            elif time.monotonic() <= self._session_end:
-                return self._deliver(page)
-            else:
+            elif time.monotonic() > self._session_end:
                 self._limits.check_timeout()
                 await self._runtime.sleep(_SHORT_WAIT_MS / 1000)
+            elif self._screen is None or self._screen.accepts(page.records[0]):
+                return self._deliver(page)
+            elif await try_to_pass_over(self._transport, self._screen, page.records[0], self._limits):
+                with self._lock:
+                    if not page.claim.is_revoked:
+                        page.claim.position = page.records.popleft().offset + 1
+            else:
+                self._limits.check_timeout()
         return None
 
     def drain(self) -> None:
@@ -193,6 +206,8 @@ class Member:
         claim, records, _ = page
         # Once the session has run out, another consumer may own the partition.
         while records and time.monotonic() <= self._session_end and not self._is_ending():
+            if self._screen is not None and not self._screen.accepts(records[0]):
+                return
             with self._lock:
                 if claim.is_revoked:
                     return
@@ -228,7 +243,12 @@ class Member:
         """Fetch a page, wait until the caller's loop begins it, and tell whether more records follow."""
         request = pager.next_request(wait_ms, limit)
         request.is_canceled = lambda: claim.is_revoked
-        page = await pager.send(request)
+        try:
+            page = await pager.send(request)
+        except LogError as error:
+            if not (self._skips_trimmed and pager.skip_trimmed(error)):
+                raise
+            return True
         if page is None:
             return False
         if token := page.get("token"):

@@ -3,6 +3,7 @@
 import contextlib
 import math
 import time
+from collections import deque
 from collections.abc import Iterable
 from itertools import takewhile
 from typing import Literal, Protocol
@@ -12,7 +13,8 @@ from ._errors import LogError, milliseconds
 from ._records import Json, Record
 from ._runtime import Stop
 from ._topics import topic_id_of
-from ._transport import Request, Transport, route
+from ._transport import Request, Transport, logger, route
+from ._undecodable import Screen
 
 Start = int | Literal["earliest", "latest"]
 
@@ -103,13 +105,55 @@ def partition_reader(
     saved: str | None,
     follow: bool,
     limits: Limits,
+    screen: Screen | None,
 ) -> Reader:
     named = [] if saved is None else partitions_of(saved)
     if saved is not None and start != "earliest":
         raise LogError("INVALID", "offset and from_ exclude each other.")
     if partition is None:
         partition = named[0] if len(named) == 1 else 0
-    return Reader((FollowingPager if follow else _BoundedPager)(transport, topic, partition, start, saved), limits)
+    pager: Pager = (FollowingPager if follow else _BoundedPager)(transport, topic, partition, start, saved)
+    return Reader(pager if screen is None else _ScreenedPager(pager, screen, transport, follow), limits)
+
+
+async def try_to_pass_over(transport: Transport, screen: Screen, record: Record, limits: Limits) -> bool:
+    """Like `Screen.pass_over`, for loops that outlast an outage. Return False after a temporary failure."""
+    try:
+        await screen.pass_over(record)
+    except LogError as error:
+        if not error.retriable:
+            raise
+        await transport.pause_after(error, limits.request(""))
+        return False
+    return True
+
+
+class _ScreenedPager:
+    """Passes an undecodable record only when the application has asked for the one after it."""
+
+    def __init__(self, pager: Pager, screen: Screen, transport: Transport, follow: bool) -> None:
+        self.is_at_end = False
+        self._pager = pager
+        self._screen = screen
+        self._transport = transport
+        self._follow = follow
+        self._pending: deque[Record] = deque()
+
+    async def fetch(self, limits: Limits) -> list[Record]:
+        pending = self._pending
+        if not pending:
+            pending.extend(await self._pager.fetch(limits))
+        while pending and not self._screen.accepts(pending[0]) and not limits.is_stopped():
+            if not self._follow:
+                await self._screen.pass_over(pending[0])
+            elif not await try_to_pass_over(self._transport, self._screen, pending[0], limits):
+                return []
+            pending.popleft()
+        records = []
+        while pending and self._screen.accepts(pending[0]):
+            records.append(pending.popleft())
+        self.is_at_end = self._pager.is_at_end and not pending
+        return records
 
 
 class _Position:
@@ -195,9 +239,19 @@ class FollowingPager(_PartitionPager):
             self._position.move_past(page)
         return page
 
+    def skip_trimmed(self, error: LogError) -> bool:
+        """Continue after the records that retention has removed. Return False for any other error."""
+        earliest = error.details.get("earliest")
+        if error.code != "TRIMMED" or earliest is None or (isinstance(self._next, int) and earliest <= self._next):
+            return False
+        where = f"{self._topic}/{self._partition}"
+        logger.warning("Retention has removed unread records of %s, from %s to %s.", where, self._next, earliest)
+        self._next, self.token, self._position = earliest, None, _Position(None, "topics", self._topic, "records")
+        return True
+
 
 class StreamPager:
-    """Reads a stream until it is closed, or without `follow` up to its last record."""
+    """Reads a stream until it is closed or deleted, or without `follow` up to its last record."""
 
     def __init__(
         self, transport: Transport, topic: str, name: str, after: int | None, saved: str | None, follow: bool
@@ -206,7 +260,9 @@ class StreamPager:
             raise LogError("INVALID", "after and from_ exclude each other.")
         self.is_at_end = False
         self._send = transport.try_send if follow else transport.send
+        self._transport = transport
         self._topic = topic
+        self._name = name
         self._position = _Position(saved, "topics", topic, "streams", name)
         self._after = after
         self._follow = follow
@@ -217,11 +273,36 @@ class StreamPager:
         page = await self._send(limits.limit(self._position.request({"after": self._after}, wait_ms)))
         if page is None:
             return []
+        try:
+            is_deleted = self._follow and await self._was_deleted(page, limits)
+        except LogError as error:
+            if not error.retriable:
+                raise
+            # The page is requested again.
+            await self._transport.pause_after(error, limits.request(""))
+            return []
         # An empty page that moves on may have held only a hidden record, such as that of a trim.
         is_at_tail = not page["records"] and (self._was_empty or page["after"] == self._after)
-        self.is_at_end = page["isClosed"] or (is_at_tail and not self._follow)
+        self.is_at_end = page["isClosed"] or is_deleted or (is_at_tail and not self._follow)
         self._after, self._was_empty = page["after"], not page["records"]
         # Before its first record, a reader stays at the start of the stream, wherever retention moves that.
         if self._after is not None:
             self._position.move_past(page)
-        return [Record(self._topic, None, fields, page.get("cursor")) for fields in page["records"]]
+        cursor = page.get("cursor")
+        partition = partitions_of(cursor)[0] if cursor else None
+        return [Record(self._topic, partition, fields, cursor) for fields in page["records"]]
+
+    async def _was_deleted(self, page: Json, limits: Limits) -> bool:
+        """Tell whether the page has passed a deletion. A page hides that record, but moves past it."""
+        last = page["records"][-1]["offset"] if page["records"] else self._after
+        if last is None or page["after"] <= last:
+            return False
+        try:
+            info = await self._transport.send(
+                limits.request(route("topics", self._topic, "streams", self._name, "info"))
+            )
+        except LogError as error:
+            if error.code != "NOT_FOUND":
+                raise
+            return False
+        return bool(info.get("isDeleted") and last < info["version"] <= page["after"])

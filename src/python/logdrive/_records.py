@@ -38,6 +38,8 @@ _scan = make_scanner(json.JSONDecoder())  # type: ignore[arg-type]
 _UNDECODED: Any = Ellipsis
 #: A deeper value could exhaust the stack later, when it is pickled or encoded as part of a request.
 _DEPTH_MAX = 100
+#: These would make a copy stand for the original job, or end a stream.
+_UNCOPIED_HEADERS = {"logdrive-job", "logdrive-options", "logdrive-origin", "logdrive-queue", "logdrive.stream"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +58,7 @@ class Record:
 
     def __init__(self, topic: str, partition: int | None, fields: Json, page_cursor: str | None = None) -> None:
         self.topic = topic
-        #: None for a record that was read through its stream.
+        #: None for a record that was read through its stream from a node before 0.6.0.
         self.partition = partition
         self.offset: int = fields["offset"]
         self._fields = fields
@@ -166,6 +168,14 @@ def encode_record(value: Any, key: Key | None, headers: Headers | None) -> Json:
     if headers:
         fields["headers"] = [set_content({"key": name}, "value", content) for name, content in headers.items()]
     return fields
+
+
+def copy_of(record: Record) -> Json:
+    """Build the JSON form of a new record with the same key, value and headers, including repeated ones."""
+    headers = record._fields["headers"]
+    rows = [{"key": name, "value": text} for name, text in headers.items()] if isinstance(headers, dict) else headers
+    kept = [row for row in rows if row["key"] not in _UNCOPIED_HEADERS]
+    return encode_record(record.data, record.key, None) | {"headers": kept}
 
 
 def encode_batch(values: Iterable[Any], key: Key | None, headers: Headers | None) -> list[tuple[Key | None, Json]]:

@@ -8,7 +8,7 @@ import signal
 import sys
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future, ProcessPoolExecutor, wait
 from multiprocessing.pool import AsyncResult
 from multiprocessing.process import BaseProcess
@@ -19,10 +19,30 @@ from ._blocking import run
 from ._errors import LogError
 from ._jobs import Handler, Job, call_handler, settle, settle_failure, unfinished
 from ._records import Json
-from ._worker import Report
+from ._worker import Report, Worker
 
 #: Interval in seconds of checks that have no event to wait for.
 _CHECK_INTERVAL = 0.25
+#: Interval in seconds at which leases are checked.
+_LEASE_CHECK_INTERVAL = 0.1
+
+
+@contextlib.contextmanager
+def watching_leases(worker: Worker) -> Iterator[None]:
+    """Check the leases in another thread, because a request may block that of the worker."""
+    ended = threading.Event()
+
+    def watch() -> None:
+        while not ended.wait(_LEASE_CHECK_INTERVAL):
+            worker.flag_overdue_leases()
+
+    watcher = threading.Thread(target=watch, name="logdrive-leases", daemon=True)
+    watcher.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        watcher.join()
 
 
 def run_handler(handler: Handler, job: Job) -> Json:
@@ -40,7 +60,7 @@ async def _wait_for(job: Job, result: object) -> object:
     if not isinstance(result, Future):
         raise unfinished(result)
     while not result.done():
-        if job.lost.is_set():
+        if job.lost.peek():
             result.cancel()
         wait([result], _CHECK_INTERVAL)
     return result.result()

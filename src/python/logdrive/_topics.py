@@ -94,7 +94,10 @@ class Topics:
     async def append(
         self, topic: str, value: Any, key: Key | None, headers: Headers | None, partition: int | None
     ) -> Ack:
-        [ack] = await self._append(topic, [(key, encode_record(value, key, headers))], partition)
+        return await self.append_encoded(topic, key, encode_record(value, key, headers), partition)
+
+    async def append_encoded(self, topic: str, key: Key | None, record: Json, partition: int | None = None) -> Ack:
+        [ack] = await self._append(topic, [(key, record)], partition)
         return ack
 
     async def append_batch(

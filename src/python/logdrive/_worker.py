@@ -35,6 +35,7 @@ _LEASE_FRACTION = 0.9
 #: A handler is reported as stuck if it still runs this many seconds after its job has timed out or was lost.
 _STUCK_TIME = 60.0
 _STUCK_MAX = 10
+_LEASE_EXPIRED = {"how": "retry", "afterMs": 0, "reason": "lease expired"}
 
 Report = Callable[[Job, Json], None]
 
@@ -54,6 +55,8 @@ class _Running:
     lease_end: float
     #: The settlement of a job that has timed out, and is kept until its handler ends.
     timeout: Json | None = None
+    #: The lease has run out during a request. The job may still complete, unless its handler has noticed that.
+    is_overdue: bool = False
 
 
 class Worker:
@@ -136,7 +139,15 @@ class Worker:
             if running.lease_end <= now and is_active(running.job):
                 logger.warning("The lease of job %s of %s could not be renewed.", running.job.id, self._topic)
                 self._lost.add(running.job)
-                self._give_up(lease, {"how": "retry", "afterMs": 0, "reason": "lease expired"})
+                self._give_up(lease, dict(_LEASE_EXPIRED))
+
+    def flag_overdue_leases(self) -> None:
+        """Tell the handlers whose lease has run out. Another thread may call this while a request is in flight."""
+        now = time.monotonic()
+        for running in self._running.copy().values():
+            if running.lease_end <= now and not running.is_overdue:
+                running.is_overdue = True
+                running.job.lost.set()
 
     @property
     def _free_slots(self) -> int:
@@ -240,7 +251,12 @@ class Worker:
             self._interrupted.pop(job, None)
             if OMISSION_CAUSE in settlement:
                 self._warn_of_omission(job, settlement.pop(OMISSION_CAUSE))
-            if running := self._running.pop(lease := _lease_of(job), None):
+            running = self._running.pop(lease := _lease_of(job), None)
+            if running and running.is_overdue and job.lost.was_seen and running.timeout is None:
+                logger.warning("The lease of job %s of %s could not be renewed.", job.id, self._topic)
+                self._takes.settlements[lease] = dict(_LEASE_EXPIRED)
+                self._listeners.report("on_lost", job)
+            elif running:
                 # A handler that returns after its timeout may only have noticed `job.lost`, so it still fails.
                 settlement = running.timeout or settlement
                 if self._listeners.wants_outcomes:

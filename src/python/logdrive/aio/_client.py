@@ -21,6 +21,7 @@ from .._records import Headers, Json, Key, NewRecord, Record, check_batch
 from .._streams import BaseStream, StreamAck, Version
 from .._topics import Ack, BaseLater, Enqueued, Topics, delivery_time
 from .._transport import DEFAULT_REQUEST_TIMEOUT_MS, Transport, custom_request
+from .._undecodable import OnUndecodable, screen_for
 from .._worker import DEFAULT_CONCURRENCY, DEFAULT_JOB_TIMEOUT_MS, Worker
 from ._handover import Handover
 from ._iterator import Records
@@ -86,7 +87,7 @@ class Stream(BaseStream):
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
     ) -> AsyncIterator[Record]:
-        """Yield the records after an offset or a saved cursor, then new ones until the stream is closed."""
+        """Yield the records after an offset or a saved cursor, then new ones until the stream is closed or deleted."""
         return self._iterate(self._reader(after, from_, follow, Limits(stop, timeout_ms)))
 
     async def version(self) -> Version:
@@ -239,11 +240,11 @@ class Client(ScheduleCalls):
         follow: bool = False,
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
+        on_undecodable: OnUndecodable = "error",
     ) -> AsyncIterator[Record]:
         """Yield the records of a partition from an offset up to its tail, or with `follow=True` indefinitely."""
-        return self._iterate(
-            partition_reader(self._transport, topic, partition, offset, from_, follow, Limits(stop, timeout_ms))
-        )
+        limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable)
+        return self._iterate(partition_reader(self._transport, topic, partition, offset, from_, follow, limits, screen))
 
     def subscribe(
         self,
@@ -254,9 +255,14 @@ class Client(ScheduleCalls):
         session_ms: float = DEFAULT_SESSION_MS,
         stop: asyncio.Event | None = None,
         timeout_ms: float | None = None,
+        on_trimmed: Literal["error", "earliest"] = "error",
+        on_undecodable: OnUndecodable = "error",
     ) -> Subscription:
         """Read a topic as a member of a consumer group, which divides the partitions and remembers its positions."""
-        subscription = Subscription(Member(self._transport, topic, group, start, session_ms, Limits(stop, timeout_ms)))
+        limits, screen = Limits(stop, timeout_ms), screen_for(self._topics, topic, on_undecodable, group)
+        subscription = Subscription(
+            Member(self._transport, topic, group, start, session_ms, limits, on_trimmed, screen)
+        )
         self._consumers.add(subscription)
         return subscription
 

@@ -1,6 +1,7 @@
 """The connections of the asyncio client, on aiohttp."""
 
 import asyncio
+import contextlib
 import io
 
 import aiohttp
@@ -16,18 +17,23 @@ _WHOLE_BODY_BYTES = 256 * 1024
 
 
 class SessionPool:
-    """A session for one node. After a failure it is replaced, and closed once its other requests have ended."""
+    """A session for one node. After a failure or a change of CA it is replaced, and closed once it is idle."""
 
     def __init__(self, address: Address, trust: Trust | None) -> None:
         self._address = address
         self._origin = str(URL(f"{'https' if trust else 'http'}://{address}"))
         self._trust = trust
+        self._trust_version: object = None
         self._loop: asyncio.AbstractEventLoop | None = None
         self._current: aiohttp.ClientSession | None = None
         #: The number of requests in flight for each open session.
         self._in_flight: dict[aiohttp.ClientSession, int] = {}
 
     async def exchange(self, attempt: Attempt) -> Response:
+        self._check_loop()
+        if (outdated := self._current) is not None and self._has_new_ca():
+            self._current = None
+            await self._close_if_unused(outdated)
         session = self._session()
         self._in_flight[session] += 1
         try:
@@ -42,21 +48,36 @@ class SessionPool:
             raise no_response(self._address, error, is_timeout=is_timeout, was_sent=was_sent) from None
         finally:
             self._in_flight[session] -= 1
-            if session is not self._current and not self._in_flight[session]:
-                del self._in_flight[session]
-                await session.close()
+            await self._close_if_unused(session)
 
     async def close(self) -> None:
         for session in list(self._in_flight):
             await session.close()
 
-    def _session(self) -> aiohttp.ClientSession:
+    async def _close_if_unused(self, session: aiohttp.ClientSession) -> None:
+        if session is not self._current and not self._in_flight[session]:
+            del self._in_flight[session]
+            await session.close()
+
+    def _has_new_ca(self) -> bool:
+        # A file that is being written does not replace the CAs that work.
+        with contextlib.suppress(OSError):
+            if self._trust is not None and (version := self._trust.version()) != self._trust_version:
+                self._trust_version = version
+                self._trust.context()
+                return True
+        return False
+
+    def _check_loop(self) -> None:
         loop = asyncio.get_running_loop()
         if self._loop not in (None, loop):
             raise LogError("INVALID", "The client was used in another event loop. Create one client for each loop.")
         self._loop = loop
+
+    def _session(self) -> aiohttp.ClientSession:
         if self._current is None:
             try:
+                self._trust_version = self._trust and self._trust.version()
                 context = self._trust and self._trust.context()
             except OSError as error:
                 raise no_response(self._address, error, is_timeout=False, was_sent=False) from error

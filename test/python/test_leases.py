@@ -1,0 +1,33 @@
+"""A synchronous worker that cannot renew its leases."""
+
+import threading
+
+import pytest
+
+import logdrive
+from support.calls import create_queue, is_settled, working
+from support.processes import DEADLINE, eventually
+
+
+@pytest.mark.parametrize("is_noticed", [True, False])
+def test_a_disconnected_worker_sets_lost_and_retries_only_if_the_handler_has_noticed(client, relay, is_noticed):
+    # The node keeps the lease, so that only the worker decides whether the job runs again.
+    topic = create_queue(client, holdMs=600_000)
+    client.enqueue(topic, 1)
+    jobs, reconnected = [], threading.Event()
+
+    def handle(job):
+        jobs.append(job)
+        if job.deliveries == 1:
+            assert (job.lost if is_noticed else reconnected).wait(DEADLINE)
+
+    with pytest.MonkeyPatch.context() as patch, logdrive.Client(relay.address, request_timeout_ms=1_000) as distant:
+        patch.setattr("logdrive._worker._LEASE_FRACTION", 0.003)
+        with working(distant, topic, handle):
+            eventually(lambda: jobs)
+            relay.cut()
+            eventually(jobs[0].lost.peek)
+            relay.respond_with(None)
+            reconnected.set()
+            eventually(lambda: is_settled(client, topic))
+    assert [job.deliveries for job in jobs] == ([1, 2] if is_noticed else [1])
