@@ -49,7 +49,7 @@ export const SECTIONS: readonly Section[] = [
     introduction: 'Subscribe for a continuous read, optionally in a consumer group, or read one page at a time.',
     example: 'reading',
     items:
-      'Topic.subscribe SubscribeOptions Subscription LogRecord GroupSubscribeOptions GroupSubscription Topic.read Topic.tail',
+      'Topic.subscribe SubscribeOptions OnUndecodable Subscription LogRecord GroupSubscribeOptions GroupSubscription Topic.read Topic.tail',
   },
   {
     title: 'Encoding values',
