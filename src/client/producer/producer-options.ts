@@ -20,7 +20,7 @@ export interface ProducerOptions {
    * producer increments it when it continues after a failure, so leave gaps between your epochs.
    */
   readonly epoch?: number;
-  /** How long a batch waits for more records. With 0, it waits only for batches in flight. Default: 0. */
+  /** How long a batch waits for more records. With 0, it waits only while batches are in flight. Default: 0. */
   readonly lingerMs?: number;
   /** The maximum number of records per batch. Default: 10000. */
   readonly maxBatchRecords?: number;

@@ -8,7 +8,7 @@
  *
  * An open batch is sealed when it is full or after lingerMs. Without lingerMs it is sealed at the end of the event-loop
  * tick if nothing of its partition is in flight, else when the batches before it are answered. So batches grow under
- * load, and a single record is sent immediately.
+ * load, and a single record is sent immediately. On a long round trip, small batches leave earlier (batch-pacer.ts).
  */
 
 import type { TimerHandle } from '../../base/env.ts';
@@ -40,6 +40,7 @@ import {
 import { warnIfSlow } from '../slow-callback.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
 import type { BatchBuffers } from './batch-buffers.ts';
+import { BatchPacer } from './batch-pacer.ts';
 import { ackOf, OpenBatch, type Waiter } from './open-batch.ts';
 import { PartitionSender, type SenderHost } from './partition-sender.ts';
 import type { AppendOptions, Producer } from './producer.ts';
@@ -69,11 +70,13 @@ export interface ProducerHost extends SenderHost {
 interface PartitionState {
   readonly partition: number;
   readonly sender: PartitionSender;
+  readonly pacer: BatchPacer;
   /** Whether this state holds the records that may go to any partition. */
   readonly isFree: boolean;
   /** The size of the unacknowledged records. */
   bytes: number;
   open: OpenBatch | undefined;
+  /** Ends the wait of the open batch for lingerMs, or for the pacer. */
   linger: TimerHandle | undefined;
   isSealDue: boolean;
   /** The last batch was more than half full, so the next one gets a buffer of full size instead of a growing one. */
@@ -432,6 +435,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
       const empty = {
         partition,
         sender,
+        pacer: new BatchPacer(this.#settings.maxInFlight),
         bytes: 0,
         open: undefined,
         linger: undefined,
@@ -543,7 +547,23 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
       state.isSealDue = false;
       const isIdle = state.sender.pendingCount === 0;
       if (isIdle || (state.isFree && this.#isLeaderless(state))) this.#seal(state);
+      else this.#pace(state);
     });
+  }
+
+  /** Seals a small batch beside those in flight. It keeps growing while the sender cannot send what it has. */
+  #pace(state: PartitionState): void {
+    const { sender, pacer, open, fillsBatches } = state;
+    if (open === undefined || fillsBatches || sender.inFlight < sender.pendingCount) return;
+    const { clock, timers } = this.#host.platform;
+    const delayMs = pacer.delayMs(sender.inFlight, clock.monotonicMs());
+    if (delayMs === 0) this.#seal(state);
+    else if (delayMs !== undefined) {
+      state.linger ??= timers.after(delayMs, () => {
+        state.linger = undefined;
+        this.#pace(state);
+      });
+    }
   }
 
   #seal(state: PartitionState): void {
@@ -570,11 +590,15 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   /** @param candidates The partitions to try in order, until one has a leader. */
   #submit([partition, ...others]: readonly number[], sent: SentBatch, deadlineMs?: number): void {
     const { batch, state, open, bytes } = sent;
-    const { sender } = this.#partitions[partition!]!;
+    const { sender, pacer } = this.#partitions[partition!]!;
+    const { clock } = this.#host.platform;
+    const sealedMs = clock.monotonicMs();
+    pacer.sealed(sealedMs);
     const sealed: SealedBatch = {
       bytes,
       recordCount: open.recordCount,
       onAck: (ack) => {
+        pacer.acked(clock.monotonicMs() - sealedMs);
         state.bytes -= bytes.length;
         this.#onAck(batch, open, bytes.length, ack);
       },
@@ -620,7 +644,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     for (const state of [this.#partitions[partition]!, this.#free[partition]!]) {
       // Records for this partition cannot be sent before the outcome is known; those of other partitions can.
       if (state.sender.halt !== undefined) this.#seal(state);
-      else if (state.open !== undefined && state.linger === undefined) this.#planSeal(state);
+      else if (state.open !== undefined) this.#planSeal(state);
     }
     this.#admitOrNotify();
   }
