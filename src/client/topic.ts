@@ -348,7 +348,8 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
       const node = info.partitions[partition]?.leader;
       const topic = { id: info.id };
       const { body } = await this.#host.requests.send({ kind: 'tail', topic, partition, ...wanted }, 'tail', {
-        prefer: { node },
+        // At the other levels, a follower would answer from its own replica.
+        prefer: { node, mayForward: wanted.level === 'linearizable' },
         signal: options.signal,
       });
       const { earliest, tail: offset, appliedOffset, term, level } = body;

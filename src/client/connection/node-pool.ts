@@ -31,12 +31,17 @@ const NEXT_NODE_SHARE = 1 / 8;
  */
 const PAUSE_SHARE = 1 / 8;
 
+/** If connections open faster than this, waiting for a new one costs about as much as a detour. */
+const SLOW_OPENING_MS = 10;
+
 /** Shortest time between two requests for the list of nodes because of an unknown node. */
 const DISCOVERY_PAUSE_MS = 1_000;
 
 export interface NodePreference {
   /** Node id; undefined: no preference. */
   readonly node?: string | undefined;
+  /** While the connection to `node` opens, a connected node may forward the first attempt. */
+  readonly mayForward?: boolean;
   /** The nodes to use if `node` is absent or unavailable. Those in the client's zone come first. */
   readonly oneOf?: readonly string[] | undefined;
   /** The node that wins among equally good ones. */
@@ -65,6 +70,8 @@ interface Endpoint {
   opening: Promise<Connection | undefined> | undefined;
   /** When the connection started to open, on the monotonic clock. */
   openedAtMs: number;
+  /** How long its last connection took to open. */
+  openingMs: number;
   readonly backoff: Backoff;
   /** The earliest time of the next attempt, on the monotonic clock. */
   retryAtMs: number;
@@ -128,6 +135,10 @@ export class NodePool {
     return [...this.#endpoints.values()].some((endpoint) => endpoint.connection?.isReady === true);
   }
 
+  isConnectedTo(nodeId: string): boolean {
+    return this.#endpointsOf(nodeId).some(({ connection }) => connection?.isReady === true);
+  }
+
   /** Why no node is connected; undefined if one is. */
   get connectionError(): LogError | undefined {
     return this.hasReady ? undefined : this.#noConnection(undefined);
@@ -172,6 +183,8 @@ export class NodePool {
       if (this.#isClosed) throw closedError('client', this.#closeCause);
       await this.#discover(preference.node, operation);
       const endpoints = this.#ranked(preference);
+      const forwarder = this.#forwarder(endpoints, preference);
+      if (forwarder !== undefined) return forwarder;
       for (const endpoint of endpoints) {
         const connection = await this.#tryEndpoint(endpoint, preference, operation);
         if (connection !== undefined) return connection;
@@ -211,6 +224,7 @@ export class NodePool {
         connection: undefined,
         opening: undefined,
         openedAtMs: 0,
+        openingMs: 0,
         backoff,
         retryAtMs: 0,
         urgentRetryAtMs: 0,
@@ -250,6 +264,25 @@ export class NodePool {
       .map(({ endpoint }) => endpoint);
   }
 
+  /** A ready connection to use while that of the best endpoint opens. Undefined if the caller must wait for it. */
+  #forwarder([best, ...others]: readonly Endpoint[], preference: NodePreference): Connection | undefined {
+    // The detour can fail where the direct way would not, so it needs a retry to fall back on.
+    if (preference.mayForward !== true || preference.avoid !== undefined || !this.#settings.retries) return undefined;
+    if (best === undefined || best.connection?.isReady === true) return undefined;
+    const other = others.find(({ connection }) => connection?.isReady === true);
+    if (other === undefined || other.openingMs < SLOW_OPENING_MS) return undefined;
+    this.#beginOpening(best, preference);
+    return other.connection;
+  }
+
+  /** Opens the endpoint's connection, unless it is opening, or still backing off after a GOAWAY or a failure. */
+  #beginOpening(endpoint: Endpoint, preference: NodePreference): void {
+    const nowMs = this.#platform.clock.monotonicMs();
+    if (endpoint.opening !== undefined || retryTimeOf(endpoint, preference) > nowMs) return;
+    endpoint.openedAtMs = nowMs;
+    endpoint.opening = this.#open(endpoint);
+  }
+
   /** The endpoint's connection; undefined if it is not ready by the time that the next endpoint is tried as well. */
   async #tryEndpoint(
     endpoint: Endpoint,
@@ -257,13 +290,9 @@ export class NodePool {
     operation: Operation,
   ): Promise<Connection | undefined> {
     if (endpoint.connection?.isReady === true) return endpoint.connection;
+    this.#beginOpening(endpoint, preference);
+    if (endpoint.opening === undefined) return undefined;
     const nowMs = this.#platform.clock.monotonicMs();
-    if (endpoint.opening === undefined) {
-      // The endpoint is still backing off after a GOAWAY or a failure.
-      if (retryTimeOf(endpoint, preference) > nowMs) return undefined;
-      endpoint.openedAtMs = nowMs;
-      endpoint.opening = this.#open(endpoint);
-    }
     const wholeMs = Math.min(operation.remainingMs, this.#settings.requestTimeoutMs);
     const patienceMs = endpoint.openedAtMs + wholeMs * NEXT_NODE_SHARE - nowMs;
     return patienceMs > 0 ? this.#first([endpoint.opening], patienceMs, operation) : undefined;
@@ -355,6 +384,7 @@ export class NodePool {
   #onReady(endpoint: Endpoint, connection: Connection): void {
     const { welcome } = connection;
     endpoint.opening = undefined;
+    endpoint.openingMs = this.#platform.clock.monotonicMs() - endpoint.openedAtMs;
     endpoint.nodeId = welcome.nodeId;
     endpoint.lastError = undefined;
     endpoint.retryAtMs = 0;

@@ -121,7 +121,8 @@ export class TopicDirectory {
   }
 
   /**
-   * A connection to the leader of the partition, or if it cannot be reached, to a node that forwards requests.
+   * A connection to the leader of the partition. If that cannot be reached, or a first attempt would have to wait until
+   * its connection is open, it is one to a node that forwards requests.
    * @param isStale The cached leader was wrong: refresh it first.
    * @throws LogError TOPIC_NOT_FOUND when the topic of that id is gone.
    */
@@ -134,7 +135,9 @@ export class TopicDirectory {
     const topic = await operation.race(isStale ? this.refresh(ref.topic) : this.lookup(ref.topic));
     checkTopicId(topic, ref);
     const leader = topic.partitions[ref.partition]?.leader;
-    return await this.#pool.acquire({ node: leader, avoid: avoid === leader ? undefined : avoid }, operation);
+    const mayForward = !isStale && avoid === undefined;
+    const preference = { node: leader, mayForward, avoid: avoid === leader ? undefined : avoid };
+    return await this.#pool.acquire(preference, operation);
   }
 
   /**

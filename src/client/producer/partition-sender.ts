@@ -14,6 +14,7 @@
  * - A batch that is certainly not in the log, and never will be, leaves a gap in the sequence. The next batches
  *   continue in the next epoch, from 0. New numbers in the same epoch would be wrong: a late copy of an old attempt
  *   could match them.
+ * - The connection changes only while no batch is in flight, so that none overtakes another that a node forwards.
  * - If the outcome of a batch stays unknown, the batches after it are not sent: the sender is halted until the
  *   application calls resume().
  * - Clones of a memory snapshot inherit a random id, and their batches would pass for duplicates of each other. An ack
@@ -80,6 +81,8 @@ export class PartitionSender {
   #connection: Connection | undefined;
   /** Wait for the batches in flight, then connect to the leader again. */
   #isReconnecting = false;
+  /** The leader, if another node forwards the batches. They go directly once the leader is connected. */
+  #bypassedLeader: string | undefined;
   /** The cached leader was wrong. */
   #isStale = false;
   #avoid: string | undefined;
@@ -218,6 +221,8 @@ export class PartitionSender {
   #onConnected(connection: Connection): void {
     if (this.#state !== 'connecting') return;
     this.#connection = connection;
+    const leader = this.#host.directory.known(this.#ref.topic)?.partitions[this.#ref.partition]?.leader;
+    this.#bypassedLeader = leader === connection.nodeId ? undefined : leader;
     this.#isReconnecting = false;
     this.#isStale = false;
     this.#state = 'sending';
@@ -253,7 +258,8 @@ export class PartitionSender {
   #pump(): void {
     const connection = this.#connection;
     assert(connection !== undefined, 'a sender that sends has a connection');
-    if (!connection.isReady) this.#isReconnecting = true;
+    const hasDirectWay = this.#bypassedLeader !== undefined && this.#host.pool.isConnectedTo(this.#bypassedLeader);
+    if (!connection.isReady || hasDirectWay) this.#isReconnecting = true;
     if (this.#isReconnecting) {
       if (this.#queue.inFlight > 0) return;
       if (this.#queue.length === 0) this.#state = 'idle';
