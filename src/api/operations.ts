@@ -22,6 +22,7 @@ import {
   type Permission,
   type ResultOf,
   type Rights,
+  relatedTopicsOf,
   SCHEDULES_TOPIC,
   stepsTopicOf,
 } from '../protocol/index.ts';
@@ -107,6 +108,9 @@ function rulesOf(context: ApiContext): Rules {
     createSession: { handle: (fields, _signal, { principal }) => access.createSession(principal, fields) },
     endSession: { handle: (_, _signal, { principal }) => access.endSession(principal) },
     createTopic: { resources: ({ name }) => ({ newTopics: [name] }) },
+    deleteTopicWithRelated: {
+      resources: (fields) => ({ ...namedResources(fields), newTopics: relatedTopicsOf(fields.topic) }),
+    },
     enableStreams: readsCatalog,
     setDemotion: {
       ...needsDemotions,

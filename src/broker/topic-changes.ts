@@ -10,7 +10,7 @@
 import type { AnswerOf, CallOf } from '../cluster/index.ts';
 import type { Catalog, CatalogCommand, CatalogTopic } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
-import { LogError } from '../protocol/index.ts';
+import { LogError, relatedTopicsOf } from '../protocol/index.ts';
 
 export interface CatalogHooks {
   /** The current version of the state that a command of this feature relies on. Undefined for other commands. */
@@ -52,9 +52,15 @@ export function layoutOf({ id, partitions }: CatalogTopic): string {
   return `${id}/${partitions.length}`;
 }
 
+/** A topic and its related topics take turns as one, because one entry can delete them all. */
+function familyOf(name: string): string {
+  const suffix = relatedTopicsOf('').find((each) => name.endsWith(each));
+  return suffix === undefined ? name : familyOf(name.slice(0, -suffix.length));
+}
+
 export class TopicChanges {
   readonly #parts: TopicChangesParts;
-  /** The last change of each name that has one in flight. */
+  /** The last change of each family that has one in flight. */
   readonly #last = new Map<string, Promise<unknown>>();
 
   constructor(parts: TopicChangesParts) {
@@ -82,10 +88,11 @@ export class TopicChanges {
       const isSame = topic !== undefined && features().some((one) => one.versionFor?.(command, topic) === ifVersion);
       return isSame ? await append() : { outcome: 'changed', index };
     };
-    const changed = (this.#last.get(name) ?? Promise.resolve()).then(change, change).finally(() => {
-      if (this.#last.get(name) === changed) this.#last.delete(name);
+    const family = familyOf(name);
+    const changed = (this.#last.get(family) ?? Promise.resolve()).then(change, change).finally(() => {
+      if (this.#last.get(family) === changed) this.#last.delete(family);
     });
-    this.#last.set(name, changed);
+    this.#last.set(family, changed);
     return changed;
   }
 }

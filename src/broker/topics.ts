@@ -32,6 +32,7 @@ import {
   RETENTION_NAMES,
   type ResultOf,
   type Retention,
+  relatedTopicsOf,
   retentionFrom,
   SCHEDULES_TOPIC,
   settingsIn,
@@ -250,6 +251,17 @@ export class Topics implements Handlers<Omit<typeof TOPIC_OPERATIONS, 'enableStr
     const outcome = await this.change({ kind: 'delete-topic', name: topic }, this.#deadline());
     if (outcome === 'not-found') throw topicNotFound(topic);
     return { topic };
+  }
+
+  /** One entry deletes all of them, so no crash leaves a part. It also deletes what deleteTopic() has left. */
+  async deleteTopicWithRelated({ topic }: FieldsOf<'deleteTopicWithRelated'>): Promise<object> {
+    this.#parts.routes.expectMember();
+    const outcome = await this.change({ kind: 'delete-topic', name: topic, withRelated: true }, this.#deadline());
+    if (outcome === 'not-found') throw topicNotFound(topic);
+    if (outcome === 'done') return { topic };
+    // The error does not name the other topic, because the caller may not know it.
+    const what = `A queue of another topic sends its dead letters to "${relatedTopicsOf(topic).join('" or "')}"`;
+    throw invalid(`${what}, so nothing was deleted. Change its deadLetters, or delete the topics one by one.`);
   }
 
   /** Replaces all retention limits, or merges the given ones. Maintenance applies them in its next round. */

@@ -40,6 +40,7 @@ import {
   type ResultOf,
   type Rights,
   readTopicNameProblem,
+  relatedTopicsOf,
   STREAMS_PER_PAGE_MAX,
   type StoredSchedule,
   shown,
@@ -256,6 +257,15 @@ export interface TokenOptions extends AdminCallOptions {
   readonly expiresInMs?: number | undefined;
 }
 
+/** The options of `deleteTopic()`. */
+export interface DeleteTopicOptions extends AdminCallOptions {
+  /**
+   * Also deletes `NAME.steps` and `NAME.dead`, atomically. It needs the permission `manage` on all three, and fails if
+   * a queue of another topic sends its dead letters to one of the two. Default: false.
+   */
+  readonly withRelated?: boolean | undefined;
+}
+
 export interface TrimOptions extends AdminCallOptions {
   /** The epoch of the mirror, if the topic is its copy. */
   readonly mirrorEpoch?: number;
@@ -365,7 +375,7 @@ export interface Admin {
   /** Deletes a stored schedule. @throws LogError NOT_FOUND */
   deleteSchedule(name: string, options?: AdminCallOptions): Promise<void>;
   /** Deletes a topic and its records. */
-  deleteTopic(name: string, options?: AdminCallOptions): Promise<void>;
+  deleteTopic(name: string, options?: DeleteTopicOptions): Promise<void>;
   /**
    * Deletes a partition's records below the offset `before`. The start offset never moves backward or past the tail.
    */
@@ -780,9 +790,12 @@ export class ClientAdmin implements Admin {
     return topic;
   }
 
-  async deleteTopic(name: string, options?: AdminCallOptions): Promise<void> {
-    await this.#run('deleteTopic', { topic: name }, options);
-    this.#directory.forget(name);
+  async deleteTopic(name: string, options: DeleteTopicOptions = {}): Promise<void> {
+    checkOptions('deleteTopic()', options, { ...CALL_OPTIONS, withRelated: true });
+    const { withRelated = false, ...call } = options;
+    if (typeof withRelated !== 'boolean') throw new LogError('INVALID', 'withRelated must be true or false.');
+    await this.#run(withRelated ? 'deleteTopicWithRelated' : 'deleteTopic', { topic: name }, call);
+    for (const topic of [name, ...(withRelated ? relatedTopicsOf(name) : [])]) this.#directory.forget(topic);
   }
 
   async trim(topic: string, before: number, partition = 0, options: TrimOptions = {}): Promise<void> {

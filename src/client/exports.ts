@@ -31,6 +31,7 @@ export type {
   BalanceStatus,
   CallerInfo,
   ClusterInfo,
+  DeleteTopicOptions,
   Demotion,
   DescribeOptions,
   DescribeQueueOptions,

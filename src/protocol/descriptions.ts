@@ -9,6 +9,7 @@ export const DESCRIPTIONS: Readonly<Record<OperationName, string>> = {
   listTopics: 'List the topics.',
   describeTopic: 'Describe a topic and its partitions.',
   deleteTopic: 'Delete a topic and its records.',
+  deleteTopicWithRelated: 'Delete a topic together with `TOPIC.steps` and `TOPIC.dead`.',
   setRetention: 'Change how long the records of a topic are kept.',
   holdRetention: 'Suspend the retention of a topic for a limited time, except for its size limit.',
   setReplicas: 'Increase the number of replicas of a topic.',

@@ -89,3 +89,7 @@ export const PAGES_LEVEL = 12;
 export const OPTIONS_LEVEL = 12;
 /** The feature level of a rate that is not a whole number. An older node would refuse or exceed it. */
 export const FRACTIONS_LEVEL = 12;
+/** The feature level at which one entry deletes a topic and its related topics. */
+export const RELATED_TOPICS_LEVEL = 12;
+/** The feature level from which a topic remembers its growth for the queues that are created later. */
+export const GROWTH_HISTORY_LEVEL = 12;

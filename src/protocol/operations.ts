@@ -181,6 +181,16 @@ export const TOPIC_OPERATIONS = {
     fields: { topic: 'text', ifCopy: 'text?' },
     result: 'done',
   },
+  // It is no field of deleteTopic, because older nodes ignore the body of that request.
+  deleteTopicWithRelated: {
+    http: 'DELETE /v1/topics/:topic/with-related',
+    status: 204,
+    effect: 'once',
+    permission: 'manage',
+    fields: { topic: 'text' },
+    result: 'done',
+    level: 12,
+  },
   setRetention: {
     http: 'POST /v1/topics/:topic/retention',
     status: 200,

@@ -469,3 +469,8 @@ export function waitingReasonOf(names: readonly string[]): string {
 export function stepsTopicOf(topic: string): string {
   return `${topic}.steps`;
 }
+
+/** The topics that queues add to theirs by default: those for steps and for dead letters. */
+export function relatedTopicsOf(topic: string): readonly string[] {
+  return [stepsTopicOf(topic), `${topic}.dead`];
+}

@@ -71,6 +71,18 @@ test('people see and change the jobs of the others, and get to know which partit
   await expect(admin.redriveQueue('orders', 'mails')).rejects.toMatchObject(names);
 });
 
+test('a queue can be created, unless it needs the tail or may meet the state of a deleted one', async () => {
+  const { admin } = client;
+  const refused = { code: 'NO_LEADER' };
+  await expect(admin.ensureQueue({ topic: 'orders', name: 'audit', from: 'latest' })).rejects.toMatchObject(refused);
+  expect(await admin.ensureQueue({ topic: 'orders', name: 'audit' })).toMatchObject({ missing: [{ partition: 0 }] });
+  await admin.deleteQueue('orders', 'mails');
+  await expect(admin.ensureQueue({ topic: 'orders', name: 'mails' })).rejects.toMatchObject(refused);
+  await broker.restart();
+  const { partitions } = await admin.describeQueue('orders', 'audit');
+  expect(partitions.map(({ lag }) => lag)).toEqual(PARTITIONS.map(() => RECORDS));
+});
+
 test('a list of groups is not taken for complete while some of them cannot be reached', async () => {
   await client.admin.savePositions('billing', [{ topic: 'orders', partition: 1, next: 1 }]);
   // The first one is down already.

@@ -98,6 +98,8 @@ test('every operation responds as documented', async () => {
     await use(call);
   expect((await client.send('readRecords', { topic, offset: '999' })).json.code).toBe('OUT_OF_RANGE');
   await call('deleteTopic', { topic });
+  await call('createTopic', { name: 'related' });
+  await call('deleteTopicWithRelated', { topic: 'related' });
   for (const name of await acceptLoss()) client.succeeded.add(name);
   const untested = ENDPOINTS.map(({ operationId }) => operationId).filter((name) => !client.succeeded.has(name));
   expect(untested, 'add a request for each new operation').toEqual([]);

@@ -116,6 +116,7 @@ const OTHERS: { readonly [Name in OperationName]?: object } = {
   createTopic: { name: 'orders.new', partitions: 1_000_000 },
   dropJobs: { job: FIELDS.job },
   deleteTopic: { topic: 'orders.none' },
+  deleteTopicWithRelated: { topic: 'orders.none' },
   setMirror: { topic: 'orders.none' },
   setDemotion: { topic: 'orders.none', topicId: 1, epoch: 1 },
   promoteTopic: { topic: 'orders.none' },

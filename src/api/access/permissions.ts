@@ -43,7 +43,7 @@ export interface Resources {
   readonly streams?: () => readonly string[];
   /** The request affects only the streams on which the caller has the permission, so any one of them is enough. */
   readonly isPartial?: boolean;
-  /** The names of the topics that the request creates. */
+  /** The names of further topics that the request creates or deletes, which needs `manage` on them. */
   readonly newTopics?: readonly string[];
   /** A consumer group, a lock, an outbox or a schedule. */
   readonly name?: string | undefined;

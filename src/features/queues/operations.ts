@@ -1,5 +1,6 @@
 /** The operations on queues, which any node serves. Those on jobs are implemented in job-operations.ts. */
-import { askAll, failAsUnknown, REQUEST_MS } from '../../broker/leader-requests.ts';
+import { expectCurrentCatalog } from '../../broker/catalog-sync.ts';
+import { askAll, failAsUnknown } from '../../broker/leader-requests.ts';
 import { limitReached } from '../../broker/limit-reached.ts';
 import { expectTopicId, topicNotFound } from '../../broker/topics.ts';
 import type { CallOf } from '../../cluster/index.ts';
@@ -14,6 +15,7 @@ import { EXPIRY_START_LEVEL, IMPORT_LEVEL } from '../../protocol/feature-level.t
 import {
   type FieldsOf,
   type Handlers,
+  isDistinctTopicId,
   jobCountsOf,
   LogError,
   nameProblem,
@@ -247,7 +249,11 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     if (originalPartitions !== undefined && host.catalog.level < IMPORT_LEVEL)
       await topics.change({ kind: 'raise-level', level: IMPORT_LEVEL });
     if (settings.history === true) await ensureStepsTopic(this.#context, topic);
-    await this.#closeDeleted(topic, queue);
+    await this.#closeDeleted(
+      topic,
+      queue,
+      settings.from === 'earliest' && (firstOffsets ?? originalPartitions) === undefined,
+    );
     await jobsLevel.raiseForFirstQueue();
     // The time gives the queue a version of its own, so that a late expiry of an earlier queue cannot delete it.
     const hasPeriod = settings.expiresAfterMs !== undefined && host.catalog.level >= EXPIRY_START_LEVEL;
@@ -289,16 +295,24 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     return true;
   }
 
-  /** Leaders notice a deletion only at their next tick. A new queue must not inherit the state of a deleted one. */
-  async #closeDeleted({ partitions }: CatalogTopic, queue: string): Promise<void> {
-    const { env, host, ask } = this.#context;
+  /**
+   * Leaders notice a deletion only at their next tick. A new queue must not inherit the state of a deleted one.
+   * @param mayOpenLate Whether the queue gets the same jobs in a partition that opens it later.
+   */
+  async #closeDeleted(topic: CatalogTopic, queue: string, mayOpenLate: boolean): Promise<void> {
+    const { env, host, routes, ask } = this.#context;
     // Below that level no queue has ever existed, and a leader of 0.1.0 would not know the call.
     if (host.catalog.level < (COMMAND_TRAITS['set-queue'].level ?? 0)) return;
-    const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;
     const deletedBy = host.get(CATALOG_GROUP)?.reads.appliedIndex ?? 0;
-    await Promise.all(
-      partitions.map(({ groupId }) => ask(groupId, 'close-queue', { groupId, queue, deletedBy }, deadlineMs)),
+    const isPartial = mayOpenLate && isDistinctTopicId(topic.id) && topic.hasDeletedQueues !== true;
+    const { missing } = await askAll(topic.partitions, env, isPartial, ({ groupId }, ...limits) =>
+      ask(groupId, 'close-queue', { groupId, queue, deletedBy }, ...limits),
     );
+    if (missing.length === 0) return;
+    // A catalog that lags may lack a deletion.
+    await expectCurrentCatalog(this.#context);
+    const current = routes.topic({ id: topic.id });
+    if (current.hasDeletedQueues === true) await this.#closeDeleted(current, queue, false);
   }
 
   #checkDeadLetters(deadLetters: string | false): void {

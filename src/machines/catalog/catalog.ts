@@ -12,8 +12,10 @@ import {
   DEMOTION_LEVEL,
   DISTINCT_IDS_LEVEL,
   EXPIRY_START_LEVEL,
+  GROWTH_HISTORY_LEVEL,
   JOBS_RIGHT_LEVEL,
   OPTIONS_LEVEL,
+  RELATED_TOPICS_LEVEL,
   RETENTION_HOLD_LEVEL,
   RETENTION_MERGE_LEVEL,
   TIMELINES_LEVEL,
@@ -22,11 +24,13 @@ import {
   type Compaction,
   FEATURE_LEVEL,
   hasStreamRights,
+  isDistinctTopicId,
   levelOfQueue,
   type MirrorMark,
   PARTITIONS_PER_TOPIC_MAX,
   QUEUES_PER_TOPIC_MAX,
   type Retention,
+  relatedTopicsOf,
   settingsIn,
   type Timeline,
   TOPICS_MAX,
@@ -114,7 +118,8 @@ export type CatalogCommand =
   | { readonly kind: 'use-job-options'; readonly name: string }
   /** Ends this `growthEpoch`, so that the partitions accept names again. */
   | { readonly kind: 'cancel-growth'; readonly name: string; readonly epoch: number }
-  | { readonly kind: 'delete-topic'; readonly name: string }
+  /** With `withRelated`, it deletes those of the topic and its related topics that exist. */
+  | { readonly kind: 'delete-topic'; readonly name: string; readonly withRelated?: true }
   /** Replaces all retention limits, unless it merges. */
   | {
       readonly kind: 'set-retention';
@@ -426,13 +431,8 @@ export class Catalog implements StateMachine {
       case 'create-internal-topic':
         if (!isInternalName(command.name)) return 'invalid';
         return this.#createTopic({ ...command, retention: {} }, header.index);
-      case 'delete-topic': {
-        const topic = this.#index.byName.get(command.name);
-        if (topic === undefined) return 'not-found';
-        this.#state.topics = this.#state.topics.filter((other) => other !== topic);
-        this.#index.delete(topic);
-        return 'done';
-      }
+      case 'delete-topic':
+        return this.#deleteTopics(command);
       case 'set-retention': {
         const topic = this.#index.byName.get(command.name);
         if (topic === undefined) return 'not-found';
@@ -550,6 +550,19 @@ export class Catalog implements StateMachine {
     return { partition, groupId, replicas: chosen };
   }
 
+  #deleteTopics({ name, withRelated }: Extract<CatalogCommand, { kind: 'delete-topic' }>): CatalogOutcome {
+    const names = [name, ...(withRelated === true ? relatedTopicsOf(name) : [])];
+    const deleted = names.flatMap((each) => this.#index.byName.get(each) ?? []);
+    if (deleted.length === 0) return 'not-found';
+    const left = this.#state.topics.filter((topic) => !deleted.includes(topic));
+    const isShared = (topic: CatalogTopic): boolean =>
+      left.some(({ queues = [] }) => queues.some(({ deadLetters }) => deadLetters === topic.name));
+    if (deleted.some((topic) => topic.name !== name && isShared(topic))) return 'invalid';
+    this.#state.topics = left;
+    for (const topic of deleted) this.#index.delete(topic);
+    return 'done';
+  }
+
   #setPartitions(command: Extract<CatalogCommand, { kind: 'set-partitions' }>): CatalogOutcome {
     const { name, partitions, replicas } = command;
     const topic = this.#index.byName.get(name);
@@ -565,7 +578,9 @@ export class Catalog implements StateMachine {
       this.#placed(count + at, replicas, nodes, command.nodes?.[at]),
     );
     const grown = topic.hasJobOptions === true && added.length > 0 && { growthEpoch: (topic.growthEpoch ?? 0) + 1 };
-    this.#replace(topic, { ...topic, partitions: [...topic.partitions, ...added], ...grown });
+    const history = this.level >= GROWTH_HISTORY_LEVEL &&
+      added.length > 0 && { multipliedFrom: partitions % count === 0 ? (topic.multipliedFrom ?? count) : undefined };
+    this.#replace(topic, { ...topic, partitions: [...topic.partitions, ...added], ...grown, ...history });
     return 'done';
   }
 
@@ -602,7 +617,9 @@ export class Catalog implements StateMachine {
     if (queue.deadLetters !== false && this.#deadLettersReach(name, queue.deadLetters)) return 'cycle';
     const before = queues.find((other) => other.name === queue.name);
     if (before === undefined && queues.length >= QUEUES_PER_TOPIC_MAX) return 'too-many';
-    const set = queueInOrder({ ...queue, partitions: before?.partitions ?? partitions.length });
+    // A queue that starts with the first record treats the added partitions as if it had been there before them.
+    const { multipliedFrom } = queue.from === 'earliest' ? topic : {};
+    const set = queueInOrder({ ...queue, partitions: before?.partitions ?? multipliedFrom ?? partitions.length });
     this.#replace(topic, { ...topic, queues: [...queues.filter((other) => other !== before), set] });
     return 'done';
   }
@@ -622,7 +639,8 @@ export class Catalog implements StateMachine {
     const topic = this.#index.byName.get(name);
     const left = topic?.queues?.filter((other) => other.name !== queue);
     if (topic === undefined || left === undefined || left.length === topic.queues?.length) return 'not-found';
-    this.#replace(topic, { ...topic, queues: left.length === 0 ? undefined : left });
+    const deleted = isDistinctTopicId(topic.id) && { hasDeletedQueues: true as const };
+    this.#replace(topic, { ...topic, queues: left.length === 0 ? undefined : left, ...deleted });
     return 'done';
   }
 
@@ -675,6 +693,7 @@ function levelWithoutRetention(command: CatalogCommand): number {
   if (command.kind === 'raise-level') return command.level;
   // An older node would drop these fields, and its catalog would diverge.
   if (command.kind === 'set-retention' && command.merge !== undefined) return RETENTION_MERGE_LEVEL;
+  if (command.kind === 'delete-topic' && command.withRelated !== undefined) return RELATED_TOPICS_LEVEL;
   if (hasBalancingFields(command)) return BALANCING_LEVEL;
   if ('timelines' in command && command.timelines !== undefined) return TIMELINES_LEVEL;
   if (command.kind === 'set-mirror' && command.topicId !== undefined) return TIMELINES_LEVEL;

@@ -164,6 +164,8 @@ function topicInOrder(topic: CatalogTopic): InOrder<CatalogTopic> {
     writableAtMs: topic.writableAtMs,
     hasJobOptions: topic.hasJobOptions,
     growthEpoch: topic.growthEpoch,
+    multipliedFrom: topic.multipliedFrom,
+    hasDeletedQueues: topic.hasDeletedQueues,
   };
 }
 

@@ -107,6 +107,13 @@ export interface CatalogTopic {
   readonly hasJobOptions?: true | undefined;
   /** The epoch of a topic with job options. It rises when partitions are added, or that is canceled. Absent: 0. */
   readonly growthEpoch?: number | undefined;
+  /**
+   * The number of partitions before its latest growths, as far as each was to a multiple. Since then, keys have moved
+   * only to added partitions. It is absent if the topic has not grown in that way from GROWTH_HISTORY_LEVEL on.
+   */
+  readonly multipliedFrom?: number | undefined;
+  /** One of its queues was deleted. Only a topic with a distinct id stores this: see isDistinctTopicId(). */
+  readonly hasDeletedQueues?: true | undefined;
   /** Its work queues. Absent: it has none. */
   readonly queues?: readonly CatalogQueue[] | undefined;
   /** The source of a copy. It is absent if the topic never was one. See mirrorOf(). */
@@ -124,7 +131,10 @@ export interface CatalogTopic {
 }
 
 export interface CatalogQueue extends QueueSettings {
-  /** The number of partitions when the queue was created. The queue reads later ones from their first record. */
+  /**
+   * The number of partitions when the queue was created, or the topic's `multipliedFrom` then. The queue reads later
+   * ones from their first record.
+   */
   readonly partitions: number;
   /** The offset at which the queue began in each of them, if it was restored. */
   readonly firstOffsets?: readonly number[] | undefined;

@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from ._errors import LogError
+from ._errors import LogError, needing_route
 from ._records import Json
 from ._transport import Request, Transport, logger, route
 
@@ -57,6 +57,14 @@ async def ensure_topic(
         if warns and not _matches(actual.get(field), wanted):
             logger.warning("Topic %s exists with %s %s, not %s.", name, field, actual.get(field), wanted)
     return topic
+
+
+async def delete_topic(transport: Transport, name: str, with_related: bool) -> None:
+    if not isinstance(with_related, bool):
+        raise LogError("INVALID", f"with_related must be True or False, not {with_related!r}.")
+    path = route("topics", name, "with-related") if with_related else route("topics", name)
+    with needing_route("delete related topics"):
+        await transport.send(Request("DELETE", path))
 
 
 async def ensure_queue(transport: Transport, topic: str, name: str, settings: Mapping[str, Any], update: bool) -> Json:

@@ -63,6 +63,17 @@ def needing(feature: str, *fields: str) -> Iterator[None]:
         raise LogError("UNSUPPORTED", message, outcome=error.outcome) from error
 
 
+@contextlib.contextmanager
+def needing_route(action: str) -> Iterator[None]:
+    """Turn the refusal of a route that a node does not know into UNSUPPORTED. Released nodes say that only as text."""
+    try:
+        yield
+    except LogError as error:
+        if error.code != "NOT_FOUND" or "no such route" not in error.message:
+            raise
+        raise LogError("UNSUPPORTED", f"The node is too old to {action}: upgrade it.") from error
+
+
 def milliseconds(name: str, value: float, lowest: int, highest: int = 2**53 - 1) -> int:
     """Round a duration up to whole milliseconds, and refuse one that is not within the bounds."""
     if isinstance(value, bool) or not isinstance(value, (int, float)) or not lowest <= value <= highest:

@@ -1,27 +1,14 @@
 """Requests about the jobs of a whole work queue."""
 
-import contextlib
 from collections import Counter
-from collections.abc import Iterator
 
-from ._errors import LogError, check_range, is_unknown_field, milliseconds, needing
+from ._errors import LogError, check_range, is_unknown_field, milliseconds, needing, needing_route
 from ._queues import JobRef
 from ._records import Json, Key, Record
 from ._transport import Request, Transport, route
 
 _PAGE_MAX = 1_000
 _COUNT_MAX = 2**53 - 1
-
-
-@contextlib.contextmanager
-def _needing_route(action: str) -> Iterator[None]:
-    """Turn the refusal of a route that a node does not know into UNSUPPORTED. Released nodes say that only as text."""
-    try:
-        yield
-    except LogError as error:
-        if error.code != "NOT_FOUND" or "no such route" not in error.message:
-            raise
-        raise LogError("UNSUPPORTED", f"The node is too old to {action}: upgrade it.") from error
 
 
 class QueueCalls:
@@ -52,7 +39,7 @@ class QueueCalls:
         check_range("intervals", intervals, 1, _COUNT_MAX)
         length_ms = milliseconds("interval_ms", interval_ms, 1)
         path = route(*self._path, "throughput", intervals=intervals, intervalMs=length_ms)
-        with _needing_route("count jobs per interval"):
+        with needing_route("count jobs per interval"):
             counts: Json = await self._transport.send(Request("GET", path))
         return counts
 
@@ -96,7 +83,7 @@ class QueueCalls:
     ) -> int:
         age_ms = None if older_than_ms is None else milliseconds("older_than_ms", older_than_ms, 0)
         which = {"job": job, "olderThanMs": age_ms, "all": every or None}
-        with _needing_route("remove completed jobs"):
+        with needing_route("remove completed jobs"):
             return await self.change_jobs("remove-completed", which, count)
 
     async def change_jobs(self, operation: str, which: Json, count: int | None) -> int:

@@ -276,6 +276,13 @@ describe('topic', () => {
     expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('--yes')]);
     await logdriveOk(['topic', 'info', topic, ...server]);
   });
+
+  test('delete --with-related also deletes the dead letters', async () => {
+    const topic = newTopic();
+    for (const name of [topic, `${topic}.dead`]) await logdriveOk(['topic', 'create', name, ...server]);
+    await logdriveOk(['topic', 'rm', topic, '--with-related', '--yes', ...server]);
+    expect((await logdrive(['topic', 'info', `${topic}.dead`, ...server])).stderr).toContain('TOPIC_NOT_FOUND');
+  });
 });
 
 test('cluster info lists the nodes', async () => {

@@ -7,6 +7,7 @@ import { append, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
+import { holdersOf } from './stored-text.ts';
 import { A, B, leaderOf, take, withQueue } from './workers.ts';
 
 afterEach(crashAll);
@@ -94,6 +95,28 @@ test('the job of a recreated topic has none of the attempts of the deleted one',
   await cluster.wait(append(cluster, 'mails', ['again']));
   await cluster.wait(cluster.broker('n1').run('createQueue', QUEUE));
   await settle(cluster, failing(await takeOne(cluster), 'of the new topic'));
+  expect(messagesOf(await attemptsOf(cluster))).toEqual(['of the new topic']);
+});
+
+test.each([false, true])('the errors of a deleted topic leave all disks, also after a crash: %s', async (crashes) => {
+  const erasing = { eraseMs: 2_000, compactionPeriods: { lookMs: 200, retryMs: 1_000, reportMs: 200 } };
+  const cluster = await withQueue(1, { backoffMs: [3_600_000], deadLetters: false }, erasing);
+  await settle(cluster, failing(await takeOne(cluster), 'the secret of ann'));
+  // The first scan finds the attempt while its topic exists.
+  await cluster.time.advance(12_000);
+  expect(await attemptsOf(cluster)).toHaveLength(1);
+  await cluster.wait(cluster.broker('n1').run('deleteTopic', { topic: 'mails' }));
+  if (crashes) {
+    for (const id of THREE) await cluster.crash(id);
+    await cluster.startAll();
+    await cluster.ready();
+  }
+  await cluster.createTopic('mails');
+  await cluster.wait(append(cluster, 'mails', ['again']));
+  await cluster.wait(cluster.broker('n1').run('createQueue', QUEUE));
+  await settle(cluster, failing(await takeOne(cluster), 'of the new topic'));
+  await cluster.time.advance(16_000);
+  expect(await holdersOf(cluster, 'the secret of ann')).toEqual([]);
   expect(messagesOf(await attemptsOf(cluster))).toEqual(['of the new topic']);
 });
 

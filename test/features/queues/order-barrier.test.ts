@@ -18,7 +18,7 @@ async function scene(older: readonly string[]) {
     orders.appendBatch(values.map((value) => ({ partition, key: value.split(' ')[0]!, value })));
   await admin.createTopic({ name: 'orders' });
   await admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key' });
-  await append(0, older);
+  if (older.length > 0) await append(0, older);
   await admin.setPartitions('orders', 2);
   return {
     client,
@@ -48,6 +48,27 @@ test('an added partition holds back only the keys that have older jobs, also aft
   expect(await work()).toEqual(['bob 3']);
   await admin.dropJobs('orders', 'ship', { state: 'postponed' });
   expect(await work()).toEqual(['ann 2', 'ann 3']);
+});
+
+test.each([[[4]], [[4, 8]]])('a queue that is created after a growth to %j keeps the order too', async (counts) => {
+  const { admin, append, restart, work } = await scene(['ann sleeps', 'bob 1']);
+  await admin.deleteQueue('orders', 'ship');
+  for (const count of counts) await admin.setPartitions('orders', count);
+  await append(1, ['ann 2', 'bob 2']);
+  await append(3, ['ann 3', 'bob 3']);
+  await restart();
+  await admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key' });
+  expect(await work()).toEqual(['bob 1', 'bob 2', 'bob 3']);
+});
+
+test('after a growth to a non-multiple, a new queue orders each partition separately', async () => {
+  const { admin, append, work } = await scene([]);
+  await admin.deleteQueue('orders', 'ship');
+  await append(1, ['ann 1']);
+  await admin.setPartitions('orders', 3);
+  await append(0, ['ann sleeps']);
+  await admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key' });
+  expect(await work()).toEqual(['ann 1']);
 });
 
 test('an older job behind thousands of others holds back its key', async () => {

@@ -3,10 +3,9 @@
 import { expect, test } from 'vitest';
 import { crc32c } from '../../../src/partition/index.ts';
 import { encodeRecordBatch, type FieldsOf, type OperationName } from '../../../src/protocol/index.ts';
-import { readWhole } from '../../../storage/disk/small-file.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { damageFile, fileBytes, segmentsOf } from '../../broker/support/files.ts';
-import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { holdersOf } from './stored-text.ts';
 import { A, acked, leaderOf, take } from './workers.ts';
 
 const KIB = 1024;
@@ -61,24 +60,6 @@ async function mailer(retention: FieldsOf<'createTopic'>['retention'], streams =
     await cluster.wait(take(cluster, A, { settle, max: 0 }));
   };
   return { cluster, run, add, expire, wake, repeat };
-}
-
-/** The nodes that have a text in any file. */
-async function holdersOf(cluster: SimCluster, text: string): Promise<string[]> {
-  const holders: string[] = [];
-  for (const id of THREE) {
-    const { disk } = cluster.node(id);
-    const has = async (directory: string): Promise<boolean> => {
-      for (const { name, kind } of await disk.list(directory)) {
-        const path = `${directory}/${name}`;
-        if (kind === 'directory' ? await has(path) : Buffer.from(await readWhole(disk, path)).includes(text))
-          return true;
-      }
-      return false;
-    };
-    if (await cluster.wait(has('/data/logs'))) holders.push(id);
-  }
-  return holders;
 }
 
 test('a replica that was down while a job was carried gets its record, also after a crash of all nodes', async () => {

@@ -25,9 +25,11 @@ import {
   type LogError,
   type NewRecord,
 } from '../../../protocol/index.ts';
+import { deleteMarkerOf } from '../delete-marker.ts';
 import type { JobPosition } from '../job-ids.ts';
 import { ATTEMPT_CALLS, type AttemptCalls } from './calls.ts';
 import { serveAttemptCalls } from './leader.ts';
+import { AttemptPurge } from './purge.ts';
 import { ATTEMPTS_TOPIC, addressOf, type JobAttempt, recordOf, recordsOf } from './records.ts';
 import { AttemptWriter } from './writer.ts';
 
@@ -52,6 +54,7 @@ export class Attempts {
   readonly #context: Context;
   readonly #requests: LeaderRequests<AttemptCalls>;
   readonly #writer: AttemptWriter;
+  readonly #purge: AttemptPurge;
   readonly #retention: Background;
   #warnedMs = Number.NEGATIVE_INFINITY;
 
@@ -61,6 +64,7 @@ export class Attempts {
     this.calls = serveAttemptCalls({ host, levels, nextTick });
     this.#requests = new LeaderRequests(context, this.calls, ATTEMPT_CALLS);
     this.#retention = new Background(env.logger, 'the retention of failed attempts cannot be set; retrying');
+    this.#purge = new AttemptPurge({ env, host, deleteStreams: (names) => this.#append(names.map(deleteMarkerOf)) });
     this.#writer = new AttemptWriter({
       env,
       append: (records) => this.#append(records),
@@ -70,6 +74,7 @@ export class Attempts {
 
   tick(): void {
     this.#writer.tick();
+    this.#purge.tick();
     this.#applyRetention();
     this.#reportSize();
   }

@@ -41,6 +41,11 @@ export function addressOf(topic: CatalogTopic, queue: string, { partition, offse
   return { stream, job: jobIdAt(topic, partition, offset) };
 }
 
+/** The topic whose jobs have their attempts in this stream. */
+export function topicIdIn(stream: string): number {
+  return Number.parseInt(stream, 10);
+}
+
 export function recordOf({ stream, job }: JobAddress, attempt: StoredAttempt): NewRecord {
   const headers = [{ key: JOB_HEADER, value: Buffer.from(job) }];
   return { key: Buffer.from(stream), value: Buffer.from(JSON.stringify(attempt)), headers };

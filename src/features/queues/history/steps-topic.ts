@@ -10,18 +10,17 @@ import {
   BATCH_OVERHEAD_BYTES,
   encodeRecordBatch,
   LogError,
-  MARKER_HEADER,
   type NewRecord,
   partitionOfKey,
   recordBytes,
   stepsTopicOf,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
+import { deleteMarkerOf } from '../delete-marker.ts';
 
 export type StreamRecord = NewRecord & { readonly key: Uint8Array };
 
 const HISTORY_MS_DEFAULT = 7 * 24 * 3_600_000;
-const DELETE_MARKER = { value: new Uint8Array(0), headers: [{ key: MARKER_HEADER, value: Buffer.from('delete') }] };
 const CALLER: Omit<Caller, 'inflightBytes'> = { name: 'history', address: '', protocol: 'in-process' };
 
 /** @throws LogError UNSUPPORTED while a node is too old. */
@@ -88,8 +87,7 @@ export function deleteStreams(
   streams: readonly string[],
   onDeleted: (markers: readonly StreamRecord[]) => void,
 ): Promise<void> {
-  const markers = streams.map((stream) => ({ ...DELETE_MARKER, key: Buffer.from(stream) }));
-  return appendToStreams(context, name, markers, onDeleted);
+  return appendToStreams(context, name, streams.map(deleteMarkerOf), onDeleted);
 }
 
 /** Selects the streams that exist in a partition that this node leads. An uncommitted deletion does not count. */

@@ -171,7 +171,7 @@ export class InheritedJobs {
     return next !== undefined && this.#heldBack.delete(next) ? next : undefined;
   }
 
-  /** How many inherited leases of the key last. In an unordered queue, the state counts none of them toward that key. */
+  /** How many inherited leases of the key last. In an unordered queue, the state counts none toward that key. */
   leasesOf(keyHash: number): number {
     const leases = this.#leases.get(keyHash)?.filter((lease) => this.#isHeld(lease));
     if (leases === undefined) return 0;

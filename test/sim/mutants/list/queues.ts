@@ -82,6 +82,19 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: WORKER, from: 'limit - this.#dispatched - this.#chosen', to: 'room - this.unlisted.size' }],
   },
   {
+    // Few runs read an attempt after the purge has seen it.
+    id: 'attempts-of-live-topics-are-purged',
+    mistake: 'The purge of deleted topics also deletes the failed attempts of the others.',
+    test: 'test/features/queues/attempts.test.ts',
+    edits: [
+      {
+        file: 'src/features/queues/attempts/purge.ts',
+        from: 'if (this.#isDeleted(id)) orphans',
+        to: 'if (id > 0) orphans',
+      },
+    ],
+  },
+  {
     // Only one seed in thousands delays an ack until its job is dead.
     id: 'late-ack-of-a-dead-job',
     mistake: 'The `ack()` of a dead job resolves, although a redrive runs the job again.',
