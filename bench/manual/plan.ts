@@ -41,8 +41,8 @@ function delayRow(label: string, figure: string): Row {
 }
 
 export const PLAN: readonly Step[] = [
-  own('queues', 115, 'peers --only bullmq --seconds 1'),
-  own('queues', 135, 'peers --only pg-boss --seconds 1'),
+  own('queues', 135, 'peers --only bullmq --seconds 1'),
+  own('queues', 180, 'peers --only pg-boss --seconds 1'),
   own(
     'delays',
     110,
@@ -94,7 +94,6 @@ export const PLAN: readonly Step[] = [
   peer('NATS, flushed', 80, 'peers --only nats-always --seconds 0.7'),
   peer('NATS, not flushed', 130, 'peers --only nats --seconds 0.7 --kills 1'),
   peer('Redis, flushed, no replica', 55, 'peers --only redis --seconds 0.5'),
-  peer('Kafka, not flushed', 240, 'peers --only kafka --seconds 1 --repeats 2 --kills 1'),
   own('jobs', 14, 'job-result --jobs 25 --repeats 3', [
     '`enqueue()` to `result()` on an idle cluster',
     'enqueue to result',
@@ -135,6 +134,7 @@ export const PLAN: readonly Step[] = [
     ['Restart until all are indexed', 'restart of a node until all streams are there'],
   ),
   own('scale', 35, 'idle --seconds 10', ['1,000 idle partitions: share of a core per node', 'of one core, a node']),
+  peer('Kafka, not flushed', 240, 'peers --only kafka --seconds 1 --repeats 2 --kills 1'),
   own('log', 20, 'tls --repeats 3', ['Throughput with TLS, relative to plaintext', 'share']),
   own('scale', 20, 'fanout --records 5000 --repeats 3', [
     'Deliveries to 1,000 subscribers',

@@ -78,6 +78,7 @@ class Ledger {
 
   /** Waits until all jobs have run, and the system has acknowledged that. @returns their number. */
   async finish(queue: JobQueue): Promise<number> {
+    queue.wake?.();
     await this.#settled.all(this.created);
     await queue.drain();
     return this.created;

@@ -1,12 +1,11 @@
 /** The kinds of work for job queues. Each measurement gets a new queue, which is removed afterwards. */
-import { WARM_UP_OPERATIONS } from '../warm-up.ts';
 import type { LoopingLoad } from './job-loads.ts';
 import type { JobRatioName, QueueSpec } from './peer.ts';
 import type { Contestant, Numbers, Round, Work } from './rounds.ts';
 
 const AWAITING = { callers: 50, backlog: 1_000 } as const;
 const BULK = { callers: 4, list: 500, backlog: 5_000 } as const;
-const ARRIVALS = { clients: 8, perSecond: 500 } as const;
+const ARRIVALS = { clients: 8, perSecond: 200 } as const;
 /** Single calls for each second of `--seconds`. */
 const SINGLE_CALLS = 300;
 
@@ -28,7 +27,7 @@ function jobWork(name: string, settings: Settings, measure: Work['measure']): Wo
 }
 
 function rateOf(name: JobRatioName, settings: Settings, load: Omit<LoopingLoad, 'until'>): Work {
-  return jobWork(name, settings, async ({ process }, { seconds }) => {
+  return jobWork(name, { ...settings, isSaturated: load.list === undefined }, async ({ process }, { seconds }) => {
     const { records, seconds: took } = await process.call('looping', { ...load, until: { seconds } });
     return { [name]: records / took };
   });
@@ -41,7 +40,7 @@ async function cpuSecondsOf({ system, process }: Contestant): Promise<number> {
 
 async function measureArrivals(contestant: Contestant, { seconds }: Round): Promise<Numbers> {
   // A p99 needs more samples than a rate.
-  const jobs = Math.ceil(2 * seconds * ARRIVALS.perSecond);
+  const jobs = Math.ceil(3 * seconds * ARRIVALS.perSecond);
   const before = await cpuSecondsOf(contestant);
   const { p50, p99 } = await contestant.process.call('arriving', { ...ARRIVALS, jobs });
   return {
@@ -52,9 +51,10 @@ async function measureArrivals(contestant: Contestant, { seconds }: Round): Prom
 }
 
 /** The same number of jobs for every system. */
-export async function warmUpQueue(contestant: Contestant): Promise<Numbers> {
-  const load = { ...AWAITING, until: { jobs: WARM_UP_OPERATIONS } };
-  await withQueue(contestant, { jobs: 'named', handlers: 50 }, () => contestant.process.call('looping', load));
+export async function warmUpQueue(contestant: Contestant, jobs: number): Promise<Numbers> {
+  const load = { ...AWAITING, until: { jobs } };
+  const settings = { jobs: 'named', handlers: 50, isSaturated: true } as const;
+  await withQueue(contestant, settings, () => contestant.process.call('looping', load));
   return {};
 }
 

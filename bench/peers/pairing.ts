@@ -23,6 +23,8 @@ export interface PairingOptions {
   readonly repeats: number;
   readonly connections: number;
   readonly kills: number;
+  /** Jobs in the warm-up of a job queue. */
+  readonly warm: number;
   /** Above 0, only the load on many partitions is measured. */
   readonly partitions: number;
 }
@@ -107,7 +109,7 @@ export class Pairing {
 
   async #runJobs(options: PairingOptions): Promise<void> {
     for (const client of [this.#ours, ...this.#theirs]) {
-      await this.#attempt(client, { name: 'warm-up' }, () => warmUpQueue(client));
+      await this.#attempt(client, { name: 'warm-up' }, () => warmUpQueue(client, options.warm));
     }
     await this.#rounds(JOB_WORKS, options);
   }

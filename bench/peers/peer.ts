@@ -71,6 +71,8 @@ export interface QueueSpec {
   readonly handlers?: number;
   /** Clients that add jobs, each with its own connections. The worker has another. Default: 1. */
   readonly clients?: number;
+  /** Many callers add single jobs as fast as they can, so a library may be tuned for rate instead of latency. */
+  readonly isSaturated?: boolean;
 }
 
 export interface JobValue {
@@ -86,6 +88,8 @@ export interface JobQueue {
   addAll(jobs: readonly JobValue[]): Promise<unknown>;
   /** Starts the worker. The handler returns the job's result, or a promise of it. */
   work(handler: (job: JobValue) => unknown): Promise<void>;
+  /** Makes a worker that polls fetch at once. It is called after the last job, so that no rate includes that wait. */
+  wake?(): void;
   /** Ends the worker. Resolves when the completions of its jobs are acknowledged. */
   drain(): Promise<void>;
   /** Deletes the queue, and closes its clients. */

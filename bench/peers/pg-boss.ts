@@ -1,7 +1,8 @@
 /**
  * pg-boss on one PostgreSQL. By default, a worker fetches one job every two seconds. So every load but that of the
- * default settings uses the options that pg-boss documents for speed: LISTEN/NOTIFY, the shortest polling interval,
+ * default settings uses the options that pg-boss documents for speed: the shortest polling interval,
  * `burstWhenBatchFull`, a table for the queue alone, and a `batchSize` of as many jobs as the load has handlers.
+ * LISTEN/NOTIFY starts jobs sooner, but lowers the rate of many single calls, so saturated loads only poll.
  */
 import { randomUUID } from 'node:crypto';
 import type { Driver, JobQueue, JobValue, PortSettings, QueuePeer, QueueSpec } from './peer.ts';
@@ -33,7 +34,8 @@ interface Boss {
   deleteQueue(name: string): Promise<void>;
   send(name: string, data: JobValue, options: object): Promise<unknown>;
   insert(name: string, jobs: readonly object[]): Promise<unknown>;
-  work(name: string, options: object, handler: (jobs: readonly Job[]) => Promise<unknown>): Promise<unknown>;
+  work(name: string, options: object, handler: (jobs: readonly Job[]) => Promise<unknown>): Promise<string>;
+  notifyWorker(id: string): void;
   offWork(name: string): Promise<void>;
 }
 interface Library {
@@ -51,8 +53,9 @@ export async function openPgBoss({ port }: PortSettings, tools: PeersDir): Promi
 }
 
 async function openQueue(library: Library, port: number, spec: QueueSpec): Promise<JobQueue> {
-  const { name, jobs, handlers, clients = 1 } = spec;
+  const { name, jobs, handlers, clients = 1, isSaturated = false } = spec;
   const isTuned = jobs !== 'default';
+  const notify = isTuned && !isSaturated;
   const errors: Error[] = [];
   const start = async (options: object): Promise<Boss> => {
     const boss = new library.PgBoss({ host: '127.0.0.1', port, user: POSTGRES_USER, database: 'postgres', ...options });
@@ -60,14 +63,15 @@ async function openQueue(library: Library, port: number, spec: QueueSpec): Promi
     await boss.start();
     return boss;
   };
-  const worker = await start({ useListenNotify: isTuned });
-  await worker.createQueue(name, isTuned ? { notify: true, partition: true } : {});
+  const worker = await start({ useListenNotify: notify });
+  await worker.createQueue(name, isTuned ? { notify, partition: true } : {});
   const producers = await Promise.all(
     Array.from({ length: clients }, () => start({ supervise: false, schedule: false })),
   );
   const options = (): object => (jobs === 'named' ? { id: randomUUID() } : {});
+  let workerId = '';
   return {
-    ...(!isTuned && { backlogMax: 1 }),
+    ...(isTuned ? { wake: () => worker.notifyWorker(workerId) } : { backlogMax: 1 }),
     add: (value, client) => producers[client]!.send(name, value, options()),
     addAll: (values) =>
       producers[0]!.insert(
@@ -82,7 +86,7 @@ async function openQueue(library: Library, port: number, spec: QueueSpec): Promi
         status: 'completed',
         output: await handler(data),
       });
-      await worker.work(name, settings, (batch) => Promise.all(batch.map(run)));
+      workerId = await worker.work(name, settings, (batch) => Promise.all(batch.map(run)));
     },
     async drain() {
       await worker.offWork(name);

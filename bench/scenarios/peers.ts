@@ -13,6 +13,7 @@ import type { Peer } from '../peers/peer.ts';
 import { PeersDir } from '../peers/peers-dir.ts';
 import type { Figure, ProcessUse, Ratio } from '../result.ts';
 import { type BenchContext, defineScenario, type Scenario } from '../scenario.ts';
+import { WARM_UP_OPERATIONS } from '../warm-up.ts';
 
 const NOTES = [
   'The name of each figure contains system, version, replicas and durability; logdrive flushes on a majority.',
@@ -28,6 +29,7 @@ export const peers: Scenario = defineScenario({
     repeats: { default: 3, least: 1, description: 'pairs of measurements, after one that is not counted' },
     connections: { default: 200, least: 1, description: 'number of connections with one record in flight each' },
     kills: { default: 2, least: 0, description: 'number of killed leaders on each side' },
+    warm: { default: WARM_UP_OPERATIONS, least: 1, description: 'jobs in the warm-up of a job queue' },
     partitions: {
       default: 0,
       least: 0,
