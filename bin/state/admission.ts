@@ -2,8 +2,9 @@
  * The options and names of jobs, which the queues of a partition share. A partition has one item for each span of
  * offsets, and a head, which says how far its records are admitted. The target admits the later ones again.
  *
- * These items must never be newer than those of the queues, which have the delays, duplicates and replacements that
- * admission has decided. So they are read before the queues, and may replace earlier ones only after the queues have.
+ * The target reconciles these items with queues of any age, so every job gets its options. Only older queues may have a
+ * job whose replacement the items no longer show, and would run it. So the items are read before the queues, and
+ * replace earlier ones only after the queues have.
  */
 import type { AdmissionExport, AdmissionSpan } from '../../src/protocol/index.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
@@ -49,24 +50,25 @@ export async function exportAdmission(
   await write([itemOf('head', { kind: 'admission', partition, head })]);
 }
 
-/** A partition without its head is skipped. The target then admits its records from the first unsettled one. */
+/** A partition without its head had no options at that moment, but its queues and records may be newer. */
 export async function importAdmission(
-  { client: { admin }, conditions, tails }: ImportContext,
+  { client: { admin }, lookups, conditions, tails }: ImportContext,
   topic: string,
   items: readonly StateItem[],
 ): Promise<void> {
   const values = items.filter(isAdmission).map(({ value }) => value as AdmissionValue);
-  await concurrently(
-    groupedBy(values, ({ partition }) => partition),
-    async ([partition, ofPartition]) => {
-      const head = ofPartition.findLast((value) => value.head !== undefined)?.head;
-      if (head === undefined || partition >= tails.get(topic)!.length) return;
-      const fields = { topic, partition, ifCopy: conditions.get(topic) };
-      await admin.run('importAdmission', { ...fields, head });
-      const all = ofPartition.flatMap(({ span }) => span ?? []).sort((a, b) => a.first - b.first);
-      for (const spans of requestsOf(all)) await admin.run('importAdmission', { ...fields, spans });
-    },
-  );
+  const byPartition = groupedBy(values, ({ partition }) => partition);
+  const { hasJobOptions = false } = await lookups.run('describeTopic', { topic });
+  await concurrently([...tails.get(topic)!.keys()], async (partition) => {
+    const ofPartition = byPartition.get(partition) ?? [];
+    const head = ofPartition.findLast((value) => value.head !== undefined)?.head;
+    if (head === undefined && !(hasJobOptions && conditions.has(topic))) return;
+    const fields = { topic, partition, ifCopy: conditions.get(topic) };
+    await admin.run('importAdmission', { ...fields, head });
+    if (head === undefined) return;
+    const all = ofPartition.flatMap(({ span }) => span ?? []).sort((a, b) => a.first - b.first);
+    for (const spans of requestsOf(all)) await admin.run('importAdmission', { ...fields, spans });
+  });
 }
 
 function* requestsOf(spans: readonly AdmissionSpan[]): Generator<readonly AdmissionSpan[]> {

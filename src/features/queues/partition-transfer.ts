@@ -36,7 +36,7 @@ export async function importAdmission(context: QueueContext, fields: FieldsOf<'i
   const spans = (fields.spans ?? []).map(checkedSpan);
   const hasState = head !== undefined || spans.length > 0;
   if (hasState && partition === undefined) throw new LogError('INVALID', 'head and spans need a partition.');
-  const groupId = hasState ? targetOf(context, name, partition!) : undefined;
+  const groupId = partition === undefined ? undefined : targetOf(context, name, partition);
   if (routes.topic({ name }).hasJobOptions !== true && hasJobOptions === true) {
     await topics.change({ kind: 'use-job-options', name });
   }

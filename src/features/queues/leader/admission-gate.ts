@@ -31,6 +31,11 @@ export class AdmissionGate {
     return Math.min(log.reads.tail, admission.belowFor(name));
   }
 
+  /** Whether imported jobs may still lack their options, so that none may be leased. See imported-jobs.ts. */
+  get isClosed(): boolean {
+    return this.#queue.machine.admitted.isImported;
+  }
+
   /** The first undispatched record whose options may not be applied, so that its state is uncertain. */
   get appliedBelow(): number {
     const { state } = this.#log;
@@ -53,7 +58,7 @@ export class AdmissionGate {
    */
   catchUp(isForced = false): Promise<void> | undefined {
     const { tail } = this.#queue.log.reads;
-    if (this.tail >= tail) return this.#marked.catchUp(isForced);
+    if (this.tail >= tail && !this.isClosed) return this.#marked.catchUp(isForced);
     return this.#reach(tail, isForced).then(() => this.#marked.catchUp(isForced));
   }
 
@@ -61,12 +66,14 @@ export class AdmissionGate {
   async examine(offset: number, isForced = false): Promise<boolean> {
     const isUnknown = this.tail <= offset && offset < this.#queue.log.reads.tail;
     const mustWait = isUnknown && this.#log.state?.isDispatched(offset) === false;
+    if (this.isClosed && !mustWait) await this.#reach(0, isForced);
     const isAdmitted = !mustWait || (await this.#reach(offset + 1, isForced));
     return (await this.#marked.examine(offset, isForced)) && isAdmitted;
   }
 
   async #reach(end: number, isForced: boolean): Promise<boolean> {
     const { admission, name } = this.#queue;
-    return admission.serves(name, isForced) && (await admission.until(() => this.tail >= end, WAIT_MS));
+    const isReached = (): boolean => this.tail >= end && !this.isClosed;
+    return admission.serves(name, isForced) && (await admission.until(isReached, WAIT_MS));
   }
 }

@@ -41,6 +41,7 @@ import {
   importHeadCommand,
   importPagesCommands,
 } from './admitted-export.ts';
+import { ImportedJobs } from './imported-jobs.ts';
 import { limitsOf, QUEUE_LIMITS, reserveOf } from './limits.ts';
 import { RoundAdmission } from './round-admission.ts';
 import { hasReleasedNames, jobsIn, jobsInRound, mayHaveOptions } from './scanned-jobs.ts';
@@ -51,6 +52,8 @@ export interface AdmissionParts {
   readonly log: TopicLog;
   /** The same log, whose commands never wait for others. */
   readonly unbatched: TopicLog;
+  /** Replaces the leaders of all queues, which sort their jobs by priority when they start. */
+  restartQueues(): Promise<unknown>;
 }
 
 /** What the scanner tells the leader of a queue. */
@@ -100,6 +103,8 @@ export class Admission {
   readonly #problems = new Map<number, string>();
   /** The queues whose lag could not be read. They wait for the next tick, so that they slow down no other. */
   readonly #stuck = new Set<Queue>();
+  /** Why the last attempt to end an import has failed. */
+  #importProblem: string | undefined;
   #watch: { cancel(): void } | undefined;
   #isEnded = false;
 
@@ -169,9 +174,15 @@ export class Admission {
 
   /** Why the scanner is stuck for a queue, for operators. */
   blockedReason(name: string): string | undefined {
+    if (this.#state.isImported && this.#mayScan) return this.#importState;
     const queue = this.#parts.machine.get(name);
     const lag = this.#state.lagOf(name);
     return this.#problems.get(queue && lag ? this.#startOfLag(queue, lag) : this.#startOfNew);
+  }
+
+  get #importState(): string {
+    const what = 'the options of imported jobs are being read';
+    return this.#importProblem === undefined ? what : `${what} (${this.#importProblem})`;
   }
 
   /** The latest admitted job of a name. A name that is the key of its record is looked up without a key. */
@@ -235,7 +246,7 @@ export class Admission {
     if (await this.until(() => this.#isStarted && this.below >= end, REACH_MS)) return;
     if (this.#isEnded) throw new LogError('NOT_LEADER');
     const what =
-      this.#problems.get(this.#startOfNew) ??
+      (this.#state.isImported ? this.#importState : this.#problems.get(this.#startOfNew)) ??
       `the options of the jobs from offset ${this.below} on have not been read yet`;
     throw new LogError('NOT_YET', `Topic "${this.#topic?.name}" is not ready: ${what}. Retry.`);
   }
@@ -292,21 +303,9 @@ export class Admission {
   /** The secret and the scanner's position, for a backup or mirror. Undefined if the partition has no options. */
   async exportHead(): Promise<Uint8Array | undefined> {
     const { reads } = this.#parts.log;
-    if (this.#mayScan) await this.reach(reads.tail);
-    if (this.#mayScan) await this.#awaitReadmission();
+    if (this.#mayScan && !this.#state.isImported) await this.reach(reads.tail);
     const { secret } = this.#state;
     return secret && exportHead(secret, Math.min(this.#scannedBelow, reads.tail));
-  }
-
-  /** A copy would lack the rows that `readmit` adds between their export and that of the queue. */
-  async #awaitReadmission(): Promise<void> {
-    const isReadmitting = (queue: Queue): boolean =>
-      this.#state.lagOf(queue.name) !== undefined &&
-      this.#mayReadmit(queue) &&
-      this.blockedReason(queue.name) === undefined;
-    if (await this.until(() => !this.#parts.machine.working.some(isReadmitting), REACH_MS)) return;
-    if (this.#isEnded) throw new LogError('NOT_LEADER');
-    throw new LogError('NOT_YET', `A queue of topic "${this.#topic?.name}" is still reading the options of its jobs.`);
   }
 
   exportPages(from: number): AdmittedPages {
@@ -316,7 +315,19 @@ export class Admission {
   /** Empties the tables. The partition must have its records. @throws LogError INVALID, UNSUPPORTED or NOT_LEADER */
   async importHead(head: Uint8Array): Promise<void> {
     await this.#expectLevel();
-    await this.#propose(importHeadCommand(head, this.#parts.log.reads));
+    await this.#reset(importHeadCommand(head, this.#parts.log.reads));
+  }
+
+  /** Like importHead(), for a partition whose source had no options yet. Its queues must have been imported. */
+  async importWithoutHead(): Promise<void> {
+    await this.#expectLevel();
+    const [secret, logStart] = [randomSecret(this.#context), this.#parts.log.reads.earliest];
+    await this.#reset({ kind: 'reset-admitted', secret, before: this.#startOfFirstScan, logStart });
+  }
+
+  async #reset(command: AdmissionCommand): Promise<void> {
+    await this.#propose(command);
+    this.#importProblem = undefined;
     this.#passedBelow = 0;
     this.#isWanted = false;
     this.#warmUp = 'over';
@@ -387,7 +398,8 @@ export class Admission {
         (queue) => this.#state.lagOf(queue.name) !== undefined && !this.#stuck.has(queue) && this.#mayReadmit(queue),
       );
     try {
-      if (!this.#isStarted) await this.#start();
+      if (!this.#state.isOn) await this.#start();
+      if (this.#state.isImported) await this.#endImport();
       while (this.#mayScan && this.#isStarted) {
         await this.#scanNew();
         for (const queue of lagging())
@@ -408,20 +420,46 @@ export class Admission {
 
   /**
    * With streams, the first scan starts at the first unsettled job, so that the names of the released form enter the
-   * table too. So it does in a copy. New jobs may wait for that scan, so other topics begin at the first undispatched
-   * job.
+   * table too. New jobs may wait for that scan, so other topics begin at the first undispatched job.
    */
-  async #start(): Promise<void> {
+  get #startOfFirstScan(): number {
     const { machine, log } = this.#parts;
     const { earliest } = log.reads;
     const hasStreams = (this.#topic?.streams ?? this.#topic?.wasSwitched) === true;
-    // A copy may have imported jobs with options, but no rows for them.
-    const mayLackRows = hasStreams || this.#topic?.timelines !== undefined;
-    const first = Math.min(...machine.working.map((queue) => (mayLackRows ? queue.firstUnsettled : queue.next)));
-    const start = machine.working.length === 0 ? earliest : Math.max(earliest, first);
-    const { secret = randomSecret(this.#context), isOn, below } = this.#state;
-    await this.#propose({ kind: 'admit', secret, before: isOn ? below : start, namesMax: 0, jobs: [] });
+    const first = Math.min(...machine.working.map((queue) => (hasStreams ? queue.firstUnsettled : queue.next)));
+    return machine.working.length === 0 ? earliest : Math.max(earliest, first);
+  }
+
+  async #start(): Promise<void> {
+    const secret = randomSecret(this.#context);
+    await this.#propose({ kind: 'admit', secret, before: this.#startOfFirstScan, namesMax: 0, jobs: [] });
     this.#notify();
+  }
+
+  /** See imported-jobs.ts. It stops if the topic becomes a copy again. */
+  async #endImport(): Promise<void> {
+    const { groupId, machine, log, restartQueues } = this.#parts;
+    const { reads } = log;
+    const { tail } = reads;
+    const source = { topic: this.#topic!, groupId, admitted: this.#state };
+    try {
+      while (this.#mayScan && this.#scannedBelow < tail) {
+        await this.#scanNew(tail);
+        await this.#context.nextTick();
+      }
+      if (!this.#mayScan) return;
+      const { secret, namesMax, before: below } = this.#part([], this.#scannedBelow);
+      for await (const found of new ImportedJobs(this.#context, { source, machine, reads, below }).recover()) {
+        if (!this.#mayScan) return;
+        await this.#propose({ kind: 'recover', secret, namesMax, ...found });
+      }
+      await restartQueues();
+      if (this.#mayScan) await this.#propose({ kind: 'end-import', secret });
+      this.#notify();
+    } catch (error) {
+      if (LogError.is(error)) this.#importProblem = error.message;
+      throw error;
+    }
   }
 
   #jobsOfRound({ first, tail, batches }: ProposedRecords): readonly AdmittedJob[] | undefined {
@@ -435,12 +473,12 @@ export class Admission {
     return Math.min(JOBS_MAX, Math.ceil(CHANGES_MAX / this.#parts.machine.working.length));
   }
 
-  async #scanNew(): Promise<void> {
+  async #scanNew(end: number = Number.POSITIVE_INFINITY): Promise<void> {
     const { reads } = this.#parts.log;
     if (this.#rounds.pending !== undefined) await this.#rounds.pending;
     // The tail of a busy partition moves on while the commands are committed.
     const { tail } = reads;
-    const { parts, before, bytes } = await this.#read(this.#startOfNew, Number.POSITIVE_INFINITY);
+    const { parts, before, bytes } = await this.#read(this.#startOfNew, end);
     for (const part of parts) await this.#propose({ kind: 'admit', ...part });
     const isWarm = this.#warmUp === 'running' && before >= tail;
     if (isWarm) this.#warmUp = 'over';

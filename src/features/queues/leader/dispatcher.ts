@@ -776,7 +776,8 @@ export class Dispatcher {
   /** How many jobs may be dispatched now. It requests time slots if only those are missing. */
   #allowed(): number {
     const { settings } = this.#log;
-    const free = this.#blockerOfAll(settings) === undefined ? this.#freeSlots(settings) : 0;
+    const isOpen = this.#blockerOfAll(settings) === undefined && !this.gate.isClosed;
+    const free = isOpen ? this.#freeSlots(settings) : 0;
     return free <= 0 ? 0 : Math.min(free, this.#rate.allowed);
   }
 }

@@ -30,8 +30,8 @@ export async function storeAdmission(
 ): Promise<object> {
   expectImporting(context, leader);
   if (head !== undefined) await leader.admission.importHead(Buffer.from(head, 'base64'));
+  else if (spans.length === 0) await leader.admission.importWithoutHead();
   if (spans.length > 0) await leader.admission.importPages(spans.map(({ bytes }) => Buffer.from(bytes, 'base64')));
-  await leader.restartQueues();
   return {};
 }
 

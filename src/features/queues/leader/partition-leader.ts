@@ -85,7 +85,9 @@ export class PartitionLeader implements Leader {
     this.groupId = groupId;
     this.machine = machine;
     this.log = batchingLog(log, env.timers);
-    this.admission = new Admission(context, { groupId, machine, log: this.log, unbatched: log });
+    const restartQueues = (): Promise<unknown> =>
+      Promise.all([...this.#queues.keys()].map((name) => this.#restart(name)));
+    this.admission = new Admission(context, { groupId, machine, log: this.log, unbatched: log, restartQueues });
     this.carrier = new Carrier(context, {
       groupId,
       machine,
@@ -436,11 +438,6 @@ export class PartitionLeader implements Leader {
     await this.#restart(name);
     for (const outcome of outcomes) expectAppended(outcome);
     return {};
-  }
-
-  /** A QueueLeader sorts its candidates by their options when it starts, so it must not outlast an import of those. */
-  async restartQueues(): Promise<void> {
-    await Promise.all([...this.#queues.keys()].map((name) => this.#restart(name)));
   }
 
   async #restart(name: string): Promise<void> {

@@ -19,7 +19,7 @@ import type { Admitted, AdmittedJob, NameClaim } from '../machine/index.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 
 /** A partition whose admission is on. */
-interface Source {
+export interface Source {
   readonly topic: CatalogTopic;
   readonly groupId: number;
   readonly admitted: Admitted;
@@ -107,6 +107,17 @@ export function jobsInRound(
     const options = optionsIn(record, topic.name, crc32c);
     return options === undefined ? [] : [jobOf(scan, record, options, nowMs)];
   });
+}
+
+/** The jobs of the records whose options need a row. Their delays are left out. */
+export function jobsWithRowsIn(scan: Source, records: readonly DecodedRecord[]): readonly AdmittedJob[] {
+  const { name: topic, streams, wasSwitched } = scan.topic;
+  return records
+    .flatMap((record) => {
+      const options = optionsIn(record, topic, crc32c) ?? releasedName(record, (streams ?? wasSwitched) === true);
+      return options === undefined ? [] : [jobOf(scan, record, options, Number.POSITIVE_INFINITY)];
+    })
+    .filter(({ priority, policy, name }) => priority > 0 || (policy ?? name) !== undefined);
 }
 
 /** The jobs of the records that have a released name. */

@@ -38,6 +38,14 @@ export interface AdmittedPage {
   readonly skipped: readonly OffsetRange[];
 }
 
+/** What the leader has found among the jobs of imported queues. */
+export interface RecoveredJobs {
+  /** The jobs that have options, but no row. */
+  readonly jobs: readonly AdmittedJob[];
+  /** The ascending offsets of the jobs that wait, although the imported options call them replaced or dead. */
+  readonly disputed: readonly number[];
+}
+
 export type AdmissionCommand =
   /** Admits jobs to all queues. The first one switches admission on at the offset `before`, and has no jobs. */
   | ({ readonly kind: 'admit' } & ScannedJobs)
@@ -48,9 +56,12 @@ export type AdmissionCommand =
   | ({ readonly kind: 'readmit'; readonly queueId: number; readonly queueName: string } & ScannedJobs)
   /** Brings the stages of rows up to date, and ends free names early to make room. */
   | { readonly kind: 'review'; readonly offsets: readonly number[]; readonly evicted: readonly number[] }
-  /** Empties the tables for an import. Their rows stay as they are imported until the next `admit`. */
+  /** Empties the tables for an import. No row is reviewed and no job is leased until `end-import`. */
   | { readonly kind: 'reset-admitted'; readonly secret: NameHash; readonly before: number; readonly logStart: number }
-  | ({ readonly kind: 'import-admitted' } & AdmittedPage);
+  | ({ readonly kind: 'import-admitted' } & AdmittedPage)
+  /** Reconciles the imported queues with the imported rows. See leader/imported-jobs.ts. */
+  | ({ readonly kind: 'recover' } & Pick<ScannedJobs, 'secret' | 'namesMax'> & RecoveredJobs)
+  | { readonly kind: 'end-import'; readonly secret: NameHash };
 
 const claim: Layout<NameClaim> = {
   write: (writer, value) => writer.u8(CLAIMS.indexOf(value)),

@@ -79,12 +79,12 @@ export class Admitted {
     return this.#below;
   }
 
-  /** Whether no `admit` has followed an import, so that the queues may still be incomplete. */
+  /** Whether an import has begun and not ended, so that the rows and the queues may disagree. */
   get isImported(): boolean {
     return this.#isImported;
   }
 
-  get table(): Pick<OptionTable, 'size' | 'counts' | 'rowsIn' | 'firstEnding'> {
+  get table(): Pick<OptionTable, 'size' | 'counts' | 'get' | 'rowsIn' | 'firstEnding'> {
     return this.#state.table;
   }
 
@@ -148,6 +148,14 @@ export class Admitted {
       case 'import-admitted':
         if (this.#isImported) this.#import(command);
         break;
+      case 'recover':
+        if (this.#isImported && isSameName(this.#secret, command.secret)) this.#recover(command, nowMs);
+        break;
+      case 'end-import':
+        if (!isSameName(this.#secret, command.secret)) break;
+        this.#isImported = false;
+        this.#markStale(ALL);
+        break;
       default:
         command satisfies never;
     }
@@ -161,11 +169,11 @@ export class Admitted {
   }
 
   #admit({ before, namesMax, jobs: scanned }: ScannedJobs, nowMs: number): void {
-    if (this.#isImported) this.#markStale(ALL);
-    this.#isImported = false;
     const jobs = scanned.filter(({ offset }) => offset >= this.#below);
     const replaced: number[] = [];
-    for (const job of jobs) this.#enter(job, namesMax, replaced, nowMs);
+    for (const job of jobs) {
+      if (!(this.#isImported && this.#followImport(job))) this.#enter(job, namesMax, replaced, nowMs);
+    }
     this.#below = Math.max(this.#below, before);
     replaced.sort((a, b) => a - b);
     for (const queue of this.#state.queues.working) {
@@ -202,7 +210,9 @@ export class Admitted {
       return;
     }
     const isInUse = holder !== undefined && isTaken(state, holder, nowMs);
-    if (claim === 'duplicate' || (claim === 'unique' && isInUse)) {
+    const isDuplicate = claim === 'duplicate' || (claim === 'unique' && isInUse);
+    // The source of an import has accepted each job that its queues have.
+    if (isDuplicate && !(this.#isImported && isInQueue(state.queues, offset))) {
       state.skipped.add({ first: offset, last: offset });
       if (holder !== undefined) this.observer?.duplicate(offset, holder.offset);
       return;
@@ -217,6 +227,49 @@ export class Admitted {
     if (name !== undefined && !hasRoom) this.observer?.overflowed();
     if (holder !== undefined) this.#store(holder.offset, withoutName(state, holder));
     this.#add(job, hasRoom);
+  }
+
+  /**
+   * Imported queues may be newer than the rows, and then show what became of a job that is admitted again.
+   * @returns whether that decides its claim to the name.
+   */
+  #followImport(job: AdmittedJob): boolean {
+    const { queues, table, skipped } = this.#state;
+    const { offset, name, claim } = job;
+    const holder = name && table.holderOf(name);
+    if (holder === undefined || claim === 'release' || claim === 'duplicate') return false;
+    const isSettled = queues.working.every((queue) => queue.isSettled(offset));
+    // A duplicate stays one although the holder has finished since.
+    if (claim === 'unique' && isSettled && queues.working.some((queue) => isDropped(queue, offset))) {
+      skipped.add({ first: offset, last: offset });
+      return true;
+    }
+    if (!isRedriven(queues, holder.offset) || (claim === 'unique' && !isSettled)) return false;
+    // The holder may have been dead when this job came, so it is not replaced. It has taken a free name back since.
+    if (!skipped.has(offset)) this.#add(job, !isSettled);
+    return true;
+  }
+
+  /** Drops the waiting jobs that were replaced, and adds the missing rows. A name stays with a later job that has it. */
+  #recover({ namesMax, jobs, disputed }: Extract<AdmissionCommand, { kind: 'recover' }>, nowMs: number): void {
+    const state = this.#state;
+    const replaced = disputed.filter((offset) => state.skipped.has(offset) && !isRedriven(state.queues, offset));
+    for (const queue of state.queues.working) {
+      const waiting = replaced.filter((offset) => queue.postponed.has(offset));
+      this.#withdraw(queue, waiting, nowMs);
+    }
+    // A job that was redriven takes its name back.
+    this.#sweep(disputed, [], nowMs);
+    for (const job of jobs) {
+      const { offset, name } = job;
+      if (state.table.get(offset) !== undefined) continue;
+      const holder = name && state.table.holderOf(name);
+      const hasRoom = job.isExempt || this.taken < namesMax;
+      const isFree = holder === undefined ? hasRoom : holder.offset < offset || !isTaken(state, holder, nowMs);
+      const isWaiting = state.queues.working.some((queue) => queue.postponed.has(offset));
+      this.#add(job, isWaiting && isFree);
+      this.#review(state.table.get(offset), nowMs);
+    }
   }
 
   #add({ offset, priority, policy, name, isNameKey, keepNameMs }: AdmittedJob, mayHoldName: boolean): void {
@@ -249,12 +302,6 @@ export class Admitted {
   /** Skips the duplicates, which get no history, and defers the jobs with a delay or a priority. */
   #schedule(queue: Queue, jobs: readonly AdmittedJob[], nowMs: number): void {
     const { skipped } = this.#state;
-    // An imported queue may have a job before its row exists. Its leader has then filed it without its priority.
-    const imported = jobs.flatMap(({ offset, priority, keyHash }) => {
-      const isFiled = priority > 0 && queue.postponed.has(offset) && !queue.isParked(offset);
-      return isFiled ? [{ offset, dueMs: queue.find(offset)!.dueMs, keyHash }] : [];
-    });
-    if (imported.length > 0) this.observer?.deferred(queue.name, imported);
     const fresh = jobs.filter(({ offset }) => !queue.isDispatched(offset));
     const unwanted = fresh.map(({ offset }) => offset).filter((offset) => skipped.has(offset));
     if (unwanted.length > 0) queue.skip(rangesOf(unwanted), nowMs);
@@ -394,4 +441,13 @@ export class Admitted {
     this.#state.skipped = yield* OffsetSet.decode(reader, 0);
     this.#state.table = yield* OptionTable.decode(reader);
   }
+}
+
+/** Whether a queue has the job as open, postponed or dead. */
+function isInQueue({ working }: QueueSet, offset: number): boolean {
+  return working.some((queue) => queue.find(offset) !== undefined || queue.dead.has(offset));
+}
+
+function isDropped({ dead, outcomes }: Queue, settled: number): boolean {
+  return !dead.has(settled) && outcomes.stateOf(settled) === 'dropped';
 }

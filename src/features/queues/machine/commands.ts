@@ -220,6 +220,8 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   review: [92, { offsets: list(varint, varint), evicted: list(varint, varint) }],
   'reset-admitted': [93, { secret: NAME_HASH, before: varint, logStart: varint }],
   'import-admitted': [94, { rows: OPTION_ROWS, skipped: RANGES }],
+  recover: [95, { secret: NAME_HASH, namesMax: varint, jobs: scanned.jobs, disputed: list(varint, varint) }],
+  'end-import': [96, { secret: NAME_HASH }],
   configure: [25, { queue: text, hasHistory: flag, catalogIndex: varint }],
   drop: [26, { queue: text, ranges: RANGES }],
   cancel: [110, { queue: text, ranges: RANGES, by: text }],

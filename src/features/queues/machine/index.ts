@@ -1,6 +1,13 @@
 /** What the rest of the feature uses of its state machine. */
 
-export type { AdmissionCommand, AdmittedJob, AdmittedPage, NameClaim, ScannedJobs } from './admission-commands.ts';
+export type {
+  AdmissionCommand,
+  AdmittedJob,
+  AdmittedPage,
+  NameClaim,
+  RecoveredJobs,
+  ScannedJobs,
+} from './admission-commands.ts';
 export * from './admitted.ts';
 export type { Parcel } from './carried.ts';
 export * from './commands.ts';

@@ -281,6 +281,30 @@ test('an export carries names, options and verdicts, and the import waits for th
   expect(() => [...importPagesCommands([exportHead(secret, 0)], 1)]).toThrow(/damaged/);
 });
 
+test('an import gives rows to the jobs that lack them, and leaves a name with its later job', () => {
+  const log = new Log('a');
+  const delayed = { dueMs: 9_000, priority: 2 };
+  log.admit({ ...delayed, name: 'x' }, { ...delayed, name: 'x', claim: 'succeed' }, { ...delayed, name: 'y' }, delayed);
+  log.kill('a', 2);
+  log.apply({ kind: 'reset-admitted', secret, before: 4, logStart: 0 });
+  log.apply({ kind: 'import-admitted', rows: [], skipped: only(3) });
+  const recover = (): void =>
+    log.apply({ kind: 'recover', secret, namesMax: 9, jobs: log.records.toReversed(), disputed: [3] });
+  recover();
+  const once = encodeMachine(log.machine);
+  // The next leader begins again.
+  log.restart();
+  recover();
+  expect([encodeMachine(log.machine), log.machine.admitted.isImported]).toEqual([once, true]);
+  log.apply({ kind: 'end-import', secret });
+  expect(log.rows.map(({ offset, stage, priority }) => `${offset} ${stage} ${priority}`)).toEqual([
+    '0 unfinished 2',
+    '1 taken 2',
+    '2 dead 2',
+  ]);
+  expect([log.unsettled('a'), log.machine.admitted.isImported]).toEqual([[0, 1], false]);
+});
+
 test.each<Wanted>([
   { name: 'x', keepNameMs: Number.MAX_SAFE_INTEGER },
   { policy: { backoffMs: [Number.MAX_SAFE_INTEGER] } },
@@ -360,6 +384,7 @@ test('without retention, the oldest replaced jobs are forgotten once every queue
   log.apply({ kind: 'reset-admitted', secret, before, logStart: 0 });
   const skipped = Array.from({ length: runs }, (_, at) => ({ first: 2 * at, last: 2 * at }));
   log.apply({ kind: 'import-admitted', rows: [], skipped });
+  log.apply({ kind: 'end-import', secret });
   const firstAfterPassing = (queue: string, last: number): number | undefined => {
     log.apply({ kind: 'skip', queue, ranges: [{ first: 0, last }] });
     log.apply({ kind: 'admit', secret, before, namesMax: 1, jobs: [] });

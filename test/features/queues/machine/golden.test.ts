@@ -178,6 +178,8 @@ const ADMISSION_COMMANDS: readonly QueueCommand[] = [
   },
   { kind: 'admit', secret, before: 11, namesMax: 99, jobs: [{ ...job, claim: 'unique', offset: 9 }] },
   { kind: 'readmit', queueId: 1, queueName: queue, secret, before: 4, namesMax: 99, jobs: [{ ...plain, offset: 3 }] },
+  { kind: 'recover', secret, namesMax: 99, jobs: [{ ...plain, offset: 10 }], disputed: [1, 2] },
+  { kind: 'end-import', secret },
   { kind: 'review', offsets: [0, 3], evicted: [7] },
   { kind: 'open', queue: 'other', next: 5 },
 ];
