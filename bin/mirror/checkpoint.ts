@@ -13,6 +13,8 @@ export interface Checkpoint {
   readonly vanished: readonly ItemId[];
   /** The tails of the topic's steps before the export. The map is empty if the queues could not be read. */
   readonly stepTails: ReadonlyMap<FollowedPartition, number>;
+  /** Whether every queue could be read in every partition. */
+  readonly hasAllQueues: boolean;
   /** Whether all state could be read, and the copy had the settings of its source. */
   readonly isComplete: boolean;
   /**

@@ -34,6 +34,7 @@ import {
   isJobLevel,
   isParcel,
   isQueueItem,
+  partitionOfItem,
   pendingHistoryIn,
   removeState,
   type StateItem,
@@ -63,6 +64,8 @@ interface Visit {
   readonly held: Map<string, StateItem>;
   /** The topics whose records those items wait for: dead-letter topics, and this one if jobs may be replaced. */
   readonly awaited: Set<string>;
+  /** The tails that the held items rely on in this topic. A partition whose tail is unknown has -1, and no items. */
+  ownTails?: readonly number[];
   /** The end of the export; undefined if the tails are not known. */
   checkpoint?: Checkpoint;
   /** The dead-letter topic whose letters the stored state may lack after this round. */
@@ -223,10 +226,12 @@ export class Round {
       const failure = found.find((tail) => LogError.is(tail));
       visit.problem = gap === undefined ? failure?.message : `Not copied: ${gap.what}. ${gap.error.message}`;
       rounds.problem = visit.problem ?? rounds.problem;
-      if (failure !== undefined || now.partitions.length !== found.length) continue;
+      if (now.partitions.length !== found.length) continue;
+      noteOwnTails(visit, found);
+      if (failure !== undefined) continue;
       // The polls apply changes of the settings, and may have missed one so far.
       const isWhole = gap === undefined && hasSameRetention(now, visit.copy) && now.streams === info.streams;
-      const start = { startedAtMs: this.#startedAtMs, request: this.#request, isComplete: isWhole };
+      const start = { startedAtMs: this.#startedAtMs, request: this.#request, hasAllQueues, isComplete: isWhole };
       const offsets = (found as Tail[]).map(({ offset }) => offset);
       const stepTails = hasAllQueues ? visit.stepTails : new Map();
       const jobs = jobsTopicOf(info);
@@ -305,12 +310,9 @@ export class Round {
     const { copy, held, checkpoint } = visit;
     visit.missingLetters = this.#parts.state.missingLettersOf(copy.name);
     if (!this.#hasOriginal(copy)) return undefined;
-    // After a gap the older options stay. Newer jobs would lack their rows, so this round stores and releases nothing.
-    const hasOptions = copy.rounds.prepared !== undefined && visit.awaited.has(copy.name);
-    if (hasOptions && !this.#hasAllQueues(copy.name)) return undefined;
     const awaited = [...visit.awaited].flatMap((name) => this.#wanted(name) ?? []);
     const letters = awaited.flatMap(({ name, id }) => {
-      const tails = this.#letters.get(name)?.tails;
+      const tails = name === copy.name ? visit.ownTails : this.#letters.get(name)?.tails;
       return tails === undefined ? [] : [{ name, id, tails }];
     });
     const failing = awaited.find(({ name }) => {
@@ -324,7 +326,9 @@ export class Round {
       letters: letters.length < awaited.length ? undefined : letters,
       checkpoint,
     };
-    const copies = { isFailing: failing !== undefined, hasReached: (tails: LetterTails) => this.#hasReached(tails) };
+    const hasReached = (tails: LetterTails): boolean =>
+      tails.name === copy.name ? isReached(tails, endsOf(copy)) : this.#hasReached(tails);
+    const copies = { isFailing: failing !== undefined, hasReached };
     const due = copy.rounds.held.takeDue(latest, this.#vanished(copy.name), copies);
     if (copy.rounds.held.hasGivenUp) visit.missingLetters = failing?.name;
     else if (due?.checkpoint?.isComplete === true) visit.missingLetters = undefined;
@@ -353,7 +357,9 @@ export class Round {
       if (missingLetters === undefined) await state.setMissingLetters(copy.name, undefined);
     }
     const reached = due.flatMap(({ copy, checkpoint }) => {
-      if (checkpoint !== undefined) copy.rounds.storedAtMs = checkpoint.startedAtMs;
+      copy.rounds.hasStoredExport ||= checkpoint !== undefined;
+      // An export with a gap may have displaced a complete one, whose trims must then keep waiting.
+      if (checkpoint?.hasAllQueues === true) copy.rounds.storedAtMs = checkpoint.startedAtMs;
       const taken = checkpoint && copy.rounds.takeReached(checkpoint, copy.partitions);
       return taken === undefined ? [] : [{ ...taken, rounds: copy.rounds }];
     });
@@ -414,6 +420,15 @@ export class Round {
   }
 }
 
+/** A partition without a tail keeps its older state, so that it holds back no other. */
+function noteOwnTails(visit: Visit, found: readonly (Tail | LogError)[]): void {
+  visit.ownTails = found.map((tail) => (LogError.is(tail) ? -1 : tail.offset));
+  for (const [name, item] of visit.awaited.has(visit.copy.name) ? visit.held : []) {
+    const partition = partitionOfItem(item);
+    if (partition !== undefined && LogError.is(found[partition])) visit.held.delete(name);
+  }
+}
+
 /** The queue items of a topic are stored in the order of their export, so all that follow a held one are held too. */
 function isHolding({ awaited, copy }: Visit): boolean {
   return awaited.size > 0 || copy.rounds.held.items.length > 0;
@@ -428,7 +443,7 @@ function awaitsSuccessors({ copy: { info, rounds } }: Visit, item: StateItem): b
   const mayHaveNames = info.streams === true && info.timelines !== undefined;
   // An earlier export that is not reached yet will become the recovery point.
   const hasEarlierState =
-    rounds.completed.stateAtMs !== undefined || Number.isFinite(rounds.storedAtMs) || rounds.held.items.length > 0;
+    rounds.completed.stateAtMs !== undefined || rounds.hasStoredExport || rounds.held.items.length > 0;
   return hasEarlierState && (isJobLevel(item) || (mayHaveNames && hasDrops(item)));
 }
 

@@ -37,7 +37,9 @@ export class TopicRounds {
   prepared: { readonly hasJobOptions: boolean } | undefined;
   /** When the last export began that has read all parcels, known or not. */
   parcelsReadAtMs: number = Number.NEGATIVE_INFINITY;
-  /** When the last export began whose held items are stored. */
+  /** Whether the held items of any export are stored. */
+  hasStoredExport = false;
+  /** When the last export began that has read all queues, and whose held items are stored. */
   storedAtMs: number = Number.NEGATIVE_INFINITY;
   /** The followed items as they were imported into the target, by name. */
   readonly imported: Map<string, string> = new Map();

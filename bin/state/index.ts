@@ -45,6 +45,7 @@ export {
   deadLetterTopicsOf,
   hasDrops,
   lettersItem,
+  partitionOfItem,
   pendingHistoryIn,
   type Span,
   spanItems,

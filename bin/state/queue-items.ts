@@ -238,6 +238,11 @@ export function isSpan({ feature, value }: StateItem): boolean {
   return feature === QUEUES && (value as QueueValue).kind === 'span';
 }
 
+/** The partition that an item of QUEUES describes. Undefined if it concerns the whole topic. */
+export function partitionOfItem({ value }: StateItem): number | undefined {
+  return (value as { readonly partition?: number }).partition;
+}
+
 export function spansIn(items: readonly StateItem[]): readonly Span[] {
   return items.filter(isSpan).map(({ value }) => value as SpanValue);
 }

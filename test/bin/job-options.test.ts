@@ -1,6 +1,7 @@
 /** Job options, names and carried jobs in backups and mirrors. */
 // @module-tag slow
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { MirrorState, stateRows } from '../../bin/mirror/state.ts';
 import { isParcel } from '../../bin/state/index.ts';
@@ -34,10 +35,11 @@ async function carry(broker: TestBroker, client: Client): Promise<void> {
 }
 
 /** Runs the jobs that come due within a time, one at a time. @returns `value id` of each. */
-async function run(broker: TestBroker, client: Client, ms = 0): Promise<readonly string[]> {
+async function run(broker: TestBroker, ms = 0): Promise<readonly string[]> {
   const ran: string[] = [];
   await broker.advance(ms);
-  const worker = mailsOf(client)
+  // The broker knows the workers of its own clients before they have connected.
+  const worker = mailsOf(broker.client())
     .queue('send')
     .work((job) => void ran.push(`${job.value} ${job.id}`), { concurrency: 1 });
   await broker.idle();
@@ -61,7 +63,7 @@ async function fill(eu: TestBroker, source: Client): Promise<(us: TestBroker, ta
   await create(source, { maxCrashes: 3, retries: 'step' });
   const mails = mailsOf(source);
   const done = await mails.enqueue({ value: 'done', name: 'done', keepNameMs: 10 * DAY_MS });
-  await run(eu, source);
+  await run(eu);
   await mails.enqueue({ ...REMINDER, value: 'old', name: 'moved' });
   const moved = await mails.enqueue({ ...REMINDER, value: 'new', name: 'moved', replace: true, priority: 1 });
   const policy = { maxDeliveries: 2, backoffMs: [7_000] };
@@ -83,12 +85,8 @@ async function fill(eu: TestBroker, source: Client): Promise<(us: TestBroker, ta
     expect(await get('retried')).toMatchObject({ job: retried.id, deliveries: 1, maxDeliveries: 4 });
     expect(await again('moved', 'ann')).toEqual({ id: moved.id, isNew: false });
     expect(await again('done')).toEqual({ id: done.id, isNew: false });
-    expect(await run(us, target)).toEqual([]);
-    expect(await run(us, target, 31 * DAY_MS)).toEqual([
-      `retried ${retried.id}`,
-      `urgent ${urgent.id}`,
-      `new ${moved.id}`,
-    ]);
+    expect(await run(us)).toEqual([]);
+    expect(await run(us, 31 * DAY_MS)).toEqual([`retried ${retried.id}`, `urgent ${urgent.id}`, `new ${moved.id}`]);
     expect(await again('done')).toMatchObject({ isNew: true });
   };
 }
@@ -119,8 +117,8 @@ describe('a backup', () => {
     await carry(scene.eu, scene.source);
     await scene.save();
     await scene.restore();
-    expect(await run(scene.us, scene.target)).toEqual([]);
-    expect(await run(scene.us, scene.target, DAY_MS)).toEqual([`urgent ${urgent!.id}`, `first ${first!.id}`]);
+    expect(await run(scene.us)).toEqual([]);
+    expect(await run(scene.us, DAY_MS)).toEqual([`urgent ${urgent!.id}`, `first ${first!.id}`]);
   });
 
   test.each([{}, { perKey: 1 }])('keeps the priorities of jobs that are due in a queue with %j', async (settings) => {
@@ -134,7 +132,7 @@ describe('a backup', () => {
     await scene.save();
     await scene.restore();
     // The wait lets the scanner admit the plain job.
-    const ran = await run(scene.us, scene.target, 2_000);
+    const ran = await run(scene.us, 2_000);
     expect(ran).toEqual([`urgent ${urgent!.id}`, `soon ${soon!.id}`, `plain ${plain!.id}`]);
   });
 
@@ -149,7 +147,7 @@ describe('a backup', () => {
     const { takenAtMs } = await scene.restore();
     const again = await mailsOf(scene.target).enqueue({ value: 'again', name: 'moved', key: 'ann' });
     expect(again).toEqual({ id: '809662922-0-2', isNew: false });
-    const ran = await run(scene.us, scene.target, Math.max(0, takenAtMs + 31 * DAY_MS - Date.now()));
+    const ran = await run(scene.us, Math.max(0, takenAtMs + 31 * DAY_MS - Date.now()));
     expect(ran).toEqual(['retried 809662922-0-4', 'urgent 809662922-0-3', 'new 809662922-0-2']);
   });
 
@@ -182,7 +180,7 @@ describe('a backup', () => {
     await expect(scene.source.admin.run('exportJobs', { ...QUEUE, partition: 0 })).rejects.toThrow('0.6.0');
     await scene.save();
     await scene.restore();
-    expect(await run(scene.us, scene.target, 11 * DAY_MS)).toEqual([`${value} ${id}`]);
+    expect(await run(scene.us, 11 * DAY_MS)).toEqual([`${value} ${id}`]);
   });
 
   test.each(['recreated queue', 'redrive'])('keeps a carried job waiting that died before a %s', async (revival) => {
@@ -205,7 +203,7 @@ describe('a backup', () => {
     // The redriven job must do without its dead letter.
     await scene.save('backup', revival === 'redrive' ? { topics: ['mails'] } : {});
     await scene.restore();
-    expect(await run(scene.us, scene.target, 11 * DAY_MS)).toEqual([`a ${id}`]);
+    expect(await run(scene.us, 11 * DAY_MS)).toEqual([`a ${id}`]);
   });
 
   test('needs `read` on the whole topic for parcels, and waits for its read quota', async () => {
@@ -236,8 +234,8 @@ describe('a backup', () => {
     await scene.restore();
     expect(await mailsOf(scene.target).enqueue(job)).toEqual({ id, isNew: false });
     await scene.target.admin.ensureQueue({ topic: 'mails', name: 'send' });
-    expect(await run(scene.us, scene.target)).toEqual([]);
-    expect(await run(scene.us, scene.target, 31 * DAY_MS)).toEqual([`a ${id}`]);
+    expect(await run(scene.us)).toEqual([]);
+    expect(await run(scene.us, 31 * DAY_MS)).toEqual([`a ${id}`]);
   });
 
   test.each(['exportAdmission', 'exportJobs', 'exportParcels'])(
@@ -255,8 +253,8 @@ describe('a backup', () => {
       });
       await scene.save('backup', { client });
       await scene.restore();
-      expect(await run(scene.us, scene.target)).toEqual([]);
-      expect(await run(scene.us, scene.target, 31 * DAY_MS)).toEqual(added);
+      expect(await run(scene.us)).toEqual([]);
+      expect(await run(scene.us, 31 * DAY_MS)).toEqual(added);
     },
   );
 
@@ -271,7 +269,7 @@ describe('a backup', () => {
       const client = actingBefore(scene.source, 'exportJobs', async () => jobs.unshift(await enqueue('urgent', 5)));
       await scene.save('backup', { client });
       await scene.restore();
-      expect(await run(scene.us, scene.target, 2_000)).toEqual(jobs);
+      expect(await run(scene.us, 2_000)).toEqual(jobs);
     },
   );
 
@@ -295,13 +293,13 @@ describe('a backup', () => {
       priority: at === 0 ? 5 : 1,
     }));
     for (let at = 0; at < 12; at++) await mailsOf(scene.source).enqueue(jobs);
-    await run(scene.eu, scene.source);
+    await run(scene.eu);
     await admin.deleteQueue('mails', 'send');
     await scene.eu.advance(60_000);
     const client = actingBefore(scene.source, 'listQueues', () => admin.ensureQueue({ topic: 'mails', name: 'send' }));
     await scene.save('backup', { client });
     await scene.restore();
-    const ran = await run(scene.us, scene.target, 2_000);
+    const ran = await run(scene.us, 2_000);
     expect(ran.slice(0, 12).map((each) => each.slice(0, 6))).toEqual(Array(12).fill('urgent'));
   });
 
@@ -311,12 +309,12 @@ describe('a backup', () => {
     const enqueue = (value: string) => mailsOf(scene.source).enqueue({ value, name: 'nightly' });
     const ids = [(await enqueue('first')).id];
     const client = actingBefore(scene.source, 'exportParcels', async () => {
-      await run(scene.eu, scene.source);
+      await run(scene.eu);
       ids.push((await enqueue('second')).id);
     });
     await scene.save('backup', { client });
     await scene.restore();
-    expect(await run(scene.us, scene.target)).toEqual([`first ${ids[0]}`, `second ${ids[1]}`]);
+    expect(await run(scene.us)).toEqual([`first ${ids[0]}`, `second ${ids[1]}`]);
   });
 
   test('runs a job of an outbox that has reused a name after the export, but not its duplicates', async () => {
@@ -327,15 +325,15 @@ describe('a backup', () => {
       await (await outbox.prepare(values.map((value) => ({ topic: 'mails', value, name: 'sync' })))).commit();
     await commit('first');
     const client = actingBefore(scene.source, 'exportParcels', async () => {
-      await run(scene.eu, scene.source);
+      await run(scene.eu);
       await commit('second', 'duplicate');
       await commit('duplicate');
     });
     await scene.save('backup', { client });
     await scene.restore();
     const valuesOf = (ran: readonly string[]) => ran.map((line) => line.split(' ')[0]);
-    expect(valuesOf(await run(scene.eu, scene.source))).toEqual(['second']);
-    expect(valuesOf(await run(scene.us, scene.target))).toEqual(['first', 'second']);
+    expect(valuesOf(await run(scene.eu))).toEqual(['second']);
+    expect(valuesOf(await run(scene.us))).toEqual(['first', 'second']);
   });
 
   test('exports again if a job is carried past it', async () => {
@@ -354,7 +352,7 @@ describe('a backup', () => {
     });
     await scene.save('backup', { client });
     await scene.restore();
-    expect(await run(scene.us, scene.target, 11 * DAY_MS)).toEqual([`a ${id}`]);
+    expect(await run(scene.us, 11 * DAY_MS)).toEqual([`a ${id}`]);
   });
 
   test('finds a job that is carried again while the parcels are read', async () => {
@@ -371,14 +369,14 @@ describe('a backup', () => {
       if (name !== 'exportParcels' || !(fields as { batches?: boolean }).batches || isMoved) return await call();
       isMoved = true;
       await mailsOf(scene.source).enqueue({ value: 'x'.repeat(10_000) });
-      await run(scene.eu, scene.source);
+      await run(scene.eu);
       await carry(scene.eu, scene.source);
       expect(await parcelIds()).not.toContain(first);
       return await call();
     });
     await scene.save('backup', { client });
     await scene.restore();
-    expect(await run(scene.us, scene.target, 31 * DAY_MS)).toEqual([`a ${id}`]);
+    expect(await run(scene.us, 31 * DAY_MS)).toEqual([`a ${id}`]);
   });
 
   test('does not repeat a running job that was replaced', async () => {
@@ -394,7 +392,7 @@ describe('a backup', () => {
       break;
     }
     await scene.restore();
-    expect(await run(scene.us, scene.target)).toEqual([`new ${id}`]);
+    expect(await run(scene.us)).toEqual([`new ${id}`]);
   });
 
   test('keeps since when a job has waited', async () => {
@@ -485,7 +483,7 @@ describe('a mirror', () => {
     }
     expect(read).toHaveLength(1);
     await us.promote();
-    expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([`a ${id}`]);
+    expect(await run(us.broker, 31 * DAY_MS)).toEqual([`a ${id}`]);
   });
 
   test.each(['records', 'state'])('keeps one job of a replaced name while the %s lag', async (lagging) => {
@@ -510,8 +508,75 @@ describe('a mirror', () => {
       if (lagging === 'state') await until('the records', async () => (await us.values('mails')).length === 2);
     }
     await us.promote();
-    expect(await run(us.broker, us.client)).toEqual([]);
-    expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([lagging === 'records' ? old : next]);
+    expect(await run(us.broker)).toEqual([]);
+    expect(await run(us.broker, 31 * DAY_MS)).toEqual([lagging === 'records' ? old : next]);
+  });
+
+  test.each(['exportAdmission', 'leader'])('stores the jobs of a topic although one %s is missing', async (missing) => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await eu.admin.createTopic({ name: 'mails', partitions: 2 });
+    await eu.admin.ensureQueue({ topic: 'mails', name: 'send' });
+    const enqueue = async (value: string, partition: number, priority: number) =>
+      `${value} ${(await mailsOf(eu.client).enqueue({ value, partition, priority })).id}`;
+    await enqueue('done', 0, 1);
+    const repeated = await enqueue('repeated', 1, 1);
+    await copy(eu, us, ['mails']);
+    await run(eu.broker);
+    const added = [await enqueue('soon', 0, 2), await enqueue('urgent', 0, 3)];
+    let failures = 0;
+    const source = (client: Client): Client =>
+      intercepted(client, (method, [operation, fields], call) => {
+        const partition = method === 'tail' ? fields : (fields as { partition?: number } | undefined)?.partition;
+        const isLost =
+          missing === 'leader' ? method === 'tail' || /^export/.test(`${operation}`) : operation === missing;
+        if (!isLost || partition !== 1 || (method === 'tail' && failures === 0)) return call();
+        if (operation === 'exportAdmission') failures += 1;
+        return Promise.reject(new LogError('NO_LEADER'));
+      });
+    {
+      await using _ = new Mirror(eu, us, { source, stateMs: 100 });
+      await until('three rounds', () => failures > 3);
+    }
+    await us.promote();
+    const ran = await run(us.broker);
+    expect(ran.filter((job) => job !== repeated)).toEqual(added.toReversed());
+  });
+
+  test('releases no trim after an export with a gap has displaced the complete one', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client);
+    await mailsOf(eu.client).enqueue({ value: 'done', priority: 1 });
+    await copy(eu, us, ['mails']);
+    await run(eu.broker);
+    await eu.append('mails', 'first');
+    await eu.admin.trim('mails', 1);
+    let failing = 'readBatches';
+    const source = (client: Client): Client =>
+      intercepted(client, async (method, [name], call) => {
+        const result = await call();
+        if (name === failing || (method === failing && name === 'mails')) throw new LogError('TIMEOUT');
+        return result;
+      });
+    await using mirror = new Mirror(eu, us, { source, stateMs: HOUR_MS });
+    const round = async (): Promise<void> => {
+      await mirror.requestRound();
+      await setTimeout(500);
+    };
+    await round();
+    failing = 'exportJobs';
+    await until('the records', async () => (await us.values('mails')).length === 2);
+    await round();
+    failing = 'readBatches';
+    await eu.append('mails', 'second');
+    await round();
+    // The stored state still calls the trimmed job open.
+    expect(await earliestOf(us.client)).toBe(0);
+    failing = '';
+    await until('the records', async () => (await us.values('mails')).length === 3);
+    await mirror.round('mails');
+    await until('the trim', async () => (await earliestOf(us.client)) === 1);
   });
 
   test('keeps the records of waiting jobs if a trim has overtaken it', async () => {
@@ -533,7 +598,7 @@ describe('a mirror', () => {
     }
     await us.promote();
     expect(us.warnings.join()).toContain('waiting jobs may need them');
-    expect(await run(us.broker, us.client, 31 * DAY_MS)).toContain(`a ${id}`);
+    expect(await run(us.broker, 31 * DAY_MS)).toContain(`a ${id}`);
   });
 
   test.each([false, true])('runs no carried job of a deleted stream (parcels read again: %s)', async (isReread) => {
@@ -558,7 +623,7 @@ describe('a mirror', () => {
     const stored = parcels.map(({ value }) => Buffer.from((value as { batches: string }).batches, 'base64')).join();
     expect(stored.includes('secret')).toBe(!isReread);
     await us.promote();
-    expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([`kept ${id}`]);
+    expect(await run(us.broker, 31 * DAY_MS)).toEqual([`kept ${id}`]);
   });
 
   test('splits a parcel for a target with a low limit on batches', async () => {
@@ -576,7 +641,7 @@ describe('a mirror', () => {
       });
     await copy(eu, us, ['mails'], { target, stateMs: 100 });
     await us.promote();
-    expect(await run(us.broker, us.client, 31 * DAY_MS)).toEqual([`${value} ${id}`]);
+    expect(await run(us.broker, 31 * DAY_MS)).toEqual([`${value} ${id}`]);
   });
 
   test('fails back the names and jobs of the promoted topic', async () => {
@@ -590,7 +655,7 @@ describe('a mirror', () => {
     await carry(eu.broker, eu.client);
     await copy(eu, us, ['mails']);
     await us.promote();
-    expect(await run(us.broker, us.client, 2 * DAY_MS)).toHaveLength(1);
+    expect(await run(us.broker, 2 * DAY_MS)).toHaveLength(1);
     const added = await enqueue(us, 'added', 29 * DAY_MS);
     await carry(us.broker, us.client);
     await copy(us, eu, ['mails']);
@@ -599,7 +664,7 @@ describe('a mirror', () => {
     expect(await enqueue(eu, 'added', 0)).toEqual({ id: added.id, isNew: false });
     const soon = await enqueue(eu, 'soon', 0);
     expect(await listOf(eu.admin.listJobs('mails', 'send'))).toHaveLength(3);
-    const ran = await run(eu.broker, eu.client, 32 * DAY_MS);
+    const ran = await run(eu.broker, 32 * DAY_MS);
     expect(ran.toSorted()).toEqual([`added ${added.id}`, `late ${late.id}`, `soon ${soon.id}`]);
   });
 });
@@ -648,7 +713,7 @@ describe('the order of a key', () => {
     jobs.push(await enqueue(scene.source, 'second'));
     await saveAround(scene, async () => {
       // A worker makes the leader read the keys.
-      expect(await run(scene.eu, scene.source)).toEqual([]);
+      expect(await run(scene.eu)).toEqual([]);
       await admin.snapshot('mails', 0);
       await scene.eu.advance(2 * HOUR_MS);
       await until('the parking', async () => {
@@ -657,7 +722,7 @@ describe('the order of a key', () => {
       });
     });
     await scene.restore();
-    expect(await run(scene.us, scene.target, 2 * DAY_MS)).toEqual(jobs);
+    expect(await run(scene.us, 2 * DAY_MS)).toEqual(jobs);
   });
 
   test('holds if its jobs are completed between two pages of an export', async () => {
@@ -666,9 +731,9 @@ describe('the order of a key', () => {
     const jobs = [await enqueue(scene.source, 'first')];
     await fillPage(scene.source);
     jobs.push(await enqueue(scene.source, 'second'));
-    await saveAround(scene, async () => expect(await run(scene.eu, scene.source)).toEqual(jobs));
+    await saveAround(scene, async () => expect(await run(scene.eu)).toEqual(jobs));
     await scene.restore();
-    expect(await run(scene.us, scene.target)).toEqual(jobs);
+    expect(await run(scene.us)).toEqual(jobs);
   });
 
   test.each([1, 4])('holds if %i other exports begin between two pages of an export', async (others) => {
@@ -678,13 +743,13 @@ describe('the order of a key', () => {
     await fillPage(scene.source);
     jobs.push(await enqueue(scene.source, 'second'));
     await saveAround(scene, async () => {
-      expect(await run(scene.eu, scene.source)).toEqual(jobs);
+      expect(await run(scene.eu)).toEqual(jobs);
       for (let at = 0; at < others; at++)
         await scene.source.admin.run('exportJobs', { ...QUEUE, partition: 0, level: 12 });
     });
     await scene.restore();
     // Four exports displace the view, so the backup begins again, and finds both jobs completed.
-    expect(await run(scene.us, scene.target)).toEqual(others === 1 ? jobs : []);
+    expect(await run(scene.us)).toEqual(others === 1 ? jobs : []);
   });
 
   test('gives an export that names no view no state from before it began', async () => {
@@ -698,28 +763,6 @@ describe('the order of a key', () => {
     // The earlier export ends first, and frees the view of the later one.
     await read(earlier.next);
     expect(later.jobs.length + (await read(later.next)).jobs.length).toBe(2_101);
-  });
-
-  test('holds, with the older state, while a mirror cannot export the options', async () => {
-    await using eu = await Region.start();
-    await using us = await Region.start();
-    await create(eu.client, { order: 'key' });
-    const { id } = await mailsOf(eu.client).enqueue({ key: 'ann', value: 'first', priority: 1 });
-    await copy(eu, us, ['mails']);
-    await run(eu.broker, eu.client);
-    let failures = 0;
-    const source = (client: Client): Client =>
-      intercepted(client, (_, [operation], call) => {
-        if (operation !== 'exportAdmission') return call();
-        failures += 1;
-        return Promise.reject(new LogError('NOT_YET'));
-      });
-    {
-      await using _ = new Mirror(eu, us, { source, stateMs: 100 });
-      await until('two rounds', () => failures > 2);
-    }
-    await us.promote();
-    expect(await run(us.broker, us.client, 2_000)).toEqual([`first ${id}`]);
   });
 
   test('holds if a mirror has stored only the first page of an export', async () => {
@@ -742,7 +785,7 @@ describe('the order of a key', () => {
       await until('two rounds', () => failures > 2);
     }
     await us.promote();
-    expect(await run(us.broker, us.client, 2 * DAY_MS)).toEqual(jobs);
+    expect(await run(us.broker, 2 * DAY_MS)).toEqual(jobs);
   });
 
   test('holds if an export fails after a page that has changed', async () => {
@@ -755,10 +798,10 @@ describe('the order of a key', () => {
       await mailsOf(eu.client).enqueue(Array.from({ length: 520 }, () => ({ value: 'filler' })));
     jobs.push(await enqueue(eu.client, 'second'));
     await fillPage(eu.client);
-    expect(await run(eu.broker, eu.client)).toHaveLength(1040);
+    expect(await run(eu.broker)).toHaveLength(1040);
     await carry(eu.broker, eu.client);
     await copy(eu, us, ['mails']);
-    expect(await run(eu.broker, eu.client, 2 * DAY_MS)).toEqual(jobs);
+    expect(await run(eu.broker, 2 * DAY_MS)).toEqual(jobs);
     let failures = 0;
     const source = (client: Client): Client =>
       intercepted(client, (_, words, call) => {
@@ -771,7 +814,7 @@ describe('the order of a key', () => {
       await until('two rounds', () => failures > 2);
     }
     await us.promote();
-    expect([[], jobs]).toContainEqual(await run(us.broker, us.client, 2 * DAY_MS));
+    expect([[], jobs]).toContainEqual(await run(us.broker, 2 * DAY_MS));
   });
 
   test('holds if a mirror has not deleted the span of a completed job yet', async () => {
@@ -781,7 +824,7 @@ describe('the order of a key', () => {
     const jobs = [await enqueue(eu.client, 'first'), await enqueue(eu.client, 'second')];
     await sleepAfter(eu.client, 0);
     await copy(eu, us, ['mails']);
-    expect(await run(eu.broker, eu.client, 2 * DAY_MS)).toEqual(jobs);
+    expect(await run(eu.broker, 2 * DAY_MS)).toEqual(jobs);
     await enqueue(eu.client, 'uncopied');
     let exports = 0;
     const source = (client: Client): Client =>
@@ -794,7 +837,7 @@ describe('the order of a key', () => {
       await until('two rounds', () => exports > 2);
     }
     await us.promote();
-    expect(await run(us.broker, us.client, 2 * DAY_MS)).toEqual([]);
+    expect(await run(us.broker, 2 * DAY_MS)).toEqual([]);
   });
 });
 
