@@ -398,6 +398,8 @@ export const PARTS = {
     hasHistory: [7, 'flag?', 'history'], // the queue stores results, and workers must not delete steps
     mayPrioritize: [8, 'flag?'], // sent with jobs if the cluster is at feature level 12, or can be raised to it
     stalled: [9, 'JobRange[]?'], // the taken jobs whose previous delivery ended with a lost lease
+    mayLead: [10, 'flag?'], // the worker may prefetch for two round trips: retries are prefetched, and no rate applies
+    needsHandler: [11, 'flag?'], // a waiting job cannot be prefetched, so the worker must let a handler become free
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {

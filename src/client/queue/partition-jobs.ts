@@ -457,7 +457,7 @@ export class PartitionJobs implements JobHolder {
     // A node of 0.3.0 does not send its time.
     const { taken, notHeld, holdMs, timelines, stalled, nowMs = platform.clock.nowMs() } = body;
     this.hasHistory = body.hasHistory === true;
-    this.mayLead = 'mayLead' in body && body.mayLead === true;
+    this.mayLead = body.mayLead === true;
     if (taken.length > 0) this.mayPrioritize = body.mayPrioritize === true;
     const source = { topicId, partition, timelines };
     const receivedMs = platform.clock.monotonicMs();
@@ -475,7 +475,7 @@ export class PartitionJobs implements JobHolder {
         jobs.push(job);
       }
     }
-    return { notHeld, holdMs, jobs, needsHandler: 'needsHandler' in body && body.needsHandler === true };
+    return { notHeld, holdMs, jobs, needsHandler: body.needsHandler === true };
   }
 
   #received(jobs: readonly HeldJob[]): void {

@@ -321,6 +321,8 @@ const ROWS = {
       holdMs: 'count',
       hasHistory: 'flag?',
       stalled: 'jobRange[]?',
+      mayLead: 'flag?',
+      needsHandler: 'flag?',
     },
     isRepeatable: false,
   },

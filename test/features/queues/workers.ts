@@ -44,6 +44,7 @@ export interface Taken {
   readonly taken: readonly TakenRange[];
   readonly notHeld: readonly object[];
   readonly values: readonly string[];
+  readonly needsHandler?: boolean | undefined;
 }
 
 export async function take(
@@ -98,9 +99,9 @@ export async function take(
     mayResend,
     mayDefer: options.mayDefer,
   };
-  const { batches, taken, notHeld } = await cluster.broker(on).take(request);
+  const { batches, taken, notHeld, needsHandler } = await cluster.broker(on).take(request);
   const values = batches.flatMap((batch) => decodeRecords(batch)).map(({ value }) => Buffer.from(value).toString());
-  return { taken, notHeld, values };
+  return { taken, notHeld, values, needsHandler };
 }
 
 export const acked = (taken: readonly TakenRange[]): JobSettlement[] =>

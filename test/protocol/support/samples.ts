@@ -724,6 +724,14 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       },
     },
   },
+  {
+    name: 'taken with advice on prefetching',
+    message: {
+      kind: 'response',
+      requestId: 29,
+      body: { kind: 'taken', taken: [], notHeld: [], holdMs: 1_000, topicId: 7, mayLead: true, needsHandler: true },
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

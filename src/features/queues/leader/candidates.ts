@@ -18,6 +18,8 @@ import {
 import type { Block } from './blockers.ts';
 import { type LaneJob, PriorityLanes } from './priority-lanes.ts';
 
+export type MayTake = (offset: number) => boolean;
+
 export interface CandidatesParts {
   /** Yields to the event loop, because many queues may read at the same time. See onePerTick(). */
   nextTick(): Promise<void>;
@@ -281,14 +283,16 @@ export class Candidates {
 
   /**
    * Takes the next job that needs another delivery.
+   * @param mayTake A job for which this is false keeps its turn, and is not passed over.
    * @returns undefined if none was found within JOBS_AT_ONCE entries.
    */
-  takeRetry(nowMs: number, isWanted: IsWanted): number | undefined {
+  takeRetry(nowMs: number, isWanted: IsWanted, mayTake?: MayTake): number | undefined {
     for (let left = JOBS_AT_ONCE; left > 0; left -= 1) {
-      const laned = this.#favorsLane ? this.#takeFromLanes() : undefined;
+      const laned = this.#favorsLane ? this.#takeFromLanes(mayTake) : undefined;
       const free = laned === undefined ? this.#takeFree() : undefined;
-      const offset = laned ?? free ?? this.#takeFromLanes();
+      const offset = laned ?? free ?? this.#takeFromLanes(mayTake);
       if (offset === undefined) return undefined;
+      const favoredLane = this.#favorsLane;
       this.#favorsLane = free !== undefined;
       const queue = this.#parts.queue();
       const record = queue?.find(offset);
@@ -296,14 +300,18 @@ export class Candidates {
       // It was postponed meanwhile.
       if (record !== undefined && record.dueMs > nowMs) this.add(offset, record.dueMs);
       else if (free !== undefined && this.laneOf(offset) !== undefined) this.#place(offset, 0);
-      else if (record === undefined || isWanted(offset, record)) return offset;
+      else if (free !== undefined && mayTake?.(offset) === false) {
+        this.#favorsLane = favoredLane;
+        this.#leftOut.push(offset);
+        return undefined;
+      } else if (record === undefined || isWanted(offset, record)) return offset;
     }
     return undefined;
   }
 
-  #takeFromLanes(): number | undefined {
+  #takeFromLanes(mayTake: MayTake | undefined): number | undefined {
     const job = this.lanes.next(0);
-    if (job === undefined || job === 'unknown') return undefined;
+    if (job === undefined || job === 'unknown' || mayTake?.(job.offset) === false) return undefined;
     job.take();
     return job.offset;
   }
@@ -320,7 +328,7 @@ export class Candidates {
   refund(_offset: number): void {}
 
   /** Takes up to `max` new records. @param mayTake It stops at the first record for which this is false. */
-  takeNew(max: number, tail: number, mayTake?: (offset: number) => boolean): readonly WantedRange[] {
+  takeNew(max: number, tail: number, mayTake?: MayTake): readonly WantedRange[] {
     const ranges: { first: number; last: number; keyHash: 0; after: -1 }[] = [];
     const { ahead } = this.#parts.queue() ?? {};
     const next = (offset: number): number => ahead?.nextOutside(offset) ?? offset;

@@ -29,7 +29,7 @@ import {
 import { isSlowRate, RateLimit } from '../rate.ts';
 import { AdmissionGate } from './admission-gate.ts';
 import { type Block, blockBy, reasonOf } from './blockers.ts';
-import { Candidates, type IsWanted } from './candidates.ts';
+import { Candidates, type IsWanted, type MayTake } from './candidates.ts';
 import { KeyClaims } from './key-claims.ts';
 import { KeyedCandidates } from './keyed-candidates.ts';
 import { letterCopies } from './letter-copies.ts';
@@ -294,6 +294,23 @@ export class Dispatcher {
     const dispatched = this.#dispatch(worker, capacity, settings, proposedTail);
     worker.dispatches.add(dispatched);
     return dispatched.finally(() => worker.dispatches.delete(dispatched));
+  }
+
+  /** Whether one of the next jobs for the worker cannot be prefetched. Asking uses no turn. */
+  needsHandler(id: string, settings: CatalogQueue): boolean {
+    if (this.#log.isEnded) return false;
+    if (!this.#poisonJobs.isEmpty && this.#poisonJobs.mayGoTo(id, settings.holdMs)) return true;
+    const next: number[] = [];
+    const note: MayTake = (offset) => {
+      next.push(offset);
+      return false;
+    };
+    const urgent = this.candidates.nextUrgent();
+    if (typeof urgent === 'object') note(urgent.offset);
+    this.candidates.takeRetry(this.#context.env.clock.nowMs(), () => false, note);
+    // Without options, all new jobs have the deliveries of the queue.
+    if (this.#queue.machine.admitted.isOn && !this.#isFull()) this.candidates.takeNew(1, this.gate.tail, note);
+    return !next.every((offset) => this.#mayPrefetch(offset, settings));
   }
 
   /** Reads jobs that the worker already leases, in order to send them again. */
@@ -580,9 +597,7 @@ export class Dispatcher {
       const suspect = hasHandler ? this.#takeSuspect(id, settings, next?.priority ?? 1) : undefined;
       if (suspect === undefined && next === undefined) return { jobs, max: limit };
       const offset = suspect ?? next!.offset;
-      const record = this.#log.state!.find(offset)!;
-      // Only the first loss of a prefetched job goes uncounted.
-      const needsHandler = record.losses > 0 || this.#isLastChance(offset, settings, record);
+      const needsHandler = !this.#mayPrefetch(offset, settings);
       if (needsHandler && !hasHandler) break;
       if (suspect !== undefined || this.candidates.takeUrgent(next!, this.#isWantedBy(id, settings))) {
         jobs.push({ ...this.#claim(offset), priority: this.#log.state!.priorityOf(offset) });
@@ -594,18 +609,24 @@ export class Dispatcher {
 
   /**
    * Chooses jobs without a priority: in the order of their turns if the queue has key rules, and otherwise in log
-   * order. New jobs and retries each get half of the free handlers, so that neither starves the other after an outage.
-   * Only new jobs with more than one delivery left are prefetched.
+   * order. New jobs and retries each get half of the free handlers and half of the prefetching, so that neither starves
+   * the other after an outage.
    */
   #takeOthers(id: string, freeHandlers: number, max: number, settings: CatalogQueue, tail: number): readonly Chosen[] {
     if (max <= 0) return [];
-    const half = Math.floor((freeHandlers + (this.#favorsNew ? 0 : 1)) / 2);
-    const retries = this.#takeRetries(id, half, settings);
-    const mayPrefetch = !isAtMostOnce(settings) && retries.length === 0;
-    const starting = freeHandlers - retries.length;
-    const fresh = this.#isFull() ? [] : this.#takeNew(starting, mayPrefetch ? max : starting, settings, tail);
-    const more = this.#takeRetries(id, freeHandlers - retries.length - countOf(fresh), settings);
-    const old = [...retries, ...more];
+    const mayPrefetch: MayTake = (offset) => this.#mayPrefetch(offset, settings);
+    const halfOf = (count: number): number => Math.floor((count + (this.#favorsNew ? 0 : 1)) / 2);
+    const old = [...this.#takeRetries(id, halfOf(freeHandlers), settings)];
+    const limit = !isAtMostOnce(settings) && offsetsOf(old).every(mayPrefetch) ? max : freeHandlers;
+    const early = limit > freeHandlers ? this.#takeRetries(id, halfOf(limit) - old.length, settings, mayPrefetch) : [];
+    const starting = early.length > 0 ? 0 : freeHandlers - old.length;
+    old.push(...early);
+    const fresh = this.#isFull() ? [] : this.#takeNew(starting, limit - old.length, settings, tail);
+    old.push(...this.#takeRetries(id, freeHandlers - old.length - countOf(fresh), settings));
+    const spare = limit > freeHandlers ? limit - old.length - countOf(fresh) : 0;
+    if (spare > 0 && offsetsOf([...old, ...fresh]).every(mayPrefetch)) {
+      old.push(...this.#takeRetries(id, spare, settings, mayPrefetch));
+    }
     const inTurn = this.#favorsNew ? interleave(fresh, old) : interleave(old, fresh);
     // The kind that got fewer jobs is favored next. A turn must not be lost on a request that finds its key blocked.
     const retrySurplus = old.length - countOf(fresh);
@@ -621,13 +642,23 @@ export class Dispatcher {
     return [...starting, ...this.candidates.takeNew(max - countOf(starting), tail, mayPrefetch)];
   }
 
-  /** Takes jobs that were dispatched or chosen before, and are free again. */
-  #takeRetries(id: string, max: number, settings: CatalogQueue): readonly WantedRange[] {
+  /** Whether the job may go to a worker without a free handler. Only the first loss of such a job goes uncounted. */
+  #mayPrefetch(offset: number, settings: CatalogQueue): boolean {
+    const record = this.#log.state?.find(offset);
+    return (record?.losses ?? 0) === 0 && !this.#isLastChance(offset, settings, record);
+  }
+
+  /**
+   * Takes jobs that were dispatched or chosen before, and are free again.
+   * @param mayPrefetch Given if the jobs have no free handler.
+   */
+  #takeRetries(id: string, max: number, settings: CatalogQueue, mayPrefetch?: MayTake): readonly WantedRange[] {
     const nowMs = this.#context.env.clock.nowMs();
     const isWanted = this.#isWantedBy(id, settings);
     const jobs: WantedRange[] = [];
     while (jobs.length < max) {
-      const offset = this.#takeSuspect(id, settings, 0) ?? this.candidates.takeRetry(nowMs, isWanted);
+      const suspect = mayPrefetch === undefined ? this.#takeSuspect(id, settings, 0) : undefined;
+      const offset = suspect ?? this.candidates.takeRetry(nowMs, isWanted, mayPrefetch);
       if (offset === undefined) break;
       jobs.push(this.#claim(offset));
     }

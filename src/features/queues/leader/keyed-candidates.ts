@@ -26,7 +26,7 @@ import {
 } from '../machine/index.ts';
 import { isSlowRate } from '../rate.ts';
 import { type Block, blockBy } from './blockers.ts';
-import { Candidates, type CandidatesParts, type IsWanted, type KeyPage } from './candidates.ts';
+import { Candidates, type CandidatesParts, type IsWanted, type KeyPage, type MayTake } from './candidates.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import { neverDispatched } from './job-state.ts';
 import { unsettledPage } from './jobs.ts';
@@ -391,9 +391,9 @@ export class KeyedCandidates extends Candidates {
     return this.#inherited.holdBack(offset, keyHash);
   }
 
-  override takeRetry(nowMs: number, isWanted: IsWanted): number | undefined {
+  override takeRetry(nowMs: number, isWanted: IsWanted, mayTake?: MayTake): number | undefined {
     if (this.#inherited.isLoading) return undefined;
-    const offset = super.takeRetry(nowMs, this.#unlessHeldBack(isWanted));
+    const offset = super.takeRetry(nowMs, this.#unlessHeldBack(isWanted), mayTake);
     if (offset !== undefined) this.#chooseRetry(offset);
     return offset;
   }
@@ -509,7 +509,7 @@ export class KeyedCandidates extends Candidates {
     return this.#inherited.isLoading || this.#retrying.size >= RETRYING_MAX;
   }
 
-  override takeNew(max: number, _tail?: number, mayTake?: (offset: number) => boolean): readonly WantedRange[] {
+  override takeNew(max: number, _tail?: number, mayTake?: MayTake): readonly WantedRange[] {
     const queue = this.#parts.queue();
     // A due job that is not filed yet may precede the records of its key.
     if (queue === undefined || max <= 0 || this.lanes.isFiling || this.#inherited.isLoading) return [];

@@ -53,6 +53,10 @@ import { adjustCommand, notCompleted, SETTLEMENT_LABELS, type SettleCommand, set
 import { droppedJobs, revokedJobs, type Worker } from './worker.ts';
 
 export interface TakeAnswer extends Dispatched {
+  /** Whether the worker may prefetch for whole round trips. Jobs that wait at a worker would exceed a rate later. */
+  readonly mayLead?: boolean | undefined;
+  /** Whether the worker must stop prefetching, because a job waits for a free handler. */
+  readonly needsHandler?: boolean | undefined;
   /** The jobs that the worker listed or settled, but no longer leases. */
   readonly notHeld: readonly JobRange[];
   /** The duration of the lease. */
@@ -276,6 +280,7 @@ export class QueueLeader {
     if (listing !== undefined) await listing;
     const taken = [...resent.taken, ...dispatched.taken];
     const stalled = this.#leases.stalled.among(taken);
+    worker.needsHandler = (ahead > 0 || worker.needsHandler) && this.#dispatcher.needsHandler(worker.id, settings);
     return {
       taken,
       batches: [...resent.batches, ...dispatched.batches],
@@ -283,6 +288,8 @@ export class QueueLeader {
       holdMs,
       ...(this.#log.hasHistory && { hasHistory: true }),
       ...(stalled && { stalled }),
+      ...((settings.ratePerSecond ?? settings.ratePerKey) === undefined && { mayLead: true }),
+      ...(worker.needsHandler && { needsHandler: true }),
     };
   }
 

@@ -4,7 +4,7 @@ import type { TakeRequest } from '../calls.ts';
 import { type OffsetRange, offsetsOf, type Queue } from '../machine/index.ts';
 import { UnlistedJobs } from './unlisted-jobs.ts';
 
-/** A worker starts or returns a prefetched job within this time. */
+/** A worker starts or returns a prefetched job within this time. See client/queue/lead-time.ts. */
 const PREFETCH_MS = 1_000;
 
 export class Worker {
@@ -19,6 +19,8 @@ export class Worker {
   sequence = 0;
   /** The jobs of its handlers that do not end, as its last request has listed them. */
   stuck: readonly JobRange[] | undefined;
+  /** Whether its last response has told it to stop prefetching, because a job needs a free handler. */
+  needsHandler = false;
   readonly unlisted: UnlistedJobs = new UnlistedJobs();
   /** Ends its long poll. Undefined if none is in progress. */
   endPoll: (() => void) | undefined;
