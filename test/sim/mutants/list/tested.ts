@@ -10,6 +10,32 @@ const SENDER = 'src/broker/delivery.ts';
 
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
+    id: 'lost-job-prefetched',
+    mistake: 'A job that has lost a lease is prefetched, so the death of that worker costs it a delivery.',
+    test: 'test/features/queues/prefetching.test.ts',
+    edits: [{ file: 'src/features/queues/leader/dispatcher.ts', from: '(record?.losses ?? 0) === 0 && ', to: '' }],
+  },
+  {
+    id: 'prefetching-resumes-early',
+    mistake: 'A worker that has stopped prefetching is not told that a job still waits for a free handler.',
+    test: 'test/features/queues/prefetching.test.ts',
+    edits: [
+      { file: 'src/features/queues/leader/queue-leader.ts', from: 'ahead > 0 || worker.needsHandler', to: 'ahead > 0' },
+    ],
+  },
+  {
+    id: 'paced-batches-leave-together',
+    mistake: 'A producer sends small batches as early as it may, and then none for the rest of the round trip.',
+    test: 'test/client/producer/slow-network.test.ts',
+    edits: [{ file: 'src/client/producer/batch-pacer.ts', from: 'this.#sealedMs = nowMs;', to: '' }],
+  },
+  {
+    id: 'direct-batch-overtakes',
+    mistake: 'A producer changes to the leader while a follower is still forwarding its earlier batches.',
+    test: 'test/client/producer/slow-network.test.ts',
+    edits: [{ file: 'src/client/producer/partition-sender.ts', from: 'if (this.#queue.inFlight > 0) return;', to: '' }],
+  },
+  {
     id: 'stranded-batches-wait',
     mistake: 'A batch that was committed or moved while the clock was ahead waits for the time of that clock.',
     test: 'test/features/later/revisions.test.ts',
