@@ -7,7 +7,6 @@ import {
   type Rights,
   readTopicNameProblem,
   shown,
-  TOPIC_NAME_BYTES_MAX,
 } from '../../protocol/index.ts';
 import { lockNameOf, type RunnerHost, type ScheduleHandler } from './runner.ts';
 import type { AnyScheduledRecord, EncodedRecord } from './scheduled-record.ts';
@@ -15,7 +14,6 @@ import { encodeRun } from './usable-options.ts';
 
 /** Users cannot create a topic whose name begins with a dot. */
 const NO_TOPIC = '.none';
-const HANDLER_NAME_CHARS_MAX = TOPIC_NAME_BYTES_MAX - lockNameOf('').length;
 const RECORD_FIELDS: readonly string[] = ['topic', 'key', 'value', 'headers', ...JOB_OPTION_NAMES];
 
 /**
@@ -28,10 +26,6 @@ export async function admit(
   name: string,
   run: AnyScheduledRecord | ScheduleHandler,
 ): Promise<EncodedRecord | undefined> {
-  if (typeof run === 'function' && name.length > HANDLER_NAME_CHARS_MAX) {
-    const what = `The name of a schedule with a handler has at most ${HANDLER_NAME_CHARS_MAX} characters`;
-    throw new LogError('INVALID', `${what}, because it is part of a lock's name; this one has ${name.length}.`);
-  }
   const record = typeof run === 'function' ? undefined : await checkRecord(host, name, run);
   if (missingPermission(await host.requests.run('whoami', {}), name, record) === undefined) return record;
   await catchUp(host);

@@ -5,7 +5,7 @@
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { captureError } from '../../base/error-info.ts';
-import { LogError, shown } from '../../protocol/index.ts';
+import { LogError, partitionOfKey, shown, TOPIC_NAME_BYTES_MAX } from '../../protocol/index.ts';
 import {
   accepted,
   active,
@@ -69,9 +69,13 @@ const SLEEP_MS_MAX = 60_000;
 const OVERRUN_MS_MIN = 600_000;
 /** Half of what a user may append to `.schedules` at a time. */
 const ERROR_BYTES_MAX = 8 * 1024;
+const LOCK_SUFFIX = '.schedule';
 
+/** A name that leaves no room for the suffix is shortened, and told apart from similar ones by a hash. */
 export function lockNameOf(schedule: string): string {
-  return `${schedule}.schedule`;
+  if (schedule.length + LOCK_SUFFIX.length <= TOPIC_NAME_BYTES_MAX) return schedule + LOCK_SUFFIX;
+  const end = `.${partitionOfKey(new TextEncoder().encode(schedule), 2 ** 31).toString(16)}${LOCK_SUFFIX}`;
+  return schedule.slice(0, TOPIC_NAME_BYTES_MAX - end.length) + end;
 }
 
 export class Runner {

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
+import { lockNameOf } from '../../../src/client/schedule/runner.ts';
 import { createBroker } from '../../../src/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
@@ -50,13 +51,16 @@ test('abandonAfterMs is refused where it would have no effect', async () => {
   await expect(client.schedule('s', { ...options, missed: 'all' }, record)).rejects.toThrow('applies only');
 });
 
-test('a name that is too long for its lock is refused, and the longest other one runs', async () => {
+test('handlers run under the longest names, each with a lock of its own', async () => {
   const { client, advance, database, handler } = await start();
   database.isDown = false;
-  await expect(client.schedule('x'.repeat(192), { everyMs: MINUTE_MS }, handler)).rejects.toThrow('at most 191');
-  await client.schedule('x'.repeat(191), { everyMs: MINUTE_MS }, handler);
+  const names = ['x'.repeat(191), 'x'.repeat(192), `${'x'.repeat(199)}a`, `${'x'.repeat(199)}b`];
+  for (const name of names) await client.schedule(name, { everyMs: MINUTE_MS }, handler);
   await advance(1, MINUTE_MS);
-  expect(database.done).toHaveLength(1);
+  expect(database.done).toHaveLength(names.length);
+  expect(new Set(names.map(lockNameOf)).size).toBe(names.length);
+  // Processes of earlier releases take the same lock.
+  expect(lockNameOf(names[0]!)).toBe(`${names[0]}.schedule`);
 });
 
 test('a change of times that leaves no room for a run is refused, and the stored times still run', async () => {
