@@ -78,6 +78,17 @@ export class Bucket {
     }
   }
 
+  /** The newest copy of the batch at a position, even if it was delivered. */
+  async entryAt(target: number, { dueMs, id }: Due): Promise<BucketEntry | undefined> {
+    for await (const [window, position] of this.#windowsAfter(target, { dueMs, id: id - 1 })) {
+      const row = window.order[indexAfter(window, position)];
+      if (row === undefined) continue;
+      const entry = window.rows.entry(row);
+      return entry.id === id ? entry : undefined;
+    }
+    return undefined;
+  }
+
   hasDeliveryMark(id: number): boolean {
     return this.#delivered.has(id);
   }

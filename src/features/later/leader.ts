@@ -37,6 +37,7 @@ import { BucketIndex } from './bucket-index.ts';
 import { type BucketEntry, type CacheUsage, NO_BATCHES } from './bucket-rows.ts';
 import { CommitWaiters, type Delivery } from './commit-waiters.ts';
 import { DueBatches, isOutOfOrder, type LaterPartition } from './due-batches.ts';
+import { deliveryOfCommit } from './earlier-commits.ts';
 import { hasNumber, numberOf, offsetOf } from './ids.ts';
 import { Importer } from './importer.ts';
 import { SKEW_MS_MAX } from './later-topic.ts';
@@ -366,6 +367,13 @@ export class LaterLeader {
     this.#schedulePoll(dueMs);
     const tracked = parts.map(({ target }, at) => ({ id: baseOffset! + at, target }));
     return { delivery: this.#waiters.wait(tracked, this.#isEnded ? 0 : waitMs) };
+  }
+
+  /** Waits for the delivery of a commit that is no longer tracked. See deliveryOfCommit(). */
+  deliveryOf(verdictOffset: number, waitMs: number): Promise<Delivery> {
+    const { log, ...parts } = this.#parts;
+    const own = { reads: log.reads, cache: () => this.#listingCache(), isEnded: () => this.#isEnded };
+    return deliveryOfCommit({ ...parts, ...own }, verdictOffset, waitMs);
   }
 
   #dueAtOnce(): number {

@@ -61,7 +61,7 @@ import { type Outcome, Verdicts } from './verdicts.ts';
 export interface OutboxLeaderParts {
   readonly env: Env;
   readonly log: StreamLog;
-  readonly later: Pick<LaterLeader, 'commit' | 'expectAccepting'>;
+  readonly later: Pick<LaterLeader, 'commit' | 'deliveryOf' | 'expectAccepting'>;
   /** Called when a commit appends nothing, because its ref was committed before. */
   onRepeated(): void;
 }
@@ -263,14 +263,16 @@ export class OutboxLeader {
   async delivery(transaction: Pick<Transaction, 'outbox' | 'id'>, waitMs: number): Promise<Delivery> {
     const name = nameOf(transaction);
     const delivery = this.#deliveries.get(name);
-    // For a commit by an earlier leader, the log only tells whether it was a repeat.
-    if (delivery === undefined)
-      return (await this.#verdicts.find(name))?.outcome === 'repeated' ? 'repeated' : 'pending';
-    return await orAfter(this.#parts.env.timers, waitMs, delivery, 'pending');
+    if (delivery !== undefined) return await orAfter(this.#parts.env.timers, waitMs, delivery, 'pending');
+    const verdict = await this.#verdicts.find(name);
+    if (verdict?.outcome === 'commit') return await this.#parts.later.deliveryOf(verdict.offset, waitMs);
+    return verdict?.outcome === 'repeated' ? 'repeated' : 'pending';
   }
 
   #track(name: string, delivery: Promise<Delivery>): void {
     this.#deliveries.set(name, delivery);
+    // The records may still arrive, which only the log can tell from then on.
+    void delivery.then((result) => result === 'pending' && this.#deliveries.delete(name));
     if (this.#deliveries.size > TRACKED_MAX) this.#deliveries.delete(this.#deliveries.keys().next().value!);
   }
 
