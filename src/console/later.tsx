@@ -37,7 +37,10 @@ export function DelayedCount({ client: { admin }, topic }: Session & { topic: st
 }
 
 export function Later({ client: { admin }, caller, topic: { name } }: Session & { topic: TopicInfo }): JSX.Element {
-  const { value, problem, refresh, more } = useRows((signal) => admin.listLater(name, { signal }), [admin, name]);
+  const { value, problem, refresh, more } = useRows(
+    (signal) => admin.listLater(name, { destinations: true, signal }),
+    [admin, name],
+  );
   return (
     <>
       <Alert text={problem} />
@@ -48,7 +51,7 @@ export function Later({ client: { admin }, caller, topic: { name } }: Session & 
         empty="There are no delayed records."
         columns={[
           { title: 'Due', cell: ({ dueMs }) => <Time ms={dueMs} /> },
-          { title: 'Partition', cell: ({ partition }) => partition },
+          { title: 'Partition', cell: ({ partition, destinations }) => destinations?.join(', ') ?? partition },
           { title: 'Records', cell: ({ records }) => records, isNumber: true },
           { title: 'Key', cell: ({ key }) => key ?? '–' },
           { title: 'Stall reason', cell: ({ trouble }) => trouble ?? '–' },

@@ -36,13 +36,13 @@ import {
 } from '../../protocol/index.ts';
 import { LATER_CALLS, type LaterCalls } from './calls.ts';
 import { expectTargetsExist } from './deleted-targets.ts';
-import { listedIdOf, timelineOf } from './ids.ts';
+import { listedIdOf, timelineOf, timelineOfNew, timelineOfNumber } from './ids.ts';
 import type { ImportedBatch } from './importer.ts';
 import { LATER_TOPIC } from './later-topic.ts';
 import { LaterLeader } from './leader.ts';
 import { bucketAt, type Due, type LaterMachine } from './machine/index.ts';
 import { Outboxes } from './outbox/outboxes.ts';
-import { isChosenByKey } from './routing.ts';
+import { destinationsOf, isChosenByKey } from './routing.ts';
 
 const PAGE = 100;
 /** The size limit of the batches that one partition of `.later` contributes to a page. */
@@ -153,9 +153,10 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     try {
       const internal = await topics.ensureInternal(LATER_TOPIC);
       if (producer !== undefined || isByKey === true) await topics.tryRaiseLevel(ROUTING_LEVEL);
-      const { groupId } = sourceOf(internal, target);
+      const { groupId, partition: source } = sourceOf(internal, target);
       const { delayMs, atMs } = later;
-      const call = { groupId, accept: { target, delayMs, atMs, producer, isByKey, timeline: timelineOf(route.topic) } };
+      const timeline = timelineOfNew(this.#context.host.catalog, route.topic, source);
+      const call = { groupId, accept: { target, delayMs, atMs, producer, isByKey, timeline } };
       const deadlineMs = env.clock.monotonicMs() + Math.min(timeoutMs, REQUEST_MS);
       const options = { bytes: [batch], isRepeatable: producer !== undefined };
       const { head } = await this.#leaders.ask(groupId, 'accept', call, deadlineMs, options);
@@ -205,23 +206,33 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const { sources, unknown } = await findListSources(this.#context, LATER_TOPIC, partial);
     if (unknown.length > 0) return { later: [], missing: unknown };
     const targets = topic.partitions.map((placed) => placed.groupId);
+    const hasDestinations = fields.destinations === true && targets.length > 1;
     const { answers: pages, missing } = await askAll(
       sources,
       env,
       partial,
       async ({ partition: source, groupId }, ...limits) => {
         // Each source is asked for its share of the page, since rows after the end of the page are wasted.
-        const list = { targets, after: resumeAfter(from, source), max: Math.ceil(max / sources.length), hasBatches };
+        const page = { targets, after: resumeAfter(from, source), max: Math.ceil(max / sources.length) };
+        const list = { ...page, hasBatches: hasBatches || hasDestinations };
         const { head, bytes } = await this.#leaders.ask(groupId, 'list', { groupId, list }, ...limits);
         const { listed, until, trouble: stallReasons } = head;
         let at = 0;
         const rows = listed.map(({ target, bytes: length = 0, ...row }) => {
           at += length;
-          const batch = hasBatches ? base64Of(bytes.subarray(at - length, at), batchFrom) : undefined;
+          const delayed = {
+            ...row,
+            target,
+            batch: bytes.subarray(at - length, at),
+            isCommitted: row.isCommitted === true,
+          };
+          const batch = hasBatches ? base64Of(delayed.batch, batchFrom) : undefined;
+          const destinations = hasDestinations ? destinationsOf(topic, delayed) : undefined;
           const index = targets.indexOf(target);
           const isLate = row.dueMs <= nowMs && stallReasons[index] !== '';
           const { partition } = topic.partitions[index]!;
-          return { ...row, source, partition, batch, ...(isLate && { trouble: stallReasons[index] }) };
+          const notes = { ...(destinations && { destinations }), ...(isLate && { trouble: stallReasons[index] }) };
+          return { ...row, source, partition, batch, ...notes };
         });
         return { rows, until: until && { ...until, source } };
       },
@@ -251,7 +262,8 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
   ): Promise<{ readonly cancelled: boolean }> {
     const { partition, offset, minute } = parseLaterId(id);
     const { routes, topics } = this.#context;
-    // Ids are unique within one topic only. An older topic than the caller's means that this node's catalog lags.
+    // Below level 12, ids are unique within one topic only. An older topic than the caller's means that this
+    // node's catalog lags.
     const { id: currentId } = routes.topic({ name });
     if (topicId !== undefined && currentId > topicId) return { cancelled: false };
     if (topicId !== undefined && currentId < topicId)
@@ -267,8 +279,9 @@ export class DelayedRecords implements Feature, Handlers<typeof LATER_OPERATIONS
     const target = route.partition.groupId;
     const internal = await findInternalTopic(this.#context, LATER_TOPIC.name);
     if (internal === undefined) return { cancelled: false };
-    const cancel = { target, id: offset, minute, only, timeline: timelineOf(route.topic) };
-    const call = { groupId: sourceOf(internal, target).groupId, cancel };
+    const { groupId, partition: source } = sourceOf(internal, target);
+    const cancel = { target, id: offset, minute, only, timeline: timelineOfNumber(offset, route.topic, source) };
+    const call = { groupId, cancel };
     const { head } = await this.#leaders.ask(call.groupId, 'cancel', call, this.#deadlineMs);
     return { cancelled: head.isCancelled };
   }

@@ -3,8 +3,12 @@
  * in `.later`, so other clusters use the same numbers. After a restore or a promotion, the random number of the topic's
  * timeline is added to the offset, so that a new id equals no id of an earlier timeline. An imported batch keeps its
  * id.
+ *
+ * A recreated topic may use another partition of `.later` than its predecessor, where the same offsets occur. Once the
+ * cluster has deleted any topic, each partition of `.later` therefore adds a base of its own, in place of a timeline.
  */
-import type { CatalogTopic } from '../../machines/index.ts';
+import type { Catalog, CatalogTopic } from '../../machines/index.ts';
+import { LATER_IDS_LEVEL } from '../../protocol/feature-level.ts';
 import { laterId } from '../../protocol/index.ts';
 import type { DelayedBatch } from './records.ts';
 
@@ -12,10 +16,31 @@ export type Identity = Pick<DelayedBatch, 'id' | 'dueMs' | 'timeline' | 'importe
 
 /** Numbers wrap around, so that they stay safe integers. */
 const MODULUS = 2 ** 53;
+/** The distance between the bases of two partitions of `.later`. No log reaches this offset. */
+const BASE_STEP = 10 ** 15;
 
 /** The number of the topic's current timeline. Undefined for an ordinary topic. */
 export function timelineOf({ timelines }: CatalogTopic): number | undefined {
   return timelines?.at(-1)?.number;
+}
+
+/** What is added to the offset of a new batch. @param source The partition of `.later` that gets the batch. */
+export function timelineOfNew(
+  { level, deletedGroups }: Pick<Catalog, 'level' | 'deletedGroups'>,
+  topic: CatalogTopic,
+  source: number,
+): number | undefined {
+  return timelineOf(topic) ?? (level >= LATER_IDS_LEVEL && deletedGroups > 0 ? baseOf(source) : undefined);
+}
+
+/** What was probably added to the offset of the batch with this number. The leader checks it. */
+export function timelineOfNumber(number: number, topic: CatalogTopic, source: number): number | undefined {
+  const base = baseOf(source);
+  return timelineOf(topic) ?? (number >= base && number < base + BASE_STEP ? base : undefined);
+}
+
+function baseOf(source: number): number {
+  return (source + 1) * BASE_STEP;
 }
 
 export function numberOf({ id, timeline = 0 }: Pick<Identity, 'id' | 'timeline'>): number {

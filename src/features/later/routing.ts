@@ -18,6 +18,8 @@ import {
 } from '../../protocol/index.ts';
 import type { DelayedBatch, TargetBatch } from './records.ts';
 
+type Routed = TargetBatch & Pick<DelayedBatch, 'isCommitted' | 'isByKey'>;
+
 /**
  * Whether the keys of a new batch chose its partition. Undefined: it has no keys.
  * @param routing What the client says. Without it, the keys count as having chosen if they all hash to the partition.
@@ -67,7 +69,7 @@ function hasNames({ name }: CatalogTopic, { batch }: TargetBatch): boolean {
 }
 
 /** Whether a batch is routed by its keys, and so follows them when partitions are added. */
-export function followsKeys(topic: CatalogTopic, delayed: DelayedBatch): boolean {
+export function followsKeys(topic: CatalogTopic, delayed: Routed): boolean {
   if (delayed.isCommitted || hasNames(topic, delayed)) return true;
   return delayed.isByKey ?? earlierCounts(topic).some((count) => !hasStrayKeys(topic, delayed, count));
 }
@@ -96,6 +98,13 @@ export function splitByKey(topic: CatalogTopic, part: TargetBatch): readonly Tar
     else group.push(record);
   }
   return [...groups].map(([target, records]) => ({ target, batch: batchOf(records) }));
+}
+
+/** The partitions that would get the records of a batch now. Undefined: all go to its target. */
+export function destinationsOf(topic: CatalogTopic, delayed: Routed): readonly number[] | undefined {
+  if (!hasStrayKeys(topic, delayed) || !followsKeys(topic, delayed)) return undefined;
+  const targets = new Set(splitByKey(topic, delayed).map(({ target }) => target));
+  return topic.partitions.filter(({ groupId }) => targets.has(groupId)).map(({ partition }) => partition);
 }
 
 /** Encodes records that were already admitted as one batch. */

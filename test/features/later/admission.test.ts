@@ -8,6 +8,7 @@ import { encodeRecordBatch, laterId, partitionOfKey } from '../../../src/protoco
 import { append, PRODUCER, started, THREE } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';
 import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { cancel, later, valuesIn } from './support/later.ts';
 
 afterEach(crashAll);
@@ -183,7 +184,8 @@ test('the gauge of limits.delayedBytesMax survives a restart, and falls after a 
   expect(used()).toBe(0);
 });
 
-test('the id of a deleted topic cancels no record of the next topic with its name', async () => {
+test('below level 12, where ids recur, `topicId` protects the next topic with the same name', async () => {
+  foundClustersAt(11);
   const cluster = await started(['n1']);
   const api = cluster.broker('n1');
   const atMs = cluster.time.nowMs + 120_000;
