@@ -14,7 +14,14 @@ const LISTED_MAX = 1_000;
 
 export function Outboxes({ client: { admin }, caller }: Session): JSX.Element {
   const [text, setText] = useState('');
-  const { value, problem, refresh } = usePolled((signal) => admin.listPrepared({ signal }), POLL_MS, [admin]);
+  const {
+    value: list,
+    problem,
+    refresh,
+  } = usePolled((signal) => admin.run('listPrepared', { partial: true }, { signal }), POLL_MS, [admin]);
+  const missing = list?.missing?.[0];
+  // An empty list that is not complete must not read as "no transaction is waiting".
+  const value = missing !== undefined && list?.prepared.length === 0 ? undefined : list?.prepared;
   const decision = ({ outbox, id, ref, records }: PreparedInfo, verdict: 'commit' | 'rollback'): JSX.Element => (
     <Action
       label={verdict === 'commit' ? 'Commit' : 'Roll back'}
@@ -34,7 +41,7 @@ export function Outboxes({ client: { admin }, caller }: Session): JSX.Element {
       <Heading title="Outboxes">
         <NameFilter text={text} onText={setText} />
       </Heading>
-      <Alert text={problem} />
+      <Alert text={problem ?? (missing && `The list is not complete: ${missing.reason}`)} />
       {value !== undefined && value.length > 0 && <p class="quiet">{summaryOf(value)}</p>}
       <Table
         label="Undecided transactions"

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
+import { partitionOfKey } from '../../../src/protocol/index.ts';
 import { whenOf } from '../../../src/server/http/later.ts';
 import { closeAll } from '../../server/support/closing.ts';
 import { call, node, openNode, startNode } from '../../server/support/real-node.ts';
@@ -173,4 +174,32 @@ test('a user needs append to add and to cancel, read to list, and names for a sc
   await expect(hidden).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
   await (await shop.schedule('shop-report', { everyMs: HOUR_MS }, () => undefined)).stop();
   await Promise.all([admin.close(), shop.close()]);
+});
+
+test('after partitions were added, the list shows where the records will arrive', async () => {
+  await client.admin.createTopic({ name: 'grown' });
+  const grown = client.topic('grown', utf8);
+  const [stays, moves] = [0, 1].map(
+    (partition) => ['a', 'b', 'c', 'd', 'e', 'f'].find((key) => partitionOfKey(Buffer.from(key), 2) === partition)!,
+  );
+  const batches = [
+    [{ key: stays }],
+    [{ key: moves }],
+    [{ key: stays }, { key: moves }],
+    [{ key: moves, partition: 0 }],
+  ];
+  for (const [at, batch] of batches.entries()) {
+    await grown.appendLater(
+      batch.map((record) => ({ ...record, value: 'x' })),
+      { afterMs: (at + 1) * HOUR_MS },
+    );
+  }
+  await client.admin.setPartitions('grown', 2);
+  const rows = (await run('later', 'ls', 'grown')).trim().split('\n').slice(1);
+  expect(rows.map((line) => line.split(/ {2,}/)[2])).toEqual(['0', '1', '0,1', '0']);
+  // Tools pass `partition` back, and older HTTP clients refuse unknown fields.
+  const { later } = await client.admin.run('listLater', { topic: 'grown' });
+  expect(later.map(({ partition, destinations }) => [partition, destinations])).toEqual(
+    later.map(() => [0, undefined]),
+  );
 });

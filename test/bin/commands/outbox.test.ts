@@ -1,6 +1,8 @@
 /** `logdrive outbox`, the same over HTTP, and who may do it. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, connect, utf8 } from '../../../src/client/index.ts';
+import { OutboxLeader } from '../../../src/features/later/outbox/leader.ts';
+import { LogError } from '../../../src/protocol/index.ts';
 import { closeAll } from '../../server/support/closing.ts';
 import { call, node, openNode, startNode } from '../../server/support/real-node.ts';
 import { logdrive, logdriveOk } from '../../support/command.ts';
@@ -44,6 +46,20 @@ test('transactions are listed and decided', async () => {
   );
   expect([decided!.code, decided!.stderr]).toEqual([8, expect.stringContaining('was committed')]);
   expect([unknown!.code, unknown!.stderr]).toEqual([7, expect.stringContaining('no transaction "none"')]);
+});
+
+test('while a partition has no leader, the others are listed before the error', { tags: 'slow' }, async () => {
+  const prepared = await client.outbox('shop', { check: () => 'rollback' }).prepare({ topic: 'orders', value: 'a' });
+  const { list } = OutboxLeader.prototype;
+  const spy = vi.spyOn(OutboxLeader.prototype, 'list').mockImplementation(function (this: OutboxLeader, outbox) {
+    return this.open > 0 ? list.call(this, outbox) : Promise.reject(new LogError('NO_LEADER'));
+  });
+  onTestFinished(() => spy.mockRestore());
+  const { code, stdout, stderr } = await logdrive(['outbox', 'ls', '-s', node.httpUrl!]);
+  await prepared.rollback();
+  expect(stdout.toString()).toContain(prepared.id);
+  expect(stderr).toContain('The list is not complete');
+  expect(code).not.toBe(0);
 });
 
 test('HTTP prepares, checks and decides, and repeats are safe', async () => {
