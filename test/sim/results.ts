@@ -1,4 +1,4 @@
-/** The runs of the ledger and their totals, as results.md shows them. `UPDATE_DOCS=1` writes the page again (results.test.ts). */
+/** The runs of the ledger, as results.md shows them. `UPDATE_DOCS=1` writes the page again (results.test.ts). */
 import { addTally, type LedgerLine, NO_TALLY } from './ledger.ts';
 
 export function totalsText(lines: readonly LedgerLine[]): string {
