@@ -12,6 +12,7 @@ import { withoutLong } from './browser-client.ts';
 
 /** Classes and functions of the client that the console never calls, by module. `Client` would pull them in. */
 const UNUSED: Readonly<Record<string, readonly string[]>> = {
+  'src/client/awaiters.ts': ['LoopSite', 'canSeeAwaiters', 'currentAwaiters', 'nameHandler'],
   'src/client/consumer/group-subscription.ts': ['ConsumerSubscription'],
   'src/client/job-list.ts': ['JobList'],
   'src/client/lock.ts': ['acquireLock'],

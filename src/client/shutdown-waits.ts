@@ -24,7 +24,10 @@ export interface Shutdown {
 interface Call {
   /** The loops that could be told from concurrent ones when the call was made. */
   readonly loops: ReadonlySet<Work>;
-  awaiters: ReadonlySet<string>;
+  /** The work that awaits the call. Concurrent loops of one function look alike, so only one of them does. */
+  own: readonly Work[];
+  /** The work that was deadlocked together with the call's own, and may have continued since. */
+  peers: ReadonlySet<Work>;
 }
 
 /** The interval of checks: other work ends, and a caller may await the call only later. */
@@ -47,10 +50,12 @@ export class ShutdownWaits {
       return warnIfSlow(this.#platform, what, shutdown.ended);
     }
     const loops = new Set(work.filter((each) => each instanceof LoopSite && each.isDistinct));
-    const result: Promise<void> = this.#watch(shutdown, { loops, awaiters: new Set() }).catch((error: unknown) => {
-      if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
-      throw error;
-    });
+    const result: Promise<void> = this.#watch(shutdown, { loops, own: [], peers: new Set() }).catch(
+      (error: unknown) => {
+        if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
+        throw error;
+      },
+    );
     return result;
   }
 
@@ -62,8 +67,8 @@ export class ShutdownWaits {
       wake();
     };
     shutdown.ended.then(onEnd, onEnd);
-    // Unlike after(), every() does not keep the process alive.
-    const checks = this.#platform.timers.every(CHECK_MS, () => wake());
+    // Unlike after(), every() does not keep the process alive. A check takes longer the more handlers make such calls.
+    const checks = this.#platform.timers.every(CHECK_MS + this.#calls.size, () => wake());
     this.#calls.add(call);
     try {
       do {
@@ -82,17 +87,20 @@ export class ShutdownWaits {
   /** Whether some of the work awaits this call, and all the rest awaits other calls. */
   #isDeadlocked(call: Call, work: readonly Work[]): boolean {
     for (const each of work) if (each !== 'other' && !(each instanceof LoopSite)) nameHandler(each);
-    call.awaiters = currentAwaiters();
-    const own = work.filter((each) => awaits(each, call));
-    for (const each of own) if (each instanceof LoopSite) each.awaitsShutdown = true;
-    // Concurrent loops of one function look alike, so each needs a call of its own.
-    const unused = new Set(this.#calls);
-    const isBlocked = (each: Work): boolean => [...unused].some((other) => awaits(each, other) && unused.delete(other));
-    return own.length > 0 && work.every(isBlocked);
+    const awaiters = currentAwaiters();
+    call.own = work.filter((each) => {
+      if (each instanceof LoopSite) return call.loops.has(each) && each.isAmong(awaiters);
+      return each !== 'other' && awaiters.has(nameHandler(each));
+    });
+    if (call.own.length === 0) return false;
+    for (const each of call.own) if (each instanceof LoopSite) each.awaitsShutdown = true;
+    const blocked = new Set(call.peers);
+    for (const { own } of this.#calls) {
+      const awaiting = own.find((each) => !blocked.has(each));
+      if (awaiting !== undefined) blocked.add(awaiting);
+    }
+    if (!work.every((each) => blocked.has(each))) return false;
+    for (const other of this.#calls) other.peers = blocked;
+    return true;
   }
-}
-
-function awaits(work: Work, { loops, awaiters }: Call): boolean {
-  if (work === 'other') return false;
-  return work instanceof LoopSite ? loops.has(work) && work.isAmong(awaiters) : awaiters.has(nameHandler(work));
 }

@@ -153,6 +153,19 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
   });
 });
 
+test('many handlers that await worker.drain() continue together', async () => {
+  const { queue } = await scene('a'.repeat(100));
+  let begun = 0;
+  const handler = async (): Promise<void> => {
+    begun += 1;
+    await eventually(() => begun === 100, { what: 'all handlers' });
+    await worker.drain();
+    await sleep(1_000);
+  };
+  const worker = queue.work(handler, { concurrency: 100 });
+  expect(await secondsOf(() => worker.closed)).toBe(1);
+});
+
 test('an engine without call sites waits for the handler, and warns after a minute', async () => {
   const { queue } = await scene('a');
   using warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
