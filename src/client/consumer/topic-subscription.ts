@@ -22,12 +22,10 @@ import { checkTokens, type WantedLevel, wantedLevels } from '../connection/read-
 import { asLogError } from '../connection/requests.ts';
 import { checkedCount, type SavedPosition, type StartAt, savedPosition, wireStartAt } from '../connection/start-at.ts';
 import type { Ending } from '../ending.ts';
-import type { Failures } from '../failures.ts';
 import type { Decoder } from '../records/codec.ts';
-import type { NewRecord } from '../records/record.ts';
 import type { ShutdownWaits, Work } from '../shutdown-waits.ts';
 import { MergedRecords } from './merged-records.ts';
-import { PartitionReader, type ReadEnd, type ReaderHost, type ReaderStart, wireEndAt } from './partition-reader.ts';
+import { PartitionReader, type ReadEnd, type ReaderStart, wireEndAt } from './partition-reader.ts';
 import {
   type Position,
   SUBSCRIBE_DEFAULTS,
@@ -35,12 +33,10 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from './subscription.ts';
-import { passOverFor } from './undecodable.ts';
+import { type ParkingHost, passOverFor } from './undecodable.ts';
 
-export interface SubscriptionHost extends ReaderHost {
-  readonly failures: Failures;
+export interface SubscriptionHost extends ParkingHost {
   readonly shutdowns: ShutdownWaits;
-  appendBytes(topic: string, record: NewRecord<Uint8Array>): Promise<unknown>;
   onSubscriptionOpened(subscription: OpenSubscription): void;
   onSubscriptionClosed(subscription: OpenSubscription): void;
 }

@@ -17,10 +17,16 @@ import {
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { checkOptions } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
+import type { Failures } from '../failures.ts';
 import type { UndecodableRecord } from '../records/decode.ts';
 import type { NewRecord } from '../records/record.ts';
+import type { ReaderHost } from './partition-reader.ts';
 import { type OnUndecodable, SUBSCRIBE_DEFAULTS } from './subscription.ts';
-import type { SubscriptionHost } from './topic-subscription.ts';
+
+export interface ParkingHost extends ReaderHost {
+  readonly failures: Failures;
+  appendBytes(topic: string, record: NewRecord<Uint8Array>): Promise<unknown>;
+}
 
 /** Names the origin of a parked record, as JSON. */
 const PARKED_HEADER = 'logdrive-parked';
@@ -33,7 +39,7 @@ export type PassOver = (bad: UndecodableRecord, partition: number, isWanted: () 
 
 /** @returns undefined if such a record fails the subscription. @throws LogError INVALID */
 export function passOverFor(
-  host: SubscriptionHost,
+  host: ParkingHost,
   topic: string,
   {
     onUndecodable = SUBSCRIBE_DEFAULTS.onUndecodable,
@@ -63,7 +69,7 @@ function checkedTarget(option: { readonly parkIn: string }, source: string): str
 
 /** Like reading, this waits out an outage. @returns false if the record was no longer wanted. */
 async function park(
-  host: SubscriptionHost,
+  host: ParkingHost,
   target: string,
   record: DecodedRecord,
   origin: {

@@ -139,7 +139,7 @@ export interface WorkQueue<V, K = Uint8Array, In = V> {
   /** Finds the jobs of a key in any state. It scans the topic as far as you iterate. */
   findJobs(key: string, options?: CallOptions): AsyncIterable<ListedJob>;
   /**
-   * Runs a postponed job now. If its handler still calls the waitFor() or sleep() that had suspended it, it waits again.
+   * Runs a postponed job now. If its handler still calls the waitFor() or sleep() that suspended it, it waits again.
    * @returns false if the job is not postponed.
    */
   runJob(job: string | JobName<K>, options?: CallOptions): Promise<boolean>;
