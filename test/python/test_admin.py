@@ -59,3 +59,13 @@ def test_ensure_topic_makes_irreversible_changes_only_if_told_to(client):
     assert ensure(update=True, lower_retention=True, add_partitions=True) == (2, 20, 50)
     with fails_with("INVALID"):
         ensure(lower_retention=True)
+
+
+def test_delete_topic_takes_the_related_topics_only_if_told_to(client):
+    topic = create_topic(client)
+    dead_id = client.ensure_topic(f"{topic}.dead")["id"]
+    client.delete_topic(topic)
+    assert client.ensure_topic(f"{topic}.dead")["id"] == dead_id
+    client.delete_topic(topic, with_related=True)
+    with fails_with("TOPIC_NOT_FOUND"):
+        client.delete_topic(f"{topic}.dead")

@@ -183,6 +183,14 @@ class Client(ScheduleCalls):
         """
         return run(_admin.ensure_topic(self._transport, name, settings, update, lower_retention, add_partitions))
 
+    def delete_topic(self, name: str, *, with_related: bool = False) -> None:
+        """Delete a topic and its records, or fail with TOPIC_NOT_FOUND.
+
+        `with_related=True` also deletes `NAME.steps` and `NAME.dead`, atomically. That fails with INVALID if a queue of
+        another topic sends its dead letters there.
+        """
+        run(_admin.delete_topic(self._transport, name, with_related))
+
     def ensure_queue(self, topic: str, name: str, *, update: bool = False, **settings: Any) -> Json:
         """Create a work queue unless it exists, and return its description.
 

@@ -181,6 +181,10 @@ class Client(ScheduleCalls):
         """Create a topic unless it exists, and return its description."""
         return await _admin.ensure_topic(self._transport, name, settings, update, lower_retention, add_partitions)
 
+    async def delete_topic(self, name: str, *, with_related: bool = False) -> None:
+        """Delete a topic and its records. `with_related=True` also deletes `NAME.steps` and `NAME.dead`."""
+        await _admin.delete_topic(self._transport, name, with_related)
+
     async def ensure_queue(self, topic: str, name: str, *, update: bool = False, **settings: Any) -> Json:
         """Create a work queue unless it exists, and return its description."""
         return await _admin.ensure_queue(self._transport, topic, name, settings, update)
