@@ -106,7 +106,7 @@ function describeJob(job: JobDetails): string {
     ['Backoff', job.backoffMs?.map(formatDuration).join(', ')],
     ['Started', job.startedMs === undefined ? undefined : timeOf(job.startedMs)],
     ['Finished', job.finishedMs === undefined ? undefined : `${timeOf(job.finishedMs)}, ${job.outcome}`],
-    ['Dropped by', job.isReplaced ? 'a newer job with its name' : job.canceledBy],
+    ['Dropped by', causeOf(job)],
     ['Progress', JSON.stringify(job.progress)],
     ['Result', job.resultOmitted === undefined ? JSON.stringify(job.result) : `(${job.resultOmitted})`],
     ['Worker', worker],
@@ -162,4 +162,10 @@ function outcomeOf({ result, isCut, end, untilMs }: JobStep): string {
 /** A producer can set a timestamp that no date has. */
 function timeOf(timeMs: number): string {
   return new Date(timeMs).toJSON() ?? String(timeMs);
+}
+
+function causeOf({ canceledBy, isReplaced, isMoved, isExpired }: JobDetails): string | undefined {
+  if (isReplaced) return 'a newer job with its name';
+  if (isMoved) return 'a redrive into another queue';
+  return isExpired ? 'the removal of its dead letter' : canceledBy;
 }

@@ -90,8 +90,10 @@ function eventsOf(job: JobDetails): readonly TimelineEvent[] {
   return events;
 }
 
-function endOf({ canceledBy, isReplaced }: JobDetails): string | undefined {
+function endOf({ canceledBy, isReplaced, isMoved, isExpired }: JobDetails): string | undefined {
   if (canceledBy != null) return `Canceled by ${canceledBy}`;
+  if (isMoved) return 'Redriven into another queue';
+  if (isExpired) return 'Its dead letter was removed';
   return isReplaced ? 'Replaced by a newer job with its name' : undefined;
 }
 

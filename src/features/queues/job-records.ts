@@ -17,6 +17,7 @@ import type { InspectedJob, PartitionJob } from './calls.ts';
 import { readCarried } from './carried-jobs.ts';
 import type { QueueContext } from './context.ts';
 import { recordIn } from './dead-letters/index.ts';
+import { withoutCause } from './history/entries.ts';
 import { jobIdAt } from './job-ids.ts';
 import { storedOptionsOf } from './leader/named-records.ts';
 
@@ -56,7 +57,7 @@ export function visitRecords(batch: Uint8Array, visit: (record: KeyedRecord) => 
 /** A job as lists show it. */
 export function summaryOf(job: InspectedJob): InspectedJob {
   const { waitsFor: _waitsFor, progress: _progress, result: _result, resultOmitted: _omitted, ...rest } = job;
-  const { priority: _priority, canceledBy: _by, isReplaced: _isReplaced, ...summary } = rest;
+  const { priority: _priority, ...summary } = withoutCause(rest);
   return summary;
 }
 

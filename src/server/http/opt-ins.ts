@@ -128,9 +128,10 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
     },
     {
       parameter: 'causes',
-      description: 'Adds `canceledBy` or `isReplaced` to a dropped job, and `answeredBy` to its answers.',
+      description: 'Adds the cause to a dropped job, such as `canceledBy`, and `answeredBy` to its answers.',
       omit(result) {
-        const { canceledBy: _by, isReplaced: _isReplaced, ...job } = result as JobDetails;
+        const { canceledBy: _by, isReplaced: _isReplaced, ...rest } = result as JobDetails;
+        const { isMoved: _isMoved, isExpired: _isExpired, ...job } = rest;
         return { ...job, steps: job.steps?.map(({ answeredBy: _, ...step }) => step) };
       },
     },

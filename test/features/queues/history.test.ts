@@ -83,6 +83,24 @@ describe.each([false, true])('with history %s, a job without success', (history)
     await admin.trim('mails.dead', 1);
     await broker.advance(DAY_MS);
     await eventually(async () => (await get(id)).state === 'dropped', { what: 'the expiry' });
+    await sleep(RECORDED_MS);
+    expect((await get(id)).isExpired).toBe(history || undefined);
+  });
+
+  test('reads as dropped after a redrive into another queue', async () => {
+    const { admin, append, get, work } = await setUp({ history });
+    const id = await append();
+    await admin.ensureQueue({ topic: 'mails', name: 'audit' });
+    work((job) => job.reject('no address'));
+    await eventually(async () => (await admin.redriveQueue('mails', 'send', { to: 'audit' })) === 1, {
+      what: 'a redrive',
+    });
+    // The leader has the history at first, and then the steps topic.
+    for (const pauseMs of [0, RECORDED_MS]) {
+      await sleep(pauseMs);
+      const { state, isMoved, isExpired } = await get(id);
+      expect([state, isMoved, isExpired]).toEqual(['dropped', history || undefined, undefined]);
+    }
   });
 
   test('ends a wait when it is trimmed, or its queue is deleted', async () => {

@@ -30,14 +30,15 @@ const DEPTH_MAX = 512;
 /** The start of what encodeEntry() returns. */
 const ENDING = /^\{"outcome":"(\w+)","finishedMs":(\d{1,15}),/;
 const ENDING_BYTES = 64;
+const CAUSE_FLAGS = ['isReplaced', 'isMoved', 'isExpired'] as const;
 
 /** The result and the progress are embedded as they are, because they were checked on admission. */
 export function encodeEntry(jobs: PendingJobs): string {
-  const { outcome, timeMs, startedMs, deliveries, error, result, progress, canceledBy, isReplaced } = jobs;
+  const { outcome, timeMs, startedMs, deliveries, error, result, progress, canceledBy } = jobs;
   let json = `{"outcome":"${outcome}","finishedMs":${timeMs},"deliveries":${deliveries}`;
   if (startedMs !== undefined) json += `,"startedMs":${startedMs}`;
   if (canceledBy !== undefined) json += `,"canceledBy":${JSON.stringify(canceledBy)}`;
-  if (isReplaced) json += ',"isReplaced":true';
+  for (const flag of CAUSE_FLAGS) if (jobs[flag]) json += `,"${flag}":true`;
   if (error !== '') json += `,"error":${JSON.stringify(error)}`;
   if (progress !== '') json += `,"progress":${progress}`;
   if (result !== '') json += isOmission(result) ? `,"resultOmitted":"${result}"` : `,"result":${result}`;
@@ -56,7 +57,7 @@ export function decodeEntry(json: string): HistoryEntry | undefined {
   const entry: { -readonly [Name in keyof HistoryEntry]: HistoryEntry[Name] } = { outcome, finishedMs, deliveries };
   if (typeof startedMs === 'number' && Math.abs(startedMs) <= TIME_MS_MAX) entry.startedMs = startedMs;
   if (typeof canceledBy === 'string') entry.canceledBy = canceledBy;
-  if (fields.isReplaced === true) entry.isReplaced = true;
+  for (const flag of CAUSE_FLAGS) if (fields[flag] === true) entry[flag] = true;
   if (typeof error === 'string') entry.error = firstChars(error, ERROR_CHARS_MAX);
   if (progress !== undefined) entry.progress = progress;
   if (result !== undefined) entry.result = result;
@@ -123,4 +124,10 @@ function parsed(json: string, depthMax: number): unknown {
 function isWithin(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null) return true;
   return depth > 0 && Object.values(value).every((member) => isWithin(member, depth - 1));
+}
+
+/** Removes the fields of DropCause, for a list or a reader that does not know them. */
+export function withoutCause<Job extends DropCause>(job: Job): Omit<Job, keyof DropCause> {
+  const { canceledBy: _by, isReplaced: _replaced, isMoved: _moved, isExpired: _expired, ...rest } = job;
+  return rest;
 }

@@ -2,8 +2,10 @@
  * Converts between the state of a queue in one partition and the form in which backups and mirrors carry it. That form
  * has no workers and no log indexes, because these mean nothing in another cluster.
  */
+
 import { type FinishedJobs, firstChars, type OffsetSpan } from '../../../protocol/index.ts';
 import type { JobExportPage, PartitionExportedJob } from '../calls.ts';
+import { withoutCause } from '../history/entries.ts';
 import { type ImportedJob, type PendingJobs, type Queue, type QueueCommand, textBytesOf } from '../machine/index.ts';
 
 /** The limits of one page: its jobs, and the characters of their errors and names. */
@@ -67,8 +69,8 @@ export function exportPage(queue: Queue, archive: Queue | undefined, from: numbe
 }
 
 /** Earlier releases refuse to import these fields. */
-function exportedRow({ startedMs: _ms, canceledBy: _by, isReplaced: _is, ...row }: PendingJobs): FinishedJobs {
-  return row;
+function exportedRow({ startedMs: _ms, ...row }: PendingJobs): FinishedJobs {
+  return withoutCause(row);
 }
 
 /** The offset at which pending rows fill a page, or undefined if they all fit. */

@@ -90,7 +90,7 @@ function oneOf<T>(values: readonly T[], problem: string): Layout<T> {
 }
 
 /** The bits of a pending row's outcome that announce its optional fields. Only feature level 12 sets them. */
-const [HAS_START, HAS_USER, IS_REPLACED] = [0x80, 0x40, 0x20];
+const [HAS_START, HAS_USER, IS_REPLACED, IS_MOVED, IS_EXPIRED] = [0x80, 0x40, 0x20, 0x10, 0x08];
 const FINISHED_REST = struct<Omit<FinishedJobs, 'first' | 'last' | 'outcome'>>({
   timeMs: varint,
   deliveries: varint,
@@ -103,7 +103,8 @@ export const FINISHED_JOBS: Layout<PendingJobs> = {
   write(writer, row) {
     writer.varint(row.first);
     writer.varint(row.last);
-    const cause = (row.canceledBy === undefined ? 0 : HAS_USER) | (row.isReplaced ? IS_REPLACED : 0);
+    const flags = (row.isReplaced ? IS_REPLACED : 0) | (row.isMoved ? IS_MOVED : 0) | (row.isExpired ? IS_EXPIRED : 0);
+    const cause = (row.canceledBy === undefined ? 0 : HAS_USER) | flags;
     writer.u8(JOB_OUTCOMES.indexOf(row.outcome) | (row.startedMs === undefined ? 0 : HAS_START) | cause);
     FINISHED_REST.write(writer, row);
     if (row.startedMs !== undefined) writer.varint(row.startedMs);
@@ -111,7 +112,7 @@ export const FINISHED_JOBS: Layout<PendingJobs> = {
   },
   read(reader) {
     const [first, last, bits] = [reader.varint(), reader.varint(), reader.u8()];
-    const outcome = JOB_OUTCOMES[bits & ~(HAS_START | HAS_USER | IS_REPLACED)];
+    const outcome = JOB_OUTCOMES[bits & ~(HAS_START | HAS_USER | IS_REPLACED | IS_MOVED | IS_EXPIRED)];
     if (outcome === undefined) throw new MalformedBytes('a finished job with an unknown outcome');
     return {
       first,
@@ -121,6 +122,8 @@ export const FINISHED_JOBS: Layout<PendingJobs> = {
       ...((bits & HAS_START) !== 0 && { startedMs: reader.varint() }),
       ...((bits & HAS_USER) !== 0 && { canceledBy: text.read(reader) }),
       ...((bits & IS_REPLACED) !== 0 && { isReplaced: true as const }),
+      ...((bits & IS_MOVED) !== 0 && { isMoved: true as const }),
+      ...((bits & IS_EXPIRED) !== 0 && { isExpired: true as const }),
     };
   },
 };

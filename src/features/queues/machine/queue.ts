@@ -448,6 +448,11 @@ export class Queue {
     for (const row of rows) this.outcomes.addPending(row);
   }
 
+  /** Below feature level 12, the history has no causes. */
+  #storedCause(cause: DropCause): DropCause {
+    return this.#hasReadyTimes ? cause : {};
+  }
+
   /** Trimmed jobs get no history, because a trim can remove billions of them. */
   #noteTrimmed(logStart: number, carried: CarriedJobs | undefined): void {
     this.#markDropped(this.#undispatchedIn({ first: 0, last: logStart - 1 }));
@@ -492,7 +497,7 @@ export class Queue {
    * @param areJobs Whether the undispatched records get a history. Otherwise they are markers, or have been erased.
    */
   skip(ranges: readonly OffsetRange[], nowMs = 0, areJobs = false, given: DropCause = {}): void {
-    const cause = this.#hasReadyTimes ? given : {};
+    const cause = this.#storedCause(given);
     const jobs = ranges.flatMap((range) => [...this.unsettledIn(range), ...this.#dead.offsetsIn(range)]);
     const undispatched = ranges.flatMap((range) => this.#undispatchedIn(range));
     this.#noteDropped(jobs, nowMs, cause);
@@ -525,11 +530,10 @@ export class Queue {
 
   /** @returns how many dead or postponed jobs were reopened. */
   reopen(ranges: readonly OffsetRange[], to: Queue, index: number, nowMs: number): number {
-    if (to !== this)
-      this.#noteDropped(
-        ranges.flatMap((range) => this.#dead.offsetsIn(range)),
-        nowMs,
-      );
+    if (to !== this) {
+      const moved = ranges.flatMap((range) => this.#dead.offsetsIn(range));
+      this.#noteDropped(moved, nowMs, this.#storedCause({ isMoved: true }));
+    }
     let jobs = 0;
     for (const offset of to === this ? ranges.flatMap((range) => this.#postponed.offsetsIn(range)) : []) {
       const row = this.#postponed.get(offset)!;
@@ -600,7 +604,7 @@ export class Queue {
       const { copy } = this.#dead.get(offset)!;
       if (copy?.group === group && copy.offset < before) expired.push(offset);
     }
-    this.#noteDropped(expired, nowMs);
+    this.#noteDropped(expired, nowMs, this.#storedCause({ isExpired: true }));
     for (const offset of expired) this.#forget(offset);
   }
 
