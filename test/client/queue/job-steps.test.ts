@@ -92,7 +92,12 @@ class Scene {
       requests: { run: () => expect.unreachable('no step is refused') },
       platform: {
         random: { next: this.chance },
-        timers: { after: (_: number, fn: () => void) => void this.#next(attempt).then(fn) },
+        timers: {
+          after: (_: number, fn: () => void) => {
+            void this.#next(attempt).then(fn);
+            return { cancel: () => undefined };
+          },
+        },
       },
       settings: { retries: true, requestTimeoutMs: 1, backoff: { minDelayMs: 1, maxDelayMs: 1, factor: 1 } },
     } as unknown as ConstructorParameters<typeof JobSteps>[0];

@@ -37,7 +37,7 @@ import {
 } from '../../../src/protocol/index.ts';
 
 type Operations = Handlers<
-  typeof TOPIC_OPERATIONS &
+  Omit<typeof TOPIC_OPERATIONS, 'deleteTopicWithRelated'> &
     Omit<typeof NODE_OPERATIONS, 'overview' | 'clusterTime' | 'upgradeCluster' | 'listLogEnds' | 'acceptLogEnd'>
 >;
 
