@@ -39,7 +39,7 @@ export const CATALOG_MUTANTS: readonly Mutant[] = [
   {
     id: 'topic-changes-unordered',
     mistake: "The catalog's leader checks a change of a topic while its deletion is in flight.",
-    edits: [{ file: CHANGES, from: '(this.#last.get(name) ?? Promise.resolve())', to: 'Promise.resolve()' }],
+    edits: [{ file: CHANGES, from: '(this.#last.get(family) ?? Promise.resolve())', to: 'Promise.resolve()' }],
   },
   {
     id: 'topic-id-ignored',
