@@ -35,8 +35,10 @@ export interface FrameFlush {
 /** A larger frame shows that the node is busy, and has other work to do during the flush. */
 const INLINE_ENTRIES_MAX = 4;
 const INLINE_BYTES_MAX: ByteCount = 16 * 1024;
-/** The highest average at which flushes count as fast. Times of the pool include the wake-ups of two threads. */
-const FAST_MS: Ms = 2;
+/** The longest flush that runs inline. Above it the pool is as fast, and leaves the main thread free. */
+const INLINE_MS_MAX: Ms = 0.5;
+/** The highest average at which frames run inline. Times of the pool include the wake-ups of two threads. */
+const AVERAGE_MS_MAX: Ms = 2;
 /** The first average is not fast, so that a disk must prove itself with about a dozen flushes. */
 const FIRST_AVERAGE_MS: Ms = 8;
 /** The weight of the latest flush in the average. */
@@ -48,8 +50,8 @@ const POOL_AFTER_STALL_MS: Ms = 5 * 60_000;
 export class FlushGuard {
   readonly #options: FlushGuardOptions;
   #averageMs: Ms = FIRST_AVERAGE_MS;
-  /** The recent minimum of the journal's flushes. An average would mostly measure the contention for the CPU. */
-  #blockMs: Ms = FIRST_AVERAGE_MS;
+  /** The recent minimum of all flushes. It estimates the disk's time, without the contention for the CPU. */
+  #minimumMs: Ms = FIRST_AVERAGE_MS;
   #poolUntilMs: Ms = Number.NEGATIVE_INFINITY;
 
   constructor(options: FlushGuardOptions) {
@@ -75,35 +77,40 @@ export class FlushGuard {
     } finally {
       const endMs = clock.monotonicMs();
       this.#averageMs += (endMs - startMs - this.#averageMs) * LATEST_WEIGHT;
-      if (isInline) this.#afterInline(endMs - startMs, endMs);
+      this.#afterFlush(endMs - startMs, endMs, isInline);
     }
   }
 
   /** Like run(), for a block of the journal, which has already waited for the end of the tick. */
   async runBlock(bytes: ByteCount, isAlone: boolean, write: FrameFlush['write']): Promise<void> {
-    const { allowsInline, clock } = this.#options;
+    const { clock } = this.#options;
     const startMs = clock.monotonicMs();
-    const isFast = this.#blockMs <= FAST_MS && startMs >= this.#poolUntilMs;
-    const isInline = allowsInline && isAlone && isFast && bytes <= INLINE_BYTES_MAX;
+    const isInline = isAlone && this.#isQuick(bytes);
     try {
       await write(isInline ? 'main' : 'pool');
     } finally {
-      const tookMs = clock.monotonicMs() - startMs;
-      this.#blockMs = Math.min(tookMs, this.#blockMs + (tookMs - this.#blockMs) * LATEST_WEIGHT);
-      if (isInline) this.#afterInline(tookMs, startMs + tookMs);
+      const endMs = clock.monotonicMs();
+      this.#afterFlush(endMs - startMs, endMs, isInline);
     }
   }
 
   #mayInline({ entries, bytes, isAlone }: FrameFlush): boolean {
-    const { allowsInline, clock } = this.#options;
-    if (!allowsInline || entries > INLINE_ENTRIES_MAX || bytes > INLINE_BYTES_MAX) return false;
-    return this.#averageMs <= FAST_MS && isAlone() && clock.monotonicMs() >= this.#poolUntilMs;
+    return entries <= INLINE_ENTRIES_MAX && this.#averageMs <= AVERAGE_MS_MAX && isAlone() && this.#isQuick(bytes);
   }
 
-  #afterInline(blockedMs: Ms, nowMs: Ms): void {
+  /** Whether the main thread may write `bytes`, judging by their size and by recent flushes. */
+  #isQuick(bytes: ByteCount): boolean {
+    const { allowsInline, clock } = this.#options;
+    if (!allowsInline || bytes > INLINE_BYTES_MAX) return false;
+    return this.#minimumMs <= INLINE_MS_MAX && clock.monotonicMs() >= this.#poolUntilMs;
+  }
+
+  #afterFlush(tookMs: Ms, nowMs: Ms, isInline: boolean): void {
+    this.#minimumMs = Math.min(tookMs, this.#minimumMs + (tookMs - this.#minimumMs) * LATEST_WEIGHT);
+    if (!isInline) return;
     this.#options.onInline();
-    if (blockedMs < STALL_MS) return;
+    if (tookMs < STALL_MS) return;
     this.#poolUntilMs = nowMs + POOL_AFTER_STALL_MS;
-    this.#options.onStall({ blockedMs: Math.round(blockedMs), poolMs: POOL_AFTER_STALL_MS });
+    this.#options.onStall({ blockedMs: Math.round(tookMs), poolMs: POOL_AFTER_STALL_MS });
   }
 }

@@ -71,8 +71,19 @@ describe('the flush guard', () => {
     expect([threads.lastIndexOf('pool'), threads.indexOf('main')]).toEqual([11, 12]);
   });
 
-  test('never flushes inline on a slow disk', async () => {
-    expect(await new Guarded().flush(2.5, 200)).not.toContain('main');
+  test.each([0.6, 1.5, 2.5])('never flushes inline on a disk that takes %d ms', async (ms) => {
+    expect(await new Guarded().flush(ms, 200)).not.toContain('main');
+  });
+
+  test('returns to the pool when flushes begin to take 1.5 ms', async () => {
+    const guarded = await onFastDisk();
+    expect(await guarded.flush(1.5, 4)).toEqual(['main', 'main', 'pool', 'pool']);
+  });
+
+  test('flushes inline on a fast disk whose threads often wait for the CPU', async () => {
+    const guarded = new Guarded();
+    await guarded.flush(1.2, 50);
+    expect(await guarded.flush(FAST_MS, 3)).toEqual(['pool', 'main', 'main']);
   });
 
   test('only measures when inline flushes are turned off', async () => {
@@ -122,11 +133,11 @@ describe('the flush guard', () => {
 describe('a block of the journal', () => {
   test('is flushed inline after one fast block, until the disk is slow', async () => {
     const threads = await new Guarded().blocks([FAST_MS, 10, 10, 10, FAST_MS, FAST_MS]);
-    expect(threads).toEqual(['pool', 'main', 'main', 'pool', 'pool', 'main']);
+    expect(threads).toEqual(['pool', 'main', 'pool', 'pool', 'pool', 'main']);
   });
 
   test('uses the pool on a slow disk, and when inline flushes are turned off', async () => {
-    expect(await new Guarded().blocks([2.5, 2.5, 2.5])).not.toContain('main');
+    expect(await new Guarded().blocks([0.6, 0.6, 0.6])).not.toContain('main');
     expect(await new Guarded(false).blocks([FAST_MS, FAST_MS])).not.toContain('main');
   });
 
