@@ -10,6 +10,7 @@ export * from './disk/semaphore.ts';
 export type { JournalBlock, JournalRecord } from './journal/block.ts';
 export { generationOf, type JournalScan, journalName, readJournal } from './journal/journal-file.ts';
 export type { JournalEvent, JournalOptions } from './journal/options.ts';
+export * from './log/bulk-window.ts';
 export * from './log/chain.ts';
 export { COMPACTED_PREFIX_BYTES, compactEntry } from './log/compacted-entry.ts';
 export * from './log/data-directory.ts';

@@ -10,6 +10,7 @@
 import { hostname } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import {
+  BulkWindow,
   crc32c,
   DataDirectory,
   type Disk,
@@ -197,6 +198,7 @@ export class NodeServer {
       nodeId,
       randomBytes: (count) => this.#env.random.bytes(count),
       flushGuard: this.#flushGuard(disk instanceof NodeDisk && this.#config.wal.inlineFlush),
+      bulkWindow: new BulkWindow(this.#env.clock),
       journal: {
         timers: this.#env.timers,
         isEnabled: this.#config.wal.journal && this.#config.storage === 'disk',

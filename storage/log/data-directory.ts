@@ -28,6 +28,7 @@ import { RESERVE_BYTES_MIN, SpaceReserve } from '../disk/space-reserve.ts';
 import { Journal, usesJournal } from '../journal/journal.ts';
 import type { JournalHome, JournalOptions } from '../journal/options.ts';
 import type { GroupId, Offset } from '../types.ts';
+import type { BulkWindow } from './bulk-window.ts';
 import { removeDoubt } from './doubt.ts';
 import type { FlushGuard } from './flush-guard.ts';
 import { FlushScheduler } from './flush-scheduler.ts';
@@ -53,6 +54,8 @@ export interface DataDirectoryOptions {
   readonly flushGuard?: FlushGuard;
   /** While the guard's average is at most this, flushes beyond `flushesInFlightMax` are queued in the thread pool. */
   readonly flushQueueMs?: number;
+  /** Keeps large frames from delaying small ones. Without it, only the number of flushes is limited. */
+  readonly bulkWindow?: BulkWindow | undefined;
   /** Enables the journal once the cluster id is set. An existing journal is replayed in any case. */
   readonly journal?: JournalOptions | undefined;
   /** Maximum number of files open for reading, for all logs. */
@@ -541,6 +544,7 @@ export class DataDirectory {
       handles: this.#handles,
       scheduler: this.#scheduler,
       flushGuard: this.#options.flushGuard,
+      bulkWindow: this.#options.bulkWindow,
       reserve: this.#reserve,
     };
   }

@@ -414,7 +414,7 @@ export class GroupCommit implements JournalMember {
       }
       return;
     }
-    const bytesMax = Math.min(this.#options.flushBytesMax, Math.max(segmentSpace, firstBytes));
+    const bytesMax = Math.min(this.#frameBytesMax, Math.max(segmentSpace, firstBytes));
     // Stop at the entry for which the next step waits, so that a roll seals the segment where it was requested.
     const countMax = (this.#steps[0]?.after ?? Number.MAX_SAFE_INTEGER) - this.#flushed.index;
     const entries = this.#waiting.slice(0, ActiveSegment.frameLength(this.#waiting, { bytesMax, countMax }));
@@ -425,9 +425,13 @@ export class GroupCommit implements JournalMember {
     this.#segments.fillAhead(bytes, this.#options.segmentBytes);
   }
 
+  get #frameBytesMax(): ByteCount {
+    return Math.min(this.#options.flushBytesMax, this.#segments.frameBytesMax);
+  }
+
   async #writeJournaled(): Promise<void> {
     const { all } = this.#journaled;
-    const limits = { bytesMax: this.#options.flushBytesMax, countMax: all.length };
+    const limits = { bytesMax: this.#frameBytesMax, countMax: all.length };
     const entries = all.slice(0, ActiveSegment.frameLength(all, limits));
     this.#cutDuringFlush = this.#pendingCut?.index;
     this.#isProofDue = false;

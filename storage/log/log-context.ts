@@ -5,6 +5,7 @@
 import type { Disk } from '../disk/disk.ts';
 import type { HandleCache } from '../disk/handle-cache.ts';
 import type { SpaceReserve } from '../disk/space-reserve.ts';
+import type { BulkWindow } from './bulk-window.ts';
 import type { FlushGuard } from './flush-guard.ts';
 import type { FlushScheduler } from './flush-scheduler.ts';
 import type { LogIdentity } from './segment-header.ts';
@@ -17,5 +18,6 @@ export interface LogContext {
   readonly handles: HandleCache;
   readonly scheduler: FlushScheduler;
   readonly flushGuard?: FlushGuard | undefined;
+  readonly bulkWindow?: BulkWindow | undefined;
   readonly reserve: SpaceReserve;
 }

@@ -14,6 +14,7 @@ import { temporaryOf } from '../disk/small-file.ts';
 import type { ByteCount, LogEntry, LogIndex } from '../types.ts';
 import { ActiveSegment, type RunWrite } from './active-segment.ts';
 import { encodeFooter, type SegmentSummary, sameSummary } from './footer.ts';
+import { entryBytes } from './format.ts';
 import type { Mark } from './index-table.ts';
 import type { LogContext } from './log-context.ts';
 import { type LogPoint, samePoint } from './log-point.ts';
@@ -115,12 +116,19 @@ export class Segments {
     return this.#context.scheduler.begun;
   }
 
+  /** The size limit that the load of the disk sets for the next frame. */
+  get frameBytesMax(): ByteCount {
+    return this.#context.bulkWindow?.frameBytesMax ?? Number.POSITIVE_INFINITY;
+  }
+
   async writeFrame(entries: readonly LogEntry[], commitHint: LogIndex): Promise<ByteCount> {
-    const { scheduler, flushGuard } = this.#context;
+    const { scheduler, flushGuard, bulkWindow } = this.#context;
     const isAlone = (): boolean => scheduler.inFlight === 1;
     const run: RunWrite | undefined =
       flushGuard && ((write, bytes) => flushGuard.run({ entries: entries.length, bytes, isAlone, write }));
-    return scheduler.run('entries', () => this.#active.writeFrame(entries, commitHint, run));
+    const flush = (): Promise<ByteCount> => this.#flush(() => this.#active.writeFrame(entries, commitHint, run));
+    const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
+    return bulkWindow?.run(bytes, flush) ?? flush();
   }
 
   /** Preallocates space for the next frames, after one of `frameBytes`. Runs in the background. */

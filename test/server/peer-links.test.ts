@@ -87,6 +87,16 @@ describe('two nodes', () => {
     expect(large.equals(second.handler.messages[1]?.bytes as Uint8Array)).toBe(true);
   });
 
+  test('small entries pass the bulk load of another group', async () => {
+    const [first, second] = await pair();
+    first.links.send('n2', 'bulk', 1, [Buffer.alloc(16 * 1024 * 1024)]);
+    first.links.send('n2', 'bulk', 1, [Buffer.from('after the large one')]);
+    first.links.send('n2', 'bulk', 2, [Buffer.from('of another group')]);
+    await until('all arrived', () => second.handler.messages.length === 3);
+    const arrived = second.handler.messages.map(({ groupId, bytes }) => `${groupId}: ${bytes.length}`);
+    expect(arrived).toEqual(['2: 16', '1: 16777216', '1: 19']);
+  });
+
   test('a lane takes no more than its cap, and the other lane stays open', async () => {
     const [first] = await pair();
     const chunk = Buffer.alloc(8 * 1024 * 1024);

@@ -55,6 +55,7 @@ export const KINDS: readonly string[] = [
   ...[...IN_PROCESS, ...LATER_IN_PROCESS],
   ...['scrub', 'compaction', 'packing', 'erasing', 'interrupted-change', 'single-founder', 'small-buckets'],
   'trim-deleted',
+  'bulk-load',
   SLOW_DISKS,
   ...COORDINATED,
   ...LEVEL_KINDS,
@@ -195,11 +196,15 @@ export class Plan {
     // The other kinds of levels need several founders.
     const mayGrow = this.levels.kinds.every((kind) => kind === 'upgrade') && !without.includes('single-founder');
     this.growth = mayGrow && growth.chance(0.25) ? growth : undefined;
+    const bulk = namedStream(seed, 'bulk-load');
+    // A window of a few entries would overload a slow disk.
+    const hasBulk = bulk.chance(0.25) && this.slowDisks === undefined && !without.includes('bulk-load');
     this.cluster = {
       nodeIds,
       hasSingleFounder: this.growth !== undefined,
       zones: shape.zones,
       journal,
+      bulkUnitBytes: hasBulk ? bulk.pick([1024, 2048, 8192]) : undefined,
       broker: {
         ...brokerOptions(random),
         ...featureOptions(features, later),
@@ -232,6 +237,7 @@ export class Plan {
     const erasing = this.coordinated.includes('streams') && this.cluster.broker.eraseMs ? ['erasing'] : [];
     const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];
     if (this.trimsDeleted) storage.push('trim-deleted');
+    if (this.cluster.bulkUnitBytes !== undefined) storage.push('bulk-load');
     return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];
   }
 }

@@ -161,6 +161,8 @@ const EFFECTS = [
   'disk never',
   'disk inline',
   'disk slow',
+  'frame waited',
+  'fast lane',
   'bit-flip',
   'lost-write',
   'unreadable-sector',

@@ -9,8 +9,9 @@ export type Lane = 'control' | 'bulk';
 
 export interface Transport {
   /**
-   * Queues one message for a peer. The chunks must not change until they are sent. Messages of one kind arrive in the
-   * order of sending, or are lost. Returns false, and sends nothing, when the peer is down or its queue is full.
+   * Queues one message for a peer. The chunks must not change until they are sent. Messages of one lane normally
+   * arrive in the order of sending, or are lost; beside a bulk load, a small one may overtake others. Returns false,
+   * and sends nothing, when the peer is down or its queue is full.
    */
   send(to: NodeId, lane: Lane, groupId: number, chunks: readonly Uint8Array[]): boolean;
   /** Bytes for the peer that the operating system has not taken yet. */

@@ -10,6 +10,7 @@ import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Lane } from '../../partition/index.ts';
 import { decodeFrame, encodeFrame, errorOf, failureOf, LogError } from '../../protocol/index.ts';
+import { FastLane } from './fast-lane.ts';
 import { decodeMessages, PEER_FRAME_BYTES_MAX, PeerFrameError, type PeerFrameKind } from './frame.ts';
 import type { PeerHello } from './handshake.ts';
 import { purposeOf, ServedCalls } from './served-calls.ts';
@@ -77,6 +78,7 @@ export class PeerLink {
   readonly #pinger: TimerHandle;
   #nextRequestId = 1;
   readonly #served = new ServedCalls();
+  readonly #fastLane = new FastLane();
   #isDown = false;
   #ping = { nonce: 0, sentAtMs: 0 };
   #silentPings = 0;
@@ -103,12 +105,16 @@ export class PeerLink {
         onClose: (reason) => this.close(`${socket.name} connection: ${reason}`),
       });
     }
-    this.#pinger = env.timers.every(PING_MS, () => this.#sendPing());
+    this.#pinger = env.timers.every(PING_MS, () => {
+      this.#fastLane.nextPeriod();
+      this.#sendPing();
+    });
   }
 
-  send(channel: Lane, groupId: number, chunks: readonly Uint8Array[]): boolean {
+  send(lane: Lane, groupId: number, chunks: readonly Uint8Array[]): boolean {
     const bytes = byteLength(chunks);
     if (bytes + 9 > PEER_FRAME_BYTES_MAX) throw new Error(`a message of ${bytes} bytes fits no frame`);
+    const channel = lane === 'bulk' ? this.#fastLane.laneFor(groupId, bytes, this.queuedBytes('control')) : lane;
     if (!this.#hasCapacity(channel, bytes)) return false;
     this.#sockets[channel].sendMessage(groupId, chunks, bytes);
     return true;

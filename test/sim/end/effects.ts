@@ -19,8 +19,9 @@ export function effectsOf({ installs, quiescences, compaction, packed, forgeries
 }
 
 /** Effects on the network and on machines. */
-export function effectsOn({ peers, nodes, endings, journalEvents }: SimCluster): Record<string, number> {
+export function effectsOn({ peers, nodes, endings, journalEvents, bulkLoad }: SimCluster): Record<string, number> {
   const effects: Record<string, number> = { 'messages lost': peers.lost, ...endings, ...journalEvents };
+  Object.assign(effects, bulkLoad?.effects);
   for (const { faults } of nodes.values()) {
     for (const [name, count] of Object.entries(faults.effects)) {
       effects[`disk ${name}`] = (effects[`disk ${name}`] ?? 0) + count;

@@ -13,6 +13,7 @@ import { Prng } from '../../raft/support/prng.ts';
 import { type Call, type CallKind, ModelDisk, type ModelDiskOptions } from '../../support/model-disk.ts';
 import { noKeySets } from '../../support/no-key-sets.ts';
 import type { JournalPlan } from '../journal-plan.ts';
+import { BulkLoad } from './bulk-load.ts';
 import { ClientNetwork } from './client-network.ts';
 import { type DiskFaults, MachineDisk } from './machine-disk.ts';
 import { MachineFaults } from './machine-faults.ts';
@@ -83,6 +84,8 @@ export interface ClusterSettings {
   readonly zones?: number | undefined;
   readonly broker: Partial<BrokerOptions>;
   readonly journal: JournalPlan;
+  /** Present: frames wait for a BulkWindow of this scale, and some entries take the control lane and overtake. */
+  readonly bulkUnitBytes?: number | undefined;
   readonly latencyMs: number;
   readonly flushMs: number;
 }
@@ -91,6 +94,7 @@ export class SimCluster {
   readonly scheduler: Scheduler;
   readonly network: NetworkConditions;
   readonly peers: PeerNetwork;
+  readonly bulkLoad: BulkLoad | undefined;
   readonly clients: ClientNetwork;
   /** The current machines. */
   readonly nodes: Map<string, SimNode> = new Map();
@@ -130,7 +134,10 @@ export class SimCluster {
     this.#owner = settings.name === undefined ? undefined : this.process(settings.name);
     this.network = new NetworkConditions(scheduler, new Prng(seed + 1), settings.latencyMs);
     const { network } = this;
+    const { bulkUnitBytes } = settings;
+    this.bulkLoad = bulkUnitBytes === undefined ? undefined : new BulkLoad(bulkUnitBytes, new Prng(seed + 0x6b756c));
     this.peers = new PeerNetwork({
+      takesFastLane: () => this.bulkLoad?.takesFastLane() === true,
       latencyMs: (from, to) => network.latencyMs(from, to),
       isCut: (from, to) => network.isCut(from, to),
       blockedUntilMs: (from, to) => network.blockedUntilMs(from, to),
@@ -235,6 +242,7 @@ export class SimCluster {
       nodeId: node.id,
       randomBytes: (count) => env.random.bytes(count),
       flushGuard: new FlushGuard({ ...env, allowsInline: true, onInline: () => undefined, onStall: () => undefined }),
+      bulkWindow: this.bulkLoad?.windowFor(env.clock),
       journal: {
         ...this.#settings.journal.next(),
         timers: env.timers,

@@ -23,6 +23,8 @@ export interface PeerNetworkOptions {
   blockedUntilMs(from: string, to: string): number;
   /** Whether the entries of the catalog are kept from this node. */
   isStale?(node: string): boolean;
+  /** Whether the next message for the bulk lane uses the control lane, as small ones do beside a bulk load. */
+  takesFastLane?(): boolean;
   onMessage?(from: string, to: string, groupId: number, bytes: Uint8Array): void;
   /** The message that arrives: the given one or a forged one. */
   forged(from: string, to: string, groupId: number, bytes: Uint8Array): Uint8Array;
@@ -238,7 +240,8 @@ export class SimPeers implements Peers {
     // Copied, because processes do not share memory.
     const bytes = Buffer.concat(chunks);
     const from = this.process.name;
-    this.#network.carry(this, to, lane, bytes.length, (peers) => {
+    const used = lane === 'bulk' && this.#network.options.takesFastLane?.() ? 'control' : lane;
+    this.#network.carry(this, to, used, bytes.length, (peers) => {
       this.#network.options.onMessage?.(from, to, groupId, bytes);
       peers.handler.onMessage(from, groupId, this.#network.options.forged(from, to, groupId, bytes));
     });
