@@ -154,6 +154,28 @@ describe('zones', () => {
     expect(await zonesOf('t')).toEqual([3, 3, 3, 3, 3, 3]);
   });
 
+  test('nodes that share machines all lead, and the cluster survives the loss of a machine', async () => {
+    const machineOf = (id: string): string => `m${(Number(id[1]) - 1) >> 1}`;
+    const cluster = await Growing.of(6, { replicas: 3 }, (id) => ({ machine: machineOf(id) }));
+    const isKnown = (): boolean =>
+      cluster
+        .broker('n1')
+        .cluster()
+        .nodes.every(({ machine }) => machine !== undefined);
+    await cluster.until(isKnown, 'all machines are in the catalog');
+    await cluster.wait(cluster.broker('n1').run('deleteTopic', { topic: 't' }));
+    await cluster.createTopic('t', { partitions: 6, replicas: 3 });
+    const replicas = await cluster.replicas();
+    expect(replicas.map((ids) => new Set(ids.map(machineOf)).size)).toEqual([3, 3, 3, 3, 3, 3]);
+    expect(replicas.map(([leader]) => leader).sort()).toEqual([...cluster.nodes.keys()]);
+    await cluster.time.advance(1_000);
+    for (const id of ['n5', 'n6']) cluster.kill(id);
+    await cluster.time.advance(2_000);
+    for (let partition = 0; partition < 6; partition += 1) await cluster.append(partition);
+    await cluster.createTopic('u', { replicas: 3 });
+    expect(await cluster.missing()).toEqual([]);
+  });
+
   test('a machine alone does not raise the feature level', async () => {
     foundClustersAt(0);
     const cluster = await Growing.of(3, {}, (id) => ({ machine: id }));
