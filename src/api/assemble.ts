@@ -203,6 +203,7 @@ export class Broker {
       {
         onStatus: (groupId, { term, leader }) => this.#statusChanged(groupId, term, leader),
         onApplied: (groupId) => this.#applied(groupId),
+        onAwake: () => this.#ticker.wake(),
         onLostAcks: (groupId, lost) => this.#rejoins.found(groupId, lost),
         onRejoining: (groupId, isRejoining) => this.#rejoins.changed(groupId, isRejoining),
       },
@@ -415,6 +416,8 @@ export class Broker {
     this.#ticker = new Ticker(options, dependencies, {
       onTick: () => this.#tick(),
       onStall: (ticks) => host.stalled(ticks),
+      idleTicks: () => this.#idleTicks(),
+      onIdle: (ticks) => this.#skip(ticks),
     });
   }
 
@@ -506,6 +509,21 @@ export class Broker {
     this.#shedding.tick();
   }
 
+  /** The parts that count ticks, or continue their work at the next one, decide. The others go by the clock. */
+  #idleTicks(): number {
+    const { env, directory } = this.#dependencies;
+    const isDiskIdle = this.#diskHealth.isFitToLead && directory.oldestFlush === undefined;
+    if (!(this.#host.isIdle && this.#lag.isIdle && this.#maintenance.isIdle && isDiskIdle)) return 0;
+    const featureTicks = Math.ceil((this.#featuresDueMs - env.clock.monotonicMs()) / this.#options.tickMs);
+    return Math.min(this.#heartbeats.idleTicks, featureTicks - 1);
+  }
+
+  #skip(ticks: number): void {
+    this.#host.skip(ticks);
+    this.#shedding.skip(ticks);
+    for (let tick = 0; tick < ticks; tick++) this.#heartbeats.tick();
+  }
+
   #tickFeatures(): void {
     const nowMs = this.#dependencies.env.clock.monotonicMs();
     if (nowMs < this.#featuresDueMs) return;
@@ -575,7 +593,12 @@ export class Broker {
     const { nodeId, peerAddress, clientUrl, clientTlsUrl, version, featureLevelMax } = this.#options;
     return {
       onMessage: (from, groupId, bytes) => {
-        if (groupId === NODE_GROUP) return this.#heartbeats.receive(from, bytes);
+        this.#ticker.catchUp();
+        if (groupId === NODE_GROUP) {
+          this.#heartbeats.receive(from, bytes);
+          if (!this.#lag.isIdle) this.#ticker.wake();
+          return;
+        }
         this.#heartbeats.received(from);
         this.#host.receive(from, groupId, bytes);
       },
@@ -598,6 +621,7 @@ export class Broker {
   }
 
   #peerUp(peer: string): void {
+    this.#ticker.wake();
     this.#catalogPeers.peerUp(peer);
     this.#heartbeats.peerUp(peer);
     this.#maintenance.peerUp(peer);

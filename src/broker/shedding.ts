@@ -69,7 +69,12 @@ export class Shedding {
     return { name: 'load', isOk: refused.length === 0, isCounted: false, code: 'OVERLOADED', detail };
   }
 
-  /** Called at every tick of the node. */
+  /** Counts ticks that an idle node has slept through, so that the sleep does not look like a slow event loop. */
+  skip(ticks: number): void {
+    this.#ticks += ticks;
+  }
+
+  /** Called at every tick that the node runs. */
   tick(): void {
     const { env, metrics } = this.#parts;
     const nowMs = env.clock.monotonicMs();

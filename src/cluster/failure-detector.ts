@@ -48,6 +48,10 @@ export class FailureDetector {
     return this.#peers.keys();
   }
 
+  get hasPeers(): boolean {
+    return this.#peers.size > 0;
+  }
+
   isUp(peer: string): boolean {
     return this.#peers.has(peer);
   }
@@ -63,6 +67,14 @@ export class FailureDetector {
       this.#updateTimeout(pauses);
     }
     return ticks >= timeoutTicks;
+  }
+
+  /** How many of the next ticks cannot find a peer silent. Infinite without a peer. */
+  get idleTicks(): number {
+    let idle = Number.POSITIVE_INFINITY;
+    // A timeout can fall to its minimum at any tick.
+    for (const { ticks } of this.#peers.values()) idle = Math.min(idle, this.#ticksMin - ticks - 1);
+    return Math.max(0, idle);
   }
 
   /** Reports a silent peer repeatedly, because a message in flight may have made a group quiescent after the last

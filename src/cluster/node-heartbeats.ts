@@ -142,6 +142,13 @@ export class NodeHeartbeats {
     if (this.#failureDetector.received(peer)) this.#parts.onReceivedAgain(peer);
   }
 
+  /** How many of the next ticks send no heartbeat and find no peer silent. */
+  get idleTicks(): number {
+    const { heartbeatTicks } = this.#parts;
+    const { idleTicks, hasPeers } = this.#failureDetector;
+    return hasPeers ? Math.min(idleTicks, heartbeatTicks - 1 - (this.#ticks % heartbeatTicks)) : idleTicks;
+  }
+
   tick(): void {
     const { heartbeatTicks, listTicks, onSilent } = this.#parts;
     this.#ticks += 1;
@@ -149,7 +156,7 @@ export class NodeHeartbeats {
       this.#listMissing.add(peer);
       onSilent(peer, ticks);
     });
-    if (this.#ticks % heartbeatTicks !== 0) return;
+    if (this.#ticks % heartbeatTicks !== 0 || !this.#failureDetector.hasPeers) return;
     if (this.#ticks < this.#listDue) {
       this.sendReport();
       return;

@@ -91,6 +91,11 @@ export class CatalogLag {
     return this.#isBehind;
   }
 
+  /** Whether the node waits for no entry and no peer, so that ticks change nothing. */
+  get isIdle(): boolean {
+    return this.#applied >= this.#known && this.#contact === undefined;
+  }
+
   /** How long the oldest missing entry has been missing, up to a second. */
   get lagMs(): number {
     if (this.#isBehind) return LAG_MS_MAX;

@@ -67,6 +67,8 @@ export interface HostEvents {
   onLostAcks(groupId: number, lost: LostAcks): void;
   /** A replica of this node begins to rejoin, or has rejoined. */
   onRejoining(groupId: number, isRejoining: boolean): void;
+  /** A partition needs ticks. */
+  onAwake(): void;
 }
 
 /** The reason in the marker of a log that a move created. Nothing was lost, so it is not reported as damage. */
@@ -238,6 +240,16 @@ export class Host {
     this.#electionLimit.tick();
     this.#tickRates.tick();
     this.logEnds.tick();
+  }
+
+  /** Whether the catalog is open and no partition needs ticks. */
+  get isIdle(): boolean {
+    return this.#tickRates.awake === 0 && this.get(CATALOG_GROUP) !== undefined;
+  }
+
+  /** Counts ticks during which the host was idle. */
+  skip(ticks: number): void {
+    this.#tickRates.skip(ticks);
   }
 
   #mayCampaignNow(groupId: number): boolean {
@@ -447,7 +459,7 @@ export class Host {
       if (machine !== undefined) this.#currentCatalog.opened(machine);
       if (this.#isResigned) partition.resign();
       this.#hosted.set(groupId, { kind: 'open', partition });
-      this.#tickRates.set(partition, 'ticks');
+      this.#tickRateChanged(groupId, 'ticks');
       this.#start(partition, voters);
     };
     return this.#enqueue(groupId, open, isGivenUp);
@@ -606,7 +618,9 @@ export class Host {
 
   #tickRateChanged(groupId: number, pace: TickRate): void {
     const partition = this.get(groupId);
-    if (partition !== undefined) this.#tickRates.set(partition, pace);
+    if (partition === undefined) return;
+    if (pace !== 'none') this.#events.onAwake();
+    this.#tickRates.set(partition, pace);
   }
 
   #lostEntryChanged(groupId: number, lost: LostEntry | undefined): void {

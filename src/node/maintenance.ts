@@ -87,6 +87,11 @@ export class Maintenance {
     this.#kept.set(groupId, this.#parts.host.catalog.replicasOf(groupId)?.[0]);
   }
 
+  /** Whether no round of retention is waiting for the next tick. */
+  get isIdle(): boolean {
+    return this.#round === undefined;
+  }
+
   tick(): void {
     const nowMs = this.#parts.env.clock.monotonicMs();
     if (nowMs >= this.#retentionDueMs) {

@@ -136,4 +136,6 @@ export interface BrokerDependencies {
   readonly fetchKeySet: FetchKeySet;
   /** The source of the node's measurements. Without it the charts are empty. */
   readonly measure?: MeasureNode;
+  /** Called at each tick, with the time by which it is late. */
+  readonly onTickDelay?: (delayMs: number) => void;
 }

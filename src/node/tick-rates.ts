@@ -37,6 +37,11 @@ export class TickRates<T extends Ticked> {
     else if (pace === 'heartbeats') this.#onHeartbeats.add(partition);
   }
 
+  /** Counts ticks during which all partitions were quiescent. */
+  skip(ticks: number): void {
+    this.#ticks += ticks;
+  }
+
   tick(): void {
     this.#ticks += 1;
     if (this.phase === 0) for (const partition of this.#onHeartbeats) partition.tick(this.#heartbeatTicks);

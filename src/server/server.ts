@@ -219,6 +219,7 @@ export class NodeServer {
       peers: simulated?.peers ?? (this.#peers as PeerLinks),
       fetchKeySet: (url: string) => fetchKeySet(url),
       measure: this.#history,
+      onTickDelay: (delayMs: number) => this.#loopDelay.record(delayMs),
     };
     this.#broker = await Broker.start(this.#brokerOptions(), dependencies, this.#turns);
     this.#health.broker = this.#broker.api;

@@ -7,6 +7,8 @@ import { type LogLine, SimTime, simEnv } from '../broker/support/sim-env.ts';
 
 const REPORT = { appliedIndex: 9, changedIndex: 7, term: 2, leader: 'n3' };
 
+const NEVER_IDLE = { idleTicks: () => 0, onIdle: () => undefined };
+
 const hasList = ({ bytes }: Made['sent'][number]): boolean => (bytes[1]! & 1) === 1;
 
 interface Made {
@@ -155,7 +157,7 @@ describe('a process that stalls', () => {
     const pulse = new Ticker(
       options,
       { env: { ...env, clock }, metrics },
-      { onTick: () => order.push('tick'), onStall: (missed) => order.push(`stall ${missed}`) },
+      { ...NEVER_IDLE, onTick: () => order.push('tick'), onStall: (missed) => order.push(`stall ${missed}`) },
     );
     pulse.start();
     await time.advance(20);
@@ -183,6 +185,7 @@ describe('a process that stalls', () => {
       options,
       { env: { ...env, clock }, metrics },
       {
+        ...NEVER_IDLE,
         onTick: () => {
           ticks += 1;
         },
@@ -206,7 +209,7 @@ describe('a process that stalls', () => {
     const clock = { nowMs: () => time.nowMs, monotonicMs: () => time.nowMs + skewMs };
     const options = { tickMs: 10, timing: { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4 } };
     const metrics = { add: () => undefined, set: () => undefined, observe: () => undefined };
-    const events = { onTick: () => undefined, onStall: () => undefined };
+    const events = { ...NEVER_IDLE, onTick: () => undefined, onStall: () => undefined };
     const pulse = new Ticker(options, { env: { ...env, clock }, metrics }, events);
     pulse.start();
     for (const stalledMs of [300, 500, 200, 10_000]) {

@@ -18,6 +18,7 @@ const EVENTS: HostEvents = {
   onStatus: () => undefined,
   onApplied: () => undefined,
   onLostAcks: () => undefined,
+  onAwake: () => undefined,
   onRejoining: () => undefined,
 };
 const NOBODY = { list: [], call: () => Promise.reject(new Error('nobody is there')), learn: () => undefined };

@@ -28,6 +28,8 @@ export interface SimNode {
 export interface SimClusterOptions {
   readonly seed?: number;
   readonly flushesInFlightMax?: number;
+  /** Called at each tick that a node runs. */
+  readonly onTickDelay?: (delayMs: number) => void;
   /** The latency of one message. Order within a lane is always preserved. */
   latencyMs?(): number;
   /** Called when a disk failure ends a process. By default, the test fails. */
@@ -41,11 +43,13 @@ export class SimCluster {
   readonly #overrides: Partial<BrokerOptions>;
   readonly #onFatal: (id: string, error: Error) => void;
   readonly #flushesInFlightMax: number | undefined;
+  readonly #onTickDelay: SimClusterOptions['onTickDelay'];
   #seed: number;
 
   constructor(ids: readonly string[], overrides: Partial<BrokerOptions> = {}, options: SimClusterOptions = {}) {
     this.#overrides = overrides;
     this.#flushesInFlightMax = options.flushesInFlightMax;
+    this.#onTickDelay = options.onTickDelay;
     this.#seed = options.seed ?? 1;
     this.#onFatal =
       options.onFatal?.bind(options) ??
@@ -109,6 +113,7 @@ export class SimCluster {
       directory,
       peers,
       fetchKeySet: noKeySets,
+      ...(this.#onTickDelay !== undefined && { onTickDelay: this.#onTickDelay }),
     });
     for (const other of this.nodes.keys()) {
       if (other !== id) this.time.add(LATENCY_MS, undefined, () => this.connect(id, other));
