@@ -1,8 +1,9 @@
 /**
  * The internal producers of one partition, each with one batch in flight, and the calls that wait for them.
  *
- * A call is sent at once if the pool is idle. Otherwise it waits until the event-loop tick ends and a producer is free.
- * Calls leave in order, and neighbors of one kind share a batch. These rules keep their outcomes independent:
+ * An idle pool sends in the next microtask, which suffices to collect the calls that were started together. A busy one
+ * waits until the event-loop tick ends and a producer is free. Calls leave in order, and neighbors of one kind share a
+ * batch. These rules keep their outcomes independent:
  * - A merged batch that may be in the log is resent only unchanged, so that the leader recognizes it.
  * - If it is certainly not in the log, and the refusal may concern one call, each call is sent on its own.
  * - If a call aborts while the batch is certainly not in the log, the others are merged again without it.
@@ -89,7 +90,7 @@ export class SlotPool {
 
   /** No append is in progress. False for a new pool, which would otherwise be removed before its first append. */
   get isIdle(): boolean {
-    return this.#senders.length > 0 && this.#callsInFlight === 0;
+    return this.#senders.length > 0 && this.#callsInFlight === 0 && this.#waitingBytes === 0;
   }
 
   append(wanted: Wanted, elsewhere: Elsewhere | undefined, spentMs: number): Promise<AckMessage> {
@@ -117,8 +118,9 @@ export class SlotPool {
       if (signal) call.offSignal = onAbort(signal, () => this.#abort(call, abortedError(signal, 'none')));
       this.#waiting.add(call);
       this.#waitingBytes = actualBytes;
-      if (this.#callsInFlight === 0 || kind === undefined || actualBytes >= MERGED_BYTES_MAX) this.#sendWaiting();
-      else this.#schedule();
+      if (kind === undefined || actualBytes >= MERGED_BYTES_MAX) this.#sendWaiting();
+      else if (this.#callsInFlight > 0) this.#schedule();
+      else if (this.#waiting.size === 1) void Promise.resolve().then(() => this.#sendWaiting());
     });
   }
 

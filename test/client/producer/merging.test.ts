@@ -58,19 +58,31 @@ describe('concurrent calls', () => {
         orders.append({ value: 'e' }),
       ]),
     );
-    expect(sent()).toEqual(['a', 'bcde']);
+    expect(sent()).toEqual(['abcde']);
     expect(acks.map(({ offset }) => offset)).toEqual([1, 2, 3, 5]);
     expect(acks[2]).toMatchObject({ count: 2, lastOffset: 4, duplicate: false });
     expect(acks.map(({ token }) => parseReadToken(token).offset)).toEqual([1, 2, 4, 5]);
-    const [b, c] = decodeRecords(partition.batches.at(-1)!.bytes);
+    const [, b, c] = decodeRecords(partition.batches.at(-1)!.bytes);
     expect(b).toMatchObject({ timestampMs: 5, key: Uint8Array.of(107), headers: [{ key: 'h' }] });
     expect(c).toMatchObject({ key: undefined, headers: [] });
   });
 
-  test('need no end of the tick: a lone call is sent at once, and the others after its response', async () => {
-    const { world, start, sent } = await setUp();
+  test('need no end of the tick: a lone call is sent at once, and later ones after its response', async () => {
+    const { world, cluster, start, sent } = await setUp();
     Object.assign(world.platform.timers, { soon: () => undefined });
-    expect(await world.run(Promise.all(start('abc')))).toEqual(['ok', 'ok', 'ok']);
+    let respond = (): void => undefined;
+    cluster.incoming = (session, frame) => {
+      respond = () => cluster.handle(session, frame);
+      return true;
+    };
+    const calls = start('a');
+    await world.settle();
+    calls.push(...start('bc'));
+    await world.settle();
+    expect(sent()).toEqual(['a']);
+    cluster.incoming = undefined;
+    respond();
+    expect(await world.run(Promise.all(calls))).toEqual(['ok', 'ok', 'ok']);
     expect(await world.run(Promise.all(start('d')))).toEqual(['ok']);
     expect(sent()).toEqual(['a', 'bc', 'd']);
   });
@@ -99,7 +111,7 @@ describe('concurrent calls', () => {
     await world.run(stream.append('a'));
     const options = (value: string): object => (value === 'e' ? { ifVersion: topic.partitions[0]!.tail } : {});
     await world.run(Promise.all([...'bcdefg'].map((value) => stream.append(value, options(value)))));
-    expect(sent()).toEqual(['a', 'b', 'cd', 'e', 'fg']);
+    expect(sent()).toEqual(['a', 'bcd', 'e', 'fg']);
   });
 
   test('stay within the size limit, which one call exceeds alone', async () => {
@@ -109,7 +121,7 @@ describe('concurrent calls', () => {
     const sizes = [300, 300, 300, 990, 300, 300, 300];
     const calls = sizes.map((size) => outcomeOf(orders.append({ value: 'a'.repeat(size) })));
     expect(await world.run(Promise.all(calls))).toEqual(sizes.map((size) => (size > 300 ? 'TOO_LARGE none' : 'ok')));
-    expect(partition.batches.slice(1).map(({ offset, nextOffset }) => nextOffset - offset)).toEqual([1, 2, 2, 1]);
+    expect(partition.batches.slice(1).map(({ offset, nextOffset }) => nextOffset - offset)).toEqual([2, 2, 2]);
   });
 
   test('put a bounded number of bytes in flight', { tags: 'slow' }, async () => {
@@ -146,16 +158,16 @@ describe('a merged batch', () => {
       return true;
     };
     const acks = await world.run(Promise.all([...'abc'].map((value) => orders.append({ value }))));
-    expect(acks.map(({ offset, duplicate }) => `${offset} ${duplicate}`)).toEqual(['1 false', '2 true', '3 true']);
-    expect([sent(), stored()]).toEqual([['a', 'bc', 'bc'], 'abc']);
+    expect(acks.map(({ offset, duplicate }) => `${offset} ${duplicate}`)).toEqual(['1 true', '2 true', '3 true']);
+    expect([sent(), stored()]).toEqual([['abc', 'abc'], 'abc']);
   });
 
   test('that may be in the log is never taken apart, and blames no call for a refusal', async () => {
     const { world, start, onValue, sent } = await setUp();
     const codes: ErrorCode[] = ['TIMEOUT', 'OVERLOADED', 'FORBIDDEN'];
     onValue('c', () => codes.shift());
-    expect(await world.run(Promise.all(start('abc')))).toEqual(['ok', 'CONNECTION unknown', 'CONNECTION unknown']);
-    expect(sent()).toEqual(['a', 'bc', 'bc', 'bc']);
+    expect(await world.run(Promise.all(start('bc')))).toEqual(['CONNECTION unknown', 'CONNECTION unknown']);
+    expect(sent()).toEqual(['bc', 'bc', 'bc']);
   });
 
   test('gives each call one time limit, also if it is taken apart late', async () => {
@@ -169,9 +181,9 @@ describe('a merged batch', () => {
   test('without a response times out as unknown, and does not stop later calls', async () => {
     const { world, start, onValue, stored } = await setUp({ requestTimeoutMs: 1_000 });
     onValue('c', () => 'ignore');
-    expect(await world.run(Promise.all(start('abc')))).toEqual(['ok', 'TIMEOUT unknown', 'TIMEOUT unknown']);
+    expect(await world.run(Promise.all(start('bc')))).toEqual(['TIMEOUT unknown', 'TIMEOUT unknown']);
     await world.run(Promise.all(start('def')));
-    expect(stored()).toBe('adef');
+    expect(stored()).toBe('def');
   });
 
   test('leaves a partition without a leader only with the calls that may go anywhere', async () => {
@@ -209,7 +221,7 @@ describe('an aborted call', () => {
     await world.settle();
     controller.abort();
     expect(await world.run(Promise.all(calls))).toEqual(['ok', 'ABORTED none', 'ok', 'ABORTED none', 'ok']);
-    expect(sent()).toEqual(['a', 'b', 'df']);
+    expect(sent()).toEqual(['a', 'bdf']);
   });
 
   test('is left out of the retry of a refused batch', async () => {
@@ -249,11 +261,11 @@ describe('an aborted call', () => {
     const { world, start, onValue, sent } = await setUp();
     const controller = new AbortController();
     onValue('c', () => 'TIMEOUT');
-    const calls = start('abc', { b: controller.signal, c: controller.signal });
+    const calls = start('bc', { b: controller.signal, c: controller.signal });
     await world.settle();
     controller.abort();
-    expect(await Promise.all(calls)).toEqual(['ok', 'ABORTED unknown', 'ABORTED unknown']);
+    expect(await Promise.all(calls)).toEqual(['ABORTED unknown', 'ABORTED unknown']);
     await world.advance(5_000);
-    expect(sent()).toEqual(['a', 'bc']);
+    expect(sent()).toEqual(['bc']);
   });
 });

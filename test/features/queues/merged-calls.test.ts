@@ -66,7 +66,6 @@ describe.each([false, true])('concurrent jobs on a topic with streams: %s', (str
     ['without options', [{}, { key: 'k' }, { headers: { traceparent: 't' } }, { headers: MANY_HEADERS }]],
     ['with delays', [{ afterMs: 9_000 }, { afterMs: 9_000 }, { afterMs: 8_000 }]],
     ['with names', named('abcd')],
-    ['with names that are taken', named('abac')],
     ['with one name twice', named('abcb')],
     ['with names that end with their jobs', named('abcbca', { keepNameMs: 0 })],
     ['with all options', named('abcb', { key: 'k', priority: 3, maxDeliveries: 2, backoffMs: [5], afterMs: 9_000 })],
