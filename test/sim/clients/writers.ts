@@ -5,6 +5,8 @@ import { keysOf, recordOf } from './records.ts';
 
 /** Maximum number of records in flight: more would only wait in the client. */
 const UNANSWERED_MAX = 24;
+const BURST_EVERY = 8;
+const BURST_CALLS = 3;
 const PADDINGS = [0, 1, 20, 20, 20, 100, 100, 100, 100, 400, 2_000] as const;
 
 /** Sends records without waiting; the client library makes batches and keeps their order. */
@@ -43,14 +45,13 @@ export async function produce(it: SimClient, simTopic: SimTopic, paceMs: number)
   await Promise.all(unanswered);
 }
 
-/** Appends one batch after the other. */
+/** Appends one batch after the other. Some rounds have concurrent calls, which the client library merges. */
 export async function appendBatches(it: SimClient, simTopic: SimTopic, paceMs: number): Promise<void> {
   const { world, random, process } = it;
   const { recorder } = world;
   const { name } = simTopic;
   const topic = it.sdk.topic(name, utf8);
-  for (let order = 0; !world.isOver; order += 1) {
-    await it.sleep(random.below(2 * paceMs));
+  const append = async (order: number): Promise<void> => {
     const ids = Array.from({ length: 1 + random.below(3) }, (_, at) => `${process.name}.${order}.${at}`);
     const asked = { kind: 'append', client: it.name, partition: name, values: ids } as const;
     const op = recorder.begin({ ...asked, ...keysOf(simTopic, ids) });
@@ -63,5 +64,9 @@ export async function appendBatches(it: SimClient, simTopic: SimTopic, paceMs: n
     } catch (error) {
       recorder.end(op, failure(error));
     }
+  };
+  for (let round = 1, order = 0; !world.isOver; round += 1) {
+    await it.sleep(random.below(2 * paceMs));
+    await Promise.all(Array.from({ length: round % BURST_EVERY === 0 ? BURST_CALLS : 1 }, () => append(order++)));
   }
 }

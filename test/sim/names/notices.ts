@@ -47,7 +47,9 @@ export class Notices {
   async produce(it: SimClient): Promise<void> {
     const outbox = it.sdk.outbox(TOPIC, { check: () => 'commit', checkAfterMs: 400 });
     await Promise.all([
-      ...[true, true, false, false].map((isUnique) => repeat(it, 400, () => this.#enqueue(it, isUnique).catch(none))),
+      ...[true, false, false].map((isUnique) => repeat(it, 400, () => this.#enqueue(it, isUnique).catch(none))),
+      // The client merges these calls.
+      repeat(it, 1_200, () => Promise.all([1, 2, 3].map(() => this.#enqueue(it, true).catch(none)))),
       repeat(it, 1_000, () => this.#commit(it, outbox).catch(none)),
       repeat(it, 500, () => this.#find(it).catch(none)),
       repeat(it, 1_000, () => this.#drop(it, this.#nameOf(it, it.random.chance(0.3))).catch(none)),

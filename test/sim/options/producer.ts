@@ -26,6 +26,7 @@ export interface ProducerParts {
 /** Bounds the cost of a run whose recovery is slow. */
 const JOBS_MAX = 160;
 const LIST_MAX = 6;
+const BURST_CALLS = 4;
 
 export class Producer {
   readonly #parts: ProducerParts;
@@ -44,7 +45,8 @@ export class Producer {
     await Promise.all([
       every(400, () => this.#enqueue()),
       every(400, () => this.#enqueue()),
-      every(400, () => this.#enqueue()),
+      // The client merges these calls.
+      every(1_600, () => Promise.all(Array.from({ length: BURST_CALLS }, () => this.#enqueue().catch(none)))),
       every(1_000, () => this.#enqueueList()),
       every(1_000, () => this.#reuseName()),
       every(1_000, () => this.#commit(outbox)),
