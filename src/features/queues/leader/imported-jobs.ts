@@ -21,7 +21,7 @@ import type { TopicLog } from '../../../node/index.ts';
 import { type DecodedRecord, LogError } from '../../../protocol/index.ts';
 import { CarriedRecords } from '../carried-records.ts';
 import type { QueueContext } from '../context.ts';
-import { recordInLetter } from '../job-records.ts';
+import { recordIn } from '../dead-letters/letters.ts';
 import type { AdmittedJob, DeadLetterRef, Queue, Queues, RecoveredJobs } from '../machine/index.ts';
 import { jobsWithRowsIn, type Source } from './scanned-jobs.ts';
 
@@ -132,7 +132,8 @@ export class ImportedJobs {
   /** A dead-letter topic without a leader must not stop all queues of this partition. */
   async #fromLetter(offset: number, copy: DeadLetterRef): Promise<DecodedRecord | undefined> {
     try {
-      const record = this.#unreadable.has(copy.group) ? undefined : await recordInLetter(this.#context, { copy });
+      const letter = this.#unreadable.has(copy.group) ? undefined : await this.#context.deadLetters.readRecord(copy);
+      const record = letter && recordIn(letter);
       return record && { ...record, offset };
     } catch (error) {
       if (!LogError.is(error)) throw error;

@@ -250,7 +250,7 @@ export class Admitted {
     return true;
   }
 
-  /** Drops the waiting jobs that were replaced, and adds the missing rows. A name stays with a later job that has it. */
+  /** Drops the waiting jobs that were replaced, and adds the missing rows. A later job keeps a name that it has. */
   #recover({ namesMax, jobs, disputed }: Extract<AdmissionCommand, { kind: 'recover' }>, nowMs: number): void {
     const state = this.#state;
     const replaced = disputed.filter((offset) => state.skipped.has(offset) && !isRedriven(state.queues, offset));
