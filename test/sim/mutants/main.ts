@@ -1,8 +1,8 @@
 /**
- * npm run mutants -- [--only id,id] [--seeds N] [--minutes M] [--with kind,kind] [--record]: runs every mutant, one
- * after the other, and prints what found it. With --record it also writes results.md, row by row. Without --only it
- * skips the mutants that results.md has for the current code, so an interrupted run continues. Exit code 1: at least
- * one mutant was not found.
+ * npm run mutants -- [--only id,id] [--seed FIRST] [--seeds N] [--minutes M] [--with kind,kind] [--record]: runs every
+ * mutant, one after the other, and prints what found it. With --record it also writes results.md, row by row. Without
+ * --only it skips the mutants that results.md has for the current code, so an interrupted run continues. Exit code 1:
+ * at least one mutant was not found.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
@@ -20,17 +20,23 @@ const ALL = [...MUTANTS, ...TESTED_MUTANTS];
 const { values } = parseArgs({
   options: {
     only: { type: 'string' },
+    seed: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '5000' },
     minutes: { type: 'string', default: '120' },
     with: { type: 'string' },
     record: { type: 'boolean', default: false },
   },
 });
-const limits = { firstSeed: 1, seeds: Number(values.seeds), minutes: Number(values.minutes), kinds: values.with };
+const limits = {
+  firstSeed: Number(values.seed),
+  seeds: Number(values.seeds),
+  minutes: Number(values.minutes),
+  kinds: values.with,
+};
 const wanted = values.only?.split(',');
 const unknown = wanted?.filter((id) => !ALL.some((mutant) => mutant.id === id)) ?? [];
-if (unknown.length > 0 || !(limits.seeds >= 1) || !(limits.minutes > 0)) {
-  const given = [...unknown, values.seeds, values.minutes].join(', ');
+if (unknown.length > 0 || !(limits.firstSeed >= 1) || !(limits.seeds >= 1) || !(limits.minutes > 0)) {
+  const given = [...unknown, values.seed, values.seeds, values.minutes].join(', ');
   process.stderr.write(`unknown mutant, or a limit that is not a positive number: ${given}\n`);
   process.exit(2);
 }
