@@ -5,7 +5,7 @@
 
 /** Jobs that can start within about this time are prefetched, however short the round trip is. */
 const AHEAD_MS = 10;
-/** A lead time multiplies the limit by at most this. It bounds the jobs that a dead worker holds until its lease ends. */
+/** A lead time multiplies the limit by at most this, which bounds the jobs that a dead worker holds. */
 const LEAD_FACTOR_MAX = 10;
 /** A fraction of a job counts as a whole one from two thirds on. Below that, it would be returned before its turn. */
 const ROUNDING = 1 / 3;
