@@ -105,8 +105,6 @@ export class JobLoop<V, K> implements OpenSubscription {
   #current: ClientJob<V, K> | undefined;
   /** An iteration has ended with its job unsettled, so the application also works on jobs outside the loop's body. */
   #settlesLater = false;
-  /** An iteration has ended with its job settled. */
-  #settlesInBody = false;
   /** The longest time that a job was in flight, if the application settles jobs later. */
   #longestMs = 0;
   /** The monotonic time of the last sign of work during a drain. */
@@ -137,8 +135,7 @@ export class JobLoop<V, K> implements OpenSubscription {
     if (this.#givenMs !== undefined) this.#pace.ended(clock.monotonicMs() - this.#givenMs);
     // A loop that has awaited the client's drain() gets no further job, and has dropped one that is still unsettled.
     if (this.#site.awaitsShutdown) return undefined;
-    if (this.#current?.isSettled === true) this.#settlesInBody = true;
-    else if (this.#current?.isLost === false) this.#settlesLater = true;
+    if (this.#current?.isSettled === false && !this.#current.isLost) this.#settlesLater = true;
     this.#current = undefined;
     this.#isWaiting = true;
     this.#jobs.changed();
@@ -181,8 +178,9 @@ export class JobLoop<V, K> implements OpenSubscription {
   }
 
   workInFlight(): readonly Work[] {
-    // A loop that was left hands its job back by itself, which is sooner if its function awaits the drain.
-    return !this.#isLeft && this.#isCurrentIdle() ? [this.#site] : [this.#site, 'other'];
+    // A loop that was left hands its job back by itself.
+    if (this.#isLeft) return ['other'];
+    return this.#isCurrentIdle() ? [this.#site] : [this.#site, 'other'];
   }
 
   endWithClient(cause?: unknown): void {
@@ -217,7 +215,7 @@ export class JobLoop<V, K> implements OpenSubscription {
     if (!isIdle) return false;
     const idleMs = nowMs - this.#busyMs;
     if (this.#settlesLater) return idleMs >= BACKGROUND_MS && nowMs - job.receivedMs >= 2 * this.#longestMs;
-    return idleMs >= (this.#settlesInBody || this.#site.awaitsShutdown ? LAST_WORK_MS : BACKGROUND_MS);
+    return idleMs >= (this.#site.awaitsShutdown ? LAST_WORK_MS : BACKGROUND_MS);
   }
 
   #endGrace(): void {

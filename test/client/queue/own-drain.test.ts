@@ -63,22 +63,23 @@ describe('a loop that awaits client.drain()', () => {
 });
 
 describe('after a loop was left with its job, client.drain()', () => {
-  test('hands it back within a second if the same function awaits the call', async () => {
+  test('hands it back after eight seconds', async () => {
     const { client, queue, counts } = await scene('a');
     for await (const _ of queue.jobs()) break;
-    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([0, { held: 0, waiting: 1 }]);
+    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([8, { held: 0, waiting: 1 }]);
   });
 
-  test('hands it back within a second if the loop has settled the earlier jobs in its body', async () => {
-    const { client, queue, counts } = await scene('ab');
-    const loop = async (): Promise<void> => {
-      for await (const job of queue.jobs()) {
-        if (job.value === 'b') throw new Error('no database');
-        await job.ack();
+  test.each(['a', 'ab'])('waits for the last job of "%s", which alone runs in the background', async (values) => {
+    const { client, queue, counts } = await scene(values);
+    for await (const job of queue.jobs()) {
+      if (values.endsWith(job.value)) {
+        void sleep(7_000).then(() => job.ack());
+        break;
       }
-    };
-    await expect(loop()).rejects.toThrow('no database');
-    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([0, { held: 0, waiting: 1 }]);
+      await job.ack();
+    }
+    await client.drain();
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
   });
 
   test('waits for a job that a function has taken for its caller', async () => {
@@ -92,13 +93,13 @@ describe('after a loop was left with its job, client.drain()', () => {
     expect(await counts()).toEqual({ held: 0, waiting: 0 });
   });
 
-  test('waits only as long as a step runs', async () => {
+  test('waits eight seconds after a running step', async () => {
     const { client, queue, counts } = await scene('a');
     for await (const job of queue.jobs()) {
-      void job.step('print', () => sleep(10_000));
+      void job.step('print', () => sleep(9_500));
       break;
     }
-    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([10, { held: 0, waiting: 1 }]);
+    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([17, { held: 0, waiting: 1 }]);
   });
 
   test('waits eight seconds after the last job in the background', async () => {
