@@ -10,6 +10,8 @@
 interface Frame {
   getFileName(): string | null | undefined;
   getFunctionName(): string | null;
+  getLineNumber(): number | null;
+  getColumnNumber(): number | null;
   getEnclosingLineNumber?(): number | null;
   getEnclosingColumnNumber?(): number | null;
   isAsync(): boolean;
@@ -17,6 +19,12 @@ interface Frame {
 
 /** A handler is represented by a promise that follows its result, and for which nothing else waits. */
 export type RunningHandler = Promise<unknown>;
+
+/** A line and column. Both are 0 in native code. */
+type Position = readonly [line: number, column: number];
+
+/** Maps functions and named handlers to the position at which they await. */
+export type Awaiters = ReadonlyMap<string, Position>;
 
 const FRAMES_MAX = 100;
 
@@ -27,8 +35,8 @@ let namedHandlers = 0;
 
 /** A `for await` loop of the application, identified by the function that contains it. */
 export class LoopSite {
-  /** That function, followed by those that iterate over it if it is a generator. */
-  readonly #functions: string[] = [];
+  /** That function, followed by those that iterate over it if it is a generator, each with the start of its loop. */
+  readonly #functions: (readonly [name: string, loop: Position])[] = [];
   /** The ended loops of the function that are not concurrent with this one. */
   #unrelated: number;
   #isEnded = false;
@@ -39,7 +47,7 @@ export class LoopSite {
   constructor(depth: number) {
     const frames = captureFrames().slice(depth + 1);
     for (let at = 0; frames[at] !== undefined; at += 2) {
-      this.#functions.push(functionOf(frames[at]!));
+      this.#functions.push([functionOf(frames[at]!), positionOf(frames[at]!)]);
       const caller = frames[at + 1];
       if (caller?.getFunctionName() !== 'next' || caller.getFileName()) break;
     }
@@ -47,7 +55,7 @@ export class LoopSite {
   }
 
   get #ended(): number {
-    return endedLoops.get(this.#functions[0] ?? '') ?? 0;
+    return endedLoops.get(this.#functions[0]?.[0] ?? '') ?? 0;
   }
 
   /** False if a concurrent call of the same function has left its loop. A stack trace cannot tell the two apart. */
@@ -55,8 +63,12 @@ export class LoopSite {
     return this.#ended === this.#unrelated;
   }
 
-  isAmong(awaiters: ReadonlySet<string>): boolean {
-    return this.#functions.some((name) => awaiters.has(name));
+  /** An `await` above the loop belongs to another call of the function, such as one that replaces this loop. */
+  isAmong(awaiters: Awaiters): boolean {
+    return this.#functions.some(([name, loop]) => {
+      const [line, column] = awaiters.get(name) ?? [0, 0];
+      return (line - loop[0] || column - loop[1]) > 0;
+    });
   }
 
   /** Notes that the function may continue after the loop from now on. */
@@ -64,7 +76,7 @@ export class LoopSite {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#unrelated += 1;
-    endedLoops.set(this.#functions[0] ?? '', this.#ended + 1);
+    endedLoops.set(this.#functions[0]?.[0] ?? '', this.#ended + 1);
   }
 }
 
@@ -81,9 +93,10 @@ export function nameHandler(handler: RunningHandler): string {
 }
 
 /** The functions and named handlers that await the caller, which must have resumed from an `await`. */
-export function currentAwaiters(): ReadonlySet<string> {
+export function currentAwaiters(): Awaiters {
   const frames = captureFrames().filter((frame) => frame.isAsync());
-  return new Set(frames.flatMap((frame) => [functionOf(frame), frame.getFunctionName() ?? '']));
+  const namesOf = (frame: Frame): readonly string[] => [functionOf(frame), frame.getFunctionName() ?? ''];
+  return new Map(frames.flatMap((frame) => namesOf(frame).map((name) => [name, positionOf(frame)] as const)));
 }
 
 export function canSeeAwaiters(): boolean {
@@ -92,6 +105,10 @@ export function canSeeAwaiters(): boolean {
 
 function functionOf(frame: Frame): string {
   return `${frame.getFileName()}:${frame.getEnclosingLineNumber?.()}:${frame.getEnclosingColumnNumber?.()}`;
+}
+
+function positionOf(frame: Frame): Position {
+  return [frame.getLineNumber() ?? 0, frame.getColumnNumber() ?? 0];
 }
 
 /** The stack from the caller on. Reflect.set() does not throw if `Error` is frozen. */

@@ -22,6 +22,8 @@ export interface Shutdown {
 }
 
 interface Call {
+  /** Identifies the shutdown. */
+  readonly ended: Promise<void>;
   /** The loops that could be told from concurrent ones when the call was made. */
   readonly loops: ReadonlySet<Work>;
   /** The work that awaits the call. Concurrent loops of one function look alike, so only one of them does. */
@@ -50,12 +52,11 @@ export class ShutdownWaits {
       return warnIfSlow(this.#platform, what, shutdown.ended);
     }
     const loops = new Set(work.filter((each) => each instanceof LoopSite && each.isDistinct));
-    const result: Promise<void> = this.#watch(shutdown, { loops, own: [], peers: new Set() }).catch(
-      (error: unknown) => {
-        if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
-        throw error;
-      },
-    );
+    const call: Call = { ended: shutdown.ended, loops, own: [], peers: new Set() };
+    const result: Promise<void> = this.#watch(shutdown, call).catch((error: unknown) => {
+      if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
+      throw error;
+    });
     return result;
   }
 
@@ -95,12 +96,14 @@ export class ShutdownWaits {
     if (call.own.length === 0) return false;
     for (const each of call.own) if (each instanceof LoopSite) each.awaitsShutdown = true;
     const blocked = new Set(call.peers);
-    for (const { own } of this.#calls) {
-      const awaiting = own.find((each) => !blocked.has(each));
+    for (const { ended, own } of this.#calls) {
+      // One loop may await several shutdowns, so only calls of the same one stand for further loops that look alike.
+      const awaiting = own.find((each) => !blocked.has(each) && (ended === call.ended || !call.own.includes(each)));
       if (awaiting !== undefined) blocked.add(awaiting);
     }
     if (!work.every((each) => blocked.has(each))) return false;
-    for (const other of this.#calls) other.peers = blocked;
+    const handlers = new Set([...blocked].filter((each) => !(each instanceof LoopSite)));
+    for (const other of this.#calls) other.peers = other.ended === call.ended ? blocked : handlers;
     return true;
   }
 }

@@ -1,7 +1,7 @@
 /** Loops over a group, and handlers of schedules, that await their own shutdown. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Client, type GroupSubscription, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { connect, shareBroker } from '../support/shared-broker.ts';
@@ -105,7 +105,26 @@ test('a loop may await the drain later, and through a generator', async () => {
   expect(await group()).toEqual({ next: 1, consumers: 0 });
 });
 
-test.each(['inside', 'after'])('a drain %s one loop waits for another loop of the same function', async (where) => {
+test('a function that drains its earlier call before it loops waits for the record of that call', async () => {
+  const { subscription, group } = await scene();
+  let isBusy = false;
+  async function consume(isReplacement: boolean): Promise<void> {
+    if (isReplacement) await subscription.drain();
+    else {
+      for await (const _ of subscription) {
+        isBusy = true;
+        await sleep(SLOW_MS);
+      }
+    }
+  }
+  const first = consume(false);
+  await eventually(() => isBusy, { what: 'the first record' });
+  await consume(true);
+  expect(await group()).toEqual({ next: 1, consumers: 0 });
+  await first;
+});
+
+test.each(['inside', 'after', 'of both kinds inside'])('a drain %s one loop waits for its twin', async (where) => {
   const quick = await scene();
   const { client } = quick;
   const slow = await scene(client);
@@ -116,7 +135,7 @@ test.each(['inside', 'after'])('a drain %s one loop waits for another loop of th
       await (isSlow ? sleep(SLOW_MS) : eventually(() => isBusy, { what: 'the slow record' }));
       if (isSlow) continue;
       if (where === 'after') break;
-      await client.drain();
+      await Promise.all([where === 'inside' || subscription.drain(), client.drain()]);
       return await slow.group();
     }
     await client.drain();
@@ -126,6 +145,17 @@ test.each(['inside', 'after'])('a drain %s one loop waits for another loop of th
   expect(seen).toEqual({ next: 1, consumers: 0 });
   await client.drain();
   expect(client.state).toBe('closed');
+});
+
+test('the application keeps its settings of stack traces', async () => {
+  const { subscription, group } = await scene();
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  onTestFinished(() => void Object.assign(Error, { prepareStackTrace, stackTraceLimit }));
+  const own = { prepareStackTrace: () => 'mapped', stackTraceLimit: 0 };
+  Object.assign(Error, own);
+  for await (const _ of subscription) await subscription.drain();
+  expect([Error.prepareStackTrace, Error.stackTraceLimit]).toEqual([own.prepareStackTrace, 0]);
+  expect(await group()).toEqual({ next: 1, consumers: 0 });
 });
 
 test('client.drain() in the loop flushes the producers', async () => {
