@@ -36,6 +36,9 @@ import { warnIfRepeated } from './repeated-job.ts';
 import { explainRefusal } from './step-refusal.ts';
 import { decodeStored, encodeStored } from './stored-value.ts';
 
+/** A result with more Maps and Sets that cannot be stored keeps none. Each circular one costs a stack overflow. */
+const OMITTED_MAX = 10;
+
 /** A job, as one attempt sees it. */
 export interface SteppedJob {
   readonly topic: string;
@@ -221,7 +224,9 @@ export class JobSteps {
   /** Stores a result. The step has had its effect, so a result that fits only without its exact types loses them. */
   async #keep(name: string, value: unknown): Promise<void> {
     let loss: unknown;
+    let omitted = 0;
     const inexact = await this.#store(name, value, (error) => {
+      if (++omitted > OMITTED_MAX) throw error;
       loss ??= error;
     });
     const refusal = inexact && (await this.#store(name, value, undefined));

@@ -216,3 +216,23 @@ test('a Map or Set that cannot be stored costs the result nothing else, and caus
     expect.stringMatching(/step "large" .* without its Maps, Sets and array types/),
   ]);
 });
+
+test('a result with many circular Sets is not traversed once for each', async () => {
+  using _ = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  let visits = 0;
+  class Neighbors extends Set<unknown> {
+    override [Symbol.iterator](): SetIterator<unknown> {
+      visits += 1;
+      return this.values();
+    }
+  }
+  const visitsFor = async (length: number): Promise<number> => {
+    const nodes = Array.from({ length }, () => new Neighbors());
+    for (const node of nodes) node.add(node);
+    visits = 0;
+    const results = await work(await queueWith(['book']), 1, (job) => job.step('graph', () => nodes));
+    expect(results).toEqual([nodes.map(() => ({}))]);
+    return visits;
+  };
+  expect(await visitsFor(300)).toBeLessThan(100 * (await visitsFor(1)));
+});
