@@ -5,6 +5,7 @@ import threading
 import pytest
 
 import logdrive
+from logdrive import _takes, _worker
 from support.calls import create_queue, is_settled, working
 from support.processes import DEADLINE, eventually
 
@@ -31,3 +32,26 @@ def test_a_disconnected_worker_sets_lost_and_retries_only_if_the_handler_has_not
             reconnected.set()
             eventually(lambda: is_settled(client, topic))
     assert [job.deliveries for job in jobs] == ([1, 2] if is_noticed else [1])
+
+
+def test_a_job_that_arrives_at_the_end_of_a_long_poll_is_not_lost(client, monkeypatch):
+    topic = create_queue(client, holdMs=600_000)
+    client.enqueue(topic, 1)
+    send, start, lost = _takes.Takes.send, _worker.Worker._start, []
+
+    async def send_slowly(takes, *args, **options):
+        response = await send(takes, *args, **options)
+        if response and response["jobs"]:
+            takes.confirmed_at -= 600
+        return response
+
+    def start_and_check(worker, job, *args, **options):
+        start(worker, job, *args, **options)
+        worker.flag_overdue_leases()
+        lost.append(job.lost.peek())
+
+    monkeypatch.setattr(_takes.Takes, "send", send_slowly)
+    monkeypatch.setattr(_worker.Worker, "_start", start_and_check)
+    with working(client, topic, lambda _: None):
+        eventually(lambda: is_settled(client, topic))
+    assert lost == [False]

@@ -53,6 +53,8 @@ class _Running:
     job: Job
     deadline: float
     lease_end: float
+    #: The end of the first lease, counted from its arrival. `lease_end` counts from the start of a long poll.
+    first_lease_end: float
     #: The settlement of a job that has timed out, and is kept until its handler ends.
     timeout: Json | None = None
     #: The lease has run out during a request. The job may still complete, unless its handler has noticed that.
@@ -145,7 +147,7 @@ class Worker:
         """Tell the handlers whose lease has run out. Another thread may call this while a request is in flight."""
         now = time.monotonic()
         for running in self._running.copy().values():
-            if running.lease_end <= now and not running.is_overdue:
+            if max(running.lease_end, running.first_lease_end) <= now and not running.is_overdue:
                 running.is_overdue = True
                 running.job.lost.set()
 
@@ -217,7 +219,9 @@ class Worker:
                 self._handlers += 1
                 if is_stalled:
                     self._listeners.report("on_stalled", job)
-                self._running[lease] = _Running(job, time.monotonic() + self._timeout_ms / 1000, lease_end)
+                now = time.monotonic()
+                first_lease_end = now + lease_end - self._takes.confirmed_at
+                self._running[lease] = _Running(job, now + self._timeout_ms / 1000, lease_end, first_lease_end)
                 return
         self._takes.settlements[lease] = {"how": "return"}
 
