@@ -102,6 +102,26 @@ describe.each(Object.entries(LOOPS))('a loop over %s', (_, valuesOf) => {
     expect([await values, (await parked()).length]).toEqual([[1, 2], 1]);
   });
 
+  test.each(['before', 'after'])('a consumer that dies %s the copy is stored loses nothing', async (when) => {
+    const { client, topic, name, parkIn, parked, saved } = await scene([['1', '{', '2']]);
+    const options = { group: name, sessionMs: 3_000, saveMs: 100, onUndecodable: { parkIn } };
+    const append = vi.spyOn(ClientTopic.prototype, 'append').mockImplementationOnce(async () => {
+      if (when === 'after') await client.topic(parkIn, utf8).appendBatch([{ value: '{' }]);
+      await sleep(1_000);
+      await dying.close();
+      return await new Promise<never>(() => undefined);
+    });
+    onTestFinished(() => append.mockRestore());
+    const dying = connect();
+    void listOf(valuesOf(dying.topic(name, json<number>()).subscribe(options)));
+    await eventually(() => dying.state === 'closed', { what: 'the crash' });
+    const successor = topic.subscribe(options);
+    const values = listOf(valuesOf(successor));
+    await eventually(async () => (await saved()) === 3, { what: 'the last position', timeoutMs: 30_000 });
+    await successor.drain();
+    expect([(await values).at(-1), (await parked()).length]).toEqual([2, when === 'after' ? 2 : 1]);
+  });
+
   test('fails at the record if it cannot be parked', async () => {
     const { topic, name, saved } = await scene([['1'], ['{'], ['2']]);
     const subscription = topic.subscribe({ group: name, onUndecodable: { parkIn: 'missing' } });

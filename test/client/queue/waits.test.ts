@@ -63,6 +63,32 @@ describe('runJob()', () => {
     expect(steps).toEqual(['reserve', 'ship']);
   });
 
+  test('frees a named job from several waits and a race after a leader change', async () => {
+    await using broker = await testBroker({ nodes: 3 });
+    const client = broker.client();
+    const queue = await client.queue<string>('orders');
+    await queue.enqueue({ name: 'first', value: 'book' });
+    const isPostponed = async (): Promise<boolean> => (await queue.getJob({ name: 'first' }))?.state === 'postponed';
+    const old = queue.work((job) =>
+      Promise.all([job.waitFor('paid'), Promise.race([job.waitFor('approval'), job.sleep('trial', DAY_MS)])]),
+    );
+    await eventually(isPostponed, { what: 'the waits' });
+    await old.drain();
+    await broker.kill('leader', 'orders');
+    const seen: string[] = [];
+    queue.work(async (job) => {
+      seen.push('run');
+      if (seen.length === 1) await job.waitFor('paid');
+    });
+    for (const runs of [1, 2]) {
+      await eventually(isPostponed, { what: 'the remaining wait' });
+      expect(await queue.runJob({ name: 'first' })).toBe(true);
+      await eventually(() => seen.length === runs, { what: `run ${runs}` });
+    }
+    await broker.idle();
+    expect([seen.length, await isPostponed()]).toEqual([2, false]);
+  });
+
   test('runs the handler again, and a wait that remains keeps its timeout', async () => {
     const { broker, queue, id, work, postponed, isDone } = await scene();
     const seen: unknown[] = [];
