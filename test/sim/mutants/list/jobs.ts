@@ -113,7 +113,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'step-result-loses-its-type',
     mistake: 'A Map, a Buffer or a typed array comes back from a step as another type.',
-    edits: [{ file: 'src/client/queue/steps.ts', from: 'satisfies Entry, isExact)', to: 'satisfies Entry, false)' }],
+    edits: [{ file: 'src/client/queue/steps.ts', from: 'onOmitted !== undefined, onOmitted)', to: 'false)' }],
   },
   {
     id: 'run-partition-chosen-again',
