@@ -30,6 +30,9 @@ interface Write {
 
 /** How long rows are collected for one write. No reader waits for this, because the leader serves pending rows. */
 const LINGER_MS = 50;
+/** A write costs two replication rounds, so a queue that has just filled one with this many jobs collects longer. */
+const BUSY_RECORDS = 50;
+const BUSY_LINGER_MS = 200;
 const RETRY_MS = 500;
 const RECORDS_MAX = 2_000;
 const BYTES_MAX = 1024 * 1024;
@@ -45,6 +48,8 @@ export class HistoryWriter {
   #timer: TimerHandle | undefined;
   #write: Write | undefined;
   #failure: LogError | undefined;
+  /** The monotonic time before which no write begins. */
+  #nextWriteMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, events: WriterEvents) {
     this.#context = context;
@@ -63,7 +68,8 @@ export class HistoryWriter {
   /** Schedules a write if there are pending rows. */
   schedule(delayMs: number = LINGER_MS): void {
     if (this.#timer !== undefined || this.#log.isEnded || !this.#log.state?.outcomes.pending.length) return;
-    this.#timer = this.#context.env.timers.after(delayMs, () => void this.#run());
+    const { clock, timers } = this.#context.env;
+    this.#timer = timers.after(Math.max(delayMs, this.#nextWriteMs - clock.monotonicMs()), () => void this.#run());
   }
 
   end(): void {
@@ -106,12 +112,14 @@ export class HistoryWriter {
     if (this.#write === undefined || this.#write.before <= outcomes.recorded) this.#write = this.#nextWrite(outcomes);
     const { records, before } = this.#write;
     const hasMore = before < outcomes.recorded + outcomes.pending.length;
+    const isBusy = !hasMore && records.size >= BUSY_RECORDS;
     await appendToStreams(this.#context, stepsTopicOf(topic), records, (appended) => {
       for (const record of appended) records.delete(record);
     });
     await this.#log.propose({ kind: 'recorded', queue, before });
     this.#failure = undefined;
     this.#events.onRecorded();
+    if (isBusy) this.#nextWriteMs = this.#context.env.clock.monotonicMs() + BUSY_LINGER_MS;
     return hasMore ? 0 : LINGER_MS;
   }
 
