@@ -10,8 +10,9 @@
  * every admission, so none waits forever. An empty window admits a frame of any size.
  *
  * A frame takes its place in the window before its slot in the scheduler, and nothing that has a slot waits here, so
- * the two cannot deadlock. The wait is thus no part of a flush, and does not make the disk count as slow. It changes
- * only when a write begins, which the crash argument does not depend on.
+ * the two cannot deadlock. The wait is thus no part of a flush, and does not make the disk count as slow. A frame
+ * that hangs keeps its place, and the scheduler reports it like any other. The window changes only when a write
+ * begins, which the crash argument does not depend on.
  */
 import type { ByteCount, Ms } from '../types.ts';
 

@@ -1,8 +1,10 @@
-/** Mistakes in elections and leadership transfers on slow disks. */
+/** Mistakes in elections, leadership transfers and bulk writes on slow disks. */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const ELECTION = 'src/raft/election.ts';
 const TRANSFER = 'src/node/leadership-transfer.ts';
+const WINDOW = 'storage/log/bulk-window.ts';
+const WINDOW_TEST = 'test/storage/bulk-window.test.ts';
 const VOTES_TEST = 'test/raft/late-votes.test.ts';
 const TRANSFER_TEST = 'test/node/leadership-transfer.test.ts';
 const CLUSTER_TEST = 'test/broker/slow-disk.test.ts';
@@ -74,5 +76,17 @@ export const TESTED_SLOW_DISK_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A full leader hands over to a majority that includes a hanging disk.',
     test: CLUSTER_TEST,
     edits: [{ file: 'src/node/disk-health.ts', from: ' && !this.flushes.isOverdue', to: '' }],
+  },
+  {
+    id: 'large-frame-starves',
+    mistake: 'Smaller frames pass a large one forever.',
+    test: WINDOW_TEST,
+    edits: [{ file: WINDOW, from: 'this.#servedBytes + bytes', to: 'bytes' }],
+  },
+  {
+    id: 'oversized-frame-waits',
+    mistake: 'A frame that is larger than the window never starts.',
+    test: WINDOW_TEST,
+    edits: [{ file: WINDOW, from: '=== 0) return true;', to: '=== 0) return bytes <= this.#windowBytes;' }],
   },
 ];
