@@ -15,6 +15,8 @@ export interface HeldExport {
   readonly items: readonly StateItem[];
   /** The tails that the items wait for; undefined if some could not be read. */
   readonly letters: readonly LetterTails[] | undefined;
+  /** The part of `letters` that is in the topic itself. The items never stop waiting for it. */
+  readonly own?: readonly LetterTails[] | undefined;
   readonly checkpoint: Checkpoint | undefined;
 }
 
@@ -52,21 +54,31 @@ export class HeldExports {
    * @param vanished The stored items that the latest export lacks.
    */
   takeDue(latest: HeldExport, vanished: readonly ItemId[], copies: LetterCopies): HeldExport | undefined {
-    const oldest = this.#oldest;
-    const isDue = ({ letters }: HeldExport): boolean => letters?.every(copies.hasReached) === true;
-    const advances = isDue(latest) || (oldest !== undefined && isDue(oldest));
+    const areReached = (tails: HeldExport['letters']): boolean => tails?.every(copies.hasReached) === true;
+    const advances = areReached(latest.letters) || areReached(this.#oldest?.letters);
     this.#failedRounds = copies.isFailing && !advances ? this.#failedRounds + 1 : 0;
-    if (isDue(latest) || this.hasGivenUp) {
-      this.#oldest = undefined;
-      // State without its dead letters does not advance the recovery point.
-      return this.hasGivenUp ? amended(latest, () => ({ isComplete: false })) : latest;
-    }
-    if (oldest !== undefined && !isDue(oldest)) return undefined;
-    this.#oldest = latest.letters === undefined ? undefined : latest;
+    const due = this.#takeReached(latest, areReached);
+    if (due === undefined) return undefined;
+    // State without its dead letters does not advance the recovery point.
+    const marked = this.hasGivenUp ? amended(due, () => ({ isComplete: false })) : due;
+    if (due === latest) return marked;
     // Items of other features are not held, so one that has come back is already stored.
     const gone = new Set(vanished.map(nameOf));
     const isGone = (id: ItemId): boolean => isQueueItem(id) || gone.has(nameOf(id));
-    return oldest && amended(oldest, (checkpoint) => ({ vanished: checkpoint.vanished.filter(isGone) }));
+    return amended(marked, (checkpoint) => ({ vanished: checkpoint.vanished.filter(isGone) }));
+  }
+
+  #takeReached(latest: HeldExport, areReached: (tails: HeldExport['letters']) => boolean): HeldExport | undefined {
+    const awaitedBy = (held?: HeldExport): HeldExport['letters'] => (this.hasGivenUp ? held?.own : held?.letters);
+    if (areReached(awaitedBy(latest))) {
+      this.#oldest = undefined;
+      return latest;
+    }
+    // An export whose tails are unknown would never be due.
+    const oldest = awaitedBy(this.#oldest) === undefined ? undefined : this.#oldest;
+    if (oldest !== undefined && !areReached(awaitedBy(oldest))) return undefined;
+    this.#oldest = awaitedBy(latest) === undefined ? undefined : latest;
+    return oldest;
   }
 }
 

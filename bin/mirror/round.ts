@@ -321,9 +321,11 @@ export class Round {
       const other = this.#visits.get(name);
       return other?.checkpoint === undefined || other.copy.partitions.some(({ error }) => error !== undefined);
     });
+    const lacksOwnTails = visit.awaited.has(copy.name) && visit.ownTails === undefined;
     const latest = {
       items: [...held.values()],
       letters: letters.length < awaited.length ? undefined : letters,
+      own: lacksOwnTails ? undefined : letters.filter(({ name }) => name === copy.name),
       checkpoint,
     };
     const hasReached = (tails: LetterTails): boolean =>

@@ -3,6 +3,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
+import { FAILED_ROUNDS_MAX } from '../../bin/mirror/held-export.ts';
 import { MirrorState, stateRows } from '../../bin/mirror/state.ts';
 import { isParcel } from '../../bin/state/index.ts';
 import { type Client, type Job, LogError, utf8 } from '../../src/client/index.ts';
@@ -510,6 +511,32 @@ describe('a mirror', () => {
     await us.promote();
     expect(await run(us.broker)).toEqual([]);
     expect(await run(us.broker, 31 * DAY_MS)).toEqual([lagging === 'records' ? old : next]);
+  });
+
+  test.each([false, true])('waits for a successor without its dead letters (copied: %s)', async (isCopied) => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    await create(eu.client);
+    const enqueue = async (value: string) =>
+      `${value} ${(await mailsOf(eu.client).enqueue({ ...REMINDER, value, name: 'moved', replace: true })).id}`;
+    const old = await enqueue('old');
+    await carry(eu.broker, eu.client);
+    await copy(eu, us, ['mails', 'mails.dead']);
+    const next = await enqueue('new');
+    let exports = 0;
+    const source = (client: Client): Client =>
+      intercepted(withoutRecords('mails', () => !isCopied)(client), (method, [name], call) => {
+        if (name === 'exportJobs') exports += 1;
+        const fails = method === 'tail' && name === 'mails.dead' && exports > 0;
+        return fails ? Promise.reject(new LogError('NO_LEADER')) : call();
+      });
+    {
+      await using _ = new Mirror(eu, us, { source, stateMs: 10 });
+      await until('the mirror to give up', () => exports > FAILED_ROUNDS_MAX + 2);
+    }
+    await us.promote();
+    expect(us.warnings.join()).toContain('may skip dead jobs');
+    expect(await run(us.broker, 31 * DAY_MS)).toEqual([isCopied ? next : old]);
   });
 
   test.each(['exportAdmission', 'leader'])('stores the jobs of a topic although one %s is missing', async (missing) => {
