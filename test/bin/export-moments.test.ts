@@ -251,6 +251,42 @@ describe.each(['restore', 'promotion'])('after a %s from any two moments, jobs h
   });
 });
 
+test('a name keeps one job if its topic got its first options between the exports', async () => {
+  await using scene = await Scene.start();
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  const story = await tell(eu, async (told) => {
+    await told.moment();
+    await told.enqueue('old', { name: 'sync', afterMs: MONTH_MS });
+    await told.enqueue('other', { name: 'other', afterMs: MONTH_MS, priority: 1 });
+    await told.moment();
+    await told.duplicate('other');
+    await told.enqueue('new', { name: 'sync', replace: true, afterMs: MONTH_MS, priority: 2 });
+    await told.moment();
+  });
+  await scene.save('backup', { client: story.replaying(0, 1)(eu.client) });
+  await scene.restore('backup', { client: us.client });
+  await expectJobs(story, 0, 1, us);
+});
+
+test('an outbox replaces a redriven job of a restored queue that is still paused', async () => {
+  await using scene = await Scene.start();
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await tell(eu, async (told) => {
+    await told.enqueue('old', { name: 'sync' });
+    await told.settle(reject);
+    await eu.admin.redriveQueue('mails', 'send');
+    await eu.admin.setQueue('mails', 'send', { paused: true });
+  });
+  await scene.save('backup', { client: eu.client });
+  await scene.restore('backup', { client: us.client });
+  await using outbox = us.client.outbox('orders', { check: () => 'rollback' });
+  await (await outbox.prepare({ topic: 'mails', value: 'new', name: 'sync', replace: true })).commit();
+  await us.admin.setQueue('mails', 'send', { paused: false });
+  expect(await run(us)).toMatchObject([{ value: 'new' }]);
+});
+
 test('no job starts while the options of imported jobs cannot be read, and the queue says so', async () => {
   await using scene = await Scene.start();
   await using eu = await Region.start();

@@ -318,11 +318,14 @@ export class Admission {
     await this.#reset(importHeadCommand(head, this.#parts.log.reads));
   }
 
-  /** Like importHead(), for a partition whose source had no options yet. Its queues must have been imported. */
+  /**
+   * Like importHead(), for a partition whose source had no options yet. Its queues must have been imported. Their jobs
+   * are admitted again, so that later records find the holders of their names.
+   */
   async importWithoutHead(): Promise<void> {
     await this.#expectLevel();
     const [secret, logStart] = [randomSecret(this.#context), this.#parts.log.reads.earliest];
-    await this.#reset({ kind: 'reset-admitted', secret, before: this.#startOfFirstScan, logStart });
+    await this.#reset({ kind: 'reset-admitted', secret, before: this.#firstOfQueues('firstUnsettled'), logStart });
   }
 
   async #reset(command: AdmissionCommand): Promise<void> {
@@ -423,10 +426,14 @@ export class Admission {
    * table too. New jobs may wait for that scan, so other topics begin at the first undispatched job.
    */
   get #startOfFirstScan(): number {
+    const hasStreams = (this.#topic?.streams ?? this.#topic?.wasSwitched) === true;
+    return this.#firstOfQueues(hasStreams ? 'firstUnsettled' : 'next');
+  }
+
+  #firstOfQueues(position: 'firstUnsettled' | 'next'): number {
     const { machine, log } = this.#parts;
     const { earliest } = log.reads;
-    const hasStreams = (this.#topic?.streams ?? this.#topic?.wasSwitched) === true;
-    const first = Math.min(...machine.working.map((queue) => (hasStreams ? queue.firstUnsettled : queue.next)));
+    const first = Math.min(...machine.working.map((queue) => queue[position]));
     return machine.working.length === 0 ? earliest : Math.max(earliest, first);
   }
 

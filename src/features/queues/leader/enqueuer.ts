@@ -172,7 +172,7 @@ export class Enqueuer {
 
   async #appendNamed(call: Call): Promise<JobAppendOutcome> {
     const { partition, producer, origin, names } = call;
-    const { log } = this.#leader;
+    const { log, machine } = this.#leader;
     const verdict = producer && partition.checkProducer(producer);
     if (verdict?.kind === 'known') return await this.#repeat(call, producer!);
     if (verdict?.kind === 'fenced') return { outcome: verdict };
@@ -182,7 +182,8 @@ export class Enqueuer {
       const confirmed = partition.checkProducer(producer!);
       return { outcome: confirmed.kind === 'gap' ? confirmed : { kind: 'not-leader' } };
     }
-    if (origin !== 'delivery') await this.#check.catchUp();
+    // Before the end of an import, the job of an outbox would be admitted as if it came from the source.
+    if (origin !== 'delivery' || machine.admitted.isImported) await this.#check.catchUp();
     if (this.#topic.streams === true) {
       const keyless = names.flatMap((job) => (job === undefined || job.key !== undefined ? [] : Buffer.from(job.name)));
       const restoring = restoreRedrivenHolders(this.#context, this.#leader, keyless);
