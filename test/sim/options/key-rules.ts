@@ -42,6 +42,11 @@ export class KeyRules implements Oracle {
     const others = this.#rivalsOf(run);
     const leased = others.filter(({ state }) => state === 'leased');
     if (leased.length >= limitOf(run)) report('key-overlap', `${shown(run)} is leased beside ${leased.map(shown)}`);
+    const isFirstTurn = run.attempts.size === 0 && run.isRedriven !== true && (run.job.request.priority ?? 0) > 0;
+    const holder = (isFirstTurn ? this.blockersOf(run) : []).find(
+      ({ job, isRedriven, isWithdrawn }) => job.partition === run.job.partition && !isRedriven && !isWithdrawn,
+    );
+    if (holder !== undefined) report('key-overlap', `${shown(run)} is leased while ${shown(holder)} holds the key`);
     if (run.queue.order === undefined) return;
     this.#checkRedriven(run, others);
     if (!isInLine(run)) return;

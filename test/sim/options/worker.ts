@@ -23,6 +23,8 @@ export interface WorkerParts {
 export const POISON = 'poison';
 /** A job whose value begins with this is postponed by a day on its first attempt. */
 export const SLEEPER = 'sleeper';
+/** A job whose value begins with this is rejected on its first attempt. */
+export const DOOMED = 'doomed';
 /** One more than any small `maxCrashes`. */
 const POISONED_ATTEMPTS = 3;
 
@@ -55,7 +57,8 @@ async function handle(parts: WorkerParts, job: Job<string, string>): Promise<voi
   if (run.isLate) own.count('job of a later queue started');
   if (run.job.isCarried === true) own.count('carried job started');
   const sleeps = job.value.startsWith(SLEEPER) && run.attempts.size === 1;
-  const how = sleeps ? 'postpone' : isEnding() ? 'ack' : random.pick(ENDS);
+  const dies = job.value.startsWith(DOOMED) && run.attempts.size === 1;
+  const how = sleeps ? 'postpone' : dies ? 'reject' : isEnding() ? 'ack' : random.pick(ENDS);
   try {
     if (job.value.startsWith(POISON) && run.attempts.size <= POISONED_ATTEMPTS) {
       process.pause(2.5 * SESSION_MS);

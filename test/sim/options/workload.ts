@@ -25,7 +25,7 @@ import { Producer } from './producer.ts';
 import { drawScenario, type Scenario, TOPIC } from './scenario.ts';
 import { excessOf, surplusOf } from './stored-bytes.ts';
 import { isUnfinished, type QueueRules, type Run, shown } from './story.ts';
-import { POISON, SLEEPER, workOf } from './worker.ts';
+import { DOOMED, POISON, SLEEPER, workOf } from './worker.ts';
 
 const NAME = 'job-options';
 /** Few calls succeed during the faults, so the clients go on after the others have stopped, which costs little. */
@@ -36,6 +36,8 @@ const FEW_NAMES = 8;
 /** A key that no drawn job has, so that only its reminder could block it. */
 const QUIET_KEY = 'zoe';
 const SLEEPING_KEY = 'yan';
+/** How long an urgent job has to start, although it must not. */
+const URGENT_MS = 300;
 const FILLERS_PER_LIST = 4;
 
 export const JOB_OPTIONS: Workload = {
@@ -147,7 +149,8 @@ class Errands implements WorkloadRun {
     if (isOrdered) await producer.send([SLEEPER, 'errand'].map((value) => ({ value, key: SLEEPING_KEY })));
     if (isOrdered) await moveLeaders(it, this.#context.view(), TOPIC);
     await producer.send([{ value: 'errand', key: QUIET_KEY }]);
-    await producer.send([nightly]);
+    const { hasRedrives } = this.#scenario;
+    await producer.send([hasRedrives ? { ...nightly, value: DOOMED } : nightly]);
     if (this.#queues.some(({ maxCrashes }) => maxCrashes !== undefined)) await producer.send([{ value: POISON }]);
     await settle(() => oracle.overdue());
     await shrink();
@@ -156,6 +159,12 @@ class Errands implements WorkloadRun {
     await producer.send([nightly]);
     await this.#fill(producer);
     await shrink();
+    if (isOrdered) {
+      await producer.send([{ value: 'urgent', key: SLEEPING_KEY, priority: 1 }]);
+      await it.sleep(URGENT_MS);
+    }
+    // The first nightly job has lost its name to the second one, which has ended.
+    if (hasRedrives) await it.sdk.admin.redriveQueue(TOPIC, this.#queues[0]!.name).catch(none);
     await settle(async () => (await this.#wake(it, oracle.unfinished)) ?? this.#surplus());
     if (this.#scenario.retention?.maxBytes === undefined) return;
     // Now the copy of a reminder certainly fits.
