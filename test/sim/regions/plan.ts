@@ -71,7 +71,7 @@ export class RegionsPlan {
   /** The applications move back and forth: every move but the first returns to a cluster that they have used. */
   readonly moves: readonly Move[];
   readonly faults: readonly Fault[];
-  readonly clusters: readonly Required<Omit<ClusterSettings, 'zones' | 'hasSingleFounder'>>[];
+  readonly clusters: readonly Required<Omit<ClusterSettings, 'zones' | 'hasSingleFounder' | 'bulkUnitBytes'>>[];
   /** How long the applications work between two steps of the operator, at most. */
   readonly chaosMs: number;
 
