@@ -1,6 +1,6 @@
 /**
  * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the plan takes about 25 minutes on two cores.
+ * that the plan takes about 27 minutes on two cores.
  */
 
 /** The marked sections of the page. Each shows the rows of its steps, and then their ratios to other systems. */
@@ -45,7 +45,7 @@ export const PLAN: readonly Step[] = [
   own('queues', 180, 'peers --only pg-boss --seconds 1'),
   own(
     'delays',
-    110,
+    135,
     'delays --megabytes 40 --seconds 1',
     delayRow('One `append()` at a time, p50', 'lone append, p50'),
     delayRow('`producer.send()` at 100 records/s, p50', 'steady send(), p50'),
