@@ -16,6 +16,11 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'merged-calls-share-an-ack',
+    mistake: 'Each call of a merged batch gets the acknowledgment of the first one.',
+    edits: [{ file: 'src/client/producer/slot-pool.ts', from: 'first += wanted.recordCount;', to: '' }],
+  },
+  {
     id: 'timeout-reported-as-refused',
     mistake: 'An append that timed out is reported as surely not done.',
     edits: [

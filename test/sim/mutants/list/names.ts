@@ -40,6 +40,14 @@ export const NAME_MUTANTS: readonly Mutant[] = [
 
 export const TESTED_NAME_MUTANTS: readonly TestedMutant[] = [
   {
+    id: 'merged-names-not-unique',
+    mistake: 'The jobs of merged calls are appended although one of their names is taken.',
+    edits: [
+      { file: 'src/partition/streams/append-check.ts', from: 'return existing && {', to: 'return undefined && {' },
+    ],
+    test: 'test/features/queues/merged-calls.test.ts',
+  },
+  {
     id: 'name-unchecked-before-lease',
     mistake: 'Only the read-ahead looks at names and due times.',
     edits: [{ file: DISPATCHER, from: '!(await this.marked.admit(found.batches))', to: 'false' }],
