@@ -33,29 +33,43 @@ const endedLoops = new Map<string, number>();
 const handlerNames = new WeakMap<RunningHandler, string>();
 let namedHandlers = 0;
 
-/** A `for await` loop of the application, identified by the function that contains it. */
+/**
+ * A loop of the application, identified by the function that contains it. Only `for await` counts, because it ends the
+ * iteration before its function moves on. A function that calls next() itself may have passed the work to another one.
+ *
+ * `depth` is the number of frames between a method and the application.
+ */
 export class LoopSite {
-  /** That function, followed by those that iterate over it if it is a generator, each with the start of its loop. */
-  readonly #functions: (readonly [name: string, loop: Position])[] = [];
+  #function = '';
+  /** Where the function has asked for the iterator. */
+  #start: Position = [0, 0];
+  /** Undefined before the first call of next(). */
+  #isForAwait: boolean | undefined;
   /** The ended loops of the function that are not concurrent with this one. */
-  #unrelated: number;
+  #unrelated = 0;
   #isEnded = false;
   /** Set once the function is seen to await a shutdown. */
   awaitsShutdown = false;
 
-  /** @param depth The number of frames between this constructor and the application. */
-  constructor(depth: number) {
-    const frames = captureFrames().slice(depth + 1);
-    for (let at = 0; frames[at] !== undefined; at += 2) {
-      this.#functions.push([functionOf(frames[at]!), positionOf(frames[at]!)]);
-      const caller = frames[at + 1];
-      if (caller?.getFunctionName() !== 'next' || caller.getFileName()) break;
-    }
+  /** Notes the call of `[Symbol.asyncIterator]()`. */
+  onIterator(depth: number): void {
+    const frame = this.#isForAwait === undefined ? captureFrames()[depth + 1] : undefined;
+    if (frame === undefined) return;
+    this.#function = functionOf(frame);
+    this.#start = positionOf(frame);
     this.#unrelated = this.#ended;
   }
 
+  /** Notes a call of next(). That of `for await` is at its variable, and so precedes the iterable in the source. */
+  onNext(depth: number): void {
+    if (this.#isForAwait !== undefined) return;
+    const frame = captureFrames()[depth + 1];
+    this.#isForAwait =
+      frame !== undefined && functionOf(frame) === this.#function && isAfter(this.#start, positionOf(frame));
+  }
+
   get #ended(): number {
-    return endedLoops.get(this.#functions[0]?.[0] ?? '') ?? 0;
+    return endedLoops.get(this.#function) ?? 0;
   }
 
   /** False if a concurrent call of the same function has left its loop. A stack trace cannot tell the two apart. */
@@ -65,10 +79,7 @@ export class LoopSite {
 
   /** An `await` above the loop belongs to another call of the function, such as one that replaces this loop. */
   isAmong(awaiters: Awaiters): boolean {
-    return this.#functions.some(([name, loop]) => {
-      const [line, column] = awaiters.get(name) ?? [0, 0];
-      return (line - loop[0] || column - loop[1]) > 0;
-    });
+    return this.#isForAwait === true && isAfter(awaiters.get(this.#function) ?? [0, 0], this.#start);
   }
 
   /** Notes that the function may continue after the loop from now on. */
@@ -76,7 +87,7 @@ export class LoopSite {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#unrelated += 1;
-    endedLoops.set(this.#functions[0]?.[0] ?? '', this.#ended + 1);
+    endedLoops.set(this.#function, this.#ended + 1);
   }
 }
 
@@ -109,6 +120,10 @@ function functionOf(frame: Frame): string {
 
 function positionOf(frame: Frame): Position {
   return [frame.getLineNumber() ?? 0, frame.getColumnNumber() ?? 0];
+}
+
+function isAfter(position: Position, other: Position): boolean {
+  return (position[0] - other[0] || position[1] - other[1]) > 0;
 }
 
 /** The stack from the caller on. Reflect.set() does not throw if `Error` is frozen. */

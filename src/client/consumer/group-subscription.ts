@@ -529,11 +529,14 @@ export class ConsumerSubscription<V, K>
   // The methods below serve the iterators.
 
   override [Symbol.asyncIterator](): AsyncIterator<LogRecord<V, K>> {
-    return new ConsumerIterator(this, this.topicName, this.codec, this.#newLoopState(new LoopSite(1)));
+    const loopState = this.#newLoopState();
+    loopState.site.onIterator(1);
+    return new ConsumerIterator(this, this.topicName, this.codec, loopState);
   }
 
   protected override batchIterator(): AsyncIterator<RecordBatch<V, K>> {
-    const loopState = this.#newLoopState(new LoopSite(2));
+    const loopState = this.#newLoopState();
+    loopState.site.onIterator(2);
     const batches = batchIterator<V, K>(
       this,
       (taken) => this.decodeBatch(taken),
@@ -546,6 +549,7 @@ export class ConsumerSubscription<V, K>
     );
     return {
       next: () => {
+        loopState.site.onNext(1);
         this.handled(loopState);
         return batches.next();
       },
@@ -557,8 +561,8 @@ export class ConsumerSubscription<V, K>
     };
   }
 
-  #newLoopState(site: LoopSite): LoopState {
-    const loopState = { reader: undefined, offset: 0, isBusy: false, site };
+  #newLoopState(): LoopState {
+    const loopState = { reader: undefined, offset: 0, isBusy: false, site: new LoopSite() };
     this.#loopStates.add(loopState);
     return loopState;
   }
@@ -601,6 +605,7 @@ class ConsumerIterator<V, K> extends RecordIterator<V, K> {
   }
 
   override next(): Promise<IteratorResult<LogRecord<V, K>>> {
+    this.#loopState.site.onNext(1);
     this.#source.handled(this.#loopState);
     return super.next();
   }

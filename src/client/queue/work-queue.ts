@@ -288,10 +288,21 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
     return (await this.#host.results.track(fields, options.signal, result)) as Result;
   }
 
-  async *jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {
+  jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {
+    const site = new LoopSite();
+    const jobs = this.#jobs(options, site);
+    jobs[Symbol.asyncIterator] = () => {
+      site.onIterator(1);
+      return jobs;
+    };
+    return jobs;
+  }
+
+  async *#jobs(options: JobsOptions, site: LoopSite): AsyncGenerator<Job<V, K>, void, undefined> {
+    site.onNext(2);
     checkOptions('jobs()', options, { inHand: true, signal: true });
     const inHand = integer('inHand', options.inHand ?? CONCURRENCY_DEFAULT, 1, CONCURRENCY_MAX);
-    const loop = new JobLoop(this.#host, this.#ref, { inHand, signal: options.signal, site: new LoopSite(2) });
+    const loop = new JobLoop(this.#host, this.#ref, { inHand, signal: options.signal, site });
     try {
       for (let job = await loop.next(); job !== undefined; job = await loop.next()) yield job;
     } finally {

@@ -215,7 +215,8 @@ export class JobLoop<V, K> implements OpenSubscription {
     if (!isIdle) return false;
     const idleMs = nowMs - this.#busyMs;
     if (this.#settlesLater) return idleMs >= BACKGROUND_MS && nowMs - job.receivedMs >= 2 * this.#longestMs;
-    return idleMs >= (this.#site.awaitsShutdown ? LAST_WORK_MS : BACKGROUND_MS);
+    // A loop that was left after it awaited the drain has already had the longer wait.
+    return idleMs >= (this.#isLeft && this.#site.awaitsShutdown ? LAST_WORK_MS : BACKGROUND_MS);
   }
 
   #endGrace(): void {

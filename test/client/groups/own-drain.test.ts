@@ -1,5 +1,7 @@
 /** Loops over a group, and handlers of schedules, that await their own shutdown. */
 // @module-tag slow
+import { Readable, Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Client, type GroupSubscription, utf8 } from '../../../src/client/index.ts';
@@ -92,12 +94,38 @@ describe.each(Object.entries(DRAINS))('%s', (_, drain) => {
   });
 });
 
-test('a loop may await the drain later, and through a generator', async () => {
+describe('a drain waits for a record in the background', () => {
+  test.each(['Readable.from()', 'pipeline()'])('of a subscription that was given to %s', async (how) => {
+    const { client, subscription, group } = await scene();
+    let written = 0;
+    const write = (_: unknown, __: unknown, done: () => void): void => {
+      written += 1;
+      void sleep(SLOW_MS).then(() => done());
+    };
+    const source = how === 'pipeline()' ? subscription : Readable.from(subscription);
+    const piped = pipeline(source, new Writable({ objectMode: true, highWaterMark: 1, write }));
+    await eventually(() => written > 0, { what: 'the first record' });
+    await client.drain();
+    expect([client.state, (await group()).consumers]).toEqual(['closed', 0]);
+    await piped;
+  });
+
+  test.each(['the subscription', 'a generator'])('that its caller took from %s with next()', async (source) => {
+    const { client, subscription, group } = await scene();
+    async function* generator(): AsyncGenerator<unknown> {
+      for await (const record of subscription) yield record;
+    }
+    const records = source === 'a generator' ? generator() : subscription[Symbol.asyncIterator]();
+    await records.next();
+    void sleep(SLOW_MS).then(() => records.next());
+    await client.drain();
+    expect(await group()).toEqual({ next: 1, consumers: 0 });
+  });
+});
+
+test('a loop may await the drain later', async () => {
   const { subscription, group } = await scene();
-  async function* values(): AsyncGenerator<string> {
-    for await (const { value } of subscription) yield value;
-  }
-  for await (const _ of values()) {
+  for await (const _ of subscription) {
     const drained = subscription.drain();
     await sleep(SLOW_MS);
     await drained;

@@ -1,5 +1,6 @@
 /** Loops over jobs() and handlers that await their own shutdown, or leave a job behind. */
 // @module-tag slow
+import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, type Job, utf8, type Worker } from '../../../src/client/index.ts';
@@ -34,7 +35,7 @@ describe('a loop that awaits client.drain()', () => {
   test('can still settle its job, and the client closes after that', async () => {
     const { client, queue, counts } = await scene('a');
     for await (const job of queue.jobs()) {
-      expect(await secondsOf(() => client.drain())).toBe(0);
+      expect(await secondsOf(() => client.drain())).toBe(8);
       await job.ack();
     }
     await eventually(() => client.state === 'closed', { what: 'the end of the client' });
@@ -51,6 +52,15 @@ describe('a loop that awaits client.drain()', () => {
     expect([client.state, await counts()]).toEqual(['closed', { held: 0, waiting: 1 }]);
   });
 
+  test('waits for its first job in the background', async () => {
+    const { client, queue, counts } = await scene('a');
+    for await (const job of queue.jobs()) {
+      void sleep(7_000).then(() => job.ack());
+      await client.drain();
+      expect(await counts()).toEqual({ held: 0, waiting: 0 });
+    }
+  });
+
   test('waits for its jobs in the background, including the current one', async () => {
     const { client, queue, counts } = await scene('ab');
     for await (const job of queue.jobs()) {
@@ -59,6 +69,37 @@ describe('a loop that awaits client.drain()', () => {
       await client.drain();
       expect(await counts()).toEqual({ held: 0, waiting: 0 });
     }
+  });
+});
+
+describe('client.drain() waits for long jobs in the background', () => {
+  const start = (job: Mail): void => void sleep(job.value === 'a' ? 1_000 : 20_000).then(() => job.ack());
+
+  test('after a signal has ended their loop', async () => {
+    const { client, queue, counts } = await scene('ab');
+    const stop = new AbortController();
+    for await (const job of queue.jobs({ signal: stop.signal })) {
+      start(job);
+      if (job.value === 'b') stop.abort();
+    }
+    await client.drain();
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
+  });
+
+  test('that came through Readable.from()', async () => {
+    const { client, queue, counts } = await scene('ab');
+    Readable.from(queue.jobs()).on('data', start);
+    await sleep(500);
+    await client.drain();
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
+  });
+
+  test('that its caller took with next()', async () => {
+    const { client, queue, counts } = await scene('b');
+    const jobs = queue.jobs()[Symbol.asyncIterator]();
+    start((await jobs.next()).value);
+    await client.drain();
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
   });
 });
 
