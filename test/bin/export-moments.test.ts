@@ -12,6 +12,7 @@ import { copy, HOUR_MS, intercepted, listOf, Region, until } from './mirror/supp
 
 interface Options {
   readonly name?: string;
+  readonly keepNameMs?: number;
   readonly priority?: number;
   readonly maxDeliveries?: number;
   readonly afterMs?: number;
@@ -174,9 +175,9 @@ const STORIES: Readonly<Record<string, (story: Story) => Promise<void>>> = {
   },
 };
 
-async function tell(eu: Region, events: (story: Story) => Promise<void>): Promise<Story> {
+async function tell(eu: Region, events: (story: Story) => Promise<void>, streams = false): Promise<Story> {
   await eu.admin.upgradeCluster();
-  await eu.admin.createTopic({ name: 'mails' });
+  await eu.admin.createTopic({ name: 'mails', streams });
   await eu.admin.ensureQueue({ topic: 'mails', name: 'send' });
   const story = new Story(eu);
   await events(story);
@@ -269,20 +270,27 @@ test('a name keeps one job if its topic got its first options between the export
   await expectJobs(story, 0, 1, us);
 });
 
-test('an outbox replaces a redriven job of a restored queue that is still paused', async () => {
+test.each([
+  { by: 'an outbox', streams: false },
+  { by: 'an outbox', streams: true },
+  { by: 'enqueue()', streams: true },
+])('$by replaces a redriven job of a restored, paused queue (streams: $streams)', async ({ by, streams }) => {
   await using scene = await Scene.start();
   await using eu = await Region.start();
   await using us = await Region.start();
-  await tell(eu, async (told) => {
-    await told.enqueue('old', { name: 'sync' });
+  const events = async (told: Story): Promise<void> => {
+    await told.enqueue('old', { name: 'sync', keepNameMs: 0 });
     await told.settle(reject);
     await eu.admin.redriveQueue('mails', 'send');
     await eu.admin.setQueue('mails', 'send', { paused: true });
-  });
+  };
+  await tell(eu, events, streams);
   await scene.save('backup', { client: eu.client });
   await scene.restore('backup', { client: us.client });
+  const job = { value: 'new', name: 'sync', replace: true };
   await using outbox = us.client.outbox('orders', { check: () => 'rollback' });
-  await (await outbox.prepare({ topic: 'mails', value: 'new', name: 'sync', replace: true })).commit();
+  if (by === 'enqueue()') await mailsOf(us.client).enqueue(job);
+  else await (await outbox.prepare({ topic: 'mails', ...job })).commit();
   await us.admin.setQueue('mails', 'send', { paused: false });
   expect(await run(us)).toMatchObject([{ value: 'new' }]);
 });

@@ -72,7 +72,11 @@ export class Enqueuer {
   }
 
   async append(partition: Partition, append: JobAppend): Promise<JobAppendOutcome> {
-    const { admission, log } = this.#leader;
+    const { admission, log, machine } = this.#leader;
+    // Before the end of an import, a job would be admitted as if it came from the source.
+    if (machine.admitted.isImported) await withoutEffect(admission.reach(log.reads.tail));
+    // The sender knows of a promotion that this node has yet to apply.
+    if (machine.admitted.isImported) return { outcome: { kind: 'not-leader' } };
     const isReleased = append.demands.ifVersion !== undefined;
     if (isReleased && !admission.isOn) return await this.#appendAll(partition, append);
     const records = decodeRecords(append.batch);
@@ -172,7 +176,7 @@ export class Enqueuer {
 
   async #appendNamed(call: Call): Promise<JobAppendOutcome> {
     const { partition, producer, origin, names } = call;
-    const { log, machine } = this.#leader;
+    const { log } = this.#leader;
     const verdict = producer && partition.checkProducer(producer);
     if (verdict?.kind === 'known') return await this.#repeat(call, producer!);
     if (verdict?.kind === 'fenced') return { outcome: verdict };
@@ -182,8 +186,7 @@ export class Enqueuer {
       const confirmed = partition.checkProducer(producer!);
       return { outcome: confirmed.kind === 'gap' ? confirmed : { kind: 'not-leader' } };
     }
-    // Before the end of an import, the job of an outbox would be admitted as if it came from the source.
-    if (origin !== 'delivery' || machine.admitted.isImported) await this.#check.catchUp();
+    if (origin !== 'delivery') await this.#check.catchUp();
     if (this.#topic.streams === true) {
       const keyless = names.flatMap((job) => (job === undefined || job.key !== undefined ? [] : Buffer.from(job.name)));
       const restoring = restoreRedrivenHolders(this.#context, this.#leader, keyless);

@@ -28,9 +28,9 @@ export class NameCheck {
 
   /** Waits for the scanner, unless it has only this leader's own calls left, so that those need not take turns. */
   async catchUp(): Promise<void> {
-    const { admission, log, machine } = this.#leader;
+    const { admission, log } = this.#leader;
     const { tail } = log.reads;
-    if (machine.admitted.isImported || tail > Math.max(this.#knownBelow, admission.below)) await admission.reach(tail);
+    if (tail > Math.max(this.#knownBelow, admission.below)) await admission.reach(tail);
   }
 
   /**
