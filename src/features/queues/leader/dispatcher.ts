@@ -214,7 +214,8 @@ export class Dispatcher {
 
   /**
    * What keeps a waiting job from a free worker. The rules of its key come before the limits of the queue, because
-   * raising those would not start it. Asking uses no turn and no time slot.
+   * raising those would not start it. Asking uses no turn and no time slot. The end of an import is no rule: like the
+   * read-ahead of a new leader, it needs only time, and blockedReason reports it.
    */
   blockOf(offset: number): (Block & { readonly reason: string }) | undefined {
     const { state, settings } = this.#log;

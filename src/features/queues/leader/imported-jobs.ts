@@ -1,20 +1,23 @@
 /**
  * Reconciles imported queues with the imported options. The two are exported at different moments, and a mirror may
  * store only parts of either, so nothing is assumed about their ages. The records decide, because they carry the
- * options. No job is leased and no name is checked from `reset-admitted` until `end-import`. In between, the leader:
+ * options. No job is leased or enqueued with options from `reset-admitted` until `end-import`. In between, the leader:
  *
  *   1. admits the records from the imported position up to the tail, and keeps the verdicts that the queues show;
  *   2. reads the record of each open, postponed or dead job without a row, and proposes `recover` (this file);
  *   3. restarts the queues, which sort their jobs by priority when they start.
  *
  * Undispatched jobs need no step: each imported queue lags like a new one, and leases nothing beyond its lag.
+ * A dead job whose record is gone is left out, because every dead job without options would cost a read of its letter.
+ * A record that cannot be read or repaired holds up the import, since its job may be urgent or have a single attempt.
  *
  * Crash argument: `end-import` follows the commands of these steps in one log. A leader that does not find it repeats
  * them. `admit` ignores the offsets that it has passed, and `recover` the jobs that have a row. Neither defers a job
  * that its queue has dispatched, so no delay is applied twice.
  *
  * Step 1 comes first, so that a recovered name cannot turn away a job that the source has accepted. If the state does
- * not show whether a job was a duplicate or was replaced, it runs.
+ * not show whether a job was a duplicate or was replaced, it runs. That includes the jobs that meet a holder without a
+ * row, which a new queue has revived between the exports. They were appended after the recovery point.
  */
 import { recordsOf, unreadable } from '../../../broker/stored-records.ts';
 import type { TopicLog } from '../../../node/index.ts';
