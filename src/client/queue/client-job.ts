@@ -60,6 +60,8 @@ export class HeldJob {
   hasNewStep = false;
   /** Whether the previous delivery ended with a lost lease. */
   isStalled = false;
+  /** Whether the job was requested without a free handler. Any other one uses a delivery if the worker dies. */
+  isPrefetched = false;
   /** Whether a handler occupies a slot of a worker for this job. */
   hasSlot = false;
   /** The latest progress and the result, as they are sent. */
@@ -431,6 +433,10 @@ export class ClientJob<V, K> implements Job<V, K> {
 
   begin(): void {
     this.#held.isBegun = true;
+  }
+
+  get isPrefetched(): boolean {
+    return this.#held.isPrefetched;
   }
 
   get isStalled(): boolean {

@@ -472,6 +472,7 @@ export class PartitionJobs implements JobHolder {
         const { grant, deliveries } = range;
         const job = new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem });
         job.isStalled = stalled?.some((one) => isIn(job, one)) === true;
+        job.isPrefetched = jobs.length >= options.recordsMax - options.ahead;
         jobs.push(job);
       }
     }

@@ -345,7 +345,7 @@ export class TakenJobs<V, K> {
     // A worker with a full buffer never has a free handler, so it lets the buffer run empty if a job needs one.
     const room = this.#partitions.some(({ needsHandler }) => needsHandler) ? freeSlots : roomFor(leadMs);
     // A long poll reserves no slots, so it may have brought more jobs than fit.
-    if (this.#hasNew) this.#handBack(this.#waiting.splice(Math.max(0, roomFor(KEPT_LEAD * leadMs))));
+    if (this.#hasNew) this.#handBackSurplus(roomFor(0), roomFor(KEPT_LEAD * leadMs));
     this.#hasNew = false;
     this.#watchWaiting(nowMs);
     if (this.#busySinceMs !== undefined) this.#busyUntilMs = nowMs;
@@ -475,6 +475,15 @@ export class TakenJobs<V, K> {
       this.#handBack(jobs);
       this.#schedule();
     });
+  }
+
+  /**
+   * Only prefetched jobs may wait for the lead time, because the leader takes the others to have started.
+   * @param soon How many jobs of any kind may wait.
+   */
+  #handBackSurplus(soon: number, most: number): void {
+    const end = this.#waiting.findIndex((job, at) => at >= (job.isPrefetched ? most : soon));
+    if (end >= 0) this.#handBack(this.#waiting.splice(end));
   }
 
   #handBack(jobs: readonly ClientJob<V, K>[]): void {

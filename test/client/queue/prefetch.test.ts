@@ -89,7 +89,7 @@ describe('a distant worker', () => {
   });
 
   test.each([1, 3])('frees a handler for a last delivery, on %i partitions', async (partitions) => {
-    const { distant } = await scene(1_500, { partitions, maxDeliveries: 2 });
+    const { distant } = await scene(1_500, { partitions, maxDeliveries: 2, maxCrashes: null });
     const { started, handle, reach, busyShare } = handlers();
     distant().queue.work(async (job) => {
       const isFailing = started.length === 150;
@@ -102,7 +102,7 @@ describe('a distant worker', () => {
   });
 
   test('frees a handler for a new job that has only one delivery', async () => {
-    const { near, distant } = await scene(0, { partitions: 3 });
+    const { near, distant } = await scene(0, { partitions: 3, maxCrashes: null });
     await near.enqueue(
       Array.from({ length: 900 }, (_, value) => ({
         value,
@@ -178,6 +178,25 @@ describe('a distant worker', () => {
     near.work(next.handle, { concurrency: 50 });
     await eventually(async () => (await near.counts()).completed === 600, { what: 'all jobs' });
     expect(next.started.filter(({ value, deliveries }) => !begun.has(value) && deliveries > 1)).toEqual([]);
+  });
+
+  test('keeps few of the jobs that several long polls bring for the same handlers', async () => {
+    const { near, distant, leased } = await scene(0, { partitions: 6, maxDeliveries: 1, maxCrashes: null });
+    const burst = (length: number) => near.enqueue(Array.from({ length }, (_, value) => ({ value, key: `${value}` })));
+    const { queue, vanish } = distant();
+    let started = 0;
+    queue.work((): Promise<void> => {
+      started += 1;
+      if (started === 61) setTimeout(vanish, ROUND_TRIP_MS);
+      return started <= 60 ? sleep(20) : never();
+    });
+    await burst(60);
+    await sleep(8_000);
+    await burst(120);
+    await sleep(1_000);
+    // These become dead letters: the jobs that ran, and those for the next 10 ms.
+    expect(started).toBe(70);
+    expect(await leased()).toBeLessThanOrEqual(15);
   });
 
   test('that a job keeps killing takes no other job to the dead letters', async () => {
