@@ -42,6 +42,20 @@ async function workThrough(cluster: SimCluster): Promise<string[]> {
   return values;
 }
 
+test('a retry that cannot be prefetched keeps its turn at its key', async () => {
+  const cluster = await withQueue(0, { perKey: 1, maxDeliveries: 2 });
+  await appendKeyed(cluster, ['a1', 'a2']);
+  const { taken } = await cluster.wait(take(cluster, A));
+  await cluster.wait(take(cluster, A, { max: 0, settle: [{ ...taken[0]!, how: 'retry', delayMs: 0 }] }));
+  await cluster.time.advance(500);
+  const ahead = await cluster.wait(take(cluster, B, { max: 4, ahead: 4 }));
+  expect(ahead).toMatchObject({ values: [], needsHandler: true });
+  const retry = await cluster.wait(take(cluster, A));
+  expect(retry.values).toEqual(['a1']);
+  await cluster.wait(take(cluster, A, { max: 0, settle: acked(retry.taken) }));
+  expect((await cluster.wait(take(cluster, A))).values).toEqual(['a2']);
+});
+
 test('with an order, the next record of a key waits until the one before it is settled', async () => {
   const cluster = await withQueue(0, { order: 'key', backoffMs: [1_000] });
   await appendKeyed(cluster, ['a1', 'a2', 'b1', 'a3', 'b2']);

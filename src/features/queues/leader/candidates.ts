@@ -52,6 +52,8 @@ export class Candidates {
   protected readonly lanes: PriorityLanes;
   protected isEnded = false;
   readonly #parts: CandidatesParts;
+  /** The retry that has the turn, but that the last caller could not take. There is at most one. */
+  readonly #declined = new Fifo<number>();
   /** Retries that were left out of a response. They have not had their turn, so they go first. */
   readonly #leftOut = new Fifo<number>();
   /** Jobs that a worker has returned or lost. */
@@ -233,7 +235,12 @@ export class Candidates {
   }
 
   protected get freeCount(): number {
-    return this.#leftOut.length + this.#returned.length + this.dueCount + this.lanes.count(this.concurrency);
+    const listed = this.#declined.length + this.#leftOut.length + this.#returned.length;
+    return listed + this.dueCount + this.lanes.count(this.concurrency);
+  }
+
+  protected get declined(): number | undefined {
+    return this.#declined.peek();
   }
 
   protected addLeftOut(offset: number): void {
@@ -259,7 +266,7 @@ export class Candidates {
 
   /** Alternates between the two lists, so that a returned job does not wait behind a large backlog of due ones. */
   #takeFree(): number | undefined {
-    const leftOut = this.#takeUnblocked(this.#leftOut);
+    const leftOut = this.#takeUnblocked(this.#declined) ?? this.#takeUnblocked(this.#leftOut);
     if (leftOut !== undefined) return leftOut;
     const due = this.#favorsDue ? this.takeDue() : undefined;
     const returned = due === undefined ? this.#takeUnblocked(this.#returned) : undefined;
@@ -302,7 +309,7 @@ export class Candidates {
       else if (free !== undefined && this.laneOf(offset) !== undefined) this.#place(offset, 0);
       else if (free !== undefined && mayTake?.(offset) === false) {
         this.#favorsLane = favoredLane;
-        this.#leftOut.push(offset);
+        this.#declined.push(offset);
         return undefined;
       } else if (record === undefined || isWanted(offset, record)) return offset;
     }

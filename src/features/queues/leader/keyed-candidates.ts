@@ -980,7 +980,9 @@ export class KeyedCandidates extends Candidates {
 
   /** Leaves the key's last free slot to a due retry, if it has the turn. @returns whether it did. */
   #yieldToRetry(key: KeyState): boolean {
-    if (key.favorsNew || !hasRetries(key) || this.#freeSlots(key) !== 1) return false;
+    const { declined } = this;
+    const hasRetry = hasRetries(key) || (declined !== undefined && this.#keyHashOf(declined) === key.keyHash);
+    if (key.favorsNew || !hasRetry || this.#freeSlots(key) !== 1) return false;
     this.#retrying.add(key);
     return true;
   }
