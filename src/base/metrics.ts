@@ -145,7 +145,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_ready: { kind: 'gauge', help: '1 while /readyz returns 200, otherwise 0.', labels: [] },
   logdrive_check_ok: { kind: 'gauge', help: '1 for each passing check of /readyz, otherwise 0.', labels: ['check'] },
   logdrive_partitions_led: { kind: 'gauge', help: 'Partitions that this node leads, including the catalog.', labels: [] },
-  logdrive_event_loop_lag_seconds: { kind: 'gauge', help: 'Longest delay of the event loop in the last minute.', labels: [] },
+  logdrive_event_loop_lag_seconds: { kind: 'gauge', help: 'Longest delay of the event loop in the last minute, sampled every `raft.tickMs`, and up to 100 ms apart on an idle node.', labels: [] },
   logdrive_heap_bytes: { kind: 'gauge', help: 'JavaScript heap in use.', labels: [] },
   logdrive_resident_memory_bytes: { kind: 'gauge', help: 'Resident memory of the process.', labels: [] },
   logdrive_cpu_seconds_total: { kind: 'counter', help: 'User and system CPU time of the process.', labels: [] },
