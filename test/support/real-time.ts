@@ -25,6 +25,7 @@ const REAL_TIME: readonly string[] = [
   'test/releases/job-options.test.ts',
   'test/releases/journal.test.ts',
   'test/releases/killed-nodes.test.ts',
+  'test/releases/merged-calls.test.ts',
   'test/releases/programs.test.ts',
   'test/releases/types.test.ts',
   'test/server/http-examples.test.ts',

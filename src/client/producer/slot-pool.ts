@@ -138,8 +138,11 @@ export class SlotPool {
     return this.#host.platform.clock.monotonicMs();
   }
 
+  /** False during a rolling upgrade: a list that may be in the log could not be resent to an older leader. */
   get #takesLists(): boolean {
-    return (this.#host.pool.limits?.featureLevel ?? 0) >= OPTIONS_LEVEL && this.#nowMs >= this.#listsFromMs;
+    const { limits, nodes } = this.#host.pool;
+    if (limits === undefined || limits.featureLevel < OPTIONS_LEVEL || this.#nowMs < this.#listsFromMs) return false;
+    return nodes.every(({ version }) => !version || version === limits.serverVersion);
   }
 
   #schedule(): void {
