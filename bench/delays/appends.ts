@@ -1,14 +1,13 @@
 /** The loads of appends in the scenario `delays`. Each uses a new topic, and checks that it holds all records. */
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Client, Topic } from '../../src/client/index.ts';
-import { VALUES } from '../load.ts';
 import { makeValues } from '../payload.ts';
-import { inLanes, timed } from '../peers/pace.ts';
+import { inLanes } from '../peers/pace.ts';
 import { Schedule } from '../schedule.ts';
 import { type Distribution, distributionOf } from '../statistics.ts';
+import type { BulkLoad } from './bulk-load.ts';
 
 const SMALL = { value: makeValues(1, 100)[0]! };
-const BULK = { bytes: 1_024, partitions: 12, smallPerSecond: 20, rampMs: 500 } as const;
+const BULK = { partitions: 12, smallPerSecond: 20 } as const;
 
 type Bytes = Topic<Uint8Array, Uint8Array>;
 
@@ -60,34 +59,22 @@ export function steadySends(client: Client, perSecond: number, seconds: number):
   });
 }
 
-/** Small appends to one topic, while each of `loaders` fills the partitions of another as fast as it can. */
+/** Small appends to one topic, while `load` fills the partitions of another. */
 export async function besideBulk(
   client: Client,
-  loaders: readonly Client[],
+  load: BulkLoad,
   seconds: number,
 ): Promise<{ readonly ms: Distribution; readonly megabytesPerSecond: number }> {
-  const values = makeValues(VALUES, BULK.bytes);
   let megabytesPerSecond = 0;
   const ms = await durationsOf(client, async (small) => {
-    let tookMs = new Float64Array();
+    let tookMs: ArrayLike<number> = [];
     await onNewTopic(client, BULK.partitions, async ({ name }) => {
-      let isMeasuring = true;
-      const measure = async (): Promise<void> => {
-        // The producers first fill their buffers, which blocks this process.
-        await delay(BULK.rampMs);
+      const bulk = await load(name, async () => {
         const count = Math.ceil(BULK.smallPerSecond * seconds);
-        const running = new Schedule(BULK.smallPerSecond).run(count, () => small.append(SMALL));
-        tookMs = Float64Array.from(await running.finally(() => (isMeasuring = false)));
-      };
-      let sent = 0;
-      const fill = async (loader: Client): Promise<void> => {
-        const producer = loader.topic(name).producer();
-        while (isMeasuring) if (!producer.enqueue({ value: values[sent++ % VALUES]! })) await producer.drained();
-        await producer.close();
-      };
-      const bulk = await timed(() => Promise.all([measure(), ...loaders.map(fill)]).then(() => sent));
-      megabytesPerSecond = (bulk.records * BULK.bytes) / bulk.seconds / 1e6;
-      return sent;
+        tookMs = await new Schedule(BULK.smallPerSecond).run(count, () => small.append(SMALL));
+      });
+      megabytesPerSecond = bulk.megabytesPerSecond;
+      return bulk.records;
     });
     return tookMs;
   });

@@ -7,6 +7,7 @@ import { join, resolve } from 'node:path';
 import { freePorts } from '../../bin/crash-lab/free-ports.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { besideBulk, loopingAppends, steadySends } from '../delays/appends.ts';
+import { startBulkLoad } from '../delays/bulk-load.ts';
 import { startLinks } from '../delays/links.ts';
 import { buildVolume } from '../delays/volume.ts';
 import { connectTo } from '../load.ts';
@@ -66,7 +67,9 @@ export const delays: Scenario = defineScenario({
     const env = await buildVolume(context, { flushMs: flush, megabytesPerSecond: megabytes, iops });
     const { cluster, servers } = await startDistantCluster(context, options, env);
     const ours: Side = { open: (spec) => openQueue(servers, spec), samples: new Map() };
-    const notes = [`The floor is ${floorMsOf(options)} ms. All clients share one process.`];
+    const notes = [
+      `The floor is ${floorMsOf(options)} ms. All clients share one process; the bulk load has its own thread.`,
+    ];
     const opponents: Opponent[] = [];
     for (const peer of QUEUE_PEERS) {
       const missing = await peer.missing(tools);
@@ -152,8 +155,8 @@ async function appendLoads(
   options: Options,
 ): Promise<(samples: Samples) => Promise<void>> {
   const { seconds } = options;
-  const connect = (): ReturnType<typeof connectTo> => connectTo(context, { servers: [...servers] });
-  const [client, ...loaders] = await Promise.all([connect(), ...Array.from({ length: BULK_CLIENTS }, connect)]);
+  const client = await connectTo(context, { servers: [...servers] });
+  const bulkLoad = await startBulkLoad(context.cleanup, { servers, clients: BULK_CLIENTS });
   return async (samples) => {
     const keepTime = (name: string, ms: number): void => {
       keep(samples, { name, unit: 'ms', better: 'lower' }, ms);
@@ -163,7 +166,7 @@ async function appendLoads(
     keepTime('steady send(), p50', (await steadySends(client, SENDS_PER_SECOND, seconds)).p50);
     keepTime(`${CALLERS} callers, p50`, (await loopingAppends(client, CALLERS, seconds)).p50);
     // The small appends are few, so this load takes longer.
-    const { ms, megabytesPerSecond } = await besideBulk(client, loaders, 2 * seconds);
+    const { ms, megabytesPerSecond } = await besideBulk(client, bulkLoad, 2 * seconds);
     keepTime('beside a bulk load, p50', ms.p50);
     keepTime('beside a bulk load, p90', ms.p90);
     keep(samples, { name: 'bulk load', unit: 'MB/s', better: 'higher' }, megabytesPerSecond);
