@@ -509,7 +509,7 @@ export class Broker {
     this.#shedding.tick();
   }
 
-  /** The parts that count ticks, or continue their work at the next one, decide. The others go by the clock. */
+  /** The parts that count ticks, or continue urgent work at the next one, decide. The others can wait for 100 ms. */
   #idleTicks(): number {
     const { env, directory } = this.#dependencies;
     const isDiskIdle = this.#diskHealth.isFitToLead && directory.oldestFlush === undefined;
