@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { encodeCall } from '../../src/cluster/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
+import { PING_MS } from '../../src/server/peers/link.ts';
 import { FALLBACK_DIAL_MS } from '../../src/server/peers/links.ts';
 import { closeAll } from './support/closing.ts';
 import { node, pair, Relay } from './support/peer-nodes.ts';
@@ -95,6 +96,30 @@ describe('two nodes', () => {
     await until('all arrived', () => second.handler.messages.length === 3);
     const arrived = second.handler.messages.map(({ groupId, bytes }) => `${groupId}: ${bytes.length}`);
     expect(arrived).toEqual(['2: 16', '1: 16777216', '1: 19']);
+  });
+
+  test('a group stays behind its large entries until they have arrived, however long that takes', async () => {
+    const world = handWorld();
+    const second = await node('n2', { n1: '127.0.0.1:1' }, 0, handWorld());
+    const first = await node('n1', { n2: `127.0.0.1:${second.links.port}` }, 0, world);
+    for (const { links, handler } of [second, first]) links.attach(handler);
+    await until('the link is up', () => first.links.isUp('n2') && second.links.isUp('n1'));
+    const large = Buffer.alloc(16 * 1024 * 1024);
+    const sendBesideLoad = async (messages: number): Promise<string[]> => {
+      first.links.send('n2', 'bulk', 2, [large]);
+      first.links.send('n2', 'bulk', 1, [Buffer.from('check')]);
+      await until('all arrived', () => second.handler.messages.length === messages);
+      return second.handler.messages.splice(0).map(({ groupId, bytes }) => `${groupId}: ${bytes.length}`);
+    };
+    first.links.send('n2', 'bulk', 1, [large]);
+    world.time.advance(2 * PING_MS);
+    expect(await sendBesideLoad(3)).toEqual(['1: 16777216', '2: 16777216', '1: 5']);
+
+    // This message follows the pong on the bulk connection.
+    second.links.send('n1', 'bulk', 3, [Buffer.from('after the pong')]);
+    await until('the pong arrived', () => first.handler.messages.length === 1);
+    world.time.advance(PING_MS);
+    expect(await sendBesideLoad(2)).toEqual(['1: 5', '2: 16777216']);
   });
 
   test('a lane takes no more than its cap, and the other lane stays open', async () => {

@@ -4,7 +4,8 @@
  * the groups that send only small ones use the control connection.
  *
  * When a group changes connections, a message can overtake the previous one. Raft treats that like a loss, which costs
- * a round trip. To keep this rare, each decision lasts for at least one period.
+ * a round trip, and sends the overtaken entries again. To keep this rare, each decision lasts for at least one period,
+ * and the link ends a period only when the large messages of the previous one have arrived.
  */
 import type { Lane } from '../../partition/index.ts';
 
@@ -35,7 +36,12 @@ export class FastLane {
     return current.bulkGroups.has(groupId) || previous.bulkGroups.has(groupId) ? 'bulk' : 'control';
   }
 
-  /** Called about once a second. */
+  /** Whether a group has had to stay on the bulk connection in this period. */
+  get hasBulkGroups(): boolean {
+    return this.#current.bulkGroups.size > 0;
+  }
+
+  /** Called at most once a second. */
   nextPeriod(): void {
     this.#previous = this.#current;
     this.#current = newPeriod();

@@ -79,6 +79,8 @@ export class PeerLink {
   #nextRequestId = 1;
   readonly #served = new ServedCalls();
   readonly #fastLane = new FastLane();
+  /** A ping is on its way behind the messages on the bulk connection. */
+  #awaitsBulkPong = false;
   #isDown = false;
   #ping = { nonce: 0, sentAtMs: 0 };
   #silentPings = 0;
@@ -106,7 +108,7 @@ export class PeerLink {
       });
     }
     this.#pinger = env.timers.every(PING_MS, () => {
-      this.#fastLane.nextPeriod();
+      this.#endLanePeriod();
       this.#sendPing();
     });
   }
@@ -187,6 +189,7 @@ export class PeerLink {
     if (body.byteLength < (kind === 'call' ? 5 : 4)) throw new PeerFrameError(`${kind} is cut off`);
     const id = new DataView(body.buffer, body.byteOffset).getUint32(0);
     if (kind === 'ping') socket.send('pong', body.subarray(0, 4));
+    else if (kind === 'pong' && socket === this.#sockets.bulk) this.#awaitsBulkPong = false;
     else if (kind === 'pong') this.#onPong(id);
     else if (kind === 'call') this.#serve(body);
     else this.#onAnswer(id, kind, body.subarray(4));
@@ -245,6 +248,17 @@ export class PeerLink {
     pending.deadline.cancel();
     if (kind === 'answer') pending.resolve(body);
     else pending.reject(decodeFailure(body, this.peer));
+  }
+
+  /**
+   * On a slow network, entries can wait in the bulk connection for many seconds. Their group must stay there meanwhile,
+   * or each of the leader's checks would overtake them. Every release answers a ping on the connection that it came by.
+   */
+  #endLanePeriod(): void {
+    if (this.#awaitsBulkPong) return;
+    this.#awaitsBulkPong = this.#fastLane.hasBulkGroups;
+    if (this.#awaitsBulkPong) this.#sockets.bulk.send('ping', new Uint8Array(4));
+    this.#fastLane.nextPeriod();
   }
 
   #sendPing(): void {
