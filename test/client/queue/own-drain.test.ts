@@ -195,6 +195,32 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
   });
 });
 
+test.each([
+  ['is no unhandled rejection of a later call if an earlier one is awaited', true],
+  ['is one unhandled rejection if no call is awaited', false],
+])('a failure of client.drain() %s', async (_, isAwaited) => {
+  const { client, queue } = await scene('a');
+  const unhandled: unknown[] = [];
+  const note = (error: unknown): void => void unhandled.push(error);
+  process.on('unhandledRejection', note);
+  onTestFinished(() => void process.off('unhandledRejection', note));
+  const onLost = (): Promise<void> => Promise.reject(new Error('no database'));
+  await client.topic('mails').subscribe({ group: 'audit', onLost }).started();
+  queue.work(() => sleep(3_000));
+  await sleep(1_000);
+  const first = client.drain();
+  // Such as a listener of SIGTERM.
+  void client.drain();
+  let caught: unknown;
+  try {
+    if (isAwaited) await first;
+  } catch (error) {
+    caught = error;
+  }
+  await sleep(5_000);
+  expect([caught !== undefined, unhandled.length]).toEqual([isAwaited, isAwaited ? 0 : 1]);
+});
+
 test('many handlers that await worker.drain() continue together', async () => {
   const { queue } = await scene('a'.repeat(100));
   let begun = 0;
