@@ -288,7 +288,7 @@ export class JobSteps {
     this.#hasClaimed = true;
     // A wait does not count as a delivery either, and a job that resumes from one needs no check.
     if (this.#job.deliveries === 1 && this.#done.size > 0 && !this.#endsInWait)
-      await warnIfRepeated(this.#host, this.#job, this.#open);
+      void warnIfRepeated(this.#host, this.#job, this.#open);
   }
 
   async #read(): Promise<StreamVersion> {

@@ -3,6 +3,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, utf8 } from '../../../src/client/index.ts';
+import { ClientStream } from '../../../src/client/stream/stream.ts';
+import { historyStreamOf } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
 const QUEUE = { topic: 'orders', name: 'ship', steps: true, history: true } as const;
@@ -61,4 +63,29 @@ test('a redriven job resumes without a warning', async () => {
   expect(await admin.redriveQueue('orders', 'ship')).toBe(2);
   await work();
   expect([charged.toSorted(), warnings()]).toEqual([['a', 'b'], []]);
+});
+
+test('a slow check neither delays the job nor takes its completion for an earlier one', async () => {
+  const { admin, warnings, work } = await setUp();
+  const histories = new Set<string>();
+  await work((job) => {
+    histories.add(historyStreamOf(job.queue, job.id));
+    return job.reject('no address');
+  });
+  await admin.redriveQueue('orders', 'ship');
+  const { read } = ClientStream.prototype;
+  const events: string[] = [];
+  using spy = vi.spyOn(ClientStream.prototype, 'read');
+  spy.mockImplementation(function (this: typeof ClientStream.prototype, options) {
+    const records = read.call(this, options);
+    if (!histories.has(this.name)) return records;
+    async function* slowly() {
+      await sleep(1_000);
+      events.push('check');
+      yield* records;
+    }
+    return Object.assign(slowly(), { cursor: undefined });
+  });
+  await work(() => events.push('job'));
+  expect([events, warnings()]).toEqual([['job', 'job', 'check'], []]);
 });
