@@ -1,6 +1,7 @@
 """A synchronous worker that cannot renew its leases."""
 
 import threading
+from concurrent.futures import Future
 
 import pytest
 
@@ -8,6 +9,11 @@ import logdrive
 from logdrive import _takes, _worker
 from support.calls import create_queue, is_settled, working
 from support.processes import DEADLINE, eventually
+
+
+def is_lost(job):
+    """Unlike `job.lost.is_set()`, this does not count as the handler's notice."""
+    return threading.Event.is_set(job.lost)
 
 
 @pytest.mark.parametrize("is_noticed", [True, False])
@@ -27,11 +33,30 @@ def test_a_disconnected_worker_sets_lost_and_retries_only_if_the_handler_has_not
         with working(distant, topic, handle):
             eventually(lambda: jobs)
             relay.cut()
-            eventually(jobs[0].lost.peek)
+            eventually(lambda: is_lost(jobs[0]))
             relay.respond_with(None)
             reconnected.set()
             eventually(lambda: is_settled(client, topic))
     assert [job.deliveries for job in jobs] == ([1, 2] if is_noticed else [1])
+
+
+def test_an_overdue_lease_does_not_cancel_a_returned_future(client, monkeypatch):
+    topic = create_queue(client, holdMs=600_000)
+    client.enqueue(topic, 1)
+    monkeypatch.setattr("logdrive._worker._LEASE_FRACTION", 0)
+    futures = []
+
+    def handle(job):
+        eventually(lambda: is_lost(job))
+        futures.append(future := Future())
+        threading.Timer(0.05, lambda: future.cancelled() or future.set_result(None)).start()
+        return future
+
+    with working(client, topic, handle):
+        eventually(lambda: futures and futures[0].done())
+        assert not futures[0].cancelled()
+        eventually(lambda: is_settled(client, topic))
+    assert len(futures) == 1
 
 
 def test_a_job_that_arrives_at_the_end_of_a_long_poll_is_not_lost(client, monkeypatch):
@@ -48,7 +73,7 @@ def test_a_job_that_arrives_at_the_end_of_a_long_poll_is_not_lost(client, monkey
     def start_and_check(worker, job, *args, **options):
         start(worker, job, *args, **options)
         worker.flag_overdue_leases()
-        lost.append(job.lost.peek())
+        lost.append(is_lost(job))
 
     monkeypatch.setattr(_takes.Takes, "send", send_slowly)
     monkeypatch.setattr(_worker.Worker, "_start", start_and_check)

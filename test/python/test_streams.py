@@ -138,3 +138,11 @@ def test_a_follower_knows_the_partition_and_ends_when_its_stream_is_deleted(clie
     late = stream.read(timeout_ms=200)
     with fails_with("TIMEOUT"):
         next(late)
+
+
+def test_a_follower_that_resumes_at_the_last_record_ends_when_its_stream_is_deleted(client, topic):
+    stream = client.stream(topic, "chat")
+    stream.append("a")
+    [last] = stream.read(follow=False)
+    client.request("DELETE", f"/v1/topics/{topic}/streams/chat")
+    assert values(stream.read(from_=last.cursor, timeout_ms=DEADLINE * 1_000)) == []

@@ -13,6 +13,11 @@ def partitions_of(cursor: object) -> list[int]:
     return [int(part.partition(".")[0]) for part in cursor.split("~")]
 
 
+def offset_of(cursor: str) -> int:
+    """Return the next offset of a stream's cursor, which has only one partition."""
+    return int(cursor.split(".", 2)[1])
+
+
 def moved_back(cursor: str, partition: int | None, offset: int) -> str:
     """Return the cursor of an earlier offset. The cursor of a stream has only one partition."""
     parts = [part.split(".", 2) for part in cursor.split("~")]

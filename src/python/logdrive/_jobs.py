@@ -65,15 +65,21 @@ class Lost(threading.Event):
     """The event `job.lost`. It remembers whether the handler has found it set, and so may have ended early."""
 
     was_seen = False
+    #: False while the lease is only overdue, so that the job may still complete.
+    is_final = False
+
+    def set(self) -> None:
+        self.is_final = True
+        super().set()
+
+    def set_overdue(self) -> None:
+        super().set()
 
     def is_set(self) -> bool:
         return self._note(super().is_set())
 
     def wait(self, timeout: float | None = None) -> bool:
         return self._note(super().wait(timeout))
-
-    def peek(self) -> bool:
-        return super().is_set()
 
     def _note(self, is_set: bool) -> bool:
         if is_set:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from itertools import takewhile
 from typing import Literal, Protocol
 
-from ._cursors import partitions_of
+from ._cursors import offset_of, partitions_of
 from ._errors import LogError, milliseconds
 from ._records import Json, Record
 from ._runtime import Stop
@@ -264,6 +264,7 @@ class StreamPager:
         self._topic = topic
         self._name = name
         self._position = _Position(saved, "topics", topic, "streams", name)
+        self._saved = saved
         self._after = after
         self._follow = follow
         self._was_empty = False
@@ -295,7 +296,9 @@ class StreamPager:
     async def _was_deleted(self, page: Json, limits: Limits) -> bool:
         """Tell whether the page has passed a deletion. A page hides that record, but moves past it."""
         last = page["records"][-1]["offset"] if page["records"] else self._after
-        if last is None or page["after"] <= last:
+        if last is None and self._saved is not None:
+            last = offset_of(self._saved) - 1
+        if last is None or page["after"] is None or page["after"] <= last:
             return False
         try:
             info = await self._transport.send(

@@ -60,7 +60,7 @@ async def _wait_for(job: Job, result: object) -> object:
     if not isinstance(result, Future):
         raise unfinished(result)
     while not result.done():
-        if job.lost.peek():
+        if job.lost.is_final:
             result.cancel()
         wait([result], _CHECK_INTERVAL)
     return result.result()

@@ -149,7 +149,7 @@ class Worker:
         for running in self._running.copy().values():
             if max(running.lease_end, running.first_lease_end) <= now and not running.is_overdue:
                 running.is_overdue = True
-                running.job.lost.set()
+                running.job.lost.set_overdue()
 
     @property
     def _free_slots(self) -> int:
