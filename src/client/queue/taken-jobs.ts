@@ -462,17 +462,19 @@ export class TakenJobs<V, K> {
   }
 
   #watchWaiting(nowMs: number): void {
-    const [oldest] = this.#waiting;
-    if (oldest === undefined || this.#lateTimer !== undefined) return;
+    if (this.#waiting.length === 0 || this.#lateTimer !== undefined) return;
     const { clock, timers } = this.#host.platform;
-    const waitMs = GRACE_MS + this.#leadMs;
-    this.#lateTimer = timers.after(Math.max(0, oldest.receivedMs + waitMs - nowMs), () => {
+    const leadMs = this.#leadMs;
+    const lateMsOf = (job: ClientJob<V, K>): number => job.receivedMs + GRACE_MS + (job.isPrefetched ? leadMs : 0);
+    // A job that arrives meanwhile is late after GRACE_MS at the earliest.
+    const checkMs = this.#waiting.reduce((ms, job) => Math.min(ms, lateMsOf(job)), nowMs + GRACE_MS);
+    this.#lateTimer = timers.after(Math.max(0, checkMs - nowMs), () => {
       this.#lateTimer = undefined;
-      const untilMs = clock.monotonicMs() - waitMs;
-      const late = this.#waiting.findIndex(({ receivedMs }) => receivedMs > untilMs);
-      const jobs = this.#waiting.splice(0, late < 0 ? this.#waiting.length : late);
-      if (jobs.length > 0) this.#taker.onLate();
-      this.#handBack(jobs);
+      const firedMs = clock.monotonicMs();
+      const late: ClientJob<V, K>[] = [];
+      for (const job of this.#waiting.splice(0)) (lateMsOf(job) <= firedMs ? late : this.#waiting).push(job);
+      if (late.length > 0) this.#taker.onLate();
+      this.#handBack(late);
       this.#schedule();
     });
   }

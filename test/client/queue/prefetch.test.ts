@@ -180,23 +180,26 @@ describe('a distant worker', () => {
     expect(next.started.filter(({ value, deliveries }) => !begun.has(value) && deliveries > 1)).toEqual([]);
   });
 
-  test('keeps few of the jobs that several long polls bring for the same handlers', async () => {
+  test.each([
+    // These become dead letters: the jobs that ran, and during the first 50 ms those for the next 10 ms.
+    { ms: ROUND_TRIP_MS, diesAfterMs: ROUND_TRIP_MS, lost: 15 },
+    { ms: 150, diesAfterMs: 300, lost: 10 },
+  ])('soon returns what several long polls bring for the same handlers: %j', async ({ ms, diesAfterMs, lost }) => {
     const { near, distant, leased } = await scene(0, { partitions: 6, maxDeliveries: 1, maxCrashes: null });
     const burst = (length: number) => near.enqueue(Array.from({ length }, (_, value) => ({ value, key: `${value}` })));
-    const { queue, vanish } = distant();
+    const { queue, vanish } = distant(ms);
     let started = 0;
     queue.work((): Promise<void> => {
       started += 1;
-      if (started === 61) setTimeout(vanish, ROUND_TRIP_MS);
+      if (started === 61) setTimeout(vanish, diesAfterMs);
       return started <= 60 ? sleep(20) : never();
     });
     await burst(60);
     await sleep(8_000);
     await burst(120);
     await sleep(1_000);
-    // These become dead letters: the jobs that ran, and those for the next 10 ms.
     expect(started).toBe(70);
-    expect(await leased()).toBeLessThanOrEqual(15);
+    expect(await leased()).toBeLessThanOrEqual(lost);
   });
 
   test('that a job keeps killing takes no other job to the dead letters', async () => {
