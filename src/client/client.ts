@@ -174,6 +174,7 @@ class PooledClient implements Client {
   #phase: 'open' | 'draining' | 'closed' = 'open';
   #drained: Promise<void> | undefined;
   #drainCalls = 0;
+  #isDrainFailureReported = false;
   /** The schedules that drain() has stopped, while their handlers may still run. */
   readonly #stopping = new Set<OpenSchedule>();
   /** See Ending. */
@@ -324,18 +325,20 @@ class PooledClient implements Client {
     if (this.#phase === 'open') this.#drained ??= this.#drain();
     const ended = this.#drained;
     if (ended === undefined) return Promise.resolve();
-    const call = ++this.#drainCalls;
+    const report = (error: unknown): void => {
+      if (!this.#isDrainFailureReported) this.#core.platform.warn(`logdrive: drain() failed: ${error}`);
+      this.#isDrainFailureReported = true;
+    };
+    // The application may handle the failure of only one call, and the others must not end the process.
+    if (++this.#drainCalls === 2) ended.catch(report);
     return this.#core.shutdowns.wait({
       ended,
       work: () => this.#workInFlight(),
       flush: async () => {
-        ended.catch((error: unknown) => {
-          if (call === this.#drainCalls)
-            this.#core.platform.warn(`logdrive: drain() failed after it resolved: ${error}`);
-        });
+        ended.catch(report);
         await this.#flush();
       },
-      mustBeHandled: () => call === this.#drainCalls,
+      mustBeHandled: () => this.#drainCalls === 1,
     });
   }
 

@@ -17,7 +17,7 @@ export interface Shutdown {
   work(): readonly Work[];
   /** Makes the finished work durable before a call resolves early, because the process may exit then. */
   flush?(): Promise<void>;
-  /** Whether a failure may be an unhandled rejection of this call, unless another call is awaited. Default: never. */
+  /** Whether a failure may be an unhandled rejection of this call. Default: never. */
   mustBeHandled?(): boolean;
 }
 
@@ -38,8 +38,6 @@ const CHECK_MS = 50;
 export class ShutdownWaits {
   readonly #platform: Pick<Platform, 'timers' | 'warn' | 'omitsStacks'>;
   readonly #calls = new Set<Call>();
-  /** The shutdowns whose end a function of the application has awaited, and whose failure it therefore receives. */
-  readonly #awaited = new WeakSet<Promise<void>>();
 
   constructor(platform: Pick<Platform, 'timers' | 'warn' | 'omitsStacks'>) {
     this.#platform = platform;
@@ -56,7 +54,7 @@ export class ShutdownWaits {
     const loops = new Set(work.filter((each) => each instanceof LoopSite && each.isDistinct));
     const call: Call = { ended: shutdown.ended, loops, own: [], peers: new Set() };
     const result: Promise<void> = this.#watch(shutdown, call).catch((error: unknown) => {
-      if (shutdown.mustBeHandled?.() !== true || this.#awaited.has(shutdown.ended)) result.catch(() => undefined);
+      if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
       throw error;
     });
     return result;
@@ -78,10 +76,7 @@ export class ShutdownWaits {
         await new Promise<void>((resolve) => {
           wake = resolve;
         });
-        if (isEnded) {
-          if (currentAwaiters().size > 0) this.#awaited.add(shutdown.ended);
-          return await shutdown.ended;
-        }
+        if (isEnded) return await shutdown.ended;
       } while (!this.#isDeadlocked(call, shutdown.work()));
       await shutdown.flush?.();
     } finally {

@@ -196,10 +196,11 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
 });
 
 test.each([
-  ['is no unhandled rejection of a later call if an earlier one is awaited', true],
-  ['is one unhandled rejection if no call is awaited', false],
-])('a failure of client.drain() %s', async (_, isAwaited) => {
+  ['is an unhandled rejection of the only call', 1],
+  ['is a warning if there are several calls, of which the application may handle only one', 2],
+])('a failure of client.drain() %s', async (_, calls) => {
   const { client, queue } = await scene('a');
+  using warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const unhandled: unknown[] = [];
   const note = (error: unknown): void => void unhandled.push(error);
   process.on('unhandledRejection', note);
@@ -208,17 +209,13 @@ test.each([
   await client.topic('mails').subscribe({ group: 'audit', onLost }).started();
   queue.work(() => sleep(3_000));
   await sleep(1_000);
-  const first = client.drain();
+  const caught: unknown[] = [];
+  if (calls === 2) client.drain().catch((error) => caught.push(error));
   // Such as a listener of SIGTERM.
   void client.drain();
-  let caught: unknown;
-  try {
-    if (isAwaited) await first;
-  } catch (error) {
-    caught = error;
-  }
   await sleep(5_000);
-  expect([caught !== undefined, unhandled.length]).toEqual([isAwaited, isAwaited ? 0 : 1]);
+  const warnings = warn.mock.calls.filter(([text]) => String(text).includes('drain() failed'));
+  expect([unhandled.length, caught.length, warnings.length]).toEqual(calls === 1 ? [1, 0, 0] : [0, 1, 1]);
 });
 
 test('many handlers that await worker.drain() continue together', async () => {
