@@ -11,6 +11,7 @@ import {
   type EnqueuedJob,
   encodeRecordBatch,
   enqueueHeaderOf,
+  isNameKey,
   isReleasedForm,
   JOBS_PER_LIST_MAX,
   type JobOptions,
@@ -227,7 +228,10 @@ function encodeJob<V, K>(
 
 /** If the metadata is outdated, the node refuses the jobs that it cannot take together. */
 function mergeKindOf(topic: TopicInfo, { record, options }: JobRecord): MergeKind | undefined {
-  if (!isReleasedForm(topic, { key: record.key, ...options })) return 'job-options';
+  // See OneShotOptions.isForStream.
+  if (topic.streams === true && record.key !== undefined) return undefined;
+  const job = { key: record.key, ...options };
+  if (!isReleasedForm(topic, job)) return isNameKey(topic, job) ? undefined : 'job-options';
   if (options.name === undefined) return 'plain-jobs';
   return options.replace === true ? undefined : 'released-names';
 }

@@ -256,7 +256,9 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
       await whenChecked(encoded);
       return await this.#withTopic(options.signal, async (topic) => {
         const topicId = topic.id;
-        const ack = await oneShots.append(this.#refsOf(topic, targets), batch, targets.length, options);
+        const isForStream = topic.streams === true && encoded.some(({ key }) => key !== undefined);
+        const how = { signal: options.signal, isForStream };
+        const ack = await oneShots.append(this.#refsOf(topic, targets), batch, targets.length, how);
         const { partition, baseOffset: offset, recordCount: count, appendTimeMs: timestamp, term, duplicate } = ack;
         const lastOffset = offset === undefined ? undefined : offset + count - 1;
         const token = tokenOf({ topicId, partition, offset: lastOffset, term });

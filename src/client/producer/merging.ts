@@ -78,11 +78,16 @@ export function ackOfPart(ack: AckMessage, first: number, recordCount: number): 
 }
 
 /**
- * The error of each call of a merged batch that cannot be sent again. A refusal may be meant for another call, so it
- * is only the cause.
+ * The error of each call of a merged batch that cannot be sent again. A refusal may be meant for another call, and
+ * name its stream, so only its code is mentioned.
  */
 export function errorOfPart(error: LogError): LogError {
-  if (error.outcome === 'none' || error.retriable || !mayConcernOneCall(error)) return error;
-  const what = `The response to a batch of concurrent calls was lost, and its retry failed with ${error.code}.`;
-  return new LogError('CONNECTION', what, { outcome: 'unknown', cause: error });
+  const { code, outcome } = error;
+  if (error.retriable || code === 'INTERNAL' || !mayConcernOneCall(error)) return error;
+  if (outcome === 'none') {
+    const what = `A batch of concurrent calls failed with ${code}, and no time was left to send them one by one.`;
+    return new LogError('TIMEOUT', what, { outcome });
+  }
+  const what = `The response to a batch of concurrent calls was lost, and its retry failed with ${code}.`;
+  return new LogError('CONNECTION', what, { outcome });
 }

@@ -28,6 +28,11 @@ export interface OneShotOptions {
   readonly isJobList?: boolean | undefined;
   /** The calls with which a single job may be merged. */
   readonly jobKind?: MergeKind | undefined;
+  /**
+   * The call writes to a stream, so it is not merged. A closed stream or a permission can refuse it alone, and after a
+   * lost response that would fail the other calls too.
+   */
+  readonly isForStream?: boolean | undefined;
 }
 
 export class OneShotAppends {
@@ -78,7 +83,7 @@ export class OneShotAppends {
     candidates: readonly PartitionRef[],
     bytes: Uint8Array,
     recordCount: number,
-    { signal, ifVersion, later, job, isJobList, jobKind }: OneShotOptions,
+    { signal, ifVersion, later, job, isJobList, jobKind, isForStream }: OneShotOptions,
   ): Promise<AckMessage> {
     const limitBytes = this.#host.pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
     if (bytes.length > limitBytes) {
@@ -86,7 +91,8 @@ export class OneShotAppends {
         details: { limitBytes, actualBytes: bytes.length },
       });
     }
-    const kind = (ifVersion ?? later ?? job ?? isJobList) === undefined ? 'records' : jobKind;
+    const isPlain = isForStream !== true && (ifVersion ?? later ?? job ?? isJobList) === undefined;
+    const kind = isPlain ? 'records' : jobKind;
     return this.#append(candidates, { bytes, recordCount, signal, ifVersion, later, job, isJobList, kind }, 0);
   }
 

@@ -217,7 +217,8 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const batch = encodeBatch(records, this.#host);
     return await oneShots.run(this.#topic, async () => {
       await whenChecked(records);
-      const ack = await this.#withPartition((target) => oneShots.append([target], batch, records.length, options));
+      const how = { signal: options.signal, ifVersion: options.ifVersion, isForStream: true };
+      const ack = await this.#withPartition((target) => oneShots.append([target], batch, records.length, how));
       const { baseOffset, recordCount, appendTimeMs: timestamp } = ack;
       return { offset: baseOffset === undefined ? undefined : baseOffset + recordCount - 1, timestamp };
     });

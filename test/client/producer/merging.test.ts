@@ -1,12 +1,13 @@
 /** Concurrent appends of one client share a batch, and still succeed, fail, time out and abort on their own. */
 import { describe, expect, test } from 'vitest';
-import { ackOfPart } from '../../../src/client/producer/merging.ts';
+import { ackOfPart, errorOfPart } from '../../../src/client/producer/merging.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
 import {
   type AckMessage,
   decodeRecords,
   type ErrorCode,
   type Frame,
+  LogError,
   parseReadToken,
 } from '../../../src/protocol/index.ts';
 import { outcomeOf, type SceneOptions, scene } from '../support/setup.ts';
@@ -103,15 +104,13 @@ describe('concurrent calls', () => {
     expect(sent().slice(64)).toEqual(['bcd']);
   });
 
-  test('keep a conditional append apart and in its place', async () => {
-    const { world, orders, topic, sent } = await setUp({
+  test('keep a record for a stream apart and in its place', async () => {
+    const { world, orders, sent } = await setUp({
       arrange: (cluster) => Object.assign(cluster.topics.get('orders')!, { streams: true }),
     });
-    const stream = orders.stream('s');
-    await world.run(stream.append('a'));
-    const options = (value: string): object => (value === 'e' ? { ifVersion: topic.partitions[0]!.tail } : {});
-    await world.run(Promise.all([...'bcdefg'].map((value) => stream.append(value, options(value)))));
-    expect(sent()).toEqual(['a', 'bcd', 'e', 'fg']);
+    const calls = [...'abcdef'].map((value) => orders.append({ value, key: value === 'd' ? 's' : undefined }));
+    await world.run(Promise.all(calls));
+    expect(sent()).toEqual(['abc', 'd', 'ef']);
   });
 
   test('stay within the size limit, which one call exceeds alone', async () => {
@@ -168,6 +167,15 @@ describe('a merged batch', () => {
     onValue('c', () => codes.shift());
     expect(await world.run(Promise.all(start('bc')))).toEqual(['CONNECTION unknown', 'CONNECTION unknown']);
     expect(sent()).toEqual(['bc', 'bc', 'bc']);
+  });
+
+  test.each([
+    ['unknown', 'CONNECTION'],
+    ['none', 'TIMEOUT'],
+  ] as const)('that cannot be sent again after a refusal with the outcome %s names no stream', (outcome, code) => {
+    const error = errorOfPart(new LogError('FORBIDDEN', 'Stream "ann".', { outcome, details: { records: '1' } }));
+    expect(error).toMatchObject({ code, outcome, message: expect.stringContaining('FORBIDDEN') });
+    expect([error.details, error.cause, error.message.includes('ann"')]).toEqual([{}, undefined, false]);
   });
 
   test('gives each call one time limit, also if it is taken apart late', async () => {

@@ -79,7 +79,7 @@ describe.each([false, true])('concurrent jobs on a topic with streams: %s', (str
     const expected = await observe(streams, jobs, false);
     expect(lists()).toBe(0);
     expect(await observe(streams, jobs, true)).toEqual(expected);
-    expect(lists()).toBe(1);
+    expect(lists()).toBe(streams && jobs.every(({ key }) => key !== undefined) ? 0 : 1);
   });
 
   test('get their first answers after a lost response', async () => {
@@ -149,6 +149,29 @@ describe('concurrent appends to streams', () => {
     await mails.stream('kept').append('last', { ifVersion: acks[1]!.offset!, close: true });
     const records = await listOf(mails.stream('kept').read());
     expect(records.map((record) => record.value)).toEqual(['kept', 'more', 'last']);
+  });
+
+  type Mails = Awaited<ReturnType<typeof setUp>>['mails'];
+  test.each<[string, (mails: Mails, key: string) => Promise<unknown>]>([
+    ['stream.append()', (mails, key) => mails.stream(key).append(value)],
+    ['append()', (mails, key) => mails.append({ key, value })],
+    ['enqueue() with a key', (mails, key) => mails.enqueue({ key, value })],
+    ['enqueue() with a name and options', (mails, name) => mails.enqueue({ name, priority: 1, value })],
+  ])('with %s succeed beside a closed stream although their responses are lost', async (_, call) => {
+    const { mails } = await setUp(true);
+    await mails.stream('closed').append(value, { close: true });
+    const { append } = Connection.prototype;
+    const sent = new Set<Uint8Array>();
+    const spy = vi.spyOn(Connection.prototype, 'append').mockImplementation(function (this: Connection, ...args) {
+      const [message, batch, handler] = args;
+      const lose = (): void => handler.onNack(new LogError('CONNECTION', undefined, { outcome: 'unknown' }));
+      append.call(this, message, batch, sent.has(batch) ? handler : { onAck: lose, onNack: lose });
+      sent.add(batch);
+    });
+    onTestFinished(() => spy.mockRestore());
+    const [first, closed, last] = await Promise.all(['a', 'closed', 'b'].map((key) => outcomeOf(call(mails, key))));
+    expect([first, closed === 'ok', last]).toEqual(['ok', false, 'ok']);
+    expect((await mails.tail()).offset).toBe(5);
   });
 
   test('each need their own permission', async () => {

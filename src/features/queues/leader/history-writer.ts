@@ -28,7 +28,7 @@ interface Write {
   readonly before: number;
 }
 
-/** How long rows are collected for one write. No reader waits for this, because the leader serves pending rows. */
+/** How long rows are collected for one write. Results do not wait for this, but lists and exports do, in flush(). */
 const LINGER_MS = 50;
 /** A write costs two replication rounds, so a queue that has just filled one with this many jobs collects longer. */
 const BUSY_RECORDS = 50;
