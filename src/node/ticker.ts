@@ -109,7 +109,9 @@ export class Ticker {
     this.#lastMs = nowMs;
     if (missed < this.#budgetTicks) {
       this.#events.onTick();
-      const idleTicks = Math.min(this.#events.idleTicks(), Math.floor(SLEEP_MS_MAX / this.#tickMs) - 1);
+      // A sleep would hide a part of the next delay, from which a busy node decides to shed load.
+      const idleTicksMax = missed > 0 ? 0 : Math.floor(SLEEP_MS_MAX / this.#tickMs) - 1;
+      const idleTicks = Math.min(this.#events.idleTicks(), idleTicksMax);
       if (this.#timer !== undefined) this.#setPeriod(1 + Math.max(0, idleTicks));
       return;
     }

@@ -68,6 +68,15 @@ describe('a sleeping ticker', () => {
     expect([stalls, delaysMs]).toEqual([[100], [0, 1_000]]);
   });
 
+  test('stays awake after a late tick, so that it sees the whole of the next delay', async () => {
+    const { time, state, ranAtMs, delaysMs } = started(3);
+    await time.advance(15);
+    state.skewMs = 30;
+    await time.advance(85);
+    expect(ranAtMs).toEqual([10, 50, 60, 100]);
+    expect(delaysMs).toEqual([0, 30, 0, 0]);
+  });
+
   test('stays stopped', async () => {
     const { time, ticker } = started(3);
     await time.advance(15);
