@@ -42,7 +42,7 @@ function delayRow(label: string, figure: string): Row {
 
 export const PLAN: readonly Step[] = [
   own('queues', 135, 'peers --only bullmq --seconds 1'),
-  own('queues', 180, 'peers --only pg-boss --seconds 1'),
+  own('queues', 260, 'peers --only pg-boss --seconds 3'),
   own(
     'delays',
     135,
