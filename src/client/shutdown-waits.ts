@@ -47,13 +47,11 @@ export class ShutdownWaits {
   wait(shutdown: Shutdown): Promise<void> {
     const work = shutdown.work();
     if (this.#platform.omitsStacks === true || work.length === 0) return shutdown.ended;
-    if (!canSeeAwaiters()) {
-      const what = 'the work in flight. In this runtime, a loop or handler must not await its own shutdown';
-      return warnIfSlow(this.#platform, what, shutdown.ended);
-    }
     const loops = new Set(work.filter((each) => each instanceof LoopSite && each.isDistinct));
     const call: Call = { ended: shutdown.ended, loops, own: [], peers: new Set() };
-    const result: Promise<void> = this.#watch(shutdown, call).catch((error: unknown) => {
+    const what = 'the work in flight. In this runtime, a loop or handler must not await its own shutdown';
+    const watched = canSeeAwaiters() ? this.#watch(shutdown, call) : warnIfSlow(this.#platform, what, shutdown.ended);
+    const result: Promise<void> = watched.catch((error: unknown) => {
       if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
       throw error;
     });

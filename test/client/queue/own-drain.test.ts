@@ -196,9 +196,10 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
 });
 
 test.each([
-  ['is an unhandled rejection of the only call', 1],
-  ['is a warning if there are several calls, of which the application may handle only one', 2],
-])('a failure of client.drain() %s', async (_, calls) => {
+  ['is an unhandled rejection of the only call', 1, true],
+  ['is an unhandled rejection in an engine without call sites too', 1, false],
+  ['is a warning if there are several calls, of which the application may handle only one', 2, true],
+])('a failure of client.drain() %s', async (_, calls, hasCallSites) => {
   const { client, queue } = await scene('a');
   using warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const unhandled: unknown[] = [];
@@ -211,8 +212,10 @@ test.each([
   await sleep(1_000);
   const caught: unknown[] = [];
   if (calls === 2) client.drain().catch((error) => caught.push(error));
+  if (!hasCallSites) vi.stubGlobal('Error', function OtherError() {});
   // Such as a listener of SIGTERM.
   void client.drain();
+  vi.unstubAllGlobals();
   await sleep(5_000);
   const warnings = warn.mock.calls.filter(([text]) => String(text).includes('drain() failed'));
   expect([unhandled.length, caught.length, warnings.length]).toEqual(calls === 1 ? [1, 0, 0] : [0, 1, 1]);
