@@ -214,7 +214,12 @@ function start(host: ScheduleHost, name: string, runner: Runner): Schedule {
     return runner.pause();
   };
   const workInFlight = (): readonly Work[] => [runner.handler ?? 'other'];
-  const stop = (): Promise<void> => host.shutdowns.wait({ ended: end(), work: workInFlight });
+  // A handler continues after it has awaited stop(), so the client must stay open until its run is recorded.
+  const keepOpen = async (): Promise<void> => {
+    host.onScheduleOpened(schedule);
+    void runner.pause().then(() => host.onScheduleClosed(schedule));
+  };
+  const stop = (): Promise<void> => host.shutdowns.wait({ ended: end(), work: workInFlight, flush: keepOpen });
   const abort = (): void => {
     void end();
     runner.abort();

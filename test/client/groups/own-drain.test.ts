@@ -196,11 +196,12 @@ test('client.drain() in the loop flushes the producers', async () => {
   }
 });
 
-test.each(['stop', 'drain'])('the handler of a schedule may await %s(), and its run counts', async (call) => {
+test.each(['stop', 'drain', 'both'])('the handler of a schedule may await %s, and its run counts', async (call) => {
   const client = connect();
   let hasEnded = false;
   const schedule = await client.schedule(call, { everyMs: 1_000 }, async () => {
-    await (call === 'stop' ? schedule.stop() : client.drain());
+    if (call !== 'drain') await schedule.stop();
+    if (call !== 'stop') await client.drain();
     hasEnded = true;
   });
   await eventually(() => hasEnded, { what: 'the end of the handler' });
