@@ -24,8 +24,10 @@ export async function warnIfRepeated(
   covered.set(requests, places);
   if (places.has(place)) return;
   places.add(place);
+  // open() throws for an id that leaves no room for the name of its history.
+  const check = async (): Promise<boolean> => hasCompleted(open(historyStreamOf(queue, id)), platform.clock.nowMs());
   // If the history cannot be read, the next such job is checked.
-  if (!(await hasCompleted(open(historyStreamOf(queue, id)), platform.clock.nowMs()).catch(() => false))) {
+  if (!(await check().catch(() => false))) {
     places.delete(place);
     return;
   }

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Job, utf8 } from '../../../src/client/index.ts';
 import { ClientStream } from '../../../src/client/stream/stream.ts';
-import { historyStreamOf } from '../../../src/protocol/index.ts';
+import { historyStreamOf, ORIGIN_HEADER, STREAM_NAME_BYTES_MAX } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
 const QUEUE = { topic: 'orders', name: 'ship', steps: true, history: true } as const;
@@ -22,6 +22,7 @@ async function setUp() {
   const charged: string[] = [];
   return {
     admin: client.admin,
+    orders,
     charged,
     warnings: () => write.mock.calls.map(([line]) => String(line)).filter((line) => line.includes('skips its steps')),
     async work(afterStep: (job: Job<string, string>) => unknown = () => undefined): Promise<void> {
@@ -63,6 +64,20 @@ test('a redriven job resumes without a warning', async () => {
   expect(await admin.redriveQueue('orders', 'ship')).toBe(2);
   await work();
   expect([charged.toSorted(), warnings()]).toEqual([['a', 'b'], []]);
+});
+
+test('a job whose id is too long for a history causes no unhandled rejection', async () => {
+  const { admin, orders, charged, work } = await setUp();
+  const unhandled: unknown[] = [];
+  const note = (error: unknown): void => void unhandled.push(error);
+  process.on('unhandledRejection', note);
+  onTestFinished(() => void process.off('unhandledRejection', note));
+  const id = '1-0-'.padEnd(STREAM_NAME_BYTES_MAX - 'ship/'.length, '1');
+  await orders.append({ value: 'c', headers: { [ORIGIN_HEADER]: id } });
+  await work((job) => job.reject('no address'));
+  await admin.redriveQueue('orders', 'ship');
+  await work();
+  expect([charged.toSorted(), unhandled]).toEqual([['a', 'b', 'c'], []]);
 });
 
 test('a slow check neither delays the job nor takes its completion for an earlier one', async () => {
