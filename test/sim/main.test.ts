@@ -52,6 +52,6 @@ describe('npm run sim', () => {
 
   test('records the run with --ledger', () => {
     sim('--ledger');
-    expect(JSON.parse(readFileSync(ledger, 'utf8'))).toMatchObject({ from: 1, seeds: 1, failures: 0 });
+    expect(JSON.parse(readFileSync(ledger, 'utf8'))).toMatchObject({ from: 1, seeds: 1, failedSeeds: [] });
   });
 });
