@@ -400,6 +400,7 @@ export const PARTS = {
     stalled: [9, 'JobRange[]?'], // the taken jobs whose previous delivery ended with a lost lease
     mayLead: [10, 'flag?'], // the worker may prefetch for two round trips: retries are prefetched, and no rate applies
     needsHandler: [11, 'flag?'], // a waiting job cannot be prefetched, so the worker must let a handler become free
+    prefetched: [12, 'u32?'], // how many of the last jobs are prefetched, and use no delivery if the worker dies
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {

@@ -60,7 +60,7 @@ export class HeldJob {
   hasNewStep = false;
   /** Whether the previous delivery ended with a lost lease. */
   isStalled = false;
-  /** Whether the job was requested without a free handler. Any other one uses a delivery if the worker dies. */
+  /** Whether the leader has sent the job as prefetched. Any other one may use a delivery if the worker dies. */
   isPrefetched = false;
   /** Whether a handler occupies a slot of a worker for this job. */
   hasSlot = false;

@@ -462,6 +462,7 @@ export class PartitionJobs implements JobHolder {
     const source = { topicId, partition, timelines };
     const receivedMs = platform.clock.monotonicMs();
     const clockOffsetMs = nowMs - receivedMs;
+    const starting = taken.reduce((sum, { first, last }) => sum + last - first + 1, 0) - (body.prefetched ?? 0);
     const jobs: HeldJob[] = [];
     for (const batch of splitBatches(payload)) {
       verifyBatch(batch, platform.crc32c);
@@ -472,7 +473,7 @@ export class PartitionJobs implements JobHolder {
         const { grant, deliveries } = range;
         const job = new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem });
         job.isStalled = stalled?.some((one) => isIn(job, one)) === true;
-        job.isPrefetched = jobs.length >= options.recordsMax - options.ahead;
+        job.isPrefetched = jobs.length >= starting;
         jobs.push(job);
       }
     }

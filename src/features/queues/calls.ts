@@ -323,6 +323,7 @@ const ROWS = {
       stalled: 'jobRange[]?',
       mayLead: 'flag?',
       needsHandler: 'flag?',
+      prefetched: 'count?',
     },
     isRepeatable: false,
   },

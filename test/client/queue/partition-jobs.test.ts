@@ -163,3 +163,11 @@ test('requests are numbered, and a late response does not restart a job that was
   expect(requests.map(({ body }) => body.sequence)).toEqual([1, 2, 3, 4]);
   jobs.stop(new LogError('CLOSED'));
 });
+
+test('a resent job does not pass for prefetched because its request had no free handler', async () => {
+  const { world, requests, received, jobs } = await withRequest();
+  void jobs.ask({ slots: 5, ahead: 5, waits: false });
+  requests[1]!.answer('the job');
+  await world.settle();
+  expect(received).toMatchObject([{ isPrefetched: false }]);
+});

@@ -1,5 +1,8 @@
 /** Which jobs a leader sends to a worker without a free handler, and what it advises that worker. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { JobsLevel } from '../../../src/features/queues/jobs-level.ts';
+import type { SimCluster } from '../../broker/support/sim-cluster.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 import { A, B, take, withQueue } from './workers.ts';
 
 describe.each([{}, { share: 'key' as const }])('with the settings %j', (settings) => {
@@ -26,4 +29,30 @@ describe.each([{}, { share: 'key' as const }])('with the settings %j', (settings
     const free = await cluster.wait(take(cluster, B, { max: 2, held }));
     expect([free.values.includes('m0'), free.needsHandler]).toEqual([true, undefined]);
   });
+});
+
+/** The whole response to a request without a free handler, which lists no job. */
+function prefetch(cluster: SimCluster, on: string) {
+  const request = { topic: { name: 'mails' }, partition: 0, queue: 'send', worker: A, held: [], settle: [] };
+  const demand = { recordsMax: 4, ahead: 4, bytesMax: 1_000, waitMs: 0, isLeaving: false, mayResend: true };
+  return cluster.wait(cluster.broker(on).take({ ...request, ...demand }));
+}
+
+test.each(['n1', 'n2'])('a response from %s counts its prefetched jobs, without the resent ones', async (on) => {
+  const cluster = await withQueue(10);
+  await cluster.wait(take(cluster, A, { max: 1 }));
+  const { taken, prefetched } = await prefetch(cluster, on);
+  expect([taken.map(({ last }) => last), prefetched]).toEqual([[0, 3], 3]);
+});
+
+test('below level 7, where every loss counts, workers get no lead time and prefetch no retry', async () => {
+  foundClustersAt(0);
+  // The queue dates from 0.2.0.
+  const raise = vi.spyOn(JobsLevel.prototype, 'raiseForFirstQueue').mockResolvedValue();
+  onTestFinished(() => raise.mockRestore());
+  const cluster = await withQueue(3, { maxDeliveries: 5 });
+  const { taken } = await cluster.wait(take(cluster, A, { max: 1 }));
+  await cluster.wait(take(cluster, A, { max: 0, settle: [{ ...taken[0]!, how: 'retry', delayMs: 0 }] }));
+  const answer = await prefetch(cluster, 'n1');
+  expect([answer.taken, answer.mayLead]).toMatchObject([[{ first: 1, last: 2 }], undefined]);
 });

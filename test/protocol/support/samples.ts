@@ -732,6 +732,14 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       body: { kind: 'taken', taken: [], notHeld: [], holdMs: 1_000, topicId: 7, mayLead: true, needsHandler: true },
     },
   },
+  {
+    name: 'taken with prefetched jobs',
+    message: {
+      kind: 'response',
+      requestId: 30,
+      body: { kind: 'taken', taken: [], notHeld: [], holdMs: 1_000, topicId: 7, prefetched: 2 },
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

@@ -56,6 +56,8 @@ export interface Capacity extends JobDemand {
 export interface Dispatched {
   readonly taken: readonly TakenRange[];
   readonly batches: readonly Uint8Array[];
+  /** How many of the last jobs have no free handler. Absent if none. */
+  readonly prefetched?: number | undefined;
 }
 
 /** A request that waits for jobs. */
@@ -523,10 +525,11 @@ export class Dispatcher {
       taken = outcome.ranges.map((range) => ({ ...range, grant }));
       // A job that was replaced while it ran is refused, and would be chosen again until the next tick.
       if (countOf(taken) < countOf(ranges)) this.#log.inBackground(this.marked.dropReplaced());
-      worker.addPrefetched(offsetsOf(taken).slice(freeHandlers), grant, this.#context.time.nowMs);
+      const prefetched = offsetsOf(taken).slice(freeHandlers);
+      worker.addPrefetched(prefetched, grant, this.#context.time.nowMs);
       const isAll = !isEarly && countOf(taken) === countOf(found.ranges);
       const { batches } = isAll ? found : await readInOrder(this.#reader, taken, Number.POSITIVE_INFINITY);
-      return { batches, taken };
+      return { batches, taken, ...(prefetched.length > 0 && { prefetched: prefetched.length }) };
     } finally {
       this.#reserved -= countOf(chosen);
       worker.finishDispatch(countOf(chosen), countOf(taken));
@@ -646,6 +649,8 @@ export class Dispatcher {
   /** Whether the job may go to a worker without a free handler. Only the first loss of such a job goes uncounted. */
   #mayPrefetch(offset: number, settings: CatalogQueue): boolean {
     const record = this.#log.state?.find(offset);
+    // Below feature level 7 every loss is counted, so retries wait for a free handler.
+    if (record !== undefined && !this.#context.jobsLevel.isReached) return false;
     return (record?.losses ?? 0) === 0 && !this.#isLastChance(offset, settings, record);
   }
 

@@ -53,7 +53,7 @@ import { adjustCommand, notCompleted, SETTLEMENT_LABELS, type SettleCommand, set
 import { droppedJobs, revokedJobs, type Worker } from './worker.ts';
 
 export interface TakeAnswer extends Dispatched {
-  /** Whether the worker may prefetch for whole round trips. Jobs that wait at a worker would exceed a rate later. */
+  /** Whether the worker may prefetch for whole round trips. */
   readonly mayLead?: boolean | undefined;
   /** Whether the worker must stop prefetching, because a job waits for a free handler. */
   readonly needsHandler?: boolean | undefined;
@@ -288,9 +288,18 @@ export class QueueLeader {
       holdMs,
       ...(this.#log.hasHistory && { hasHistory: true }),
       ...(stalled && { stalled }),
-      ...((settings.ratePerSecond ?? settings.ratePerKey) === undefined && { mayLead: true }),
+      ...(dispatched.prefetched !== undefined && { prefetched: dispatched.prefetched }),
+      ...(this.#mayLead(settings) && { mayLead: true }),
       ...(worker.needsHandler && { needsHandler: true }),
     };
+  }
+
+  /**
+   * Jobs that wait at a worker would exceed a rate later. Below feature level 7, the worker's death would cost each of
+   * them a delivery.
+   */
+  #mayLead({ ratePerSecond, ratePerKey }: CatalogQueue): boolean {
+    return (ratePerSecond ?? ratePerKey) === undefined && this.#context.jobsLevel.isReached;
   }
 
   #mayDefer({ mayDefer, waitMs, settle, isLeaving, recordsMax, ahead = 0 }: TakeRequest): boolean {
