@@ -30,6 +30,8 @@ const FRAMES_MAX = 100;
 
 /** How many loops of each function have ended, in all clients. */
 const endedLoops = new Map<string, number>();
+/** How many loops of each function are still in their body, although no shutdown waits for them. */
+const detachedLoops = new Map<string, number>();
 const handlerNames = new WeakMap<RunningHandler, string>();
 let namedHandlers = 0;
 
@@ -48,7 +50,8 @@ export class LoopSite {
   /** The ended loops of the function that are not concurrent with this one. */
   #unrelated = 0;
   #isEnded = false;
-  /** Set once the function is seen to await a shutdown. */
+  #isDetached = false;
+  /** Set once a shutdown has resolved early because the function awaited it. */
   awaitsShutdown = false;
 
   /** Notes the call of `[Symbol.asyncIterator]()`. */
@@ -77,9 +80,20 @@ export class LoopSite {
     return this.#ended === this.#unrelated;
   }
 
-  /** An `await` above the loop belongs to another call of the function, such as one that replaces this loop. */
+  /**
+   * An `await` above the loop belongs to another call of the function, such as one that replaces this loop. Any `await`
+   * may belong to a detached loop.
+   */
   isAmong(awaiters: Awaiters): boolean {
-    return this.#isForAwait === true && isAfter(awaiters.get(this.#function) ?? [0, 0], this.#start);
+    if (this.#isForAwait !== true || detachedLoops.get(this.#function)) return false;
+    return isAfter(awaiters.get(this.#function) ?? [0, 0], this.#start);
+  }
+
+  /** Notes that no shutdown waits for this loop from now on. */
+  detach(): void {
+    if (this.#isEnded || this.#isForAwait !== true) return;
+    this.#isDetached = true;
+    count(detachedLoops, this.#function, 1);
   }
 
   /** Notes that the function may continue after the loop from now on. */
@@ -87,7 +101,8 @@ export class LoopSite {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#unrelated += 1;
-    endedLoops.set(this.#function, this.#ended + 1);
+    count(endedLoops, this.#function, 1);
+    if (this.#isDetached) count(detachedLoops, this.#function, -1);
   }
 }
 
@@ -112,6 +127,10 @@ export function currentAwaiters(): Awaiters {
 
 export function canSeeAwaiters(): boolean {
   return captureFrames().length > 0;
+}
+
+function count(counts: Map<string, number>, key: string, change: number): void {
+  counts.set(key, (counts.get(key) ?? 0) + change);
 }
 
 function functionOf(frame: Frame): string {

@@ -92,7 +92,6 @@ export class ShutdownWaits {
       return each !== 'other' && awaiters.has(nameHandler(each));
     });
     if (call.own.length === 0) return false;
-    for (const each of call.own) if (each instanceof LoopSite) each.awaitsShutdown = true;
     const blocked = new Set(call.peers);
     for (const { ended, own } of this.#calls) {
       // One loop may await several shutdowns, so only calls of the same one stand for further loops that look alike.
@@ -100,6 +99,7 @@ export class ShutdownWaits {
       if (awaiting !== undefined) blocked.add(awaiting);
     }
     if (!work.every((each) => blocked.has(each))) return false;
+    for (const each of call.own) if (each instanceof LoopSite) each.awaitsShutdown = true;
     const handlers = new Set([...blocked].filter((each) => !(each instanceof LoopSite)));
     for (const other of this.#calls) other.peers = other.ended === call.ended ? blocked : handlers;
     return true;

@@ -197,6 +197,7 @@ export class JobLoop<V, K> implements OpenSubscription {
     } finally {
       this.#grace?.cancel();
       this.#idleChecks?.cancel();
+      this.#site.detach();
       this.#offSignal?.();
       this.#host.onSubscriptionClosed(this);
     }

@@ -72,6 +72,31 @@ describe('a loop that awaits client.drain()', () => {
   });
 });
 
+test.each(['in its body', 'in the background'])(
+  'a loop that settles its job and awaits client.drain() waits for the job that its twin runs %s',
+  async (where) => {
+    const { client, queue, counts } = await scene('ab');
+    let begun = 0;
+    async function consume(isSlow: boolean): Promise<unknown> {
+      for await (const job of queue.jobs({ inHand: 1 })) {
+        begun += 1;
+        await eventually(() => begun === 2, { what: 'both jobs' });
+        if (isSlow) {
+          const done = sleep(20_000).then(() => job.ack());
+          await (where === 'in its body' ? done : sleep(3_000));
+          continue;
+        }
+        await job.ack();
+        await client.drain();
+        return await counts();
+      }
+      return undefined;
+    }
+    const [seen] = await Promise.all([consume(false), consume(true)]);
+    expect(seen).toEqual({ held: 0, waiting: 0 });
+  },
+);
+
 describe('client.drain() waits for long jobs in the background', () => {
   const start = (job: Mail): void => void sleep(job.value === 'a' ? 1_000 : 20_000).then(() => job.ack());
 
