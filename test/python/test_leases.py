@@ -40,6 +40,25 @@ def test_a_disconnected_worker_sets_lost_and_retries_only_if_the_handler_has_not
     assert [job.deliveries for job in jobs] == ([1, 2] if is_noticed else [1])
 
 
+@pytest.mark.parametrize("is_noticed", [True, False])
+def test_a_renewal_clears_lost_unless_the_handler_has_noticed(client, monkeypatch, is_noticed):
+    topic = create_queue(client, holdMs=600_000)
+    client.enqueue(topic, 1)
+    monkeypatch.setattr("logdrive._worker._LEASE_FRACTION", 0)
+    seen = []
+
+    def handle(job):
+        if job.deliveries == 1:
+            eventually(lambda: job.lost.is_set() if is_noticed else is_lost(job))
+            monkeypatch.setattr("logdrive._worker._LEASE_FRACTION", 0.9)
+            eventually(lambda: not job.lost.is_overdue and is_lost(job) == is_noticed)
+        seen.append((job.deliveries, job.lost.is_set()))
+
+    with working(client, topic, handle):
+        eventually(lambda: seen and is_settled(client, topic))
+    assert seen == ([(1, True), (2, False)] if is_noticed else [(1, False)])
+
+
 def test_an_overdue_lease_does_not_cancel_a_returned_future(client, monkeypatch):
     topic = create_queue(client, holdMs=600_000)
     client.enqueue(topic, 1)

@@ -67,13 +67,20 @@ class Lost(threading.Event):
     was_seen = False
     #: False while the lease is only overdue, so that the job may still complete.
     is_final = False
+    is_overdue = False
 
     def set(self) -> None:
         self.is_final = True
         super().set()
 
-    def set_overdue(self) -> None:
-        super().set()
+    def set_overdue(self, is_overdue: bool) -> None:
+        """A renewal clears the event, unless the handler has noticed it or the job is lost for another reason."""
+        if not (is_overdue or self.was_seen or self.is_final):
+            super().clear()
+        # Another thread may have set either flag meanwhile.
+        if is_overdue or self.was_seen or self.is_final:
+            super().set()
+        self.is_overdue = is_overdue
 
     def is_set(self) -> bool:
         return self._note(super().is_set())

@@ -58,7 +58,7 @@ class _Running:
     #: The settlement of a job that has timed out, and is kept until its handler ends.
     timeout: Json | None = None
     #: The lease has run out during a request. The job may still complete, unless its handler has noticed that.
-    is_overdue: bool = False
+    was_overdue: bool = False
 
 
 class Worker:
@@ -147,9 +147,10 @@ class Worker:
         """Tell the handlers whose lease has run out. Another thread may call this while a request is in flight."""
         now = time.monotonic()
         for running in self._running.copy().values():
-            if max(running.lease_end, running.first_lease_end) <= now and not running.is_overdue:
-                running.is_overdue = True
-                running.job.lost.set_overdue()
+            is_overdue = max(running.lease_end, running.first_lease_end) <= now
+            if is_overdue != running.job.lost.is_overdue:
+                running.was_overdue = True
+                running.job.lost.set_overdue(is_overdue)
 
     @property
     def _free_slots(self) -> int:
@@ -256,7 +257,7 @@ class Worker:
             if OMISSION_CAUSE in settlement:
                 self._warn_of_omission(job, settlement.pop(OMISSION_CAUSE))
             running = self._running.pop(lease := _lease_of(job), None)
-            if running and running.is_overdue and job.lost.was_seen and running.timeout is None:
+            if running and running.was_overdue and job.lost.was_seen and running.timeout is None:
                 logger.warning("The lease of job %s of %s could not be renewed.", job.id, self._topic)
                 self._takes.settlements[lease] = dict(_LEASE_EXPIRED)
                 self._listeners.report("on_lost", job)
