@@ -458,6 +458,7 @@ export class TakenJobs<V, K> {
       this.#converting -= 1;
       // The job's wait starts now, because it could not run before the conversion.
       held.receivedMs = this.#host.platform.clock.monotonicMs();
+      this.#schedule();
     }
   }
 

@@ -19,9 +19,9 @@ async function scene(jobs: number, options: QueueOptions = {}) {
   for (let first = 0; first < jobs; first += 100) {
     await near.enqueue(Array.from({ length: Math.min(100, jobs - first) }, (_, at) => ({ value: first + at })));
   }
-  const distant = (roundTripMs = ROUND_TRIP_MS) => {
+  const distant = (roundTripMs = ROUND_TRIP_MS, codec = json<number>()) => {
     const { client, ...network } = distantClient(broker, roundTripMs);
-    return { ...network, queue: client.topic('mails', json<number>()).queue('mails') };
+    return { ...network, queue: client.topic('mails', codec).queue('mails') };
   };
   const leased = async (): Promise<number> => (await near.counts()).running;
   return { near, distant, leased };
@@ -164,6 +164,22 @@ describe('a distant worker', () => {
     expect(waitsMs.length).toBeGreaterThan(0);
     // A round trip includes the node's time, and a timer fires at the next whole millisecond.
     expect(Math.max(...waitsMs)).toBeLessThanOrEqual(Math.min(500, 50 + 3 * ms) + 5);
+  });
+
+  test('returns jobs in time after an asynchronous conversion', async () => {
+    const { distant } = await scene(100);
+    const { queue, sent } = distant(2, { ...json<number>(), convertValue: (value) => sleep(5, value) });
+    let hungMs = 0;
+    // The first job shows that the handler is fast, so the second one comes with prefetched jobs.
+    const handle = async ({ value }: Job<number, unknown>): Promise<void> => {
+      if (value === 0) return;
+      hungMs = performance.now();
+      await never();
+    };
+    queue.work(handle, { concurrency: 1 });
+    await sleep(1_000);
+    const returned = sent.find(({ message }) => JSON.stringify(message).includes('"return"'));
+    expect(returned!.timeMs - hungMs).toBeLessThanOrEqual(50 + 3 * 2 + 5);
   });
 
   test.each([ROUND_TRIP_MS, 150])('costs its unstarted jobs no delivery if it dies, %i ms away', async (ms) => {
