@@ -198,8 +198,12 @@ export class Connection {
         this.#send(0, { kind: 'request', requestId, body: isLegacy ? { ...body, isLegacy } : body });
       } catch (error) {
         this.#takeRequest(requestId);
-        const { code, message } = error as LogError;
-        reject(code === 'UNSUPPORTED' ? new LogError(code, `Node ${this.nodeId}: ${message}`) : (error as LogError));
+        const { code, message, details } = error as LogError;
+        reject(
+          code === 'UNSUPPORTED'
+            ? new LogError(code, `Node ${this.nodeId}: ${message}`, { details })
+            : (error as LogError),
+        );
       }
     });
   }
