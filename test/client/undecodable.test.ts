@@ -11,6 +11,7 @@ import {
   type Subscription,
   utf8,
 } from '../../src/client/index.ts';
+import { TimeSlicer } from '../../src/client/time-slicer.ts';
 import { ClientTopic } from '../../src/client/topic.ts';
 import { eventually } from '../support/eventually.ts';
 import { connect, shareBroker } from './support/shared-broker.ts';
@@ -137,6 +138,27 @@ test('concurrent calls of next() get the remaining records in order', async () =
   const records = topic.subscribe({ onUndecodable: 'skip' })[Symbol.asyncIterator]();
   const results = await Promise.all([records.next(), records.next(), records.next()]);
   expect(results.map(({ value }) => value.value)).toEqual([1, 2, 3]);
+});
+
+test.each([0, 1, 2, 3, 4, 5])('concurrent calls stay in order if the time slice ends at check %i', async (checks) => {
+  const { topic } = await scene([['1', '{', '2', '{', '3', '4']]);
+  const subscription = topic.subscribe({ onUndecodable: 'skip' });
+  let checked = 0;
+  using _ = vi.spyOn(TimeSlicer.prototype, 'next').mockImplementation(function (this: TimeSlicer) {
+    this.steps = 4;
+    return checked++ === checks ? sleep(1) : undefined;
+  });
+  const records = subscription[Symbol.asyncIterator]();
+  const first = await records.next();
+  const results = await Promise.all([first, records.next(), records.next(), records.next()]);
+  expect(results.map(({ value }) => value.value)).toEqual([1, 2, 3, 4]);
+});
+
+test('concurrent calls of next() get the remaining batches in order', async () => {
+  const { topic, parkIn } = await scene([['{'], ['1'], ['['], ['2'], ['3']]);
+  const batches = topic.subscribe({ onUndecodable: { parkIn } }).batches()[Symbol.asyncIterator]();
+  const results = await Promise.all([batches.next(), batches.next(), batches.next()]);
+  expect(results.map(({ value }) => value.records[0].value)).toEqual([1, 2, 3]);
 });
 
 test('a record at the size limit is parked without its origin', async () => {

@@ -84,7 +84,7 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
     const taken = this.#taken;
     if (taken === undefined || this.#at >= this.#end || !this.#subscription.isCurrent(taken)) return this.#nextLater();
     const result = this.#deliver(taken);
-    return 'done' in result ? Promise.resolve(result) : result.then((later) => later ?? this.#nextLater());
+    return 'done' in result ? Promise.resolve(result) : result.then((later) => later ?? this.#next());
   }
 
   /** Called when the application leaves the loop. */
@@ -135,6 +135,8 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
     if (passOver === undefined) throw error;
     await passOver({ record, error }, taken.reader.partition, isWanted);
     if (isWanted()) this.#advance(taken, record.offset);
+    // A long run of skipped records must not block the event loop. Yielding here keeps later calls behind this one.
+    await this.#subscription.slicer.next();
   }
 
   /** Called just before the application receives this record. */
@@ -154,13 +156,10 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
 
   async #nextLater(): Promise<IteratorResult<LogRecord<V, K>>> {
     const subscription = this.#subscription;
-    for (let mayPause = true; ; ) {
-      if (mayPause) {
-        this.#pause ??= subscription.slicer.next();
-        if (this.#pause !== undefined) await this.#pause;
-        this.#pause = undefined;
-      }
-      mayPause = false;
+    this.#pause ??= subscription.slicer.next();
+    if (this.#pause !== undefined) await this.#pause;
+    this.#pause = undefined;
+    for (;;) {
       while (this.#conversion !== undefined) await this.#conversion;
       const taken = this.#taken;
       const hasMore = taken !== undefined && this.#at < this.#records.length && !isDiscarded(taken);
@@ -168,8 +167,6 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
         this.#end = Math.min(this.#records.length, this.#at + subscription.slicer.steps);
         const result = await this.#deliver(taken);
         if (result !== undefined) return result;
-        // A long run of skipped records must not block the event loop.
-        mayPause = true;
         continue;
       }
       if (!hasMore) {
@@ -218,20 +215,26 @@ export function batchIterator<V, K>(
   decode: (taken: Taken) => RecordBatch<V, K> | Promise<RecordBatch<V, K>>,
   onDelivery?: (taken: Taken, batch: RecordBatch<V, K>) => void,
 ): AsyncIterator<RecordBatch<V, K>> {
+  // Later calls queue behind a batch that is being decoded: if all its records are skipped, its call takes the next.
+  let decoding: Promise<unknown> | undefined;
   return {
     async next() {
       await subscription.slicer.next();
       for (;;) {
+        while (decoding !== undefined) await decoding;
         const taken = subscription.takeNow();
         if (taken !== undefined) {
           let batch: RecordBatch<V, K>;
           try {
             const decoded = decode(taken);
+            if (isPromise(decoded)) decoding = decoded.catch(noop);
             batch = isPromise(decoded) ? await decoded : decoded;
             if (isDiscarded(taken)) continue;
           } catch (error) {
             subscription.fail(asLogError(error));
             throw error;
+          } finally {
+            decoding = undefined;
           }
           onDelivery?.(taken, batch);
           taken.reader.delivered(taken.batch, taken.batch.nextOffset);
