@@ -133,7 +133,7 @@ describe.each([1, 3] as const)('with %i nodes', (nodes) => {
     expect(await workSlowly(broker)).toEqual(['free']);
   });
 
-  test.each(['redriven', 'new'])('idle() knows that a redriven job is unordered: the %s job fails', async (failing) => {
+  test.each(['redriven', 'new'])('idle() knows that a redriven job goes first: the %s job fails', async (failing) => {
     const { broker, client, orders, queue } = await scene({ order: 'key', backoffMs: [DAY_MS] });
     await orders.append({ key: 'k', value: 'redriven' });
     const rejecting = queue.work((job) => job.reject('broken'));
@@ -146,7 +146,7 @@ describe.each([1, 3] as const)('with %i nodes', (nodes) => {
     await broker.idle();
     await retrying.drain();
     await (failing === 'new' ? redrive() : append());
-    expect(await workSlowly(broker)).toEqual([failing === 'new' ? 'redriven' : 'new']);
+    expect(await workSlowly(broker)).toEqual(failing === 'new' ? ['redriven'] : []);
   });
 
   test('advance() stops at the retries of a scheduled run, and at a requested run', async () => {
