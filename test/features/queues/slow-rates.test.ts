@@ -95,7 +95,8 @@ test.each(['ratePerSecond', 'ratePerKey'])(
     const chats = broker.client().topic('chats', utf8);
     await chats.enqueue(Array.from({ length: 5 }, () => ({ key: 'ada', value: 'gone', afterMs: 5_000, priority: 1 })));
     await admin.run('deleteStream', { topic: 'chats', stream: 'ada' });
-    await chats.enqueue({ key: 'ada', value: 'left', afterMs: 6_000 });
+    // A refunded slot of `ratePerSecond` expires a second after it was granted.
+    await chats.enqueue({ key: 'ada', value: 'left', afterMs: 5_500 });
     const values: string[] = [];
     chats.queue('remind').work(({ value }) => void values.push(value));
     await sleep(INTERVAL_MS / 2);
