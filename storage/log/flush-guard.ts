@@ -35,8 +35,11 @@ export interface FrameFlush {
 /** A larger frame shows that the node is busy, and has other work to do during the flush. */
 const INLINE_ENTRIES_MAX = 4;
 const INLINE_BYTES_MAX: ByteCount = 16 * 1024;
-/** The longest flush that runs inline. Above it the pool is as fast, and leaves the main thread free. */
-const INLINE_MS_MAX: Ms = 0.5;
+/**
+ * The longest flush that runs inline. At 1.5 ms the pool is as fast, and leaves the main thread free. Half of this limit
+ * is for the wake-ups in the pool's times, without which a disk of 0.2 ms would not qualify on a slow processor.
+ */
+const INLINE_MS_MAX: Ms = 1;
 /** The highest average at which frames run inline. Times of the pool include the wake-ups of two threads. */
 const AVERAGE_MS_MAX: Ms = 2;
 /** The first average is not fast, so that a disk must prove itself with about a dozen flushes. */

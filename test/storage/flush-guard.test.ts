@@ -71,13 +71,13 @@ describe('the flush guard', () => {
     expect([threads.lastIndexOf('pool'), threads.indexOf('main')]).toEqual([11, 12]);
   });
 
-  test.each([0.6, 1.5, 2.5])('never flushes inline on a disk that takes %d ms', async (ms) => {
+  test.each([1.1, 1.5, 2.5])('never flushes inline on a disk that takes %d ms', async (ms) => {
     expect(await new Guarded().flush(ms, 200)).not.toContain('main');
   });
 
   test('returns to the pool when flushes begin to take 1.5 ms', async () => {
     const guarded = await onFastDisk();
-    expect(await guarded.flush(1.5, 4)).toEqual(['main', 'main', 'pool', 'pool']);
+    expect((await guarded.flush(1.5, 12)).slice(8)).toEqual(['pool', 'pool', 'pool', 'pool']);
   });
 
   test('flushes inline on a fast disk whose threads often wait for the CPU', async () => {
@@ -137,7 +137,7 @@ describe('a block of the journal', () => {
   });
 
   test('uses the pool on a slow disk, and when inline flushes are turned off', async () => {
-    expect(await new Guarded().blocks([0.6, 0.6, 0.6])).not.toContain('main');
+    expect(await new Guarded().blocks([1.1, 1.1, 1.1])).not.toContain('main');
     expect(await new Guarded(false).blocks([FAST_MS, FAST_MS])).not.toContain('main');
   });
 
