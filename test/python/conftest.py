@@ -12,6 +12,14 @@ for name in ("LOGDRIVE_TOKEN", "LOGDRIVE_CA"):
     os.environ.pop(name, None)
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Escapes lone surrogates in captured output, because xdist cannot send them between processes."""
+    report = yield
+    report.sections = [(title, text.encode(errors="backslashreplace").decode()) for title, text in report.sections]
+    return report
+
+
 @pytest.fixture(scope="session")
 def node(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("node")) as cluster:
