@@ -166,7 +166,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_streams_to_erase: { kind: 'gauge', help: "Deleted streams whose records are still on this node's disk.", labels: [] },
   logdrive_limit_used_ratio: { kind: 'gauge', help: 'Used fraction of a shared limit, for the party on this node that is closest to it. 1 means that it has reached the limit.', labels: ['limit'] },
   logdrive_shedding_step: { kind: 'gauge', help: 'Load shedding level, or 0. Each level also refuses: 1 disk reads, 2 new subscriptions, 3 low-priority appends, 4 all appends.', labels: [] },
-  logdrive_stalls_total: { kind: 'counter', help: 'Process stalls of at least half the minimum election timeout.', labels: [] },
+  logdrive_stalls_total: { kind: 'counter', help: 'Process stalls of at least half the minimum election timeout, counted from the tick that was due.', labels: [] },
   logdrive_raft_peer_up: { kind: 'gauge', help: '1 while the peer is connected, otherwise 0.', labels: ['peer'] },
   logdrive_raft_peer_rtt_seconds: { kind: 'histogram', help: 'Round-trip time to the peer.', labels: ['peer'], buckets: RTT_BUCKETS },
   logdrive_peer_bytes_sent_total: { kind: 'counter', help: 'Bytes sent to other nodes.', labels: ['lane'] },

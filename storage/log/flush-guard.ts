@@ -36,8 +36,8 @@ export interface FrameFlush {
 const INLINE_ENTRIES_MAX = 4;
 const INLINE_BYTES_MAX: ByteCount = 16 * 1024;
 /**
- * The longest flush that runs inline. At 1.5 ms the pool is as fast, and leaves the main thread free. Half of this limit
- * is for the wake-ups in the pool's times, without which a disk of 0.2 ms would not qualify on a slow processor.
+ * The longest flush that runs inline. At 1.5 ms the pool is as fast, and leaves the main thread free. Half of the
+ * limit allows for the wake-ups in the pool's times, or a disk of 0.2 ms would not qualify on a slow processor.
  */
 const INLINE_MS_MAX: Ms = 1;
 /** The highest average at which frames run inline. Times of the pool include the wake-ups of two threads. */
