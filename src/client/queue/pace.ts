@@ -7,6 +7,8 @@
 const AHEAD_MS = 10;
 /** A lead time multiplies the limit by at most this, which bounds the jobs that a dead worker holds. */
 const LEAD_FACTOR_MAX = 10;
+/** Nor does it raise the limit above this many jobs, because the leader settles them in one tick of its event loop. */
+const LEAD_JOBS_MAX = 100;
 /** A fraction of a job counts as a whole one from two thirds on. Below that, it would be returned before its turn. */
 const ROUNDING = 1 / 3;
 /** The worker's own time per job, which the duration of an empty handler does not show. */
@@ -41,6 +43,7 @@ export class Pace {
     if (this.#meanMs === undefined || this.#isPaused) return 0;
     const soon = Math.floor((handlers * AHEAD_MS) / this.#meanMs);
     const inLead = (Math.min(handlers, this.#parallel) * leadMs) / Math.max(JOB_MS_MIN, this.#meanMs);
-    return Math.max(Math.min(most, soon), Math.min(LEAD_FACTOR_MAX * most, Math.floor(inLead + ROUNDING)));
+    const leadMax = Math.max(most, Math.min(LEAD_FACTOR_MAX * most, LEAD_JOBS_MAX));
+    return Math.max(Math.min(most, soon), Math.min(leadMax, Math.floor(inLead + ROUNDING)));
   }
 }
