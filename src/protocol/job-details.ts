@@ -28,9 +28,9 @@ export interface DropCause {
   readonly canceledBy?: string | undefined;
   /** A newer job with its name has replaced it. */
   readonly isReplaced?: true | undefined;
-  /** It was dead, and was redriven into another queue. */
+  /** The job was dead, and was redriven into another queue. */
   readonly isMoved?: true | undefined;
-  /** It was dead, and its dead letter has expired or was removed. */
+  /** The job was dead, and its dead letter has expired or was removed. */
   readonly isExpired?: true | undefined;
 }
 

@@ -8,7 +8,7 @@ export interface LaterInfo {
   readonly id: string;
   /** The partition that it was accepted for. */
   readonly partition: number;
-  /** With `destinations`: the partitions that get its records instead, because partitions were added. */
+  /** The partitions that receive the records after partitions were added. Listed only with `destinations`. */
   readonly destinations?: readonly number[] | undefined;
   /** When it will be appended, in ms since the epoch. */
   readonly dueMs: number;

@@ -118,7 +118,7 @@ export type CatalogCommand =
   | { readonly kind: 'use-job-options'; readonly name: string }
   /** Ends this `growthEpoch`, so that the partitions accept names again. */
   | { readonly kind: 'cancel-growth'; readonly name: string; readonly epoch: number }
-  /** With `withRelated`, it deletes those of the topic and its related topics that exist. */
+  /** With `withRelated`, the command deletes the topic and its related topics, skipping any that do not exist. */
   | { readonly kind: 'delete-topic'; readonly name: string; readonly withRelated?: true }
   /** Replaces all retention limits, unless it merges. */
   | {
