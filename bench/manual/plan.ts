@@ -1,6 +1,6 @@
 /**
  * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the plan takes about 27 minutes on two cores.
+ * that the plan takes about 35 minutes on two cores.
  */
 
 /** The marked sections of the page. Each shows the rows of its steps, and then their ratios to other systems. */
@@ -94,6 +94,7 @@ export const PLAN: readonly Step[] = [
   peer('NATS, flushed', 80, 'peers --only nats-always --seconds 0.7'),
   peer('NATS, not flushed', 130, 'peers --only nats --seconds 0.7 --kills 1'),
   peer('Redis, flushed, no replica', 55, 'peers --only redis --seconds 0.5'),
+  own('jobs', 30, 'work --records 100000 --repeats 3', ['Jobs appended and completed, 150 handlers', 'settled']),
   own('jobs', 14, 'job-result --jobs 25 --repeats 3', [
     '`enqueue()` to `result()` on an idle cluster',
     'enqueue to result',
@@ -141,4 +142,6 @@ export const PLAN: readonly Step[] = [
     'delivered to 1000 subscribers of 1 nodes',
   ]),
   peer('NATS, not flushed', 115, 'peers --only nats --partitions 1000 --seconds 1 --repeats 2'),
+  peer('NATS, flushed', 135, 'peers --only nats-always --partitions 1000 --seconds 1 --repeats 2'),
+  peer('etcd', 90, 'peers --only etcd --seconds 1 --kills 1'),
 ];
