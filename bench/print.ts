@@ -40,7 +40,7 @@ export function renderResult(result: Result): string {
     lines.push(
       '',
       ...table([
-        ['process', 'cpu s', 'of s', 'rss MiB', 'peak', 'flushes', 'entries/flush', 'KiB/flush', 'ms/flush'],
+        ['process', 'cpu s', 'of s', 'rss MiB', 'peak', 'flushes', 'entries/flush', 'KiB/flush'],
         ...processes.map(processRow),
       ]),
     );
@@ -76,15 +76,9 @@ function processRow(use: ProcessUse): string[] {
 }
 
 function flushCells(flushes: FlushUse | undefined): string[] {
-  if (flushes === undefined || flushes.count === 0) return ['', '', '', ''];
-  const { count, entries, bytes, seconds } = flushes;
-  return [
-    String(count),
-    (entries / count).toFixed(1),
-    (bytes / count / 1024).toFixed(1),
-    // Nodes of older versions do not report the duration of flushes.
-    seconds === 0 ? '' : ((seconds / count) * 1e3).toFixed(3),
-  ];
+  if (flushes === undefined || flushes.count === 0) return ['', '', ''];
+  const { count, entries, bytes } = flushes;
+  return [String(count), (entries / count).toFixed(1), (bytes / count / 1024).toFixed(1)];
 }
 
 /** Rows for table(): one row per kind of work, below a row with the name of the other system. */

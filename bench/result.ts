@@ -61,8 +61,6 @@ export interface FlushUse {
   readonly count: number;
   readonly entries: number;
   readonly bytes: number;
-  /** Total duration of all flushes. */
-  readonly seconds: number;
   /** Number of flushes by entries per flush: [upper bound, count]. The last bound is null for infinity. */
   readonly byEntries: readonly (readonly [number | null, number])[];
 }

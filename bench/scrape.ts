@@ -26,7 +26,6 @@ export function flushUse(before: Scrape, after: Scrape): FlushUse {
     count: grown('logdrive_wal_flushes_total'),
     entries: grown('logdrive_wal_flush_entries_sum'),
     bytes: grown('logdrive_wal_flush_bytes_total') + grown('logdrive_wal_journal_bytes_total'),
-    seconds: grown('logdrive_wal_flush_seconds_sum'),
     byEntries: histogramOf('logdrive_wal_flush_entries', before, after),
   };
 }

@@ -76,7 +76,7 @@ describe('renderResult', () => {
       elapsedSeconds: 3,
       rssBytes: 90 * 1024 ** 2,
       rssBytesPeak: 99 * 1024 ** 2,
-      flushes: { count: 100, entries: 250, bytes: 102_400, seconds: 0.05, byEntries: [] },
+      flushes: { count: 100, entries: 250, bytes: 102_400, byEntries: [] },
     };
     const text = renderResult(resultOf([speed([100, 300, 200], 150), delay([1])], { processes: [use] }));
     expect(text).toBe(
@@ -90,8 +90,8 @@ describe('renderResult', () => {
         '  acknowledged  200 records/s    100   300     3  >= 150 met',
         '  p50                 1.00 ms   1.00  1.00     1',
         '',
-        '  process  cpu s  of s  rss MiB  peak  flushes  entries/flush  KiB/flush  ms/flush',
-        '  n1        1.50  3.00       90    99      100            2.5        1.0     0.500',
+        '  process  cpu s  of s  rss MiB  peak  flushes  entries/flush  KiB/flush',
+        '  n1        1.50  3.00       90    99      100            2.5        1.0',
         '',
       ].join('\n'),
     );
