@@ -1,6 +1,6 @@
 /** Sends events to partners. One that is down, for an hour or for days, holds up no other one. Ctrl-C ends it. */
 import { createServer } from 'node:http';
-import { connect, json, Reject } from 'logdrive/client';
+import { connect, Reject } from 'logdrive/client';
 import { webhook } from 'logdrive/webhook';
 
 const MINUTE = 60_000;
@@ -22,26 +22,21 @@ const sendTo = (partner) =>
 const send = { north: sendTo('north'), south: sendTo('south') };
 
 const client = await connect(process.env.LOGDRIVE_SERVER ?? '127.0.0.1:4437');
-await client.admin.ensureTopic({ name: 'events', partitions: 2, retention: { maxAgeMs: 7 * 86_400_000 } });
-await client.admin.ensureTopic({ name: 'events.dead', retention: { maxAgeMs: 30 * 86_400_000 } });
-await client.admin.ensureQueue({
-  topic: 'events',
-  name: 'partners',
+const events = await client.queue('events', {
   share: 'key', // partners take turns, however many events wait for one of them
   backoffMs: [5_000, 5 * MINUTE, 30 * MINUTE, 2 * HOUR, 5 * HOUR, 10 * HOUR],
   maxDeliveries: 1_000, // the age of an event decides, see below
 });
-const events = client.topic('events', json());
 for (let id = 1; id <= 100; id++) {
-  for (const partner of Object.keys(send)) await events.append({ key: partner, value: { id } });
+  for (const partner of Object.keys(send)) await events.enqueue({ key: partner, value: { id } });
 }
 
 const handle = async (job) => {
-  // From here: logdrive queue redrive events partners
+  // From here: logdrive queue redrive events events
   if (Date.now() - job.timestamp > 96 * HOUR) throw new Reject('not delivered within four days');
   await send[job.key](job);
 };
-const worker = events.queue('partners').work(handle, {
+const worker = events.work(handle, {
   onFailed: (job, error) => console.log(`${job.key} did not get event ${job.value.id}: ${error.message}`),
 });
 
