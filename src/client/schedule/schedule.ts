@@ -210,16 +210,13 @@ function start(host: ScheduleHost, name: string, runner: Runner): Schedule {
   WATCHERS.set(host, watcher);
   const end = (): Promise<void> => {
     watcher.remove(name, runner);
-    host.onScheduleClosed(schedule);
-    return runner.pause();
+    const ended = runner.pause();
+    // Until the run is recorded, drain() must wait for it, and close() must abort it.
+    void ended.then(() => host.onScheduleClosed(schedule));
+    return ended;
   };
   const workInFlight = (): readonly Work[] => [runner.handler ?? 'other'];
-  // A handler continues after it has awaited stop(), so the client must stay open until its run is recorded.
-  const keepOpen = async (): Promise<void> => {
-    host.onScheduleOpened(schedule);
-    void runner.pause().then(() => host.onScheduleClosed(schedule));
-  };
-  const stop = (): Promise<void> => host.shutdowns.wait({ ended: end(), work: workInFlight, flush: keepOpen });
+  const stop = (): Promise<void> => host.shutdowns.wait({ ended: end(), work: workInFlight });
   const abort = (): void => {
     void end();
     runner.abort();

@@ -196,6 +196,27 @@ test('client.drain() in the loop flushes the producers', async () => {
   }
 });
 
+test.each(['drain', 'close'] as const)('%s() includes a schedule whose stop() is pending', async (call) => {
+  const [client, name] = [connect(), `pending-${call}`];
+  let finish = (): void => undefined;
+  let running: AbortSignal | undefined;
+  const schedule = await client.schedule(name, { everyMs: 1_000 }, ({ signal }) => {
+    running = signal;
+    return new Promise<void>((resolve) => {
+      finish = resolve;
+    });
+  });
+  await eventually(() => running !== undefined, { what: 'the start of the handler' });
+  const ends = [schedule.stop(), client[call]()];
+  await sleep(SLOW_MS);
+  expect(running!.aborted).toBe(call === 'close');
+  finish();
+  await Promise.all(ends);
+  const runs: number[] = [];
+  for await (const info of connect().schedules()) if (info.name === name) runs.push(info.runs);
+  expect(runs).toEqual([call === 'drain' ? 1 : 0]);
+});
+
 test.each(['stop', 'drain', 'both'])('the handler of a schedule may await %s, and its run counts', async (call) => {
   const client = connect();
   let hasEnded = false;
