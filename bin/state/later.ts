@@ -262,7 +262,7 @@ async function appendWithNewId(client: Client, topic: TopicInfo, delayed: Delaye
     const records = part.map(({ key, value, headers, timestampMs }) => {
       return { key, value, headers, timestamp: timestampMs, ...placed };
     });
-    await client.topic(topic.name).appendLater(records, { at: delayed.dueMs });
+    await client.topic(topic.name).appendLater(records, { at: delayed.dueMs, topicId: topic.id });
   }
 }
 

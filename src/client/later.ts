@@ -28,12 +28,13 @@ export interface Later {
   cancel(): Promise<boolean>;
 }
 
-/** @throws LogError INVALID */
-export function whenOf(options: LaterOptions): When {
+/** @param others The names of further options. @throws LogError INVALID */
+export function whenOf(options: LaterOptions, others?: Readonly<Record<string, true>>): When {
   checkOptions<{ afterMs?: unknown; at?: unknown; signal?: AbortSignal | undefined }>('appendLater()', options, {
     afterMs: true,
     at: true,
     signal: true,
+    ...others,
   });
   const { afterMs, at } = options;
   if ((afterMs === undefined) === (at === undefined)) {

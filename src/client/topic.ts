@@ -169,9 +169,12 @@ export interface Topic<V, K = Uint8Array, In = V> {
   appendBatch(records: readonly NewRecord<In, K>[], options?: AppendOptions): Promise<BatchAck>;
   /**
    * Appends a record or a batch after a delay or at a time. Resolves once the records are durable. They are appended
-   * once, in due order, and only then become jobs of the topic's queues.
+   * once, in due order, and only then become jobs of the topic's queues. With `topicId`, the topic must have that id.
    */
-  appendLater(records: NewRecord<In, K> | readonly NewRecord<In, K>[], options: LaterOptions): Promise<Later>;
+  appendLater(
+    records: NewRecord<In, K> | readonly NewRecord<In, K>[],
+    options: LaterOptions & { readonly topicId?: number | undefined },
+  ): Promise<Later>;
   /**
    * Enqueues up to 1,000 jobs, and returns one result for each. An invalid job refuses the whole list. Each partition
    * takes all of its jobs or none.
@@ -267,15 +270,22 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     });
   }
 
-  async appendLater(records: NewRecord<In, K> | readonly NewRecord<In, K>[], options: LaterOptions): Promise<Later> {
-    const when = whenOf(options);
-    const { signal } = options;
+  async appendLater(
+    records: NewRecord<In, K> | readonly NewRecord<In, K>[],
+    options: LaterOptions & { readonly topicId?: number | undefined },
+  ): Promise<Later> {
+    const when = whenOf(options, { topicId: true });
+    const { signal, topicId } = options;
+    if (topicId !== undefined) integer('topicId', topicId, 0, Number.MAX_SAFE_INTEGER);
     const { laterAppends, requests } = this.#host;
     const { batch, targets, encoded } = this.#sealed(isList(records) ? records : [records]);
     const later = { ...when, routing: targets.some((target) => typeof target === 'number') ? 'explicit' : 'key' };
     return await laterAppends.run(this.name, async () => {
       await whenChecked(encoded);
       return await this.#withTopic(signal, async (topic) => {
+        if ((topicId ?? topic.id) !== topic.id) {
+          throw new LogError('TOPIC_NOT_FOUND', `Topic "${topic.name}" has the id ${topic.id}, not ${topicId}.`);
+        }
         // Any partition will do: nothing waits for its leader now.
         const [ref] = this.#refsOf(topic, targets);
         const ack = await laterAppends.append([ref!], batch, 1, { signal, later });

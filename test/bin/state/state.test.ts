@@ -23,6 +23,7 @@ import {
 } from '../../../src/protocol/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from '../backup/support/scene.ts';
+import { intercepted } from '../mirror/support.ts';
 
 const MARK = { source: 'eu', topicId: 1, epoch: 1 };
 
@@ -254,6 +255,29 @@ test('delayed records are imported once per timeline, and again after a failback
   const isKnown = ({ key }: { readonly key: string }): boolean => key === ann.id;
   await exportState({ client: source, topics: ['orders'], isKnown }, async (some) => void listed.push(...some));
   expect(listed.map(({ value }) => value === undefined)).toEqual([true, false]);
+});
+
+test('delayed records that need new ids do not reach a topic that has replaced theirs', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await source.admin.createTopic({ name: 'orders' });
+  await source.topic('orders', utf8).appendLater({ value: 'a' }, { afterMs: DAY_MS });
+  const items = await exported(source);
+  const waiting = () => listOf(target.admin.listLater('orders'));
+  // An ordinary topic cannot import ids. The first import also lets the client cache the topic's id.
+  await target.admin.createTopic({ name: 'orders' });
+  await importAt('activate', scene, items);
+  expect(await waiting()).toHaveLength(1);
+  // The importing client learns of the replacement at once, or from the refusal of its append.
+  for (const { admin } of [target, scene.us.client()]) {
+    const client = intercepted(target, async (method, _, call) => {
+      if (method === 'appendLater') await admin.deleteTopic('orders').then(() => admin.createTopic({ name: 'orders' }));
+      return await call();
+    });
+    const options = { client, stage: 'activate', tails: new Map([['orders', [0]]]), warn: () => undefined } as const;
+    await expect(importState(options, items)).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' });
+    expect(await waiting()).toEqual([]);
+  }
 });
 
 test('a schedule is replaced unless it has a later last run', async () => {
