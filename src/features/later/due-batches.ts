@@ -42,7 +42,7 @@ import {
   type LaterMachine,
 } from './machine/index.ts';
 import type { DelayedBatch, TargetBatch } from './records.ts';
-import { type Revision, rerouted, withoutRefused } from './revisions.ts';
+import { discarded, type Revision, rerouted, withoutRefused } from './revisions.ts';
 import { batchOf, followsKeys, hasStrayKeys } from './routing.ts';
 
 /** What the leader of a partition of `.later` provides to the delivery to each target. */
@@ -150,6 +150,10 @@ export class DueBatches implements Source<Selection> {
     return this.#buckets.has(bucket);
   }
 
+  neededUpTo(last: number): readonly number[] {
+    return [...this.#buckets].filter((bucket) => bucket <= last);
+  }
+
   /** Sends what is due, in the background. */
   send(): void {
     const { catalog } = this.#partition;
@@ -188,12 +192,18 @@ export class DueBatches implements Source<Selection> {
    * @throws LogError NOT_YET
    */
   async discard(select: () => Promise<readonly BucketEntry[]>): Promise<void> {
+    await this.reviseSuspended(async () => (await select()).map((entry) => discarded(this.#target, entry)));
+  }
+
+  /**
+   * Commits changes to the pending batches of a demoted target.
+   * @param select Chooses them while nothing is in flight.
+   * @throws LogError NOT_YET
+   */
+  async reviseSuspended(select: () => Promise<readonly Revision[]>): Promise<void> {
     await this.#whenDrained(async () => {
       const { rewinds } = this.#partition.machine;
-      const revisions = (await select()).map((entry) => {
-        const original = { ...entry, target: this.#target, batch: new Uint8Array(0) };
-        return { original, kept: undefined, moved: [], dropped: entry.records };
-      });
+      const revisions = await select();
       if (revisions.length === 0) return;
       [this.#refused, this.#blockage] = [undefined, undefined];
       if (!(await this.#revise(revisions, rewinds))) throw new LogError('NOT_YET', 'The clock went back.');

@@ -38,6 +38,7 @@ import { type BucketEntry, type CacheUsage, NO_BATCHES } from './bucket-rows.ts'
 import { CommitWaiters, type Delivery } from './commit-waiters.ts';
 import { DueBatches, isOutOfOrder, type LaterPartition } from './due-batches.ts';
 import { deliveryOfCommit } from './earlier-commits.ts';
+import { HeldBuckets } from './held-buckets.ts';
 import { hasNumber, numberOf, offsetOf } from './ids.ts';
 import { Importer } from './importer.ts';
 import { SKEW_MS_MAX } from './later-topic.ts';
@@ -116,6 +117,7 @@ export class LaterLeader {
   readonly #parts: LaterLeaderParts;
   readonly #cache: BucketCache;
   readonly #relocator: Relocator;
+  readonly #held: HeldBuckets;
   readonly #waiters: CommitWaiters;
   readonly #index: BucketIndex;
   readonly #backlog: Backlog | undefined;
@@ -167,6 +169,15 @@ export class LaterLeader {
       onDropped: parts.onDropped,
       nearBucket: () => bucketAt(this.#closedMs) + NEAR_BUCKETS,
       append: async (dueMs, batch) => void expectAppended(await this.#append(dueMs, batch, undefined)),
+      isEnded: () => this.#isEnded,
+    });
+    this.#held = new HeldBuckets({
+      env: parts.env,
+      machine: parts.machine,
+      targets: this.#targets,
+      cache: () => this.#listingCache(),
+      isDemoted: (target) => this.#isDemoted(target),
+      revise: (revisions, rewinds) => this.#revise(revisions, rewinds),
       isEnded: () => this.#isEnded,
     });
     this.importer = new Importer({
@@ -777,11 +788,24 @@ export class LaterLeader {
       await this.#trimTo(this.#relocator.copied.before);
       this.#relocator.copied = undefined;
     }
+    await this.#trimPastHeld(current);
     if (current >= this.#trimmedAt + TRIM_BUCKETS && (await this.#knowsLastBucket())) {
       await this.#trim(first);
       this.#trimmedAt = current;
     }
     this.#deletedAt = current;
+  }
+
+  /** Completes a relocation whose buckets are not deleted, because demoted targets hold them. */
+  async #trimPastHeld(current: number): Promise<void> {
+    const before = this.#held.takeFreed();
+    if (before !== undefined) {
+      await this.#trimTo(before);
+      // The cache would remember the cancellation of a moved batch for longer than the log has the note of its move.
+      this.#listing?.cache.clear();
+    }
+    const { copied } = this.#relocator;
+    if (copied !== undefined && copied.bucket < current - KEPT_BUCKETS) this.#held.begin(copied);
   }
 
   /** Whether `#lastBucket` is reliable: an earlier leader whose clock was far ahead may have used later buckets. */

@@ -4,7 +4,8 @@
  *
  *   1. That part of the log is read once. Batches that are due in more than two minutes are appended again under their
  *      ids, and so are cancellations. Canceled batches, and those of deleted topics, are left to the trim.
- *   2. When the batches that were due sooner are delivered, the log is trimmed up to there.
+ *   2. When the batches that were due sooner are delivered, the log is trimmed up to there. Those of demoted
+ *      targets are copied instead (held-buckets.ts).
  *
  * A crash before 2 leaves two copies, of which a bucket uses the newest. A copy that is appended after its batch was
  * delivered, because the clock jumped, lies below the watermark and is not sent again.
@@ -35,7 +36,7 @@ export interface RelocatorParts {
 }
 
 /** Below `before`, the log is needed only for the buckets up to this one. */
-interface Copied {
+export interface Copied {
   readonly before: number;
   readonly bucket: number;
 }

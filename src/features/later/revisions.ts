@@ -12,6 +12,7 @@
  */
 import type { CatalogTopic } from '../../machines/index.ts';
 import { decodeRecords, FAILURE_TEXT_CHARS_MAX, type LogError, type NewRecord } from '../../protocol/index.ts';
+import type { BucketEntry } from './bucket-rows.ts';
 import {
   cancellationOf,
   type DelayedBatch,
@@ -32,6 +33,8 @@ export interface Revision {
   readonly dropped: number;
   /** The batch was delivered out of order. */
   readonly isDelivered?: boolean;
+  /** An earlier revision moved records of the batch, and its note is written again. */
+  readonly wasMoved?: boolean;
 }
 
 /** The limit of new delayed batches per step. A single revision may exceed it. */
@@ -54,6 +57,12 @@ export function rerouted(topic: CatalogTopic, batches: readonly DelayedBatch[]):
     if (count >= MOVED_MAX) break;
   }
   return revisions;
+}
+
+/** Cancels a whole batch, without reading it. */
+export function discarded(target: number, entry: BucketEntry): Revision {
+  const original = { ...entry, target, batch: new Uint8Array(0) };
+  return { original, kept: undefined, moved: [], dropped: entry.records };
 }
 
 /** Drops the records that an error names, or all if it names none. @param batches The batches of the refused append. */
@@ -79,11 +88,11 @@ function indexesIn(text: string): ReadonlySet<number> {
 export function recordsOfRevisions(revisions: readonly Revision[], dueMs: number): readonly NewRecord[] {
   return [
     ...revisions.flatMap(({ moved }) => moved.map((part) => recordOf({ ...part, dueMs, isCommitted: true }))),
-    ...revisions.flatMap(({ original, kept, moved, isDelivered }) => [
+    ...revisions.flatMap(({ original, kept, moved, isDelivered, wasMoved }) => [
       kept === undefined
         ? (isDelivered === true ? deliveryMarkOf : cancellationOf)(original)
         : replacementOf({ ...original, batch: kept }),
-      ...(moved.length > 0 ? [movedNoteOf(original)] : []),
+      ...(moved.length > 0 || wasMoved === true ? [movedNoteOf(original)] : []),
     ]),
   ];
 }

@@ -1,6 +1,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { BUCKET_MS, bucketAt } from '../../../src/features/later/machine/index.ts';
+import type { Accepted } from '../../../src/features/later/leader.ts';
+import { BUCKET_MS, bucketAt, type Due } from '../../../src/features/later/machine/index.ts';
 import { LaterLogs } from './support/later-logs.ts';
 
 test('a demoted target keeps the buckets of its due records, and releases the earlier ones', async () => {
@@ -19,4 +20,89 @@ test('a demoted target keeps the buckets of its due records, and releases the ea
   logs.catalog.apply({ ...command, epoch: 2 }, { index: 101, appendTimeMs: 1 });
   await logs.time.advance(2_000);
   expect(logs.valuesOf(1)).toEqual(['kept']);
+});
+
+const HOUR_MS = 60 * BUCKET_MS;
+
+async function after<T>(logs: LaterLogs, call: Promise<T>): Promise<T> {
+  await logs.time.advance(500);
+  return await call;
+}
+
+function setDemoted(logs: LaterLogs, isDemoted: boolean): void {
+  const command = { kind: 'set-demotion', topicId: logs.catalog.topicOfGroup(1)!.id, epoch: isDemoted ? 1 : 2 };
+  const demotion = { reason: 'switch', clusterId: 'us' };
+  logs.catalog.apply({ ...command, ...(isDemoted && { demotion }) }, { index: 100, appendTimeMs: 1 });
+}
+
+/** Lets time pass in steps of six hours, each with a record for the other target, and with the minutes of a trim. */
+async function passHours(logs: LaterLogs, hours: number): Promise<void> {
+  for (let hour = 0; hour < hours; hour += 6) {
+    await after(logs, logs.accept(2, 'other', 10));
+    for (const stepMs of [6 * HOUR_MS, 10 * BUCKET_MS, BUCKET_MS]) {
+      logs.life.skewMs += stepMs;
+      await logs.time.advance(stepMs === 10 * BUCKET_MS ? 35_000 : 3_000);
+    }
+  }
+}
+
+const cancel = (logs: LaterLogs, { id, dueMs }: Accepted): Promise<boolean> =>
+  after(logs, logs.leader.cancel(1, id, bucketAt(dueMs)));
+
+test.each([false, true])(
+  'the log is trimmed past the due records of a demoted target, which keep their ids and order (new leader: %s)',
+  async (elects) => {
+    const logs = new LaterLogs();
+    await logs.time.advance(100);
+    const accepted: Accepted[] = [];
+    for (const [value, minutes] of Object.entries({ last: 9, first: 2, early: 2, late: 2, second: 2 })) {
+      accepted.push(await after(logs, logs.acceptKeyed([value], minutes * BUCKET_MS)));
+    }
+    await after(logs, logs.accept(2, 'beside', 2 * BUCKET_MS));
+    const [last, first, early, late, second] = accepted as [Accepted, Accepted, Accepted, Accepted, Accepted];
+    expect(await cancel(logs, early)).toBe(true);
+    setDemoted(logs, true);
+    await passHours(logs, 42);
+    const trimmed = logs.earliest;
+    expect(trimmed).toBeGreaterThan(second.id);
+    if (elects) logs.elect();
+    expect(await cancel(logs, late)).toBe(true);
+    await passHours(logs, 42);
+    expect(logs.earliest).toBeGreaterThan(trimmed);
+    if (elects) logs.elect();
+    const { listed } = await after(logs, logs.leader.list([1], { dueMs: 0, id: 0 }, { max: 10, bytesMax: 1e6 }));
+    const positionOf = ({ id, dueMs }: Due): Due => ({ id, dueMs });
+    expect(listed.map(positionOf)).toEqual([first, second, last].map(positionOf));
+    setDemoted(logs, false);
+    await logs.time.advance(3_000);
+    expect(logs.valuesOf(1)).toEqual(['first', 'second', 'last']);
+    expect(logs.valuesOf(2).filter((value) => value !== 'other')).toEqual(['beside']);
+    expect([logs.valuesOf(2).length, logs.lines]).toEqual([15, []]);
+  },
+);
+
+test('more due records than one append can copy all arrive after the trim', async () => {
+  const logs = new LaterLogs();
+  await logs.time.advance(100);
+  const values = Array.from({ length: 7 }, (_, at) => `${at} ${'x'.repeat(100_000)}`);
+  for (const value of values) await after(logs, logs.acceptKeyed([value], 2 * BUCKET_MS));
+  setDemoted(logs, true);
+  await passHours(logs, 42);
+  expect(logs.earliest).toBeGreaterThanOrEqual(values.length);
+  setDemoted(logs, false);
+  await logs.time.advance(3_000);
+  expect(logs.valuesOf(1).map((value) => values.indexOf(value))).toEqual([...values.keys()]);
+});
+
+test('a target that is not demoted still keeps the log for its due records', async () => {
+  const logs = new LaterLogs();
+  await logs.time.advance(100);
+  logs.targets.get(1)!.isFull = true;
+  await after(logs, logs.acceptKeyed(['stalled'], 10));
+  const { id } = await after(logs, logs.acceptKeyed(['behind'], 10));
+  await passHours(logs, 36);
+  expect(logs.earliest).toBeLessThan(id);
+  logs.targets.get(1)!.isFull = false;
+  await logs.time.advance(BUCKET_MS);
+  expect(logs.valuesOf(1)).toEqual(['stalled', 'behind']);
 });
