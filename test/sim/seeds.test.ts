@@ -2,6 +2,6 @@
 import { amount, firstSeed } from '../support/amount.ts';
 import { testSeeds } from './seeds.ts';
 
-/** The number of seeds in the short suite. They find two in three mutants (mutants/results.md). */
+/** The number of seeds in the short suite. */
 const TRIED = 12;
 testSeeds(firstSeed(1, TRIED), amount(TRIED, 250));

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS, TESTED_MUTANTS } from './all.ts';
 import type { Mutant } from './mutant.ts';
-import { effortOf, parseResults, RESULTS_FILE, type Row, renderResults, summaryOf } from './results.ts';
+import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
 import { bundle, simulateMutant } from './simulate-mutant.ts';
 import { isFoundByTest } from './test-mutant.ts';
 
@@ -66,8 +66,7 @@ try {
   await rm(folder, { recursive: true });
 }
 
-const { found, median, worst } = effortOf(rows);
-process.stdout.write(`found ${found} of ${MUTANTS.length} by seeds: median ${median}, worst ${worst}\n`);
+process.stdout.write(`${tallyText(ALL, rows)}\n`);
 process.exitCode = rows.filter(({ foundBy }) => foundBy !== undefined).length === ALL.length ? 0 : 1;
 
 /** The last commit that changed the product or the simulator. */

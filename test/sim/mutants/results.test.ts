@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ROOT } from '../../house/sources.ts';
 import { MUTANTS, TESTED_MUTANTS } from './all.ts';
-import { effortOf, parseResults, RESULTS_FILE, type Row, renderResults, summaryOf } from './results.ts';
+import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
 
 const rows: Row[] = [
   ...MUTANTS.map(({ id }, at) => ({
@@ -22,13 +22,11 @@ describe('the results', () => {
     expect(parseResults(renderResults(rows.slice(1)))).toEqual(rows.slice(1));
   });
 
-  test('say how many seeds it takes to find a mutant', () => {
-    const seeds = [3, 1, 200, 7].map((seed, at) => ({ id: `m${at}`, foundBy: 'judge: duplicate', seed, at: 'a' }));
-    const others = [
-      { id: 'm8', foundBy: 'test/storage/log.test.ts', seed: 0, at: 'a' },
-      { id: 'm9', foundBy: undefined, seed: 5_000, at: 'a' },
-    ];
-    expect(effortOf([...seeds, ...others])).toEqual({ found: 4, median: 7, worst: 200 });
+  test('tell a mutant that was not found from one that was not run', () => {
+    expect(tallyText(MUTANTS.slice(0, 5), rows.slice(2))).toBe('5 mutants: 2 found, 1 not found, 2 not run');
+    const page = renderResults(rows.slice(1));
+    expect(page).toContain(`${MUTANTS[0]!.mistake} | **not run** | - | - |`);
+    expect(page).toContain(`${MUTANTS[3]!.mistake} | **not found** in 4 seeds | - | a1b2c3d |`);
   });
 
   test.each([

@@ -8,31 +8,22 @@ export interface Row {
   readonly id: string;
   /** How the seed failed, or the test file. Undefined: nothing has found it. */
   readonly foundBy: string | undefined;
-  /** The seed that found it, counted from 1; if none did, the number of seeds tried. 0 for a mutant with a test. */
+  /** The seed that found it; if none did, the number of seeds that ran. 0 for a mutant with a test. */
   readonly seed: number;
   /** Commit of the code that was changed; with a '+' when the checkout had other changes. */
   readonly at: string;
 }
 
-export interface Effort {
-  readonly found: number;
-  readonly median: number;
-  readonly worst: number;
-}
-
-/** How many seeds it takes to find a mutant. */
-export function effortOf(rows: readonly Row[]): Effort {
-  const seeds = rows
-    .filter(({ foundBy, seed }) => foundBy !== undefined && seed > 0)
-    .map(({ seed }) => seed)
-    .sort((a, b) => a - b);
-  const median = seeds[Math.floor(seeds.length / 2)] ?? 0;
-  return { found: seeds.length, median, worst: seeds.at(-1) ?? 0 };
+/** How many of the mutants were found, were run in vain, and were never run. */
+export function tallyText(mutants: readonly Mutant[], rows: readonly Row[]): string {
+  const run = rows.filter(({ id }) => mutants.some((mutant) => mutant.id === id));
+  const found = run.filter(({ foundBy }) => foundBy !== undefined).length;
+  const [total, missed] = [mutants.length, run.length - found];
+  return `${total} mutants: ${found} found, ${missed} not found, ${total - run.length} not run`;
 }
 
 export function renderResults(rows: readonly Row[]): string {
   const known = new Map(rows.map((row) => [row.id, row]));
-  const { found, median, worst } = effortOf(rows);
   const tableOf = (mutants: readonly Mutant[]): string =>
     [
       '| Mutant | Mistake | Found by | Seed | Commit |',
@@ -41,35 +32,56 @@ export function renderResults(rows: readonly Row[]): string {
     ].join('\n');
   return `# Mutants
 
-Mistakes that were put into the production code on purpose, and what found each of them.
-[How it works](../../../docs/simulation.md#mutants). \`npm run mutants -- --record\` writes this page.
+A mutant is a deliberate bug in the production code. It is *found* if a seed or a test fails with it and passes without
+it ([how it works](../../../docs/simulation.md#mutants)). \`npm run mutants -- --record\` writes this page.
 
-The simulator found ${found} of ${MUTANTS.length}, after ${median} seeds in the median and ${worst} at most.
+Each row is evidence only for its commit, because later code may give the seed another history. A \`+\` marks a checkout
+with uncommitted changes, and some commits were rebased later, so the history lacks them. Some searches began at a
+chosen seed or tried only the seeds of one workload, so a seed's number does not say how long the search took.
+*Not run* means that no run is recorded. To try a row's seed on the code in your checkout:
+
+\`\`\`sh
+npm run mutants -- --only MUTANT --seed SEED --seeds 1
+\`\`\`
+
+## For the simulator
+
+${tallyText(MUTANTS, rows)}.
 
 ${tableOf(MUTANTS)}
 
-The following ones are below the simulated disk, are made harmless by another rule, or show in too few seeds. Each has
-a test that fails with it.
+## For a test
+
+These bugs are below the simulated disk, are made harmless by another rule, or show in too few seeds. Each names a test
+that must fail with it.
+
+${tallyText(TESTED_MUTANTS, rows)}.
 
 ${tableOf(TESTED_MUTANTS)}
 `;
 }
 
 function rowText({ id, mistake }: Mutant, row: Row | undefined): string {
-  const seed =
-    row === undefined || row.seed === 0 ? '-' : row.foundBy === undefined ? `> ${row.seed}` : String(row.seed);
-  return `| \`${id}\` | ${mistake} | ${row?.foundBy ?? 'nothing yet'} | ${seed} | ${row?.at ?? '-'} |`;
+  const cells = row === undefined ? '**not run** | - | -' : `${resultText(row)} | ${row.at}`;
+  return `| \`${id}\` | ${mistake} | ${cells} |`;
+}
+
+function resultText({ foundBy, seed }: Row): string {
+  if (foundBy !== undefined) return `${foundBy} | ${seed === 0 ? '-' : seed}`;
+  return `**not found**${seed === 0 ? '' : ` in ${seed} ${seed === 1 ? 'seed' : 'seeds'}`} | -`;
 }
 
 export function parseResults(text: string): Row[] {
   const rows: Row[] = [];
   for (const line of text.split('\n')) {
-    const cells = /^\| `([a-z0-9-]+)` \| .* \| ([^|]+) \| (?:> )?(\d+|-) \| (\S+) \|$/.exec(line);
+    const cells = /^\| `([a-z0-9-]+)` \| .* \| ([^|]+) \| (\d+|-) \| (\S+) \|$/.exec(line);
     if (cells === null) continue;
     const [, id, found, seed, at] = cells as unknown as [string, string, string, string, string];
-    const foundBy = found === 'nothing yet' ? undefined : found;
     // A mutant that was never run has no row.
-    if (at !== '-') rows.push({ id, foundBy, seed: seed === '-' ? 0 : Number(seed), at });
+    if (at === '-') continue;
+    const missed = /^\*\*not found\*\*(?: in (\d+) seeds?)?$/.exec(found);
+    if (missed !== null) rows.push({ id, foundBy: undefined, seed: Number(missed[1] ?? 0), at });
+    else rows.push({ id, foundBy: found, seed: seed === '-' ? 0 : Number(seed), at });
   }
   return rows;
 }

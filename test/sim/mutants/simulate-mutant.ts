@@ -20,11 +20,17 @@ export interface Limits {
 
 export type Verdict =
   | { readonly kind: 'found'; readonly seed: number; readonly failure: string }
-  /** That many seeds passed. */
+  /** That many seeds ran and passed. */
   | { readonly kind: 'survived'; readonly seeds: number };
+
+/** How one process of the simulator ended. */
+type Ending = Extract<Verdict, { kind: 'found' }> | { readonly kind: 'survived' };
 
 /** A seed takes seconds. One that takes this long hangs, which counts as a failure. */
 const HANG_MS = 90_000;
+
+/** The endings without a mutant, by bundle, kind of run and seed. One seed often finds several mutants. */
+const baselines = new Map<string, Ending>();
 
 /** Bundles the simulator with the mutant, or with the unchanged code, into `outfile`. */
 export async function bundle(root: string, outfile: string, mutant: Mutant | undefined): Promise<void> {
@@ -70,25 +76,35 @@ export async function simulateMutant(
   const outfile = join(folder, `${mutant.id}.mjs`);
   await bundle(root, outfile, mutant);
   const end = limits.firstSeed + limits.seeds;
+  let passed = 0;
   for (let firstSeed = limits.firstSeed; firstSeed < end; ) {
-    const verdict = await run(outfile, mutant, { ...limits, firstSeed, seeds: end - firstSeed });
-    if (verdict.kind === 'survived') return { kind: 'survived', seeds: firstSeed + verdict.seeds - limits.firstSeed };
+    const verdict = await run(outfile, mutant, { ...limits, firstSeed, seeds: end - firstSeed }, () => passed++);
+    if (verdict.kind === 'survived') break;
     // The bundler does not check names, and the code around the mistake may have changed.
     if (verdict.failure.includes('ReferenceError')) throw new Error(`${mutant.id} does not run: ${verdict.failure}`);
-    const without = await run(join(folder, 'unchanged.mjs'), mutant, { ...limits, firstSeed: verdict.seed, seeds: 1 });
+    const unchanged = join(folder, 'unchanged.mjs');
+    const key = `${unchanged} ${modeOf(mutant)} ${verdict.seed}`;
+    const without =
+      baselines.get(key) ?? (await run(unchanged, mutant, { ...limits, firstSeed: verdict.seed, seeds: 1 }));
+    baselines.set(key, without);
     if (without.kind === 'survived') return verdict;
     onRealFailure(verdict.seed, without.failure);
     firstSeed = verdict.seed + 1;
   }
-  return { kind: 'survived', seeds: limits.seeds };
+  return { kind: 'survived', seeds: passed };
+}
+
+function modeOf({ regions, losses }: Mutant): string {
+  return losses !== undefined ? 'losses' : regions !== undefined ? 'regions' : 'cluster';
 }
 
 /** Runs a bundle over seeds, at low priority. */
 function run(
   bundleFile: string,
-  { regions, losses }: Mutant,
+  mutant: Mutant,
   { firstSeed, seeds, minutes, kinds }: Limits,
-): Promise<Verdict> {
+  onPassed?: () => void,
+): Promise<Ending> {
   return new Promise((resolve, reject) => {
     const args = [
       '-n',
@@ -98,8 +114,8 @@ function run(
       bundleFile,
       String(firstSeed),
       String(seeds),
-      losses !== undefined ? 'losses' : regions !== undefined ? 'regions' : 'cluster',
-      ...(losses ?? regions ?? []),
+      modeOf(mutant),
+      ...(mutant.losses ?? mutant.regions ?? []),
       ...(kinds?.split(',') ?? []),
     ];
     const child = spawn('nice', args, { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -112,6 +128,7 @@ function run(
     createInterface({ input: child.stdout }).on('line', (line) => {
       last = JSON.parse(line) as SeedReport;
       hanging.refresh();
+      if (last.isSkipped === false) onPassed?.();
       if (last.failure !== undefined || Date.now() - startedMs < minutes * 60_000) return;
       isOutOfTime = true;
       child.kill('SIGKILL');
@@ -123,7 +140,7 @@ function run(
     child.on('close', (code) => {
       clearTimeout(hanging);
       if (last?.failure !== undefined) resolve({ kind: 'found', seed: last.seed, failure: last.failure });
-      else if (code === 0 || isOutOfTime) resolve({ kind: 'survived', seeds: nextSeed() - firstSeed });
+      else if (code === 0 || isOutOfTime) resolve({ kind: 'survived' });
       else if (code === null) resolve({ kind: 'found', seed: nextSeed(), failure: 'liveness: the run does not end' });
       else resolve({ kind: 'found', seed: nextSeed(), failure: `crash: ${errorLineIn(errorOutput)}` });
     });

@@ -13,6 +13,7 @@ import { planOf, runSeed } from '../run-seed.ts';
 /** One line about one seed; `failure` holds the error and its causes. */
 export interface SeedReport {
   readonly seed: number;
+  readonly isSkipped?: boolean;
   readonly failure?: string;
 }
 
@@ -37,7 +38,7 @@ for (let seed = first; seed < first + count; seed += 1) {
     report({ seed, failure: `${outcome.kind}: ${describeError(outcome.error)}` });
     process.exit(1);
   }
-  report({ seed });
+  report({ seed, isSkipped: outcome === undefined });
 }
 // A run may leave open handles, which would keep the process alive.
 process.exit(0);
