@@ -8,6 +8,7 @@ import { COMPLETED_JOBS } from './completed-jobs.ts';
 import { CROWDED_QUEUE } from './crowded-queue.ts';
 import { DELETED_QUEUES } from './deleted-queues.ts';
 import { DROP_JOBS } from './drop-jobs.ts';
+import { DROPPED_TOPICS } from './dropped-topics.ts';
 import { FAILED_ATTEMPTS } from './failed-attempts.ts';
 import { GROWING_ORDER } from './growing-order.ts';
 import { HELD_JOBS } from './held-jobs.ts';
@@ -44,4 +45,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   WORKER_CONTROLS,
   SLOW_RATES,
   COMPLETED_JOBS,
+  DROPPED_TOPICS,
 ];

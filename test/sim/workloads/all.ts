@@ -1,6 +1,7 @@
 import { BALANCING } from '../balancing/workload.ts';
 import { CATALOG_WORKLOADS } from '../catalog/workloads.ts';
 import { DELAYED } from '../delayed/workload.ts';
+import { MALFORMED_JSON } from '../groups/malformed-json.ts';
 import { OUTBOX_WORKLOAD } from '../outbox/workload.ts';
 import { JOB_WORKLOADS } from '../queues/workloads.ts';
 import { SHARED_NAMES } from './shared-names.ts';
@@ -14,4 +15,5 @@ export const WORKLOADS: readonly Workload[] = [
   ...JOB_WORKLOADS,
   BALANCING,
   SHARED_NAMES,
+  MALFORMED_JSON,
 ];

@@ -10,6 +10,18 @@ const NO_FETCH: Edit = { file: PEERS, from: 'ahead.length === 0', to: 'ahead.len
 
 export const CATALOG_MUTANTS: readonly Mutant[] = [
   {
+    id: 'related-topics-deleted-later',
+    mistake: 'A topic and its related topics are deleted by two entries, so a crash can leave a part.',
+    edits: [
+      {
+        file: 'src/broker/topics.ts',
+        from: "const outcome = await this.change({ kind: 'delete-topic', name: topic, withRelated: true }",
+        to: `await this.change({ kind: 'delete-topic', name: topic }, this.#deadline());
+          const outcome = await this.change({ kind: 'delete-topic', name: topic, withRelated: true }`,
+      },
+    ],
+  },
+  {
     id: 'catalog-reports-ignored',
     mistake: "A node learns of changes only from the catalog's leader, and serves without them.",
     edits: [NO_LEARNING, NO_FETCH],

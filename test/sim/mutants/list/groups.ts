@@ -43,6 +43,17 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'parked-without-waiting',
+    mistake: 'A consumer passes an undecodable record before its copy is durable.',
+    edits: [
+      {
+        file: 'src/client/consumer/undecodable.ts',
+        from: 'await host.appendBytes(target, copy);',
+        to: 'host.appendBytes(target, copy).catch(() => undefined);',
+      },
+    ],
+  },
 ];
 
 /** Those that a test finds. */
