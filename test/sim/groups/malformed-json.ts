@@ -8,7 +8,7 @@ import { LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { followCommitted, type LoggedRecord } from '../invariants/logged-records.ts';
-import type { Invariant } from '../invariants/view.ts';
+import { type Invariant, Violation } from '../invariants/view.ts';
 import { none, settle, untilOver } from '../queues/settling.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
 import { Members, SESSION_MS, type Work } from './members.ts';
@@ -85,12 +85,12 @@ function ignore(error: unknown): void {
 class ParkingOracle {
   readonly invariants: readonly Invariant[];
   copies = 0;
-  readonly #fail: WorkloadContext['fail'];
+  readonly #fail: (problem: string) => void;
   /** The committed records, by partition and offset. */
   readonly #records: (LoggedRecord & { isDone: boolean })[][] = Array.from({ length: PARTITIONS }, () => []);
 
   constructor({ logged, view, fail }: WorkloadContext) {
-    this.#fail = fail;
+    this.#fail = (problem) => fail(new Violation(problem));
     const follow = (name: string, onRecord: (partition: number, record: LoggedRecord) => void): Invariant => {
       const partitions = new Map<number, number>();
       const isWanted = (group: number): boolean => {

@@ -11,20 +11,22 @@ import type { SimClient } from '../clients/client-world.ts';
 import { retry } from '../clients/operators.ts';
 import { SESSION_MS } from '../groups/members.ts';
 import { followCommitted, type LoggedRecord } from '../invariants/logged-records.ts';
-import type { Invariant } from '../invariants/view.ts';
+import { type Invariant, Violation } from '../invariants/view.ts';
 import type { Workload, WorkloadContext } from '../workloads/workload.ts';
 import { none, settle, untilOver } from './settling.ts';
 
 const QUEUE = 'send';
 const LAST = 'flyers';
 const TOPICS_MAX = 4;
+/** Longer than the interval between two scans of the purge. */
+const SCANNED_MS = 11_000;
 
 export const DROPPED_TOPICS: Workload = {
   name: 'dropped-topics',
   chance: 0.04,
   levelMin: RELATED_TOPICS_LEVEL,
-  // The run waits for two purges.
-  settleMs: 60_000,
+  // The run waits for three scans of the purge.
+  settleMs: 80_000,
   create(context) {
     const oracle = new DeletionOracle(context);
     return { invariants: [oracle.invariant], run: (it) => deleteTopics(it, oracle) };
@@ -45,7 +47,10 @@ async function deleteTopics(it: SimClient, oracle: DeletionOracle): Promise<void
     await remove(`${LAST}${count}`);
   }
   await untilOver(it);
+  await failJob(it, LAST);
   await settle(it, () => oracle.unpurged());
+  // The last deletion finds the purge idle, with no new record to scan.
+  await it.sleep(SCANNED_MS);
   await remove(LAST);
   await settle(it, () => oracle.unpurged());
   world.done['attempts purged'] = oracle.purged;
@@ -79,7 +84,7 @@ class DeletionOracle {
   readonly #streams = new Set<string>();
 
   constructor(context: WorkloadContext) {
-    const { logged, view, fail } = context;
+    const { logged, view } = context;
     this.#context = context;
     const isWanted = (group: number): boolean =>
       view().catalog.topic(ATTEMPTS_TOPIC.name)?.partitions[0]?.groupId === group;
@@ -88,7 +93,7 @@ class DeletionOracle {
       applied: ({ id }) => {
         if (id !== CATALOG_GROUP || this.#doomed.length === 0) return;
         const left = this.#left();
-        if (left.length > 0 && left.length < this.#doomed.length) fail(`a deletion has left only ${left}`);
+        if (left.length > 0 && left.length < this.#doomed.length) this.#fail(`a deletion has left only ${left}`);
       },
     };
   }
@@ -100,7 +105,7 @@ class DeletionOracle {
 
   deleted(): void {
     const left = this.#left();
-    if (left.length > 0) this.#context.fail(`an acknowledged deletion has left ${left}`);
+    if (left.length > 0) this.#fail(`an acknowledged deletion has left ${left}`);
     for (const id of this.#doomed) this.#deleted.add(id);
     this.#doomed = [];
   }
@@ -109,6 +114,10 @@ class DeletionOracle {
   unpurged(): string | undefined {
     const stream = [...this.#streams].find((each) => this.#deleted.has(topicIdIn(each)));
     return stream && `the attempts in ${stream} have outlived their topic`;
+  }
+
+  #fail(problem: string): void {
+    this.#context.fail(new Violation(problem));
   }
 
   #left(): readonly string[] {
@@ -120,7 +129,7 @@ class DeletionOracle {
     if (mark === MARKS.none) this.#streams.add(key);
     if (mark !== MARKS.delete) return;
     const owner = this.#context.view().catalog.topicById(topicIdIn(key));
-    if (owner !== undefined) this.#context.fail(`the attempts in ${key} were purged, although ${owner.name} exists`);
+    if (owner !== undefined) this.#fail(`the attempts in ${key} were purged, although ${owner.name} exists`);
     if (this.#streams.delete(key)) this.purged += 1;
   }
 }
