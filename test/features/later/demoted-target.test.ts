@@ -2,6 +2,9 @@
 import { expect, test } from 'vitest';
 import type { Accepted } from '../../../src/features/later/leader.ts';
 import { BUCKET_MS, bucketAt, type Due } from '../../../src/features/later/machine/index.ts';
+import { copyOf, recordOf } from '../../../src/features/later/records.ts';
+import { crc32c } from '../../../src/partition/index.ts';
+import { encodeRecordBatch, LogError } from '../../../src/protocol/index.ts';
 import { LaterLogs } from './support/later-logs.ts';
 
 test('a demoted target keeps the buckets of its due records, and releases the earlier ones', async () => {
@@ -92,6 +95,45 @@ test('more due records than one append can copy all arrive after the trim', asyn
   setDemoted(logs, false);
   await logs.time.advance(3_000);
   expect(logs.valuesOf(1).map((value) => values.indexOf(value))).toEqual([...values.keys()]);
+});
+
+test('a record that was canceled during its relocation stays canceled after the trim', async () => {
+  const logs = new LaterLogs();
+  await logs.time.advance(100);
+  await after(logs, logs.acceptKeyed(['kept'], 2 * BUCKET_MS));
+  const canceled = await after(logs, logs.acceptKeyed(['canceled'], 2 * BUCKET_MS));
+  expect(await cancel(logs, canceled)).toBe(true);
+  setDemoted(logs, true);
+  await passHours(logs, 18);
+  const batch = encodeRecordBatch([{ value: Buffer.from('canceled') }], { nowMs: 1, crc32c });
+  const record = recordOf({ target: 1, dueMs: canceled.dueMs, batch, isCommitted: false });
+  logs.store(copyOf({ ...record, offset: canceled.id }));
+  await passHours(logs, 12);
+  expect(logs.earliest).toBeGreaterThan(canceled.id + 1);
+  logs.elect();
+  setDemoted(logs, false);
+  await logs.time.advance(3_000);
+  expect(logs.valuesOf(1)).toEqual(['kept']);
+});
+
+test('a batch of which some records have moved cannot be canceled after the trim', async () => {
+  const logs = new LaterLogs();
+  await logs.time.advance(100);
+  const keys = [...'abcdefgh'];
+  const accepted = await after(logs, logs.acceptKeyed(keys, 5_000, true));
+  const [, added] = logs.grow(2);
+  const own = logs.targets.get(1)!;
+  own.refusalOf = () => new LogError('STORAGE_FULL');
+  await logs.time.advance(10_000);
+  expect(logs.valuesOf(added!)).not.toEqual([]);
+  setDemoted(logs, true);
+  await passHours(logs, 42);
+  expect(logs.earliest).toBeGreaterThan(accepted.id + 3);
+  expect(await cancel(logs, accepted)).toBe(false);
+  own.refusalOf = undefined;
+  setDemoted(logs, false);
+  await logs.time.advance(10_000);
+  expect([...logs.valuesOf(1), ...logs.valuesOf(added!)].sort()).toEqual(keys);
 });
 
 test('a target that is not demoted still keeps the log for its due records', async () => {

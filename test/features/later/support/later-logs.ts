@@ -16,6 +16,7 @@ import {
   encodeRecordBatch,
   LogError,
   markerOf,
+  type NewRecord,
   type ProducerTuple,
   patchBatch,
   readBatchHeader,
@@ -150,6 +151,11 @@ export class LaterLogs {
   acceptKeyed(values: readonly string[], delayMs: number, isByKey?: boolean): Promise<Accepted> {
     const records = values.map((value) => ({ key: Buffer.from(value.split(' ')[0]!), value: Buffer.from(value) }));
     return this.leader.accept(1, { delayMs, isByKey }, encodeRecordBatch(records, { nowMs: 1, crc32c }));
+  }
+
+  /** Appends a record to `.later`, as an earlier leader could have. */
+  store(record: NewRecord): void {
+    this.#write(encodeRecordBatch([record], { nowMs: 1, crc32c }), 1, undefined);
   }
 
   /** Requests of dead processes arrive. */
