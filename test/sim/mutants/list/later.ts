@@ -91,6 +91,14 @@ export const TESTED_LATER_MUTANTS: readonly TestedMutant[] = [
     edits: [{ file: LEADER, from: 'first > this.#relocator.copied.bucket', to: 'first > 0' }],
   },
   {
+    id: 'later-held-not-copied',
+    mistake: 'The log is trimmed although the due records of a demoted topic were not copied.',
+    test: 'test/features/later/demoted-target.test.ts',
+    edits: [
+      { file: 'src/features/later/held-buckets.ts', from: 'await this.#copyPending(target, bucket, before);', to: '' },
+    ],
+  },
+  {
     id: 'aborted-without-fence',
     mistake: 'A batch is aborted although an earlier request may still append it.',
     test: 'test/broker/delivery.test.ts',
