@@ -1,42 +1,61 @@
 /**
  * The result of a job reaches the steps topic shortly after the job is settled. The saved steps may end at their tails
- * before the export (steps.ts), so the results that were acknowledged before the backup must have arrived by then, or
- * else still be pending in the exported state.
+ * before the export (steps.ts), so a result that is written between those tails and the export would be in neither.
+ * The saved state therefore also carries the history that was pending before the tails were read. A restore may append
+ * such history twice, which its readers accept.
  */
 import type { Client } from '../../src/client/index.ts';
-import { LogError } from '../../src/protocol/index.ts';
+import type { FinishedJobs } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
-import { exportState, type Gap, isQueueItem, pendingHistoryIn, type StateItem } from '../state/index.ts';
+import {
+  exportState,
+  type Gap,
+  isQueueItem,
+  pendingHistoryIn,
+  type StateItem,
+  withPendingHistory,
+} from '../state/index.ts';
 
 export class PendingHistory {
-  /** The jobs whose history is not known to be in the backup, by topic. */
-  readonly #jobs = new Map<string, Set<string>>();
-  #unread: readonly Gap[] = [];
+  /** The history that was pending, by the name of its item. */
+  readonly #rows = new Map<string, readonly FinishedJobs[]>();
+  #gaps: readonly Gap[] = [];
 
   /** Exports the queues with history once in advance, which makes their leaders wait briefly for pending writes. */
   async flush(client: Client, lookups: Lookups, topics: readonly string[]): Promise<void> {
+    const withHistory: string[] = [];
     await concurrently(topics, async (topic) => {
       // The export proper reports these refusals.
       const listed = await lookups.run('listQueues', { topic }).catch(ignoring('TOPIC_NOT_FOUND', 'FORBIDDEN'));
-      if (listed?.queues.some(({ history }) => history === true)) this.#jobs.set(topic, new Set());
+      if (listed?.queues.some(({ history }) => history === true)) withHistory.push(topic);
     });
-    if (this.#jobs.size === 0) return;
-    const gaps = await exportState({ client, topics: [...this.#jobs.keys()], isKnown: () => true }, async (items) => {
-      for (const item of items) for (const job of pendingHistoryIn(item)) this.#jobs.get(item.topic)!.add(job);
+    if (withHistory.length === 0) return;
+    const gaps = await exportState({ client, topics: withHistory, isKnown: () => true }, async (items) => {
+      for (const item of items) {
+        const rows = pendingHistoryIn(item);
+        if (rows.length > 0) this.#rows.set(nameOf(item), rows);
+      }
     });
-    this.#unread = gaps.filter(isQueueItem);
+    this.#gaps = gaps.filter(isQueueItem);
   }
 
-  noteSaved(item: StateItem): void {
-    for (const job of pendingHistoryIn(item)) this.#jobs.get(item.topic)?.delete(job);
+  /** Adds the history that has left the state of a partition since flush(). */
+  addTo(item: StateItem): StateItem {
+    const earlier = this.#rows.get(nameOf(item));
+    if (earlier === undefined) return item;
+    const rows = pendingHistoryIn(item);
+    const pending = new Set(rows.map(({ first }) => first));
+    return withPendingHistory(item, [...earlier.filter(({ first }) => !pending.has(first)), ...rows]);
   }
 
-  /** The topics whose state must be exported again, with later tails of their steps. */
+  /** The queues whose pending history could not be read. */
   get gaps(): readonly Gap[] {
-    const error = new LogError('NOT_YET', 'The history of finished jobs was written too late to be saved.');
-    const late = [...this.#jobs].filter(([, jobs]) => jobs.size > 0);
-    return [...this.#unread, ...late.map(([topic]) => ({ feature: 'steps', topic, what: `${topic}: results`, error }))];
+    return this.#gaps;
   }
+}
+
+function nameOf({ feature, topic, key }: StateItem): string {
+  return `${feature} ${topic} ${key}`;
 }

@@ -271,9 +271,8 @@ async function writeState(
     if (pending.length > 0) await writer.write({ kind: 'state', state: { exportedAt, items: pending.splice(0) } });
   };
   const gaps = await exportState({ client, topics, withoutMajority }, async (items) => {
-    for (const item of items) {
+    for (const item of items.map((exported) => history.addTo(exported))) {
       pending.push(item);
-      history.noteSaved(item);
       if (item.feature === DELAYED) withDelayed.add(item.topic);
       chars += JSON.stringify(item).length;
       if (chars >= BLOCK_CHARS) await flush();

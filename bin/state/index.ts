@@ -50,6 +50,7 @@ export {
   type Span,
   spanItems,
   spansIn,
+  withPendingHistory,
 } from './queue-items.ts';
 export { scheduleItem } from './schedules.ts';
 export { STORED_SCHEDULES } from './stored-schedules.ts';

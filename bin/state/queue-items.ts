@@ -9,7 +9,7 @@
  * successors, so its partition item lists the spans that count.
  * A span repeats its dropped offsets, because a job that has left it would otherwise read as completed.
  */
-import type { ExportedJob, JobExport, QueueSettings, Timeline } from '../../src/protocol/index.ts';
+import type { ExportedJob, FinishedJobs, JobExport, QueueSettings, Timeline } from '../../src/protocol/index.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import type { StateItem } from './items.ts';
 import { covers, unpackRanges } from './packed-ranges.ts';
@@ -159,11 +159,16 @@ export function hasDrops({ feature, value }: StateItem): boolean {
   return (drops?.dropped ?? drops?.unknownBelow) !== undefined;
 }
 
-/** Identifies the jobs whose history the item carries, because the steps topic did not have it yet. */
-export function pendingHistoryIn({ feature, key, value }: StateItem): readonly string[] {
+/** The history that the item carries, because the steps topic did not have it yet. */
+export function pendingHistoryIn({ feature, value }: StateItem): readonly FinishedJobs[] {
   const given = feature === QUEUES ? (value as QueueValue) : undefined;
-  const rows = given?.kind === 'partition' ? (given.exact?.finished ?? []) : [];
-  return rows.flatMap(({ first, last }) => Array.from({ length: last - first + 1 }, (_, at) => `${key}/${first + at}`));
+  return given?.kind === 'partition' ? (given.exact?.finished ?? []) : [];
+}
+
+/** Replaces the history in the item of a partition. A summary has no place for it. */
+export function withPendingHistory(item: StateItem, finished: readonly FinishedJobs[]): StateItem {
+  const value = item.value as PartitionValue;
+  return value.exact === undefined ? item : { ...item, value: { ...value, exact: { ...value.exact, finished } } };
 }
 
 export function settledItem(topic: string): StateItem<QueueValue> {

@@ -234,8 +234,7 @@ test.each([1, 2, 3])('keeps a result that is written after a deletion of steps, 
     }
     return await call();
   });
-  if (at === 2) await expect(scene.save('backup', { client })).rejects.toThrow('orders: results');
-  await scene.save('backup', { client, resume: at === 2 });
+  await scene.save('backup', { client });
   await scene.restore();
   expect(await target.topic('orders').queue('mails').result(id)).toBe('receipt');
 });
