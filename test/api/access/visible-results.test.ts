@@ -56,6 +56,20 @@ test('errors about a dead-letter topic name it only to users who may know it', a
   await expectHidden('INVALID', (caller) => caller.setQueue('orders', 'checks', { holdMs: 5_000 }));
 });
 
+test('no queue gets a dead-letter topic that its user may not create', async () => {
+  await using broker = await testBroker();
+  const { admin } = broker.client();
+  await admin.createTopic({ name: 'orders' });
+  await admin.setUser({ name: 'shop', manage: ['orders'] });
+  const shop = broker.client({ auth: { token: (await admin.createToken('shop')).token } }).admin;
+  const refusal = { code: 'FORBIDDEN', message: expect.stringContaining('topic "orders.dead"') };
+  await expect(shop.ensureQueue({ topic: 'orders', name: 'checks' })).rejects.toMatchObject(refusal);
+  await expect(admin.describeQueue('orders', 'checks')).rejects.toMatchObject({ code: 'QUEUE_NOT_FOUND' });
+  await shop.ensureQueue({ topic: 'orders', name: 'checks', deadLetters: false });
+  await expect(shop.setQueue('orders', 'checks', { deadLetters: 'orders.dead' })).rejects.toMatchObject(refusal);
+  expect(await admin.describeQueue('orders', 'checks')).toMatchObject({ deadLetters: false });
+});
+
 test('only a user who may manage a deleted dead-letter topic creates it again', async () => {
   await using broker = await testBroker();
   const { admin } = broker.client();
