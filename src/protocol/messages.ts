@@ -376,6 +376,7 @@ export const PARTS = {
     // nothing awaits these acknowledgments, so on an empty queue they may wait for the next job or request
     mayDefer: [17, 'flag?'],
     stuck: [18, 'JobRange[]?'], // up to 10 jobs, even lost ones, whose handler runs a minute after it was told to stop
+    withholdsResults: [19, 'flag?'], // acknowledged jobs have results that are not in reports
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],

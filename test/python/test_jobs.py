@@ -293,6 +293,22 @@ def test_a_queue_limits_its_running_jobs_and_has_no_results_without_history(eith
     assert max(counts) == 2
 
 
+def test_a_job_keeps_its_result_if_history_is_enabled_while_it_runs(either):
+    topic = create_queue(either, history=False)
+    job, started, enabled = either.enqueue(topic, 0), threading.Event(), threading.Event()
+
+    def handle(_):
+        started.set()
+        assert enabled.wait(DEADLINE)
+        return "receipt"
+
+    with working(either, topic, handle, concurrency=1):
+        assert started.wait(DEADLINE)
+        either.request("POST", f"/v1/topics/{topic}/queues/jobs/settings", {"history": True})
+        enabled.set()
+        assert either.result(topic, "jobs", job.id) == "receipt"
+
+
 def test_a_wait_ends_at_its_timeout_or_stop_and_leaves_the_job(client):
     topic = create_queue(client)
     job, stop = client.enqueue(topic, 1), threading.Event()

@@ -67,6 +67,8 @@ export class HeldJob {
   /** The latest progress and the result, as they are sent. */
   progress: string | undefined;
   result: string | undefined;
+  /** The result for a queue without history. It is sent only if the node asks for it. */
+  withheld: unknown;
   /** Why the work on the job was aborted. */
   #abortedFor: LogError | undefined;
   #controller: AbortController | undefined;
@@ -88,6 +90,11 @@ export class HeldJob {
     this.#controller ??= new AbortController();
     if (this.#abortedFor !== undefined) this.#controller.abort(this.#abortedFor);
     return this.#controller.signal;
+  }
+
+  encodeResult(): void {
+    if (this.withheld !== undefined) this.result = encodeOutput(this.withheld, RESULT_BYTES_MAX);
+    this.withheld = undefined;
   }
 
   abort(why: LogError): void {
@@ -310,7 +317,8 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   #ack(result: unknown): Promise<void> {
-    if (result !== undefined && this.#holder.hasHistory) this.#held.result = encodeOutput(result, RESULT_BYTES_MAX);
+    this.#held.withheld = result;
+    if (this.#holder.hasHistory) this.#held.encodeResult();
     const { onCompleted } = this;
     const settled = this.#holder.settle(this.#held, onCompleted ? { how: 'ack', isStrict: true } : { how: 'ack' });
     this.#steps?.forgetAfter(settled, () => this.#holder.hasHistory);

@@ -341,6 +341,7 @@ export class PartitionJobs implements JobHolder {
         waitMs: mayDefer ? DEFER_MS : waitMs,
         isLeaving: false,
         mayDefer: mayDefer || undefined,
+        withholdsResults: pending.some(({ job }) => job.withheld !== undefined) || undefined,
       });
       const isInTime = this.#answered(sentMs, answer.holdMs, isWaiting || mayDefer);
       // A request that has left the budget to the others tells nothing about the jobs of the partition.
@@ -380,6 +381,12 @@ export class PartitionJobs implements JobHolder {
       // The feature level could still be raised when the jobs were delivered. The refusal has settled nothing.
       platform.warn(`logdrive: A job of queue "${this.#queue}" is settled without its new priority. ${error.message}`);
       this.#pending = [...pending.filter(isCurrent).map(withoutPriority), ...this.#pending];
+      return;
+    }
+    if (error.code === 'VERSION_CONFLICT' && this.#end === undefined) {
+      // The queue has got history since the last response. The refusal has settled nothing.
+      this.#pending = [...pending.filter(isCurrent), ...this.#pending];
+      for (const { job } of this.#pending) job.encodeResult();
       return;
     }
     const isFinal = !error.retriable || !settings.retries || this.#isHurried;
@@ -426,6 +433,7 @@ export class PartitionJobs implements JobHolder {
       readonly waitMs: number;
       readonly isLeaving: boolean;
       readonly mayDefer?: boolean | undefined;
+      readonly withholdsResults?: boolean | undefined;
     },
     timeoutMs?: number,
   ): Promise<{

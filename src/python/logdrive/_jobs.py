@@ -22,6 +22,8 @@ _PROGRESS_BYTES_MAX = 1024
 _RESULT_BYTES_MAX = 16 * 1024
 #: The field of a settlement that says why its result was omitted. The worker logs it, and does not send it.
 OMISSION_CAUSE = "omissionCause"
+#: The field of a settlement that has the result for a queue without history. It is sent only if a node asks for it.
+WITHHELD = "withheld"
 
 
 class Reject(Exception):
@@ -199,14 +201,19 @@ def settle(job: Job, result: object, error: BaseException | None) -> Json:
     if error is not None:
         return job._progress | settle_failure(job, error)
     job._result = result
-    if result is None or not job._reporting.has_history:
+    if result is None:
         return job._progress
+    return job._progress | (result_fields(result) if job._reporting.has_history else {WITHHELD: result})
+
+
+def result_fields(result: object) -> Json:
+    """Return the fields of a settlement that carry a result, or the reason for its omission."""
     try:
-        return job._progress | {"result": portable_copy(result, _RESULT_BYTES_MAX)}
+        return {"result": portable_copy(result, _RESULT_BYTES_MAX)}
     except Exception as refusal:
         cause = refusal.message if isinstance(refusal, LogError) else type(refusal).__name__
         is_large = isinstance(refusal, LogError) and refusal.code == "TOO_LARGE"
-        return job._progress | {"resultOmitted": "too large" if is_large else "not JSON", OMISSION_CAUSE: cause}
+        return {"resultOmitted": "too large" if is_large else "not JSON", OMISSION_CAUSE: cause}
 
 
 def unfinished(result: object) -> TypeError:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
 from ._errors import LogError, is_unknown_field
-from ._jobs import Reporting
+from ._jobs import OMISSION_CAUSE, WITHHELD, Reporting, result_fields
 from ._records import Json, to_json_bytes
 from ._transport import Request, Transport, logger, random, route
 
@@ -18,6 +18,8 @@ JOBS_MAX = 1_000
 _REPORT_BYTES = 512 * 1024
 #: The fields that a request can do without.
 _DETAILS = frozenset(("error", "progress", "result"))
+#: The fields that stand for the result of a job.
+_RESULT_FIELDS = frozenset(("result", "resultOmitted", WITHHELD))
 #: A refusal lowers the size of requests for this many seconds, because the limit may be raised again.
 _LOWERED_TIME = 10.0
 #: A node is given up after this fraction of a lease. Leaderless partitions delay its response by a fifth.
@@ -49,7 +51,8 @@ class Takes:
         self._transport = transport
         self._reporting = reporting
         self._path = route("topics", topic, "queues", queue, "take")
-        #: Nodes before 0.6.0 refuse `names`, `stalled`, `stuck` and `strict`. They are then left out until this time.
+        #: Nodes before 0.6.0 refuse `names`, `stalled`, `stuck`, `strict` and `resultWithheld`. They are then left
+        #: out until this time.
         self._nameless_until = 0.0
         name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
         self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
@@ -147,6 +150,8 @@ class Takes:
             logger.error("The cluster is too old for the priority of a Retry, so the job is retried without it.")
             for lease in settle:
                 self.settlements[lease] = _without(self.settlements[lease], ["priority"])
+        elif code == "VERSION_CONFLICT" and any("resultWithheld" in settlement for settlement in settle.values()):
+            self._reporting.has_history = True
         elif code == "INVALID" and self._is_node_current:
             self._is_node_current = False
         elif code == "INVALID" and self._topic_id is not None:
@@ -161,13 +166,22 @@ class Takes:
         bytes_left = self._report_bytes
         unwanted = self._unwanted_fields()
         for lease in sorted(self.settlements, key=lambda lease: lease.partition in self.unavailable)[:JOBS_MAX]:
-            settlement = lease._asdict() | _without(self.settlements[lease], unwanted)
+            settlement = lease._asdict() | _without(self._fields_of(lease), unwanted)
             size = _size(settlement)
             if chosen and size > bytes_left:
                 break
             chosen[lease] = settlement
             bytes_left -= size
         return chosen, bytes_left
+
+    def _fields_of(self, lease: Lease) -> Json:
+        """Return a settlement with its result if the queue has history, and otherwise with a flag in its place."""
+        fields = self.settlements[lease]
+        if not self._reporting.has_history and fields.keys() & _RESULT_FIELDS:
+            return _without(fields, _RESULT_FIELDS) | {"resultWithheld": True}
+        if WITHHELD in fields:
+            self.settlements[lease] = _without(fields | result_fields(fields[WITHHELD]), [WITHHELD, OMISSION_CAUSE])
+        return self.settlements[lease]
 
     def _next_progress(self, running: Mapping[Lease, Json], bytes_left: int) -> dict[Lease, Json]:
         """Choose the progress that fits into a request. A random start gives every job its turn."""
@@ -184,12 +198,11 @@ class Takes:
         return chosen
 
     def _unwanted_fields(self) -> list[str]:
-        """Return the fields of a settlement that the node would refuse or discard."""
+        """Return the fields of a settlement that the node would refuse."""
         return [
             *(["error"] if self._topic_id is None else []),
             *([] if self._is_node_current else ["progress"]),
-            *(["strict"] if time.monotonic() < self._nameless_until else []),
-            *([] if self._reporting.has_history else ["result", "resultOmitted"]),
+            *(["strict", "resultWithheld"] if time.monotonic() < self._nameless_until else []),
         ]
 
 

@@ -81,6 +81,7 @@ interface Settlement extends ReportedJob {
   readonly error?: string | undefined;
   readonly isSurplus?: boolean | undefined;
   readonly isStrict?: boolean | undefined;
+  readonly isResultWithheld?: boolean | undefined;
   readonly priority?: number | undefined;
 }
 
@@ -387,6 +388,7 @@ class Taking {
     const reports = [...this.#held.values(), ...this.#unsettled]
       .filter((job) => isHere(job) && (job.progress ?? job.result) !== undefined)
       .map(({ offset, grant, progress, result }) => ({ offset, grant, progress, result }));
+    const withholdsResults = this.#unsettled.some((job) => isHere(job) && job.isResultWithheld === true);
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const stuck = this.#stuck.filter(isHere).map(rangeOf);
     const { topicId, queue, showsStalled } = this.#names;
@@ -399,6 +401,7 @@ class Taking {
       settle,
       ...(reports.length > 0 && { reports }),
       ...(stuck.length > 0 && { stuck }),
+      ...(withholdsResults && { withholdsResults }),
       waitMs,
       isLeaving: false,
       held: [...this.#held.values()].filter(isHere).map(rangeOf),
@@ -448,6 +451,7 @@ const SETTLEMENT = [
   'error',
   'result',
   'resultOmitted',
+  'resultWithheld',
   'strict',
 ] as const;
 const HOWS: readonly JobSettlement['how'][] = ['ack', 'retry', 'reject', 'return'];
@@ -527,7 +531,7 @@ async function settlementsOf(settled: readonly Fields[], timers: Timers): Promis
 }
 
 function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
-  const { how = 'ack', afterMs, priority, strict } = fields;
+  const { how = 'ack', afterMs, priority, strict, resultWithheld } = fields;
   const result = resultIn(fields);
   const known = HOWS.find((name) => name === how);
   if (known === undefined) throw new LogError('INVALID', `settle.how must be ${HOWS.join(', ')}`);
@@ -537,6 +541,7 @@ function settlementOf(fields: Fields, errorBytesMax: number): Settlement {
     result,
     how: known,
     isStrict: FIELD_CHECKS.flag(strict ?? false, 'settle.strict') || undefined,
+    isResultWithheld: FIELD_CHECKS.flag(resultWithheld ?? false, 'settle.resultWithheld'),
     delayMs: afterMs === undefined ? undefined : integerOf(afterMs, 'settle.afterMs', 0),
     priority: priority === undefined || priority === null ? undefined : checkedPriority(priority),
     ...failureIn(fields, known, errorBytesMax),

@@ -221,6 +221,38 @@ describe('result()', () => {
     expect(await byText(own)).toMatchObject({ result: 'u42~a' });
   });
 
+  test('gets the result of a job that was running when history was enabled', async () => {
+    const { admin, queue, append } = await setUp({}, { nodes: 3 });
+    const [before, id] = [await append(), await append('enable')];
+    const toJSON = vi.fn();
+    const deliveries: number[] = [];
+    const handler = async (job: Job<string, string>): Promise<unknown> => {
+      if (job.id === before) return { toJSON };
+      deliveries.push(job.deliveries);
+      await queue.result(before);
+      await admin.setQueue('mails', 'send', { history: true });
+      return 'receipt';
+    };
+    queue.work(handler, { concurrency: 1 });
+    expect(await queue.result(id)).toBe('receipt');
+    expect(deliveries).toEqual([1]);
+    expect(toJSON).not.toHaveBeenCalled();
+  });
+
+  test('makes an HTTP worker send a result that it has withheld, only if the queue has history', async () => {
+    const { broker, admin, queue, fill } = await setUp({}, { listen: true });
+    const ids = await fill(2);
+    const url = new URL('/v1/topics/mails/queues/send/take', broker.url!.replace(/^ws/, 'http'));
+    const take = (body: object) => fetch(url, { method: 'POST', body: JSON.stringify({ worker: 'w', ...body }) });
+    const { jobs } = (await (await take({ max: 2 })).json()) as { jobs: { offset: number; grant: number }[] };
+    const [first, second] = jobs.map(({ offset, grant }) => ({ partition: 0, offset, grant }));
+    expect((await take({ held: [second], settle: [{ ...first, resultWithheld: true }] })).status).toBe(200);
+    await admin.setQueue('mails', 'send', { history: true });
+    expect((await take({ settle: [{ ...second, resultWithheld: true }] })).status).toBe(412);
+    await take({ settle: [{ ...second, result: 'receipt' }] });
+    expect(await queue.result(ids[1]!)).toBe('receipt');
+  });
+
   test('works over HTTP, for the worker and for the waiter', async () => {
     const { broker, append } = await setUp({ history: true }, { listen: true });
     const id = await append();

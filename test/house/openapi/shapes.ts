@@ -184,6 +184,8 @@ interface SettledJob extends HeldJob {
   result?: unknown;
   /** Replaces a result that the worker cannot send. */
   resultOmitted?: 'too large' | 'not JSON';
+  /** The job has a result that is left out. If the queue has history, the request fails with VERSION_CONFLICT. */
+  resultWithheld?: boolean;
   /** Lists the job in `notHeld` if it was canceled before this acknowledgment. */
   strict?: boolean;
 }

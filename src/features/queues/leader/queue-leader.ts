@@ -209,6 +209,10 @@ export class QueueLeader {
     if (revocation !== undefined) await revocation;
     const { settings, state } = this.#log;
     if (settings === undefined || state === undefined) throw this.#notFound();
+    if (request.withholdsResults === true && this.#log.hasHistory) {
+      const what = `Queue "${state.name}" has history now. Repeat the settlements with their results.`;
+      throw new LogError('VERSION_CONFLICT', what);
+    }
     if (request.reports !== undefined) this.#admit(state, request.reports);
     this.#expiry.use();
     this.stallTimer.noteWorker();
