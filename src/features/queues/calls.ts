@@ -125,8 +125,16 @@ const ROWS = {
     method: 'take',
     form: 'isSlots',
     fields: { groupId: 'count', queue: 'text', isSlots: 'flag', partition: 'count?' },
-    answer: { count: 'count', waitMs: 'number' },
+    answer: { count: 'count', waitMs: 'number', slot: 'count?' },
     isRepeatable: false,
+  },
+  // Returns an unused slot of a rate below one job per second, which needs feature level 12.
+  'return-slot': {
+    method: 'take',
+    form: 'unusedSlot',
+    fields: { groupId: 'count', queue: 'text', unusedSlot: 'count' },
+    answer: {},
+    isRepeatable: true,
   },
   // A node before 0.6.0 sends no `withBlockers`. It would pass blockers on to HTTP clients that refuse new fields.
   'list-jobs': {

@@ -105,6 +105,7 @@ export class Queues implements Feature {
     this.#leaders = new LocalLeaders<PartitionLeader, QueueCalls>(context, QUEUE_CALLS, ({ groupId }) => groupId, {
       'close-queue': (leader, { queue, deletedBy }) => leader.closeDeleted(queue, deletedBy),
       'queue-slots': (leader, { queue, partition = 0 }) => leader.expectQueue(queue).allocateSlots(partition),
+      'return-slot': (leader, { queue, unusedSlot }) => leader.expectQueue(queue).releaseSlot(unusedSlot),
       'list-jobs': (leader, request) => leader.listJobs(request),
       'find-unsettled': (leader, request) => leader.findUnsettled(request),
       'find-finished': (leader, request) => this.#finished.answer(leader.log, request),

@@ -24,6 +24,8 @@ export interface Slots {
   readonly count: number;
   /** The delay until the block begins. */
   readonly waitMs: number;
+  /** Identifies the slot of a slow rate, which is returned if no job uses it. */
+  readonly slot?: number | undefined;
 }
 
 export class SlotAllocator {
@@ -54,6 +56,8 @@ export interface RateLimitParts {
   /** Jobs per second, or undefined if there is no limit. */
   rate(): number | undefined;
   ask(): Promise<Slots>;
+  /** Returns an unused slot of a slow rate to its allocator. */
+  returnSlot(slot: number): void;
   /** Called when new slots can be used. */
   onSlots(): void;
 }
@@ -64,7 +68,9 @@ export class RateLimit {
   /** How many slots of the current block were used, and when the last one was. */
   #used = 0;
   #usedMs = Number.NEGATIVE_INFINITY;
+  /** When the slots expire. A slow slot that has expired has 0. */
   #untilMs = 0;
+  #slot: number | undefined;
   #isAsking = false;
   #asking: Promise<void> | undefined;
 
@@ -91,6 +97,11 @@ export class RateLimit {
     return this.#asking;
   }
 
+  /** The current slot of a slow rate. See Slots.slot. */
+  get slot(): number | undefined {
+    return this.#slot;
+  }
+
   use(count: number): void {
     if (this.#count <= 0) return;
     this.#count -= count;
@@ -98,12 +109,25 @@ export class RateLimit {
     this.#usedMs = this.#parts.clock.monotonicMs();
   }
 
-  /** Takes back the slot of a job that has not started. */
-  refund(): void {
-    if (this.#used === 0) return;
+  /**
+   * Takes back the slot of a job that has not started.
+   * @param slot The value of `slot` at its dispatch. Any later slow slot belongs to another job.
+   */
+  refund(slot: number | undefined): void {
+    if (this.#used === 0 || slot !== this.#slot) return;
     this.#count += 1;
     this.#used -= 1;
     this.#usedMs = Number.NEGATIVE_INFINITY;
+    if (slot !== undefined && this.#untilMs === 0) this.#expire(slot);
+  }
+
+  /** Ends the validity of a slow slot, and returns it unless a job has it. */
+  #expire(slot: number): void {
+    if (slot !== this.#slot) return;
+    this.#untilMs = 0;
+    if (this.#count <= 0) return;
+    this.#count = 0;
+    this.#parts.returnSlot(slot);
   }
 
   async #ask(): Promise<void> {
@@ -112,7 +136,7 @@ export class RateLimit {
     const asked = rate();
     const isSlow = isSlowRate(asked);
     const endWait = this.#beginWait(isSlow ? SLOW_SLOT_MS : ALLOCATOR_MS);
-    const { count, waitMs } = await ask();
+    const { count, waitMs, slot } = await ask();
     endWait();
     const stepMs = 1_000 / (asked ?? 1);
     const beginMs = clock.monotonicMs() + waitMs;
@@ -120,10 +144,15 @@ export class RateLimit {
     const spacingMs = isSlow ? 0 : stepMs - BLOCK_MS;
     const leftMs = (): number => Math.max(beginMs, this.#usedMs + spacingMs) - clock.monotonicMs();
     while (leftMs() > 0 && rate() === asked) await sleep(timers, Math.ceil(Math.min(leftMs(), RECHECK_MS)));
-    this.#count = rate() === asked ? count : 0;
-    this.#used = 0;
-    const validMs = isSlow ? Math.min(SLOW_SLOT_MS, stepMs / 10) : stepMs;
-    this.#untilMs = Math.max(beginMs + validMs, clock.monotonicMs() + BLOCK_MS);
+    // Until a new slot is granted, the last one can still be refunded.
+    if (count > 0) {
+      this.#count = rate() === asked ? count : 0;
+      this.#used = 0;
+      this.#slot = slot;
+      const validMs = isSlow ? Math.min(SLOW_SLOT_MS, stepMs / 10) : stepMs;
+      this.#untilMs = Math.max(beginMs + validMs, clock.monotonicMs() + BLOCK_MS);
+    }
+    if (slot !== undefined) timers.after(Math.ceil(this.#untilMs - clock.monotonicMs()), () => this.#expire(slot));
     this.#isAsking = false;
     onSlots();
   }

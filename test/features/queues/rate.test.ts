@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { RateLimit, SlotAllocator } from '../../../src/features/queues/rate.ts';
+import { SlowSlots } from '../../../src/features/queues/slow-slots.ts';
 import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 
 interface Jobs {
@@ -34,6 +35,7 @@ async function jobsOf(rateIn: (second: number) => number, seconds: number, leade
       timers,
       rate,
       onSlots: dispatch,
+      returnSlot: () => expect.unreachable(),
       ask: async () => {
         if (leader > 0) await new Promise<void>((resolve) => timers.after(1, resolve));
         return allocator.allocate(rate(), clock.monotonicMs());
@@ -61,4 +63,40 @@ test('a rate that is raised counts soon, also where slots were given out far ahe
   expect(bySecond[3]).toBeGreaterThan(500);
   expect(bySecond[4]).toBeGreaterThan(900);
   expect(Math.max(...bySecond)).toBeLessThanOrEqual(1_101);
+});
+
+test('a late refund returns the slow slot of its own job, and never a later one', async () => {
+  const time = new SimTime();
+  const { clock, timers } = simEnv(time, 1, []);
+  const returned: number[] = [];
+  let slot = 0;
+  const limit = new RateLimit({
+    clock,
+    timers,
+    rate: () => 1 / 60,
+    onSlots: () => limit.use(1),
+    returnSlot: (unused) => returned.push(unused),
+    ask: async () => ({ count: 1, waitMs: 0, slot: ++slot }),
+  });
+  while (slot < 2) {
+    expect(limit.allowed).toBe(0);
+    await time.advance(60_000);
+  }
+  limit.refund(1);
+  expect(returned).toEqual([]);
+  limit.refund(2);
+  limit.refund(2);
+  expect([returned, limit.allowed]).toEqual([[2], 0]);
+});
+
+test('a slow slot is free again once it is returned, unless a later one was granted', async () => {
+  const time = new SimTime();
+  let index = 0;
+  const slots = new SlowSlots(simEnv(time, 1, []).clock, 0, async () => ++index);
+  const next = async (): Promise<number | undefined> => (await slots.allocate(1 / 60, 0)).slot;
+  expect([await next(), await next()]).toEqual([1, undefined]);
+  slots.release(1);
+  expect(await next()).toBe(2);
+  slots.release(1);
+  expect(await next()).toBeUndefined();
 });

@@ -1,8 +1,9 @@
 /** Rates that are fractions, such as one job a minute. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { type QueueSpec, utf8 } from '../../../src/client/index.ts';
+import { SlowSlots } from '../../../src/features/queues/slow-slots.ts';
 import { type TestBrokerOptions, testBroker } from '../../../src/testing/index.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 
@@ -86,21 +87,48 @@ test('a busy worker wastes no slot, and a worker that does not wait gets one', a
   expect(await take()).toMatchObject({ jobs: [{ offset: 2 }] });
 });
 
-test.each(['ratePerSecond', 'ratePerKey'])(
-  'a job that is gone when it is due costs no interval of %s',
-  async (name) => {
-    const { broker, admin } = await setUp({}, 1);
-    await admin.createTopic({ name: 'chats', streams: true });
-    await admin.ensureQueue({ topic: 'chats', name: 'remind', [name]: RATE });
-    const chats = broker.client().topic('chats', utf8);
-    await chats.enqueue(Array.from({ length: 5 }, () => ({ key: 'ada', value: 'gone', afterMs: 5_000, priority: 1 })));
-    await admin.run('deleteStream', { topic: 'chats', stream: 'ada' });
-    // A refunded slot of `ratePerSecond` expires a second after it was granted.
-    await chats.enqueue({ key: 'ada', value: 'left', afterMs: 5_500 });
-    const values: string[] = [];
-    chats.queue('remind').work(({ value }) => void values.push(value));
-    await sleep(INTERVAL_MS / 2);
-    expect(values).toEqual(['left']);
+test.each([
+  ['ratePerSecond', 5, 5_500],
+  ['ratePerSecond', 5, 6_000],
+  ['ratePerSecond', 5, 7_000],
+  ['ratePerSecond', 100, 5_500],
+  ['ratePerKey', 5, 6_000],
+])('gone jobs cost no interval of %s: %i of them, and a job after %i ms', async (name, length, afterMs) => {
+  const { broker, admin } = await setUp({}, 1);
+  await admin.createTopic({ name: 'chats', streams: true });
+  await admin.ensureQueue({ topic: 'chats', name: 'remind', [name]: RATE });
+  const chats = broker.client().topic('chats', utf8);
+  await chats.enqueue(Array.from({ length }, () => ({ key: 'ada', value: 'gone', afterMs: 5_000, priority: 1 })));
+  await admin.run('deleteStream', { topic: 'chats', stream: 'ada' });
+  await chats.enqueue({ key: 'ada', value: 'left', afterMs });
+  const values: string[] = [];
+  chats.queue('remind').work(({ value }) => void values.push(value));
+  await sleep(INTERVAL_MS / 2);
+  expect(values).toEqual(['left']);
+});
+
+test.each([0, 2])(
+  'a slot that partition %i cannot use, because its worker has left, is not lost',
+  async (partition) => {
+    const it = await setUp({ ratePerSecond: RATE }, 3, { nodes: 3 });
+    await it.calls.enqueue({ value: 'call', partition });
+    const { allocate } = SlowSlots.prototype;
+    const spy = vi.spyOn(SlowSlots.prototype, 'allocate');
+    onTestFinished(() => spy.mockRestore());
+    // The slot arrives after the only worker has left.
+    spy.mockImplementationOnce(async function (this: SlowSlots, ...args) {
+      await sleep(1_500);
+      return await allocate.apply(this, args);
+    });
+    const worker = it.work();
+    await sleep(1_200);
+    await worker.drain();
+    await sleep(3_000);
+    expect(spy.mock.settledResults).toMatchObject([{ value: { count: 1 } }]);
+    expect(it.starts).toEqual([]);
+    it.work();
+    await sleep(2_000);
+    expect(it.starts).toHaveLength(1);
   },
 );
 

@@ -6,6 +6,7 @@
  * log, so it never commits alone, and the record is read afterward. If the round is lost, this leader's term is over.
  */
 import type { TimerHandle } from '../../../base/env.ts';
+import { REQUEST_MS } from '../../../broker/leader-requests.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import type { ProposedRecords } from '../../../partition/index.ts';
 import { NAMES_LEVEL, READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
@@ -26,7 +27,7 @@ import {
   type Queue,
   type WantedRange,
 } from '../machine/index.ts';
-import { isSlowRate, RateLimit } from '../rate.ts';
+import { RateLimit } from '../rate.ts';
 import { AdmissionGate } from './admission-gate.ts';
 import { type Block, blockBy, reasonOf } from './blockers.ts';
 import { Candidates, type IsWanted, type MayTake } from './candidates.ts';
@@ -105,6 +106,8 @@ export class Dispatcher {
   readonly #reader: RangeReader;
   readonly #poisonJobs: PoisonJobs;
   readonly #rate: RateLimit;
+  /** The last lease that has used the slot of a slow rate. */
+  #slowLease: { readonly grant: number; readonly slot: number } | undefined;
   /** Whether new jobs get the spare handler when the number of free handlers is odd. */
   #favorsNew = false;
   /** The long polls, oldest first. */
@@ -166,6 +169,7 @@ export class Dispatcher {
       timers: env.timers,
       rate: () => log.settings?.ratePerSecond,
       ask: () => context.requestSlots(topicId, queue.partition, name),
+      returnSlot: (slot) => this.#returnSlot(slot),
       onSlots: () => this.wake(),
     });
     this.candidates.tick(false, env.clock.nowMs());
@@ -341,12 +345,22 @@ export class Dispatcher {
 
   /** Refunds the time slots of jobs that a worker is returning because it had no free handler for them. */
   refund(jobs: JobRange): void {
+    const slot = jobs.grant === this.#slowLease?.grant ? this.#slowLease.slot : undefined;
     for (const offset of offsetsOf([jobs])) {
       const record = this.#log.state?.open.get(offset);
       if (record?.grant !== jobs.grant || record.worker === undefined) continue;
-      this.#rate.refund();
+      this.#rate.refund(slot);
       this.candidates.refund(offset);
     }
+  }
+
+  #returnSlot(unusedSlot: number): void {
+    const { env, host, ask } = this.#context;
+    const { topicId, name: queue } = this.#queue;
+    const groupId = host.catalog.topicById(topicId)?.partitions[0]?.groupId;
+    if (groupId === undefined) return;
+    const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;
+    this.#log.inBackground(ask(groupId, 'return-slot', { groupId, queue, unusedSlot }, deadlineMs));
   }
 
   /** Parks the oldest jobs below an offset, as long as they wait for postponed ones. See Queue.isParked(). */
@@ -501,11 +515,14 @@ export class Dispatcher {
     const chosen = this.#choose(worker.id, freeHandlers, max, settings, tail);
     if (chosen.length === 0) return NOTHING;
     this.#rate.use(countOf(chosen));
+    const { slot } = this.#rate;
     worker.beginDispatch(countOf(chosen));
     this.#reserved += countOf(chosen);
     let taken: readonly TakenRange[] = [];
     let unavailable: readonly number[] = [];
     let unread: readonly number[] = [];
+    // The next leader may commit a lease whose proposal has failed here.
+    let isInDoubt = false;
     try {
       const found = isEarly ? { ...UNREAD, ranges: chosen } : await this.#read(chosen, capacity.bytesMax);
       unavailable = found.unavailable;
@@ -517,11 +534,14 @@ export class Dispatcher {
       // The reader splits only ranges of several records, and those have no key hash.
       const claims = new Map(chosen.map((range) => [range.first, range]));
       const claimed = found.ranges.map((range) => ({ keyHash: 0, after: -1, ...claims.get(range.first), ...range }));
-      const ranges = this.#withKeys(claimed, found.batches);
+      const ranges = this.#withKeys(claimed, found.batches, slot);
       if (ranges.length === 0) return NOTHING;
       const command = { kind: 'take', queue: name, worker: worker.id, perKey: rules?.perKey ?? 0, ranges } as const;
+      isInDoubt = true;
       const { outcome, index: grant } = await this.#log.propose(command);
+      isInDoubt = false;
       if (outcome.kind !== 'dispatched') return NOTHING;
+      if (slot !== undefined) this.#slowLease = { grant, slot };
       taken = outcome.ranges.map((range) => ({ ...range, grant }));
       // A job that was replaced while it ran is refused, and would be chosen again until the next tick.
       if (countOf(taken) < countOf(ranges)) this.#log.inBackground(this.marked.dropReplaced());
@@ -534,7 +554,9 @@ export class Dispatcher {
       this.#reserved -= countOf(chosen);
       worker.finishDispatch(countOf(chosen), countOf(taken));
       if (unavailable.length > 0) this.#unavailableMs = this.#context.time.nowMs;
-      this.#finishDispatch(worker.id, chosen, taken, [...unavailable, ...unread]);
+      // A job that has turned out to be gone must not cost a whole interval.
+      if (taken.length === 0 && !isInDoubt && slot !== undefined) this.#rate.refund(slot);
+      this.#finishDispatch(worker.id, chosen, taken, [...unavailable, ...unread], slot);
     }
   }
 
@@ -542,7 +564,11 @@ export class Dispatcher {
    * Adds the key hash to jobs that first ran without key rules, and leaves out those whose key is busy. A plain queue
    * does so only for redriven jobs, whose records may be gone by the time it becomes ordered.
    */
-  #withKeys(ranges: readonly WantedRange[], batches: readonly Uint8Array[]): readonly WantedRange[] {
+  #withKeys(
+    ranges: readonly WantedRange[],
+    batches: readonly Uint8Array[],
+    slot: number | undefined,
+  ): readonly WantedRange[] {
     const lacksKey = ({ first, last, keyHash }: WantedRange): boolean => {
       const record = first === last && keyHash === 0 ? this.#log.state?.find(first) : undefined;
       return record !== undefined && (record.copy !== undefined || this.#queue.rules !== undefined);
@@ -553,7 +579,7 @@ export class Dispatcher {
       const keyHash = lacksKey(range) ? (keyHashes.get(range.first) ?? 0) : 0;
       if (keyHash === 0) return [range];
       if (this.candidates.bindKey(range.first, keyHash)) return [{ ...range, keyHash }];
-      this.#rate.refund();
+      this.#rate.refund(slot);
       return [];
     });
   }
@@ -744,6 +770,7 @@ export class Dispatcher {
     chosen: readonly WantedRange[],
     taken: readonly OffsetRange[],
     unavailable: readonly number[],
+    slot: number | undefined,
   ): void {
     const isDispatched = (offset: number): boolean =>
       taken.some(({ first, last }) => first <= offset && offset <= last);
@@ -751,12 +778,10 @@ export class Dispatcher {
     this.#poisonJobs.finishDispatch(id, chosen, isDispatched);
     this.candidates.finishDispatch(chosen, (offset) => isDispatched(offset) || unavailable.includes(offset));
     for (const offset of unavailable) {
-      this.#rate.refund();
+      this.#rate.refund(slot);
       this.candidates.refund(offset);
       this.#unavailable.push(offset);
     }
-    // A job that has turned out to be gone must not cost a whole interval.
-    if (taken.length === 0 && isSlowRate(this.#log.settings?.ratePerSecond)) this.#rate.refund();
     // Until now, the leased jobs have counted twice toward `concurrency`.
     if (countOf(chosen) !== countOf(taken) || this.#log.settings?.concurrency !== undefined) this.wake();
   }

@@ -132,7 +132,7 @@ export class QueueLeader {
       end: partition === 0 ? (sinceMs) => deleteIfUnused(context, queue, log, sinceMs) : undefined,
     });
     this.#slots = new SlotAllocator(env.clock.monotonicMs());
-    const storeSlot = (): Promise<unknown> => log.propose({ kind: 'slot', queue: name });
+    const storeSlot = async (): Promise<number> => (await log.propose({ kind: 'slot', queue: name })).index;
     this.#slowSlots = new SlowSlots(env.clock, log.state?.pace.slotMs ?? 0, storeSlot);
     this.#completed = new Meter(env.clock.monotonicMs());
     this.waiters = new JobWaiters(env.timers, () => this.#dispatcher.flushAcks());
@@ -396,6 +396,11 @@ export class QueueLeader {
     const { ratePerSecond = 1 } = this.#log.settings ?? {};
     if (isSlowRate(ratePerSecond)) return this.#slowSlots.allocate(ratePerSecond, partition);
     return this.#slots.allocate(ratePerSecond, this.#context.env.clock.monotonicMs());
+  }
+
+  releaseSlot(slot: number): object {
+    this.#slowSlots.release(slot);
+    return {};
   }
 
   nameOf(worker: string): string | undefined {
