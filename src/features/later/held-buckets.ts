@@ -55,7 +55,7 @@ export class HeldBuckets {
    */
   begin(copied: Copied): void {
     const { env, targets, isDemoted, isEnded } = this.#parts;
-    if (this.#isCopying || copied === this.#begun) return;
+    if (this.#isCopying || this.#freed !== undefined || copied === this.#begun) return;
     const held = [...targets].map(([target, batches]) => ({ target, buckets: batches.neededUpTo(copied.bucket) }));
     if (held.some(({ target, buckets }) => buckets.length > 0 && !isDemoted(target))) return;
     [this.#begun, this.#isCopying] = [copied, true];

@@ -63,3 +63,26 @@ test('canceled records leave every disk within two days, and the others arrive',
   await pass(25);
   expect(await valuesIn(cluster)).toEqual(['still needed']);
 });
+
+test('a due record of a demoted topic keeps no other record on disk, and arrives after the reinstatement', async () => {
+  const cluster = await started(['n1'], { clockHoldMs: 0 });
+  await cluster.createTopic('orders');
+  const node = cluster.node('n1');
+  const { topicId } = await cluster.wait(later(cluster, ['due'], { delayMs: HOUR_MS }));
+  const canceled = await cluster.wait(later(cluster, ['not needed'], { delayMs: 80 * 24 * HOUR_MS }));
+  expect(await cluster.wait(cancel(cluster, canceled))).toBe(true);
+  const setDemotion = (fields: { epoch: number; reason?: string; clusterId?: string }) =>
+    cluster.wait(cluster.broker('n1').run('setDemotion', { topic: 'orders', topicId, ...fields }));
+  await setDemotion({ epoch: 1, reason: 'switch', clusterId: 'us' });
+  for (let hours = 0; hours < 60; hours += 4) {
+    node.life.skewMs += 4 * HOUR_MS;
+    await cluster.time.advance(20_000);
+  }
+  expect([await holding(node.disk, 'not needed'), await valuesIn(cluster)]).toEqual([[], []]);
+  await cluster.crash('n1');
+  await cluster.start('n1');
+  await cluster.ready();
+  await setDemotion({ epoch: 2 });
+  await cluster.time.advance(5_000);
+  expect(await valuesIn(cluster)).toEqual(['due']);
+});
