@@ -332,6 +332,7 @@ const ROWS = {
       mayLead: 'flag?',
       needsHandler: 'flag?',
       prefetched: 'count?',
+      nowMs: 'count?', // the leader's time, if jobs were taken; absent before 0.6.0
     },
     isRepeatable: false,
   },

@@ -75,7 +75,10 @@ export interface TakeResult extends TakeAnswer {
   readonly topicId: number;
   /** The timelines of the topic, if it was mirrored or restored. */
   readonly timelines?: JobSource['timelines'];
-  /** The cluster's time, in ms since the epoch. Absent without jobs. */
+  /**
+   * The leader's time, in ms since the epoch. Absent without jobs. A worker turns a deadline into a delay by this time,
+   * and the leader adds that delay to its own, so the clock of a node that forwards the request must not count.
+   */
   readonly nowMs?: number;
   /** Whether a settlement may set a priority. Absent without jobs. */
   readonly mayPrioritize?: true;
@@ -145,7 +148,8 @@ export class Queues implements Feature {
       take: async (leader, { queue, take, catalogIndex }) => {
         leader.expectWritable(catalogIndex);
         const { batches, ...head } = await leader.expectQueue(queue).take(take);
-        return new WithBytes(head, batches);
+        const nowMs = head.taken.length === 0 ? undefined : Math.floor(context.env.clock.nowMs());
+        return new WithBytes({ ...head, nowMs }, batches);
       },
     });
     const deadLetters = new DeadLetters(context);
@@ -235,7 +239,7 @@ export class Queues implements Feature {
     const take = { ...asked, waitMs, bytesMax: Math.min(asked.bytesMax, READ_BYTES_MAX) };
     const { groupId } = route.partition;
     const local = this.#leaders.get(groupId)?.queues.get(queue);
-    const withSource = (answer: TakeAnswer): TakeResult => {
+    const withSource = (answer: TakeAnswer, leaderMs?: number): TakeResult => {
       // The history may have grown during a long poll.
       const topic = this.#context.host.catalog.topicById(route.topic.id) ?? route.topic;
       if (answer.taken.length === 0) return { topicId: topic.id, ...answer };
@@ -244,14 +248,15 @@ export class Queues implements Feature {
         ...(timelines && { timelines }),
         ...(topics.mayUseLevel(OPTIONS_LEVEL) && { mayPrioritize: true as const }),
       };
-      return { topicId: topic.id, ...answer, ...optional, nowMs: env.clock.nowMs() };
+      return { topicId: topic.id, ...answer, ...optional, nowMs: leaderMs ?? env.clock.nowMs() };
     };
     // A local leader is called directly, which saves encoding the request and its answer.
     if (local !== undefined) return withSource(await local.take(take, signal));
     const deadlineMs = env.clock.monotonicMs() + REQUEST_MS + waitMs;
     const call = { groupId, queue, take, catalogIndex: lag.appliedIndex };
     const { head, bytes } = await this.#leaders.ask(groupId, 'take', call, deadlineMs);
-    return withSource({ ...head, batches: bytes.length === 0 ? [] : splitBatches(bytes) });
+    const { nowMs, ...answer } = head;
+    return withSource({ ...answer, batches: bytes.length === 0 ? [] : splitBatches(bytes) }, nowMs);
   }
 
   enqueue(request: AppendRequest, append: Append): Promise<AppendResult> {

@@ -198,6 +198,19 @@ test.each<How['how']>(['retry', 'return'])(
   },
 );
 
+test("a job comes with its leader's time, also through a node whose clock lags", { tags: 'slow' }, async () => {
+  const cluster = await withQueue(1);
+  const leader = await leaderOf(cluster);
+  const on = leader === 'n1' ? 'n2' : 'n1';
+  // The other nodes tolerate this difference, so they do not outvote the clock.
+  cluster.node(on).life.skewMs = -5_000;
+  const sentMs = cluster.time.nowMs;
+  const asked = { held: [], settle: [], recordsMax: 1, bytesMax: 1_000_000, waitMs: 500, isLeaving: false };
+  const request = { topic: { name: 'mails' }, partition: 0, queue: 'send', worker: A, ...asked };
+  const { nowMs } = await cluster.wait(cluster.broker(on).take(request));
+  expect(nowMs).toBeGreaterThanOrEqual(Math.floor(sentMs));
+});
+
 test.each<[string, How]>([
   ['postponement', { how: 'return', delayMs: 60_000 }],
   ['retry delay', { how: 'retry', delayMs: 60_000, reason: 'no connection' }],
