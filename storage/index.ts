@@ -2,11 +2,14 @@
 
 export * from './disk/checksum.ts';
 export type * from './disk/disk.ts';
+export { joinPath } from './disk/disk.ts';
 export * from './disk/dry-run-disk.ts';
+export { decodeEnvelope, type EnvelopeKind, encodeEnvelope } from './disk/envelope.ts';
 export * from './disk/errors.ts';
 export * from './disk/memory-disk.ts';
 export * from './disk/node-disk.ts';
 export * from './disk/semaphore.ts';
+export { readWhole, replaceFile } from './disk/small-file.ts';
 export type { JournalBlock, JournalRecord } from './journal/block.ts';
 export { generationOf, type JournalScan, journalName, readJournal } from './journal/journal-file.ts';
 export type { JournalEvent, JournalOptions } from './journal/options.ts';

@@ -21,6 +21,7 @@ import assert from 'node:assert';
 import { crc32c, type Log, type LogEntry, type LogIndex, type Offset, StorageError } from '../../storage/index.ts';
 import { hasPlainRecords, type KeyedRecord, LogError, thinBatch, visitKeys } from '../protocol/index.ts';
 import type { Reads } from './reads.ts';
+import type { CleanPoint, CleanPointFile } from './state/clean-point.ts';
 import type { KeyMap } from './state/key-map.ts';
 import type { PartitionState } from './state/partition-state.ts';
 import type { TailCache } from './state/tail-cache.ts';
@@ -40,27 +41,18 @@ export interface CompactionRun extends PassRun {
 const DIRTY_SHARE_MIN = 0.5;
 const READ_BYTES = 256 * 1024;
 
-/** A position up to which no key has two records. */
-interface Clean {
-  readonly index: LogIndex;
-  readonly nextOffset: Offset;
-  /** The last record up to there, which stays so that a record follows every hole. -1: none. */
-  readonly lastOffset: Offset;
-}
-
-const NOTHING_CLEAN: Clean = { index: 0, nextOffset: 0, lastOffset: -1 };
+const NOTHING_CLEAN: CleanPoint = { index: 0, nextOffset: 0, lastOffset: -1 };
 
 /** The state of one pass. Its `index` is the last entry whose records are in the key map. */
-interface Pass extends Clean {
+interface Pass extends CleanPoint {
   readonly run: CompactionRun;
   /** The value of #clean when the pass began. */
-  readonly known: Clean;
+  readonly known: CleanPoint;
   readonly compactedByAll: Offset;
   opaqueBatches: number;
   /** The last entry that was counted in `opaqueBatches`. Some entries are read twice, and must count once. */
   opaqueIndex: LogIndex;
-  /** The first tombstone that stays now and may be removed when it is older. */
-  firstTombstone: { readonly offset: Offset; readonly appendTimeMs: number } | undefined;
+  firstTombstone: CleanPoint['firstTombstone'];
 }
 
 export class Compactor {
@@ -70,9 +62,8 @@ export class Compactor {
   readonly #cache: Pick<TailCache, 'dropUpTo'>;
   /** See Thinning. */
   readonly #segmentBytes: number;
-  /** The clean position is kept in memory only, so the first pass after a restart reads everything. */
-  #clean: Clean = NOTHING_CLEAN;
-  #firstTombstone: Pass['firstTombstone'];
+  readonly #file: Pick<CleanPointFile, 'save'>;
+  #clean: CleanPoint;
 
   constructor(
     log: Log,
@@ -80,12 +71,15 @@ export class Compactor {
     reads: Pick<Reads, 'appliedIndex'>,
     cache: Pick<TailCache, 'dropUpTo'>,
     segmentBytes: number,
+    file: Pick<CleanPointFile, 'loaded' | 'save'>,
   ) {
     this.#log = log;
     this.#state = state;
     this.#reads = reads;
     this.#cache = cache;
     this.#segmentBytes = segmentBytes;
+    this.#file = file;
+    this.#clean = file.loaded ?? NOTHING_CLEAN;
   }
 
   /**
@@ -94,7 +88,6 @@ export class Compactor {
    */
   reset(): void {
     this.#clean = { ...NOTHING_CLEAN };
-    this.#firstTombstone = undefined;
   }
 
   /** The offset up to which every replica has compacted, according to the log. */
@@ -124,7 +117,7 @@ export class Compactor {
       if (segment.lastIndex > this.#clean.index) dirtyBytes += segment.bytes;
     }
     if (dirtyBytes > 0 && dirtyBytes >= bytes * DIRTY_SHARE_MIN) return true;
-    const tombstone = this.#firstTombstone;
+    const tombstone = this.#clean.firstTombstone;
     if (tombstone === undefined || tombstone.offset >= this.#state.compactedByAll) return false;
     return tombstone.appendTimeMs + policy.tombstoneRetentionMs < nowMs;
   }
@@ -163,8 +156,9 @@ export class Compactor {
     // Entries in memory still hold removed records. A follower could receive an old record from memory and the
     // following entries from disk, and never learn of a deletion whose tombstone is gone.
     this.#cache.dropUpTo(clean.index);
-    this.#clean = clean;
-    this.#firstTombstone = pass.firstTombstone;
+    const reached = { ...clean, firstTombstone: pass.firstTombstone };
+    this.#clean = reached;
+    await this.#file.save(reached, () => this.#clean === reached);
     const isComplete = clean.index >= last.lastIndex;
     return { kind: 'done', ...thinned, opaqueBatches: pass.opaqueBatches, isComplete };
   }
@@ -182,7 +176,7 @@ export class Compactor {
    * Adds the keys of new entries to the map, as far as they fit. A batch is added as a whole: if a key were left out,
    * the map could hold a tombstone whose older records are unknown.
    */
-  async #fillMap(sealed: readonly SealedSegment[], { map, pace }: CompactionRun): Promise<Clean> {
+  async #fillMap(sealed: readonly SealedSegment[], { map, pace }: CompactionRun): Promise<CleanPoint> {
     const last = sealed.at(-1)!.lastIndex;
     let clean = this.#clean;
     while (clean.index < last) {

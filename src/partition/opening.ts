@@ -9,6 +9,7 @@ import type { PartitionDependencies, PartitionEvents, PartitionOptions } from '.
 import { EntryRepair } from './repair/entry-repair.ts';
 import type { LostEntry } from './repair/lost-entries.ts';
 import { RecoveringLog } from './repair/recovering-log.ts';
+import { CleanPointFile } from './state/clean-point.ts';
 import { PartitionState } from './state/partition-state.ts';
 import type { PendingEntries } from './state/pending-entries.ts';
 import { replay } from './state/replay.ts';
@@ -34,6 +35,7 @@ export interface Opened {
   /** The rejoin marker. It is set while this replica has lost what it may have promised, and has not rejoined. */
   readonly marker: Marker | undefined;
   readonly streams: LogStreams;
+  readonly cleanPoint: CleanPointFile;
   /** Events of the log go to `listener` from now on. */
   setListener(listener: LogListener): void;
 }
@@ -83,12 +85,15 @@ export async function openReplayed(
       if (isReplaying && lost !== undefined) recovering.waitFor(lost);
     };
     const repairEvents = { onLostEntry, onError: (what: string, error: unknown) => events.onError(what, error) };
+    const cleanPoint = new CleanPointFile(log);
+    await cleanPoint.load();
     const entryRepair = new EntryRepair({
       log,
       groupId,
       dependencies,
       events: repairEvents,
       state,
+      cleanPoint,
       mayCut: () => isReplaying,
       onRestored,
     });
@@ -111,7 +116,7 @@ export async function openReplayed(
     const onError = (what: string, error: unknown): void => events.onError(what, error);
     const streamParts = { log, state, span, createdFrom, env, entryRepair, onError };
     const streams = await LogStreams.open(streamParts, pending);
-    return { log, state, pending, entryRepair, marker, streams, setListener };
+    return { log, state, pending, entryRepair, marker, streams, cleanPoint, setListener };
   } catch (error) {
     await log.close();
     throw error;

@@ -30,6 +30,7 @@ import type { PeerMessage } from './replication/peer-codec.ts';
 import { Replicator } from './replication/replicator.ts';
 import { Installing } from './snapshots/installing.ts';
 import { type SnapshotOutcome, Snapshots } from './snapshots/snapshots.ts';
+import type { CleanPointFile } from './state/clean-point.ts';
 import { encodeControl } from './state/control.ts';
 import { isFatal, isStorageError } from './state/disk-failure.ts';
 import { PartitionState } from './state/partition-state.ts';
@@ -67,6 +68,7 @@ export class Partition implements Replica {
   readonly #readIndex: ReadIndex;
   /** The catalog decides whether the topic is compacted. */
   readonly compactor: Compactor;
+  readonly #cleanPoint: CleanPointFile;
   readonly #eraser: Eraser;
   readonly rejoining: Rejoining;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
@@ -101,7 +103,7 @@ export class Partition implements Replica {
     events: PartitionEvents,
     opened: Opened,
   ) {
-    const { log, state, pending, entryRepair, marker, streams } = opened;
+    const { log, state, pending, entryRepair, marker, streams, cleanPoint } = opened;
     const { groupId, nodeId } = options;
     const { clock, timers } = dependencies.env;
     this.#clock = clock;
@@ -213,7 +215,8 @@ export class Partition implements Replica {
         return streams.whole;
       },
     });
-    this.compactor = new Compactor(log, state, this.reads, cache, options.segmentBytes);
+    this.#cleanPoint = cleanPoint;
+    this.compactor = new Compactor(log, state, this.reads, cache, options.segmentBytes, cleanPoint);
     const seal = (): Promise<SnapshotOutcome> => this.snapshots.take();
     const { segmentBytes } = options;
     this.#eraser = new Eraser({ log, state, reads: this.reads, streams, cache, segmentBytes, seal });
@@ -665,6 +668,7 @@ export class Partition implements Replica {
     try {
       await this.#inbox.close();
       await this.#streams.close();
+      await this.#cleanPoint.close();
       // The log closes first, because snapshots that wait for space on a full disk end only then.
       await this.#log.close();
       await this.snapshots.settled();

@@ -58,3 +58,28 @@ test('a key that was deleted stays deleted when its old record comes back from a
   for (const hours of [2, 3]) await replica.wait(compact(replica, hours * HOUR_MS));
   expect(await readAll(replica)).not.toContain('a=old');
 });
+
+test('the progress of compaction survives a restart, but not the repair of an entry', async () => {
+  const disk = new ModelDisk();
+  const all = entriesAfter({}, put(0, 'a', 'first'), put(1, 'b', 'second'));
+  const fetchEntry = async (index: number) => ({ entry: all[index - 1]!, isCommitted: true });
+  const replica = await Replica.open({ disk, cacheBytesMax: 0, fetchEntry });
+  const cleanAfterRestart = async (): Promise<number> => {
+    await replica.close();
+    await replica.wait(replica.open());
+    return replica.partition.compactor.cleanOffset;
+  };
+  replica.feed(all, { commit: 2 });
+  await replica.settle(10);
+  await replica.wait(replica.partition.snapshots.seal());
+  await replica.wait(compact(replica, 1));
+  expect(await cleanAfterRestart()).toBe(2);
+
+  // This entry is repaired in place, so the segment keeps its id.
+  const file = disk.files().find((path) => path.endsWith('1.segment'))!;
+  const at = Buffer.from(disk.peek(file)).indexOf('first');
+  disk.damage(file, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+  expect(await readAll(replica)).toEqual(['a=first', 'b=second']);
+  expect(await cleanAfterRestart()).toBe(0);
+  await replica.close();
+});

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Compactor } from '../../src/partition/compactor.ts';
 import { Reads } from '../../src/partition/reads.ts';
+import { CleanPointFile } from '../../src/partition/state/clean-point.ts';
 import { encodeControl } from '../../src/partition/state/control.ts';
 import { KeyMap } from '../../src/partition/state/key-map.ts';
 import { PartitionState } from '../../src/partition/state/partition-state.ts';
@@ -49,14 +50,14 @@ class Bench {
     this.close = opened.close;
     this.state = state;
     this.#segmentBytes = segmentBytes;
-    this.compactor = new Compactor(this.log, state, state, this.cache, segmentBytes);
+    this.compactor = new Compactor(this.log, state, state, this.cache, segmentBytes, new CleanPointFile(this.log));
   }
 
   static async open(disk = new MemoryDisk(), segmentBytes = 64 * 1024): Promise<Bench> {
     return new Bench(await openLog({ disk, segmentBytes }), segmentBytes);
   }
 
-  /** Simulates a restart: the state is rebuilt from the log, and the compaction progress is lost. */
+  /** The state that a restart would rebuild from the log. */
   async replayed(): Promise<PartitionState> {
     const state = new PartitionState(undefined);
     for (let next = 1; next <= this.log.lastIndex; ) {
@@ -68,8 +69,10 @@ class Bench {
     return state;
   }
 
-  restart(): Compactor {
-    return new Compactor(this.log, this.state, this.state, this.cache, this.#segmentBytes);
+  async restart(): Promise<Compactor> {
+    const file = new CleanPointFile(this.log);
+    await file.load();
+    return new Compactor(this.log, this.state, this.state, this.cache, this.#segmentBytes, file);
   }
 
   async append(...rows: readonly EntryFields[]): Promise<void> {
@@ -409,6 +412,54 @@ describe('a compaction pass', () => {
   });
 });
 
+describe('after a restart, compaction', () => {
+  const policy = { tombstoneRetentionMs: HOUR_MS };
+
+  /** Two segments that are too large to be merged, and one pass over them. */
+  async function compacted(): Promise<Bench> {
+    const bench = await Bench.open();
+    for (const key of ['a', 'b']) {
+      await bench.put(puts([['gone', key === 'a' ? '1' : '']]));
+      await bench.put(puts([[key, 'x'.repeat(40_000)]]));
+      await bench.log.roll();
+    }
+    await bench.compact();
+    return bench;
+  }
+
+  test('continues where it was, and still removes the tombstones that it had kept', async () => {
+    const bench = await compacted();
+    const compactor = await bench.restart();
+    expect(compactor.cleanOffset).toBe(4);
+    await bench.compactedByAll(4);
+    expect(compactor.isDue(policy, bench.nowMs)).toBe(false);
+    bench.nowMs += 2 * HOUR_MS;
+    expect(compactor.isDue(policy, bench.nowMs)).toBe(true);
+    await bench.compact({ compactor });
+    expect((await bench.readAll()).map(({ key }) => key)).toEqual(['a', 'b']);
+    expect((await bench.restart()).isDue(policy, bench.nowMs)).toBe(false);
+    await bench.close();
+  });
+
+  test('starts over if a segment was rewritten since, as by a repair in an older release', async () => {
+    const bench = await compacted();
+    await bench.log.rewrite(1, 2, { keep: ({ payload }) => payload, throttle: async () => undefined });
+    expect((await bench.restart()).cleanOffset).toBe(0);
+    await bench.close();
+  });
+
+  test('starts over if its file is damaged', async () => {
+    const bench = await compacted();
+    const { disk, directory } = bench.log.home;
+    const file = await disk.open(`${directory}/compacted`, 'write');
+    await file.write(20, [new Uint8Array([0xff])]);
+    await file.close();
+    const compactor = await bench.restart();
+    expect([compactor.cleanOffset, compactor.isDue(policy, bench.nowMs)]).toEqual([0, true]);
+    await bench.close();
+  });
+});
+
 describe('compaction of random writes', () => {
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f');
   const put = fc.record({ key, value: fc.constantFrom('', '1', '2', '3', 'a longer value') });
@@ -440,7 +491,7 @@ describe('compaction of random writes', () => {
           else if (one.do === 'wait') bench.nowMs += HOUR_MS / 2;
           else if (one.do === 'agree') await bench.compactedByAll(compactor.cleanOffset);
           else if (one.do === 'no-op') await bench.append({ kind: 'no-op' });
-          else compactor = bench.restart();
+          else compactor = await bench.restart();
         }
         await bench.log.roll();
         await bench.compact({ compactor });

@@ -119,6 +119,7 @@ function bench(...damage: Damage[]): Bench {
       state: { logStart: 0, needsEntryIn: () => false },
       mayCut: () => made.mayCut,
       onRestored: () => undefined,
+      cleanPoint: { removeFor: (repair: () => Promise<void>) => repair() },
       events: {
         onError: (what: string) => made.troubles.push(what),
         onLostEntry: (lost: LostEntry | undefined) => made.losses.push(lost?.index),

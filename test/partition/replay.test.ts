@@ -185,6 +185,7 @@ describe('replay', () => {
           state: { logStart: 0, needsEntryIn: () => false },
           mayCut: () => true,
           onRestored: () => undefined,
+          cleanPoint: { removeFor: (repair: () => Promise<void>) => repair() },
           events: { onError: () => undefined, onLostEntry: () => undefined },
         } as unknown as EntryRepairParts);
         return { log, entryRepair };

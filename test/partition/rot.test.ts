@@ -89,6 +89,7 @@ async function start(disk: ModelDisk, peer: Log): Promise<'lost' | readonly stri
       state: { logStart: 0, needsEntryIn: () => false },
       mayCut: () => true,
       onRestored: () => undefined,
+      cleanPoint: { removeFor: (repair: () => Promise<void>) => repair() },
     });
     const timers = {
       after: (_ms: number, fn: () => void) => {

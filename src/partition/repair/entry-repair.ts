@@ -24,6 +24,7 @@ import {
   sameChain,
 } from '../../../storage/index.ts';
 import type { PartitionDependencies, PartitionEvents } from '../options.ts';
+import type { CleanPointFile } from '../state/clean-point.ts';
 import type { PartitionState } from '../state/partition-state.ts';
 import { isTermKnown, type Supply, type Unsupplied, wantedEntry } from './entry-supply.ts';
 import { LostEntries } from './lost-entries.ts';
@@ -39,6 +40,7 @@ export interface EntryRepairParts {
   readonly dependencies: Pick<PartitionDependencies, 'fetchEntry' | 'metrics'>;
   readonly events: Pick<PartitionEvents, 'onError' | 'onLostEntry'>;
   readonly state: Pick<PartitionState, 'logStart' | 'needsEntryIn'>;
+  readonly cleanPoint: Pick<CleanPointFile, 'removeFor'>;
   /** Whether the log may be truncated here. Once the Raft core exists, only the core truncates. */
   mayCut(): boolean;
   /** An entry was repaired with the bytes of a peer, which may hold records that were compacted away here. */
@@ -146,8 +148,10 @@ export class EntryRepair {
     const mayCut = supplied.isCommitted && index > log.commitHint && this.#parts.mayCut();
     if (mayCut && isKnown && entry.header.term !== log.termAt(index)) return this.#cut(found);
     try {
-      if (!mayAtOnce || !(await this.#restoreAll(found, entry))) await this.#restore(entry);
-      this.#parts.onRestored();
+      await this.#parts.cleanPoint.removeFor(async () => {
+        if (!mayAtOnce || !(await this.#restoreAll(found, entry))) await this.#restore(entry);
+        this.#parts.onRestored();
+      });
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
       // The size of a compacted entry says nothing about the original one.

@@ -185,6 +185,12 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     ],
   },
   {
+    id: 'clean-point-outlives-repair',
+    mistake: 'The stored progress of compaction still counts after a peer has supplied an entry.',
+    test: 'test/partition/compacted-damage.test.ts',
+    edits: [{ file: 'src/partition/state/clean-point.ts', from: 'await disk.remove(this.#path);', to: 'void 0;' }],
+  },
+  {
     id: 'erased-past-barrier',
     mistake: 'The records of a stream are erased while the read barrier hides its deletion.',
     test: 'test/partition/read-barrier.test.ts',
