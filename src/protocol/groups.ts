@@ -43,6 +43,8 @@ export interface Assignment {
   /** Silence after which the consumer loses its partitions. */
   readonly sessionMs: number;
   readonly partitions: readonly AssignedPartition[];
+  /** The partitions that the consumer gets once their owners have released them. Absent: none. */
+  readonly awaited?: readonly { readonly topic: string; readonly partition: number }[] | undefined;
 }
 
 export interface GroupConsumerInfo {

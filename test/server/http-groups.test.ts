@@ -13,6 +13,15 @@ beforeEach(async () => {
 afterEach(closeAll);
 
 describe('a consumer group', () => {
+  test('names the partitions that a consumer waits for, on request', { tags: 'slow' }, async () => {
+    const body = { topics: ['orders'], waitMs: 3_000 };
+    await call('POST /v1/groups/billing/consumers/c1', body);
+    const member = 'POST /v1/groups/billing/consumers/c2';
+    expect((await call(member, body)).json).not.toHaveProperty('awaited');
+    const { json } = await call(`${member}?awaited=true`, { topics: ['orders'] });
+    expect(json).toMatchObject({ partitions: [], awaited: [{ topic: 'orders', partition: 1 }] });
+  });
+
   test('is joined, read, saved and left', { tags: 'slow' }, async () => {
     await call('POST /v1/topics/orders/records?partition=1', { records: [{ value: 'a' }, { value: 'b' }] });
     const member = 'POST /v1/groups/billing/consumers/c1';

@@ -21,8 +21,8 @@ export interface MemberOptions {
 }
 
 export interface MemberEvents {
-  /** Reports the whole assignment. @param isFinal False if the group has not rebalanced since the consumer joined. */
-  onAssignment(partitions: readonly AssignedPartition[], isFinal: boolean): void;
+  /** @param awaited See Assignment. It is undefined if the group has not rebalanced since the consumer joined. */
+  onAssignment(partitions: readonly AssignedPartition[], awaited: readonly number[] | undefined): void;
   /** Called when the session has expired, so that other consumers may own its partitions. */
   onSessionLost(): void;
   /** Called when the membership has failed permanently. */
@@ -187,7 +187,7 @@ export class GroupMember {
       this.#released.some(({ partition, grant }) => partition === row.partition && grant === row.grant);
     this.#events.onAssignment(
       assignment.partitions.filter((row) => !isReleased(row)),
-      assignment.seen > 0,
+      assignment.seen > 0 ? (assignment.awaited ?? []).map(({ partition }) => partition) : undefined,
     );
     if (!this.#isSet) await this.#set(stepMs);
   }

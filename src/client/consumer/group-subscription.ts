@@ -30,6 +30,7 @@ import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { Work } from '../shutdown-waits.ts';
 import { warnIfSlow } from '../slow-callback.ts';
+import { EarlySeeks } from './early-seeks.ts';
 import { GroupMember } from './group-member.ts';
 import { MergedRecords } from './merged-records.ts';
 import { PartitionReader } from './partition-reader.ts';
@@ -160,11 +161,7 @@ export class ConsumerSubscription<V, K>
   readonly #loopStates = new Set<LoopState>();
   #topicId: number | undefined;
   #hasAssignment = false;
-  /**
-   * Calls of seek() that wait for the first assignment; undefined after it. Later calls never wait: by the time a
-   * partition returns, its position may have moved, and a stale seek would skip or repeat records.
-   */
-  #earlySeeks: [start: WireStartAt, partition: number | undefined][] | undefined = [];
+  readonly #earlySeeks = new EarlySeeks();
   /** Whether the subscription is draining, and delivers no more records. */
   #isDraining = false;
   #ending: Ending | undefined;
@@ -196,9 +193,10 @@ export class ConsumerSubscription<V, K>
     host.onSubscriptionOpened(this);
     const member = { group, topic: topicName, instance, sessionMs, revokeMs, expiresAfterMs };
     this.#member = new GroupMember(host, member, {
-      onAssignment: (rows, isFinal) => this.#assigned(rows, isFinal),
+      onAssignment: (rows, awaited) => this.#assigned(rows, awaited),
       onSessionLost: () => {
         this.#hasAssignment = false;
+        if (this.#earlySeeks.stopWaiting()) this.#warnOfSeek();
         this.#interrupted = [...this.#owned.values()];
         this.#lose(this.#interrupted);
       },
@@ -254,8 +252,7 @@ export class ConsumerSubscription<V, K>
   seek(at: StartAt, partition?: number): void {
     const start = wireStartAt(at);
     if (this.#isDraining) throw closedError('subscription');
-    if (this.#earlySeeks === undefined) this.#seek(start, partition);
-    else this.#earlySeeks.push([start, partition]);
+    if (!this.#earlySeeks.add(start, partition)) this.#seek(start, partition);
   }
 
   #seek(start: WireStartAt, partition: number | undefined): void {
@@ -266,22 +263,18 @@ export class ConsumerSubscription<V, K>
       owned.start = undefined;
       owned.reader.seek(start);
     }
-    if (chosen.length === 0) {
-      const why = `this consumer of "${this.#options.group}" has no such partition`;
-      this.#host.platform.warn(`logdrive: seek() did nothing: ${why}. Call it in onGained.`);
-    }
+    if (chosen.length === 0) this.#warnOfSeek();
     this.onChange();
   }
 
-  #applyEarlySeeks(): void {
-    const seeks = this.#earlySeeks ?? [];
-    this.#earlySeeks = undefined;
-    for (const [start, partition] of seeks) this.#seek(start, partition);
+  #warnOfSeek(): void {
+    const why = `this consumer of "${this.#options.group}" has no such partition`;
+    this.#host.platform.warn(`logdrive: seek() did nothing: ${why}. Call it in onGained.`);
   }
 
   // Partitions.
 
-  #assigned(rows: readonly AssignedPartition[], isFinal: boolean): void {
+  #assigned(rows: readonly AssignedPartition[], awaited: readonly number[] | undefined): void {
     if (this.#isDraining) return;
     if (rows.some(({ topicId }) => topicId !== (this.#topicId ?? topicId))) {
       const what = `The topic "${this.topicName}" was deleted; another one of that name exists now.`;
@@ -302,8 +295,8 @@ export class ConsumerSubscription<V, K>
     this.#interrupted = [];
     if (leaving.length > 0) void this.#giveUp(leaving);
     if (unwanted.length > 0) this.#member.release(unwanted.map(grantOf));
-    this.#hasAssignment ||= isFinal;
-    if (isFinal) this.#applyEarlySeeks();
+    this.#hasAssignment ||= awaited !== undefined;
+    if (awaited !== undefined && this.#earlySeeks.keepFor(awaited)) this.#warnOfSeek();
     this.onChange();
   }
 
@@ -312,8 +305,9 @@ export class ConsumerSubscription<V, K>
     for (const owned of gained) {
       this.#topicId = owned.row.topicId;
       this.#owned.set(owned.partition, owned);
+      const start = this.#earlySeeks.take(owned.partition);
+      if (start !== undefined) this.#seek(start, owned.partition);
     }
-    this.#applyEarlySeeks();
     try {
       const result = this.#options.onGained?.(gained.map(({ partition }) => partition));
       await warnIfSlow(

@@ -124,7 +124,11 @@ export class GroupLeader {
     // A joining consumer must be able to tell "not assigned yet" from "no partitions for you".
     const isPending = !request.isLock && seen === 0 && this.#assigned?.epoch !== group.epoch;
     const ahead = [...group.consumers.keys()].indexOf(id);
-    return { seen: isPending ? 0 : consumer.changed, rows: ownRows(group, id), ahead };
+    const all = rowsOf(group);
+    const awaited = all
+      .filter(({ owner, wanted }) => wanted === id && owner !== id)
+      .map(({ topicId, partition }) => ({ topicId, partition }));
+    return { seen: isPending ? 0 : consumer.changed, rows: ownRows(all, id), awaited, ahead };
   }
 
   async remove(consumers: readonly string[]): Promise<void> {
@@ -392,8 +396,8 @@ function isCurrentAssignment(group: Group, rows: readonly AssignedRow[]): boolea
   return wanted === rows.length && rows.every((row) => rowOf(group, row)?.wanted === row.consumer);
 }
 
-function ownRows(group: Group, id: string): SyncAnswer['rows'] {
-  const own = rowsOf(group).filter(({ owner }) => owner === id);
+function ownRows(all: readonly GroupPartition[], id: string): SyncAnswer['rows'] {
+  const own = all.filter(({ owner }) => owner === id);
   return own.map(({ topicId, partition, grant, wanted, position }) => {
     const { next, term, note } = position ?? {};
     const saved = next === undefined ? undefined : { next, term: term || undefined, note: note || undefined };

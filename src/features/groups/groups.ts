@@ -159,7 +159,12 @@ export class Groups implements Feature {
       const saved = position && { next: position.next, term: position.term, note: position.note };
       return [{ topic, topicId, partition, grant, isLeaving, position: saved }];
     });
-    return { seen: answer.seen, sessionMs, partitions: partitions.sort(byTopicPartition) };
+    const awaited = (answer.awaited ?? []).flatMap(({ topicId, partition }) => {
+      const topic = host.catalog.topicById(topicId)?.name;
+      return topic === undefined ? [] : [{ topic, partition }];
+    });
+    const owned = { seen: answer.seen, sessionMs, partitions: partitions.sort(byTopicPartition) };
+    return awaited.length === 0 ? owned : { ...owned, awaited };
   }
 
   async removeConsumer({ group, consumer }: FieldsOf<'removeConsumer'>): Promise<object> {

@@ -32,6 +32,8 @@ export interface SyncAnswer {
     readonly isLeaving: boolean;
     readonly position?: GroupPosition | undefined;
   })[];
+  /** The partitions that other consumers must still release to this one. Nodes before 0.6.0 omit it. */
+  readonly awaited?: readonly PartitionKey[];
   /** For a lock, how many owners are ahead in line. */
   readonly ahead: number;
 }

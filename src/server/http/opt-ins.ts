@@ -3,6 +3,7 @@
  * document of 0.5.0 fail on fields that it lacks.
  */
 import {
+  type Assignment,
   type JobDetails,
   type JobList,
   type JobStatus,
@@ -71,6 +72,16 @@ export const OPT_INS: Readonly<Partial<Record<OperationName, readonly OptIn[]>>>
     ...optIn,
     omit: (result) => ({ ...result, topics: (result as { topics: object[] }).topics.map(omit) }),
   })),
+  syncConsumer: [
+    {
+      parameter: 'awaited',
+      description: 'Adds `awaited`, if other consumers must still release partitions to this one.',
+      omit(assignment) {
+        const { awaited: _, ...owned } = assignment as Assignment;
+        return owned;
+      },
+    },
+  ],
   createQueue: [RETRY_SETTINGS],
   setQueue: [RETRY_SETTINGS],
   describeQueue: [

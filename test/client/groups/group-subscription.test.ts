@@ -284,6 +284,21 @@ describe('a consumer', () => {
     expect(Object.fromEntries(firsts)).toEqual({ 0: 0, 1: 2 });
   });
 
+  test('applies such a seek() to a partition that another consumer still owns, and not to later ones', async () => {
+    const topic = await topicWith(2, 20);
+    const first = consume(topic);
+    await eventually(() => first.seen.length === 20, { what: 'all are handled' });
+    const second = consume(topic);
+    second.subscription.seek('earliest');
+    await eventually(() => second.seen.length > 0, { what: 'the records of the moved partition are repeated' });
+    await second.subscription.caughtUp();
+    const [records] = second.subscription.tail.values();
+    await first.subscription.drain();
+    await eventually(() => second.subscription.position.size === 2, { what: 'the other partition has moved' });
+    await second.subscription.caughtUp();
+    expect(second.seen).toHaveLength(records!);
+  });
+
   test('warns of a seek() for a partition that it does not get or have', async (context) => {
     const topic = await topicWith(1, 1);
     const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);

@@ -1,0 +1,40 @@
+/**
+ * The calls of seek() before a consumer has joined. They apply once to each partition of its first assignment, even if
+ * another consumer must release that partition first. They never apply to a later assignment: by then the group has
+ * moved on, and a stale seek would skip or repeat records.
+ */
+import type { StartAt } from '../../protocol/index.ts';
+
+export class EarlySeeks {
+  readonly #seeks: { readonly start: StartAt; readonly partition: number | undefined; isUsed: boolean }[] = [];
+  readonly #gained = new Set<number>();
+  /** The partitions that are still to come. Undefined until the assignment is known. */
+  #awaited: readonly number[] | undefined;
+
+  /** Returns false if the consumer has joined. */
+  add(start: StartAt, partition: number | undefined): boolean {
+    if (this.#awaited !== undefined || this.#gained.size > 0) return false;
+    this.#seeks.push({ start, partition, isUsed: false });
+    return true;
+  }
+
+  /** Returns the start of a partition that the consumer has gained, if a seek applies. */
+  take(partition: number): StartAt | undefined {
+    if (this.#gained.has(partition) || this.#awaited?.includes(partition) === false) return undefined;
+    this.#gained.add(partition);
+    const seeks = this.#seeks.filter((seek) => (seek.partition ?? partition) === partition);
+    for (const seek of seeks) seek.isUsed = true;
+    return seeks.at(-1)?.start;
+  }
+
+  /** Keeps the seeks only for these partitions. Returns whether a seek has ended without an effect. */
+  keepFor(awaited: readonly number[]): boolean {
+    this.#awaited = awaited.filter((partition) => this.#awaited?.includes(partition) !== false);
+    return this.#awaited.length === 0 && this.#seeks.splice(0).some(({ isUsed }) => !isUsed);
+  }
+
+  /** Ends the wait for other consumers, because the session has expired. Returns the same as keepFor(). */
+  stopWaiting(): boolean {
+    return this.#awaited !== undefined && this.keepFor([]);
+  }
+}
