@@ -153,7 +153,7 @@ export interface ReadResult extends ReadStamp {
 }
 
 /** The level applies to the start. After that, the replica delivers its committed records in order. */
-export interface SubscribeRequest extends WantedLevel {
+export interface SubscribeRequest extends WantedLevel, Pick<StreamView, 'isContinued'> {
   readonly topic: TopicRef;
   readonly partition: number;
   readonly start: StartAt;

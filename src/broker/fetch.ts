@@ -72,7 +72,8 @@ export class Fetch implements LocalReads {
     this.scheduler = parts.scheduler;
   }
 
-  read(request: ReadRequest, caller: Caller): Promise<ReadResult> {
+  read(given: ReadRequest, caller: Caller): Promise<ReadResult> {
+    const request = given.stream === undefined ? given : { ...given, isContinued: continuesStream(given) };
     const { start } = request;
     return start.kind === 'timestamp'
       ? this.#readSince(start.timestampMs, request, caller)
@@ -136,7 +137,7 @@ export class Fetch implements LocalReads {
     const level = await this.#parts.levels.reach(source, request, 0);
     // The wait is short, because a resuming client finds another replica faster than a lagging one catches up.
     const offset = await this.#resolve(source, request, NO_LEADER_RETRY_MS);
-    const reader = new LocalReader(this, source, offset, level, caller, request.stream);
+    const reader = new LocalReader(this, source, offset, level, caller, request.stream, continuesStream(request));
     // Refused now rather than at the first next(): a client receives TRIMMED as the response to its SUBSCRIBE.
     this.checkRange(source, offset, request.stream);
     return reader;
@@ -271,8 +272,11 @@ export class Fetch implements LocalReads {
     const { tail } = partition.reads;
     const earliest = earliestIn(partition, stream);
     switch (start.kind) {
-      case 'earliest':
-        return earliest;
+      case 'earliest': {
+        const first = stream === undefined ? earliest : partition.reads.startOf(Buffer.from(stream));
+        if (first === undefined) throw withoutIndex(route);
+        return first;
+      }
       case 'latest':
         return tail;
       case 'last':
@@ -419,7 +423,7 @@ export class Fetch implements LocalReads {
     const outcome = await (name === undefined
       ? reads.read(offset, bytesMax)
       : reads.readStream(name, offset, bytesMax, view));
-    if (outcome === undefined) throw route.topic.streams ? notIndexed() : withoutStreams(route.topic.name);
+    if (outcome === undefined) throw withoutIndex(route);
     switch (outcome.kind) {
       case 'batches':
         this.#parts.usages.onRead(route.topic.id, countOf(outcome, offset), sumOf(outcome.batches));
@@ -498,7 +502,8 @@ export class Fetch implements LocalReads {
       caller,
     );
     const ask = (offset: number, bytesMax: number, seen: SeenLog | undefined): Promise<ReadResult> => {
-      const rest = { waitMs: REMOTE_WAIT_MS, level: 'any', isContinued: offset > first.fromOffset } as const;
+      const isContinued = offset > first.fromOffset || continuesStream(request);
+      const rest = { waitMs: REMOTE_WAIT_MS, level: 'any', isContinued } as const;
       const next = { start: { kind: 'offset', offset }, seen, bytesMax, ...rest } as const;
       return this.#readThere(this.#parts.routes.partition(from.topic, from.partition), { ...from, ...next }, caller);
     };
@@ -519,6 +524,15 @@ export async function withoutEffect<T>(read: Promise<T>): Promise<T> {
     if (!LogError.is(error) || error.outcome === 'none') throw error;
     throw new LogError(error.code, error.message, { outcome: 'none', details: error.details, cause: error });
   }
+}
+
+/** See StreamView. A reader that names its log has reached its offset by reading, so it stays with that stream. */
+function continuesStream({ isContinued, seen }: Pick<SubscribeRequest, 'isContinued' | 'seen'>): boolean {
+  return isContinued ?? seen !== undefined;
+}
+
+function withoutIndex({ topic }: Route): LogError {
+  return topic.streams ? notIndexed() : withoutStreams(topic.name);
 }
 
 /** Returns the first readable offset of the partition, or of one stream. */

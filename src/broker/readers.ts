@@ -46,8 +46,8 @@ export class LocalReader implements Reader {
   /** The name of the stream; empty without one. */
   readonly #name: Uint8Array;
   #isClosed = false;
-  /** The reader has completed its first read. */
-  #hasRead = false;
+  /** See StreamView. It holds from the second read on, or from the first if the reader resumes. */
+  #isContinued: boolean;
   /** The last read reached the tail. */
   #isAtTail = false;
   /** The last read of a stream reached the tail as it was when that read began. */
@@ -69,7 +69,9 @@ export class LocalReader implements Reader {
     level: ReadLevel,
     caller: Caller,
     stream: string | undefined,
+    isContinued: boolean = false,
   ) {
+    this.#isContinued = isContinued;
     this.#caller = caller;
     this.#stream = stream;
     // The name is copied, because a small Buffer keeps its whole pool alive.
@@ -124,13 +126,13 @@ export class LocalReader implements Reader {
         if (source.partition !== this.#source.partition) return this.#moveTo(source).then(read);
         this.#source = source;
         tailBefore = this.tail;
-        const view = { isContinued: this.#hasRead };
+        const view = { isContinued: this.#isContinued };
         return this.#fetch.readHere(this.#source, this.#position, bytesMax, 'any', this.#stream, view);
       };
       const { scheduler } = this.#fetch;
       const result = await (this.#isLive ? scheduler.runLive(read) : scheduler.run(this.#caller, read));
       this.#isLive = this.#stream !== undefined && result.nextOffset >= tailBefore;
-      this.#hasRead = true;
+      this.#isContinued = true;
       this.#isAtTail = result.nextOffset >= result.tail;
       if (result.batches.length > 0) {
         this.#level = result.level;

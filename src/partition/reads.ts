@@ -206,6 +206,17 @@ export class Reads {
     return Math.min(Math.max(this.earliest, this.#parts.streams?.firstOf(name) ?? 0), this.tail);
   }
 
+  /**
+   * Where a read from the start of a stream begins: after all earlier streams of that name, so that a reader which
+   * resumes there does not receive their deletion. Undefined without an index.
+   */
+  startOf(name: Uint8Array): Offset | undefined {
+    const { streams } = this.#parts;
+    if (streams === undefined) return undefined;
+    const { tail } = this;
+    return Math.min(Math.max(this.earliestOf(name), streams.row(name, this.earliest, tail)?.first ?? tail), tail);
+  }
+
   /** The lowest offset at which a trimmed stream begins. Infinity if there is none, and 0 without an index. */
   async earliestOfTrimmed(): Promise<Offset> {
     return (await this.#parts.streams?.lowestFirst(this.earliest)) ?? 0;

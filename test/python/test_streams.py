@@ -140,6 +140,18 @@ def test_a_follower_knows_the_partition_and_ends_when_its_stream_is_deleted(clie
         next(late)
 
 
+def test_a_reader_does_not_continue_with_the_next_stream_of_that_name(client, topic):
+    stream = client.stream(topic, "chat")
+    stream.append("old")
+    reader = stream.read(timeout_ms=DEADLINE * 1_000)
+    last = next(reader)
+    client.request("DELETE", f"/v1/topics/{topic}/streams/chat")
+    stream.append("new")
+    assert values(reader) == []
+    assert values(stream.read(from_=last.cursor, follow=False)) == []
+    assert values(stream.read(follow=False)) == ["new"]
+
+
 def test_a_follower_that_resumes_at_the_last_record_ends_when_its_stream_is_deleted(client, topic):
     stream = client.stream(topic, "chat")
     stream.append("a")

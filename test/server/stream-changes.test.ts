@@ -37,6 +37,28 @@ test('an EventSource ends after the event delete, even when the name is in use a
   expect(await (await follow(`?after=${id}`)).text()).toContain('"new"');
 });
 
+test('a reader that was away while its stream was deleted and created again learns of the deletion', async () => {
+  const { after, cursor } = (await call(`GET ${STREAM}?from=earliest`)).json;
+  await call(`DELETE ${STREAM}`);
+  await fetch(`${node.httpUrl}${STREAM}?close=true`, { method: 'POST', body: 'new' });
+  const page = (await call(`GET ${STREAM}?from=${cursor}`)).json;
+  expect(page).toMatchObject({ records: [], isClosed: false, isDeleted: true });
+  for (const [query, id] of [
+    ['', after],
+    ['?from=earliest', cursor],
+  ]) {
+    const headers = { accept: 'text/event-stream', 'last-event-id': String(id) };
+    const events = await (await fetch(node.httpUrl + STREAM + query, { headers })).text();
+    expect(events).toContain('event: delete');
+    expect(events).not.toContain('"new"');
+  }
+  for (const start of [`from=${page.cursor}`, 'from=earliest', `after=${after}`]) {
+    const { json } = await call(`GET ${STREAM}?${start}`);
+    expect(json).toMatchObject({ records: [{ value: 'new' }] });
+    expect(json).not.toHaveProperty('isDeleted');
+  }
+});
+
 test('a request for a subscription does not become a stream', async () => {
   const path = '/v1/stream/__ds/subscriptions/mails';
   expect(await call(`PUT ${path}`, { type: 'webhook' })).toMatchObject({ status: 501, json: { code: 'UNSUPPORTED' } });

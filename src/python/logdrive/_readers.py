@@ -268,14 +268,16 @@ class StreamPager:
         self._after = after
         self._follow = follow
         self._was_empty = False
+        #: A read after an offset gets its cursor before it waits. Only with that does it stay with its stream.
+        self._may_wait = after is None
 
     async def fetch(self, limits: Limits) -> list[Record]:
-        wait_ms = limits.wait_ms() if self._follow else 0
+        wait_ms = limits.wait_ms() if self._follow and self._may_wait else 0
         page = await self._send(limits.limit(self._position.request({"after": self._after}, wait_ms)))
         if page is None:
             return []
         try:
-            is_deleted = self._follow and await self._was_deleted(page, limits)
+            is_deleted = page.get("isDeleted") or (self._follow and await self._was_deleted(page, limits))
         except LogError as error:
             if not error.retriable:
                 raise
@@ -285,7 +287,7 @@ class StreamPager:
         # An empty page that moves on may have held only a hidden record, such as that of a trim.
         is_at_tail = not page["records"] and (self._was_empty or page["after"] == self._after)
         self.is_at_end = page["isClosed"] or is_deleted or (is_at_tail and not self._follow)
-        self._after, self._was_empty = page["after"], not page["records"]
+        self._after, self._was_empty, self._may_wait = page["after"], not page["records"], True
         # Before its first record, a reader stays at the start of the stream, wherever retention moves that.
         if self._after is not None:
             self._position.move_past(page)
@@ -294,7 +296,7 @@ class StreamPager:
         return [Record(self._topic, partition, fields, cursor) for fields in page["records"]]
 
     async def _was_deleted(self, page: Json, limits: Limits) -> bool:
-        """Tell whether the page has passed a deletion. A page hides that record, but moves past it."""
+        """Tell whether the page has passed a deletion. Without a cursor, a page moves past it and does not say so."""
         last = page["records"][-1]["offset"] if page["records"] else self._after
         if last is None and self._saved is not None:
             last = offset_of(self._saved) - 1

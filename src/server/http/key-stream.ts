@@ -61,6 +61,8 @@ interface StreamPage {
   /** `after` of the next read. */
   readonly after: number | null;
   readonly isClosed: boolean;
+  /** Set if the page ends with the stream's deletion. */
+  readonly isDeleted?: true | undefined;
 }
 
 const MARKER = Buffer.from('close');
@@ -177,18 +179,18 @@ export async function readOneStream(
   const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, saved)));
   onRead(result);
   return await turns.run(undefined, () => {
-    const page = pageOf(result, after, limit);
+    const { isDeleted, ...page } = pageOf(result, after, limit);
     const unmoved = result.batches.length === 0 ? result.nextOffset : result.fromOffset;
     const cursor = cursorAfter(undefined, [
       { partition, offset: page.after === null ? unmoved : page.after + 1, stamp: result },
     ]);
-    return { body: JSON.stringify(query.from === undefined ? page : { ...page, cursor }), cursor };
+    return { body: JSON.stringify(query.from === undefined ? page : { ...page, isDeleted, cursor }), cursor };
   });
 }
 
 function pageOf(result: ReadResult, after: number | undefined, limit: number): StreamPage {
   const records: ShownRecord[] = [];
-  let [next, isClosed] = [after, false];
+  let [next, isClosed, isDeleted] = [after, false, false];
   for (const [at, batch] of result.batches.entries()) {
     const max = limit - records.length;
     const found = recordsOrFault(batch, result.fromOffset, max);
@@ -200,6 +202,7 @@ function pageOf(result: ReadResult, after: number | undefined, limit: number): S
     for (const record of found) {
       const marker = markerOf(record);
       isClosed = marker === 'close' || (isClosed && marker !== undefined);
+      isDeleted = marker === 'delete';
       // A client that reads past the last record of a closed stream is told again that it is closed.
       if (!isClosed) next = record.offset;
       if (marker === undefined) records.push(shownRecord(record, result.appendTimes?.[at]));
@@ -209,7 +212,7 @@ function pageOf(result: ReadResult, after: number | undefined, limit: number): S
   }
   // While the stream is idle, its reader advances with the log, because retention may remove earlier offsets.
   if (after !== undefined && result.batches.length === 0) next = Math.max(after, result.nextOffset - 1);
-  return { records, after: next ?? null, isClosed };
+  return { records, after: next ?? null, isClosed, ...(isDeleted && { isDeleted }) };
 }
 
 export async function followStream(
@@ -228,7 +231,8 @@ export async function followStream(
   const { after, ...from } = startIn(names, partition, saved, isResumed ? { after: lastEventId } : query);
   let reader: Reader | undefined;
   try {
-    reader = await broker.subscribe({ topic: { name: topic }, partition, ...from, stream, level: 'any' });
+    const where = { topic: { name: topic }, partition, ...from, stream };
+    reader = await broker.subscribe({ ...where, level: 'any', ...(isResumed && { isContinued: true }) });
     const isOver =
       after !== undefined &&
       ((await isClosedAt(broker, names, after)) || (isResumed && (await isDeletedAt(broker, names, partition, after))));

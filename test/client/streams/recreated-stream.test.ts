@@ -1,0 +1,66 @@
+/** A stream is deleted and created again while its reader is away. */
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { Fetch } from '../../../src/broker/fetch.ts';
+import { LocalReader } from '../../../src/broker/readers.ts';
+import { type Stream, utf8 } from '../../../src/client/index.ts';
+import { LogError } from '../../../src/protocol/index.ts';
+import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+
+let broker: TestBroker;
+let stream: Stream<string>;
+
+beforeEach(async () => {
+  broker = await testBroker();
+  const client = broker.client();
+  await client.admin.createTopic({ name: 'chats', streams: true });
+  stream = client.topic('chats', utf8).stream('chat');
+  await stream.append('old');
+});
+afterEach(() => broker.stop());
+
+async function recreate(): Promise<void> {
+  await stream.delete();
+  await stream.append('new', { close: true });
+}
+
+async function valuesOf(records: AsyncIterable<{ readonly value: string }>): Promise<string[]> {
+  const values: string[] = [];
+  for await (const { value } of records) values.push(value);
+  return values;
+}
+
+/** Ends the next subscription after this many reads, as a lost connection would. */
+function disconnectAfter(reads: number): void {
+  const { next } = LocalReader.prototype;
+  let count = 0;
+  vi.spyOn(LocalReader.prototype, 'next').mockImplementation(function (this: LocalReader, ...given) {
+    return count++ === reads ? Promise.reject(new LogError('NO_LEADER')) : next.apply(this, given);
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+}
+
+test('a follower that reconnects ends, like one that stayed connected', async () => {
+  disconnectAfter(1);
+  const { subscribe } = Fetch.prototype;
+  const subscribed = vi.spyOn(Fetch.prototype, 'subscribe');
+  subscribed.mockImplementation(async function (this: Fetch, ...given) {
+    if (subscribed.mock.calls.length === 2) await recreate();
+    return await subscribe.apply(this, given);
+  });
+  expect(await valuesOf(stream.read())).toEqual(['old']);
+  expect(subscribed).toHaveBeenCalledTimes(2);
+});
+
+test('a follower of the new stream that reconnects before its first record does not get the old deletion', async () => {
+  await recreate();
+  disconnectAfter(0);
+  expect(await valuesOf(stream.read())).toEqual(['new']);
+});
+
+test.each([true, false])('a cursor stays with its stream, and an offset does not; follow: %s', async (follow) => {
+  const before = stream.read({ follow: false });
+  await valuesOf(before);
+  await recreate();
+  expect(await valuesOf(stream.read({ from: before.cursor, follow }))).toEqual([]);
+  expect(await valuesOf(stream.read({ after: 0, follow }))).toEqual(['new']);
+});
