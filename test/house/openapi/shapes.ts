@@ -156,6 +156,8 @@ interface StreamPage {
   /** The `after` of the next request, unless it is null. */
   after: number | null;
   isClosed: boolean;
+  /** Set if the stream that was being read is deleted. Only a request with `from` returns it. */
+  isDeleted?: boolean;
   /** The `from` of the next request. Only a request with `from` returns it. */
   cursor?: string;
 }
