@@ -75,6 +75,13 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
 
 export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
   {
+    // The clocks of nodes differ by hours only for a moment after a jump.
+    id: 'forwarded-job-has-wrong-time',
+    mistake: "A node forwards a job with its own time instead of the leader's, so a sleep ends late.",
+    test: 'test/features/queues/waiting.test.ts',
+    edits: [{ file: 'src/features/queues/queues.ts', from: 'nowMs: leaderMs ?? ', to: 'nowMs: ' }],
+  },
+  {
     // The simulated workers keep to the budget by themselves.
     id: 'budget-per-request',
     mistake: 'Each concurrent request of a worker may lease as many jobs as the worker may have.',
