@@ -77,10 +77,7 @@ function settings(): Settings {
   const without = omitted.length > 0 ? omitted : undefined;
   const kinds = losses ? LOSS_KINDS : regions ? REGION_KINDS : KINDS;
   const unknown = [...needed, ...(without ?? [])].filter((name) => !kinds.includes(name));
-  if (unknown.length > 0) {
-    console.error(`unknown kinds: ${unknown.join(', ')}; known: ${kinds.join(', ')}`);
-    process.exit(2);
-  }
+  if (unknown.length > 0) throw new Error(`unknown kinds: ${unknown.join(', ')}; known: ${kinds.join(', ')}`);
   return {
     seed: values.seed === undefined ? undefined : Number(values.seed),
     seeds: Number(values.seeds),
@@ -173,7 +170,13 @@ function commitName(): string {
 }
 
 async function main(): Promise<number> {
-  const all = settings();
+  let all: Settings;
+  try {
+    all = settings();
+  } catch (error) {
+    console.error(`${(error as Error).message}. docs/simulation.md shows the options, under "Running it".`);
+    return 2;
+  }
   if (all.seed !== undefined) return one(all, all.seed);
   if (all.isWorker) return many(all, (word) => process.send?.(word));
   const beganMs = Date.now();
