@@ -373,7 +373,8 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     // Markers count too: other programs may have created the stream without a value.
     const onMarker = (marker: string, record: DecodedRecord): void => {
       if (marker === 'clear') version = firstLeftBy(record) - 1;
-      else version = marker === 'delete' ? 'new' : record.offset;
+      else if (marker === 'delete') [state, version] = [initial, 'new'];
+      else version = record.offset;
     };
     for await (const record of this.#readAll(0, { signal: options.signal, onMarker })) {
       state = step(state, record.value as V);

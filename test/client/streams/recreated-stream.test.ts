@@ -64,3 +64,16 @@ test.each([true, false])('a cursor stays with its stream, and an offset does not
   expect(await valuesOf(stream.read({ from: before.cursor, follow }))).toEqual([]);
   expect(await valuesOf(stream.read({ after: 0, follow }))).toEqual(['new']);
 });
+
+test.each([true, false])('fold() drops the values of a stream deleted meanwhile; recreated: %s', async (isNew) => {
+  // These values fill more than one page.
+  for (let count = 0; count < 4; count++) await stream.append('x'.repeat(400_000));
+  const { read } = Fetch.prototype;
+  const reads = vi.spyOn(Fetch.prototype, 'read');
+  reads.mockImplementation(async function (this: Fetch, ...given) {
+    if (reads.mock.calls.length === 2) await (isNew ? recreate() : stream.delete());
+    return await read.apply(this, given);
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  expect(await stream.fold((count) => count + 1, 0)).toEqual({ state: 0, version: 'new' });
+});
