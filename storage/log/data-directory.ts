@@ -9,7 +9,7 @@
  *   <path>/journal-<generation>  recent small appends of all logs (journal/journal.ts)
  *   <path>/standing/<group id>   whether there is a replica of the group here, and whether it takes part (standing.ts)
  *   <path>/logs/<group id, 10 digits>/
- *       manifest, hard-state, <segment id, 16 digits>.segment, snapshot-<index, 16 digits>, doubt
+ *       manifest, hard-state, <segment id, 16 digits>.segment, snapshot-<index, 16 digits>, doubt, compacted
  *
  * A log is created in '<group>.new' and renamed when it is complete. It is removed by renaming it to '<group>.removed'
  * first. So a log directory is either complete or ignored, and the next open removes ignored ones. A log that cannot be
@@ -85,6 +85,8 @@ const LOST_SUFFIX = '.lost';
 export const FORGOTTEN_INFIX = '.forgotten-';
 export const STANDING_NAME = 'standing';
 export const ADMIN_NAME = 'admin.json';
+/** The progress of key compaction, which the owner of a log keeps in its directory. */
+export const CLEAN_POINT_NAME = 'compacted';
 
 /** The directory name of a log. */
 export function groupName(groupId: GroupId): string {

@@ -19,6 +19,7 @@ export type FileKind =
   | 'segment'
   | 'snapshot'
   | 'incoming snapshot'
+  | 'compaction progress'
   | 'leftover'
   | 'unknown';
 

@@ -16,6 +16,7 @@ import { usesJournal } from '../journal/journal.ts';
 import { generationOf, journalName } from '../journal/journal-file.ts';
 import {
   ADMIN_NAME,
+  CLEAN_POINT_NAME,
   FORGOTTEN_INFIX,
   groupIdOf,
   groupName,
@@ -192,6 +193,8 @@ async function* verifyLog(
     else if (segmentId !== undefined) yield await verifySegment(disk, facts, segmentId, manifest, lossAfter);
     else if (snapshotIndexOf(name) !== undefined) yield await verifySnapshot(disk, facts, manifest);
     else if (isDoubtFile(name)) yield reportOn({ ...facts, kind: 'doubt' }, []);
+    // A node ignores this file if it is damaged, and the next pass replaces it.
+    else if (name === CLEAN_POINT_NAME) yield reportOn({ ...facts, kind: 'compaction progress' }, []);
     else if (name === INCOMING_NAME) yield await verifyIncoming(disk, facts, manifest);
     else yield uncountedFile(file, isTemporary(name), groupId, bytes);
   }

@@ -4,6 +4,7 @@
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import {
+  CLEAN_POINT_NAME,
   DryRunDisk,
   diffLogs,
   type FileReport,
@@ -12,6 +13,7 @@ import {
   isStorageError,
   type Log,
   repairDirectory,
+  replaceFile,
   verifyFiles,
   verifyStart,
 } from '../../storage/index.ts';
@@ -412,6 +414,14 @@ describe('files of an interrupted change', () => {
       '/standing/0000000002: damaged: the replica is rejoining: its manifest was gone',
       '/logs/0000000002.lost: leftover: a lost log, set aside as it was found',
     ]);
+  });
+
+  test('the progress of compaction is a known file', async () => {
+    const disk = await withSecondLog(({ home }) =>
+      replaceFile(home.disk, home.directory, CLEAN_POINT_NAME, [new Uint8Array(1)]),
+    );
+    const verdict = (await verdictsOf(disk)).find(({ file }) => file.endsWith('/compacted'));
+    expect(verdict).toMatchObject({ kind: 'compaction progress', state: 'sound', findings: [] });
   });
 
   test('an incomplete incoming snapshot is intact, and one with a damaged first page is not used', async () => {

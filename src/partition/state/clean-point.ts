@@ -15,6 +15,7 @@
  *   - It is void if the log has no entry with its index and term, as after an installed snapshot.
  */
 import {
+  CLEAN_POINT_NAME,
   decodeEnvelope,
   type EnvelopeKind,
   encodeEnvelope,
@@ -38,7 +39,6 @@ export interface CleanPoint {
   readonly firstTombstone?: { readonly offset: Offset; readonly appendTimeMs: number } | undefined;
 }
 
-const NAME = 'compacted';
 const KIND: EnvelopeKind = { magic: 'LDCLEAN ', version: 1, bodyBytesMax: 256 };
 
 export class CleanPointFile {
@@ -53,7 +53,7 @@ export class CleanPointFile {
 
   constructor(log: Log) {
     this.#log = log;
-    this.#path = joinPath(log.home.directory, NAME);
+    this.#path = joinPath(log.home.directory, CLEAN_POINT_NAME);
   }
 
   /** The point that load() has found, unless an entry was repaired since. */
@@ -76,7 +76,8 @@ export class CleanPointFile {
     return this.#queue.run(async () => {
       const term = this.#log.termAt(point.index);
       if (this.#isClosed || term === undefined || !isCurrent()) return;
-      this.#writing = replaceFile(disk, directory, NAME, [encodeEnvelope(KIND, this.#encode(point, term))]);
+      const bytes = encodeEnvelope(KIND, this.#encode(point, term));
+      this.#writing = replaceFile(disk, directory, CLEAN_POINT_NAME, [bytes]);
       await this.#writing;
     });
   }
