@@ -46,8 +46,8 @@ export class PendingHistory {
     const earlier = this.#rows.get(nameOf(item));
     if (earlier === undefined) return item;
     const rows = pendingHistoryIn(item);
-    const pending = new Set(rows.map(({ first }) => first));
-    return withPendingHistory(item, [...earlier.filter(({ first }) => !pending.has(first)), ...rows]);
+    const pending = new Set(rows.map(idOf));
+    return withPendingHistory(item, [...earlier.filter((row) => !pending.has(idOf(row))), ...rows]);
   }
 
   /** The queues whose pending history could not be read. */
@@ -58,4 +58,9 @@ export class PendingHistory {
 
 function nameOf({ feature, topic, key }: StateItem): string {
   return `${feature} ${topic} ${key}`;
+}
+
+/** A job can end twice, so rows with the same first offset may still differ. */
+function idOf({ first, last, timeMs }: FinishedJobs): string {
+  return `${first} ${last} ${timeMs}`;
 }

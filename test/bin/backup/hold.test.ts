@@ -238,3 +238,20 @@ test.each([1, 2, 3])('keeps a result that is written after a deletion of steps, 
   await scene.restore();
   expect(await target.topic('orders').queue('mails').result(id)).toBe('receipt');
 });
+
+test('keeps the history of a range of jobs whose first one ends again during the backup', async () => {
+  await using scene = await Scene.start();
+  const { source, target } = scene;
+  await createJobs(source, ['a', 'b', 'c']);
+  await source.admin.createTopic({ name: 'orders.steps', streams: true, partitions: 1 });
+  await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', history: true });
+  const row = { outcome: 'dropped', deliveries: 0, error: '', result: '', progress: '' };
+  const pending = [[{ ...row, first: 0, last: 2, timeMs: 1 }], [{ ...row, first: 0, last: 0, timeMs: 2 }]];
+  const client = intercepted(source, async (_, [operation], call) =>
+    operation === 'exportJobs' ? { ...((await call()) as object), finished: pending.shift() } : await call(),
+  );
+  await scene.save('backup', { client });
+  await scene.restore();
+  await sleep(nodePlatform.timers, 2_000);
+  expect(await listOf(target.admin.listStreams('orders.steps'))).toHaveLength(3);
+});
