@@ -385,6 +385,7 @@ export class PartitionJobs implements JobHolder {
     }
     if (error.code === 'VERSION_CONFLICT' && this.#end === undefined) {
       // The queue has got history since the last response. The refusal has settled nothing.
+      this.hasHistory = true;
       this.#pending = [...pending.filter(isCurrent), ...this.#pending];
       for (const { job } of this.#pending) job.encodeResult();
       return;
