@@ -36,7 +36,9 @@ export class BucketCache {
     const [oldest] = this.#loaded.keys();
     if (this.#loaded.size > LOADED_MAX) this.evict(oldest!);
     await loaded.load(untilMs);
-    return loaded;
+    if (!loaded.isTrimmed) return loaded;
+    if (this.#loaded.get(bucket) === loaded) this.evict(bucket);
+    return await this.load(bucket, untilMs);
   }
 
   /** Whether records of the bucket were moved to other partitions, even if the move is not committed yet. */
@@ -47,18 +49,23 @@ export class BucketCache {
 
   /** Whether records of one batch were moved to other partitions. */
   async isMoved(bucket: number, id: number): Promise<boolean> {
-    if (!this.hasMoved(bucket)) return false;
-    const wanted = Buffer.from(String(id));
-    let isMoved = false;
-    for (let after = id; !isMoved; ) {
+    return (await this.movedAmong(bucket, [id])).has(id);
+  }
+
+  /** Returns those of the ids whose batches had records moved. The notes of the bucket are read once. */
+  async movedAmong(bucket: number, ids: readonly number[]): Promise<ReadonlySet<number>> {
+    const [wanted, moved] = [new Set(ids), new Set<number>()];
+    if (!this.hasMoved(bucket)) return moved;
+    for (let after = Math.min(...ids); moved.size < wanted.size; ) {
       const notes = await offsetsAfter(this.#reads, movedNameOf(bucket), after);
       if (notes.length === 0) break;
       await readAt(this.#reads, notes, ({ value }) => {
-        isMoved ||= wanted.equals(value);
+        const id = Number(Buffer.from(value).toString());
+        if (wanted.has(id)) moved.add(id);
       });
       after = notes.at(-1)!;
     }
-    return isMoved;
+    return moved;
   }
 
   /** Evicts all buckets: after a rewind, the loaded ones may be incomplete. */

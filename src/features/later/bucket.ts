@@ -54,6 +54,7 @@ export class Bucket {
   readonly #canceled = new Set<number>();
   /** The batches that were delivered out of order. */
   readonly #delivered = new Set<number>();
+  #firstOffset = Number.POSITIVE_INFINITY;
   #lastOffset = -1;
   /** Every batch that is due by this time has been loaded. */
   #untilMs = -1;
@@ -68,6 +69,11 @@ export class Bucket {
 
   get targets(): Iterable<number> {
     return this.#windows.keys();
+  }
+
+  /** Whether the log was trimmed past a loaded record. The trim may have taken a cancellation that was not loaded. */
+  get isTrimmed(): boolean {
+    return this.#firstOffset < this.#parts.reads.earliest;
   }
 
   /** Visits all batches of a target, including those that were delivered or canceled. */
@@ -141,6 +147,7 @@ export class Bucket {
       const visit = (record: DecodedRecord): void => {
         left -= 1;
         if (record.key === undefined || Buffer.compare(record.key, this.#name) !== 0) return;
+        this.#firstOffset = Math.min(this.#firstOffset, record.offset);
         const delayed = readDelayed(record);
         if (typeof delayed === 'object') builder.add(delayed);
         if (record.offset <= this.#lastOffset) return;

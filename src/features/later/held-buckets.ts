@@ -22,6 +22,8 @@ export interface HeldBucketsParts extends Pick<LaterPartition, 'machine' | 'revi
   readonly targets: ReadonlyMap<number, DueBatches>;
   cache(): BucketCache;
   isDemoted(target: number): boolean;
+  /** Returns the first offset that the outboxes still need. */
+  keptFrom(): number;
 }
 
 /** The limits of one append, and of the buckets that are looked up in one event-loop tick. */
@@ -54,12 +56,13 @@ export class HeldBuckets {
    * @param copied Its buckets have been loaded, and deleted unless a target needs them.
    */
   begin(copied: Copied): void {
-    const { env, targets, isDemoted, isEnded } = this.#parts;
+    const { env, targets, isDemoted, keptFrom, isEnded } = this.#parts;
     if (this.#isCopying || this.#freed !== undefined || copied === this.#begun) return;
     const held = [...targets].map(([target, batches]) => ({ target, buckets: batches.neededUpTo(copied.bucket) }));
     if (held.some(({ target, buckets }) => buckets.length > 0 && !isDemoted(target))) return;
     [this.#begun, this.#isCopying] = [copied, true];
-    this.#copyAll(held, copied.before)
+    // Cancellations are repeated for one offset, so the trim must not stop before it.
+    this.#copyAll(held, Math.min(copied.before, keptFrom()))
       .catch(
         onLogError((error) => {
           if (!isEnded()) env.logger.warn({ err: error }, 'old delayed records cannot be copied');
@@ -128,11 +131,8 @@ export class HeldBuckets {
 
   /** The note that records of a batch were moved must last as long as the batch. */
   async #withMoves(bucket: number, revisions: readonly Revision[]): Promise<readonly Revision[]> {
-    const cache = this.#parts.cache();
-    const noted: Revision[] = [];
-    for (const revision of revisions) {
-      noted.push({ ...revision, wasMoved: await cache.isMoved(bucket, revision.original.id) });
-    }
-    return noted;
+    const ids = revisions.map(({ original }) => original.id);
+    const moved = await this.#parts.cache().movedAmong(bucket, ids);
+    return revisions.map((revision) => ({ ...revision, wasMoved: moved.has(revision.original.id) }));
   }
 }

@@ -177,6 +177,7 @@ export class LaterLeader {
       targets: this.#targets,
       cache: () => this.#listingCache(),
       isDemoted: (target) => this.#isDemoted(target),
+      keptFrom: () => parts.keptFrom(),
       revise: (revisions, rewinds) => this.#revise(revisions, rewinds),
       isEnded: () => this.#isEnded,
     });
@@ -799,11 +800,7 @@ export class LaterLeader {
   /** Completes a relocation whose buckets are not deleted, because demoted targets hold them. */
   async #trimPastHeld(current: number): Promise<void> {
     const before = this.#held.takeFreed();
-    if (before !== undefined) {
-      await this.#trimTo(before);
-      // The cache would remember the cancellation of a moved batch for longer than the log has the note of its move.
-      this.#listing?.cache.clear();
-    }
+    if (before !== undefined) await this.#trimTo(before);
     const { copied } = this.#relocator;
     if (copied !== undefined && copied.bucket < current - KEPT_BUCKETS) this.#held.begin(copied);
   }

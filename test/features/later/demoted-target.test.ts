@@ -148,3 +148,41 @@ test('a target that is not demoted still keeps the log for its due records', asy
   await logs.time.advance(BUCKET_MS);
   expect(logs.valuesOf(1)).toEqual(['stalled', 'behind']);
 });
+
+test('a discarded record stays discarded when the leader has cached its bucket since before the trim', async () => {
+  const logs = new LaterLogs();
+  await logs.time.advance(100);
+  await after(logs, logs.acceptKeyed(['kept'], BUCKET_MS));
+  const { id, dueMs } = await after(logs, logs.acceptKeyed(['discarded'], 2 * BUCKET_MS));
+  setDemoted(logs, true);
+  await logs.time.advance(4 * BUCKET_MS);
+  await after(
+    logs,
+    logs.leader.discard(1, [bucketAt(dueMs)], (entry) => entry.id === id),
+  );
+  await passHours(logs, 42);
+  expect(logs.earliest).toBeGreaterThan(id + 1);
+  setDemoted(logs, false);
+  await logs.time.advance(3_000);
+  expect([logs.valuesOf(1), logs.lines]).toEqual([['kept'], []]);
+});
+
+test('a record stays canceled when outboxes stop the trim between its cancellation and its copy', async () => {
+  const logs = new LaterLogs();
+  await logs.time.advance(100);
+  await after(logs, logs.acceptKeyed(['kept'], 2 * BUCKET_MS));
+  const canceled = await after(logs, logs.acceptKeyed(['canceled'], 2 * BUCKET_MS));
+  expect(await cancel(logs, canceled)).toBe(true);
+  const batch = encodeRecordBatch([{ value: Buffer.from('canceled') }], { nowMs: 1, crc32c });
+  const record = recordOf({ target: 1, dueMs: canceled.dueMs, batch, isCommitted: false });
+  logs.store(copyOf({ ...record, offset: canceled.id }));
+  const copyOffset = canceled.id + 2;
+  Object.defineProperty(logs.outbox, 'keptFrom', { value: copyOffset });
+  setDemoted(logs, true);
+  await passHours(logs, 42);
+  expect(logs.earliest).toBe(copyOffset);
+  logs.elect();
+  setDemoted(logs, false);
+  await logs.time.advance(3_000);
+  expect(logs.valuesOf(1)).toEqual(['kept']);
+});
