@@ -342,6 +342,8 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
           const marker = markerOf(record);
           if (marker !== undefined) {
             onMarker?.(marker, record);
+            // The next page would begin in the middle of a new stream of this name.
+            if (marker === 'delete') return;
             continue;
           }
           if (steps === 0) {
@@ -370,15 +372,21 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     this.#host.checkOpen();
     let state = initial;
     let version: StreamVersion = 'new';
+    let hasValues = false;
     // Markers count too: other programs may have created the stream without a value.
     const onMarker = (marker: string, record: DecodedRecord): void => {
+      // The steps cannot be undone, because they may have changed `initial`.
+      if (marker === 'delete' && hasValues) {
+        const details = { topic: this.#topic, earliest: record.offset + 1 };
+        throw new LogError('TRIMMED', `Stream "${this.name}" was deleted during fold(). Fold it again.`, { details });
+      }
       if (marker === 'clear') version = firstLeftBy(record) - 1;
-      else if (marker === 'delete') [state, version] = [initial, 'new'];
-      else version = record.offset;
+      else version = marker === 'delete' ? 'new' : record.offset;
     };
     for await (const record of this.#readAll(0, { signal: options.signal, onMarker })) {
       state = step(state, record.value as V);
       version = record.offset;
+      hasValues = true;
     }
     return { state, version };
   }

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { Fetch } from '../../../src/broker/fetch.ts';
 import { LocalReader } from '../../../src/broker/readers.ts';
 import { type Stream, utf8 } from '../../../src/client/index.ts';
+import { Reads } from '../../../src/partition/reads.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 
@@ -65,7 +66,7 @@ test.each([true, false])('a cursor stays with its stream, and an offset does not
   expect(await valuesOf(stream.read({ after: 0, follow }))).toEqual(['new']);
 });
 
-test.each([true, false])('fold() drops the values of a stream deleted meanwhile; recreated: %s', async (isNew) => {
+test.each([true, false])('fold() fails if its stream is deleted meanwhile; recreated: %s', async (isNew) => {
   // These values fill more than one page.
   for (let count = 0; count < 4; count++) await stream.append('x'.repeat(400_000));
   const { read } = Fetch.prototype;
@@ -75,5 +76,22 @@ test.each([true, false])('fold() drops the values of a stream deleted meanwhile;
     return await read.apply(this, given);
   });
   onTestFinished(() => void vi.restoreAllMocks());
-  expect(await stream.fold((count) => count + 1, 0)).toEqual({ state: 0, version: 'new' });
+  const fold = () => stream.fold((all, value) => all.add(value.slice(0, 3)), new Set<string>());
+  await expect(fold()).rejects.toMatchObject({ code: 'TRIMMED' });
+  expect([...(await fold()).state]).toEqual(isNew ? ['new'] : []);
+});
+
+test('a read without follow ends at the deletion, even if the new stream grows meanwhile', async () => {
+  const before = stream.read({ follow: false });
+  await valuesOf(before);
+  await stream.delete();
+  await stream.append('first');
+  const { readStream } = Reads.prototype;
+  vi.spyOn(Reads.prototype, 'readStream').mockImplementationOnce(async function (this: Reads, ...given) {
+    const outcome = await readStream.apply(this, given);
+    await stream.append('second');
+    return outcome;
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  expect(await valuesOf(stream.read({ from: before.cursor, follow: false }))).toEqual([]);
 });
