@@ -5,7 +5,7 @@
  * such history twice, which its readers accept.
  */
 import type { Client } from '../../src/client/index.ts';
-import type { FinishedJobs } from '../../src/protocol/index.ts';
+import { type FinishedJobs, LogError } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
@@ -18,10 +18,14 @@ import {
   withPendingHistory,
 } from '../state/index.ts';
 
+/** The pending history that a partition accepts. It cannot write any during a restore. See Outcomes.isFull. */
+const ROWS_MAX = 60_000;
+const BYTES_MAX = 32 * 1024 * 1024;
+
 export class PendingHistory {
   /** The history that was pending, by the name of its item. */
   readonly #rows = new Map<string, readonly FinishedJobs[]>();
-  #gaps: readonly Gap[] = [];
+  #gaps: Gap[] = [];
 
   /** Exports the queues with history once in advance, which makes their leaders wait briefly for pending writes. */
   async flush(client: Client, lookups: Lookups, topics: readonly string[]): Promise<void> {
@@ -47,13 +51,26 @@ export class PendingHistory {
     if (earlier === undefined) return item;
     const rows = pendingHistoryIn(item);
     const pending = new Set(rows.map(idOf));
-    return withPendingHistory(item, [...earlier.filter((row) => !pending.has(idOf(row))), ...rows]);
+    const all = [...earlier.filter((row) => !pending.has(idOf(row))), ...rows];
+    if (all.length === rows.length) return item;
+    if (isRestorable(all)) return withPendingHistory(item, all);
+    const error = new LogError('NOT_YET', 'The history of finished jobs was written too late to be saved.');
+    this.#gaps.push({ feature: 'steps', topic: item.topic, what: `${item.topic}: results`, error });
+    return item;
   }
 
-  /** The queues whose pending history could not be read. */
+  /** The queues whose pending history could not be read or saved. */
   get gaps(): readonly Gap[] {
     return this.#gaps;
   }
+}
+
+function isRestorable(rows: readonly FinishedJobs[]): boolean {
+  const bytes = rows.reduce(
+    (sum, { result, progress, error }) => sum + Buffer.byteLength(result + progress + error),
+    0,
+  );
+  return rows.length < ROWS_MAX && bytes < BYTES_MAX;
 }
 
 function nameOf({ feature, topic, key }: StateItem): string {

@@ -255,3 +255,20 @@ test('keeps the history of a range of jobs whose first one ends again during the
   await sleep(nodePlatform.timers, 2_000);
   expect(await listOf(target.admin.listStreams('orders.steps'))).toHaveLength(3);
 });
+
+test('does not complete a backup with more pending history than a restore accepts', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await createJobs(source, ['a']);
+  await source.admin.createTopic({ name: 'orders.steps', streams: true, partitions: 1 });
+  await source.admin.run('setQueue', { topic: 'orders', queue: 'mails', history: true });
+  const result = JSON.stringify('x'.repeat(16_000));
+  const row = { first: 0, last: 0, outcome: 'completed', deliveries: 1, error: '', result, progress: '' };
+  let timeMs = 0;
+  // Each export finds another backlog of 17 MiB.
+  const backlog = (): object[] => Array.from({ length: 1_100 }, () => ({ ...row, timeMs: ++timeMs }));
+  const client = intercepted(source, async (_, [operation], call) =>
+    operation === 'exportJobs' ? { ...((await call()) as object), finished: backlog() } : await call(),
+  );
+  await expect(scene.save('backup', { client })).rejects.toThrow('orders: results');
+});
