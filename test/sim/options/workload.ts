@@ -50,6 +50,8 @@ export const JOB_OPTIONS: Workload = {
   shape: () => ({ chaosMsMin: 6_000 }),
   options: (random) => ({
     segmentBytes: 8 * 1024,
+    // Retention ignores a forward jump of the clocks for this long, which must end before the log has to shrink.
+    clockHoldMs: 5_000,
     queueLimits: new Map([[TOPIC, { ...CARRY_SOON, ...(random.chance(0.25) && { names: FEW_NAMES }) }]]),
   }),
   create: (context) => new Errands(context),
