@@ -5,7 +5,7 @@
  * such history twice, which its readers accept.
  */
 import type { Client } from '../../src/client/index.ts';
-import { type FinishedJobs, LogError } from '../../src/protocol/index.ts';
+import { type FinishedJobs, LogError, PENDING_HISTORY_MAX } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
@@ -17,10 +17,6 @@ import {
   type StateItem,
   withPendingHistory,
 } from '../state/index.ts';
-
-/** The pending history that a partition accepts. It cannot write any during a restore. See Outcomes.isFull. */
-const ROWS_MAX = 60_000;
-const BYTES_MAX = 32 * 1024 * 1024;
 
 export class PendingHistory {
   /** The history that was pending, by the name of its item. */
@@ -65,12 +61,13 @@ export class PendingHistory {
   }
 }
 
+/** A partition cannot write history during a restore, so it must be able to hold all rows. */
 function isRestorable(rows: readonly FinishedJobs[]): boolean {
   const bytes = rows.reduce(
     (sum, { result, progress, error }) => sum + Buffer.byteLength(result + progress + error),
     0,
   );
-  return rows.length < ROWS_MAX && bytes < BYTES_MAX;
+  return rows.length < PENDING_HISTORY_MAX.rows && bytes < PENDING_HISTORY_MAX.bytes;
 }
 
 function nameOf({ feature, topic, key }: StateItem): string {

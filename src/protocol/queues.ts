@@ -291,6 +291,9 @@ export const JOB_OUTCOMES = ['completed', 'dropped', 'rejected'] as const;
 /** How a job has ended. A `rejected` job has failed for good and has no dead letter. */
 export type JobOutcome = (typeof JOB_OUTCOMES)[number];
 
+/** The unwritten history at which a partition of a queue accepts no more. */
+export const PENDING_HISTORY_MAX = { rows: 60_000, bytes: 32 * 1024 * 1024 } as const;
+
 /** Consecutive jobs that ended alike, and whose history has not been written yet. Absent texts are empty. */
 export interface FinishedJobs extends OffsetSpan {
   readonly outcome: JobOutcome;

@@ -7,7 +7,7 @@
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
 import { flag } from '../../../machines/index.ts';
-import type { FinishedState } from '../../../protocol/index.ts';
+import { type FinishedState, PENDING_HISTORY_MAX } from '../../../protocol/index.ts';
 import { FINISHED_JOBS, RANGES } from './commands.ts';
 import { LATE_OUTCOMES_MIN, LateOutcomes } from './late-outcomes.ts';
 import { type OffsetRange, OffsetSet } from './offset-set.ts';
@@ -74,7 +74,7 @@ export class Outcomes {
 
   /** Whether the jobs that were running at the pause have used up their room too. */
   get isFull(): boolean {
-    return this.#pending.length >= 3 * ROWS_MAX || this.#pendingBytes >= 2 * BYTES_MAX;
+    return this.#pending.length >= PENDING_HISTORY_MAX.rows || this.#pendingBytes >= PENDING_HISTORY_MAX.bytes;
   }
 
   /** @param offset A job that is settled and not dead. */
