@@ -292,7 +292,7 @@ export const JOB_OUTCOMES = ['completed', 'dropped', 'rejected'] as const;
 export type JobOutcome = (typeof JOB_OUTCOMES)[number];
 
 /** The unwritten history at which a partition of a queue accepts no more. */
-export const PENDING_HISTORY_MAX = { rows: 60_000, bytes: 32 * 1024 * 1024 } as const;
+export const PENDING_HISTORY_MAX: Readonly<Record<'rows' | 'bytes', number>> = { rows: 60_000, bytes: 32 * 1024 ** 2 };
 
 /** Consecutive jobs that ended alike, and whose history has not been written yet. Absent texts are empty. */
 export interface FinishedJobs extends OffsetSpan {
