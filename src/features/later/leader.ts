@@ -800,7 +800,8 @@ export class LaterLeader {
   /** Completes a relocation whose buckets are not deleted, because demoted targets hold them. */
   async #trimPastHeld(current: number): Promise<void> {
     const before = this.#held.takeFreed();
-    if (before !== undefined) await this.#trimTo(before);
+    // A trim that the outboxes cut short could part a batch from its cancellation. The next relocation tries again.
+    if (before !== undefined && before <= this.#parts.keptFrom()) await this.#trimTo(before);
     const { copied } = this.#relocator;
     if (copied !== undefined && copied.bucket < current - KEPT_BUCKETS) this.#held.begin(copied);
   }
