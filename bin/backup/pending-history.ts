@@ -41,15 +41,13 @@ export class PendingHistory {
     this.#gaps = gaps.filter(isQueueItem);
   }
 
-  /** Adds the history that has left the state of a partition since flush(). */
+  /** Adds the history that has left the state of a partition since flush(). Too much history is a gap. */
   addTo(item: StateItem): StateItem {
-    const earlier = this.#rows.get(nameOf(item));
-    if (earlier === undefined) return item;
+    const earlier = this.#rows.get(nameOf(item)) ?? [];
     const rows = pendingHistoryIn(item);
     const pending = new Set(rows.map(idOf));
     const all = [...earlier.filter((row) => !pending.has(idOf(row))), ...rows];
-    if (all.length === rows.length) return item;
-    if (isRestorable(all)) return withPendingHistory(item, all);
+    if (isRestorable(all)) return all.length === rows.length ? item : withPendingHistory(item, all);
     const error = new LogError('NOT_YET', 'The history of finished jobs was written too late to be saved.');
     this.#gaps.push({ feature: 'steps', topic: item.topic, what: `${item.topic}: results`, error });
     return item;

@@ -256,7 +256,10 @@ test('keeps the history of a range of jobs whose first one ends again during the
   expect(await listOf(target.admin.listStreams('orders.steps'))).toHaveLength(3);
 });
 
-test('does not complete a backup with more pending history than a restore accepts', async () => {
+test.each([
+  { backlogs: 'two backlogs of 17 MiB', length: 1_100, isReplaced: true },
+  { backlogs: 'one backlog of 33 MiB', length: 2_150, isReplaced: false },
+])('does not complete a backup with $backlogs, which a restore would refuse', async ({ length, isReplaced }) => {
   await using scene = await Scene.start();
   const { source } = scene;
   await createJobs(source, ['a']);
@@ -265,8 +268,7 @@ test('does not complete a backup with more pending history than a restore accept
   const result = JSON.stringify('x'.repeat(16_000));
   const row = { first: 0, last: 0, outcome: 'completed', deliveries: 1, error: '', result, progress: '' };
   let timeMs = 0;
-  // Each export finds another backlog of 17 MiB.
-  const backlog = (): object[] => Array.from({ length: 1_100 }, () => ({ ...row, timeMs: ++timeMs }));
+  const backlog = (): object[] => Array.from({ length }, (_, at) => ({ ...row, timeMs: isReplaced ? ++timeMs : at }));
   const client = intercepted(source, async (_, [operation], call) =>
     operation === 'exportJobs' ? { ...((await call()) as object), finished: backlog() } : await call(),
   );
