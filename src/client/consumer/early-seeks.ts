@@ -7,21 +7,24 @@ import type { StartAt } from '../../protocol/index.ts';
 
 export class EarlySeeks {
   readonly #seeks: { readonly start: StartAt; readonly partition: number | undefined; isUsed: boolean }[] = [];
-  readonly #gained = new Set<number>();
+  /** The partitions to which no seek applies anymore. */
+  readonly #settled = new Set<number>();
   /** The partitions that are still to come. Undefined until the assignment is known. */
   #awaited: readonly number[] | undefined;
 
-  /** Returns false if the consumer has joined. */
+  /** Returns false if the consumer has joined. The call then cancels the early seeks that would undo it. */
   add(start: StartAt, partition: number | undefined): boolean {
-    if (this.#awaited !== undefined || this.#gained.size > 0) return false;
-    this.#seeks.push({ start, partition, isUsed: false });
-    return true;
+    const isEarly = this.#awaited === undefined && this.#settled.size === 0;
+    if (isEarly) this.#seeks.push({ start, partition, isUsed: false });
+    else if (partition === undefined) this.#seeks.length = 0;
+    else this.take(partition);
+    return isEarly;
   }
 
   /** Returns the start of a partition that the consumer has gained, if a seek applies. */
   take(partition: number): StartAt | undefined {
-    if (this.#gained.has(partition) || this.#awaited?.includes(partition) === false) return undefined;
-    this.#gained.add(partition);
+    if (this.#settled.has(partition) || this.#awaited?.includes(partition) === false) return undefined;
+    this.#settled.add(partition);
     const seeks = this.#seeks.filter((seek) => (seek.partition ?? partition) === partition);
     for (const seek of seeks) seek.isUsed = true;
     return seeks.at(-1)?.start;

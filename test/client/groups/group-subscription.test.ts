@@ -299,6 +299,24 @@ describe('a consumer', () => {
     expect(second.seen).toHaveLength(records!);
   });
 
+  test.each([true, false])('a later seek() cancels such a seek(); for one partition: %s', async (isForOne) => {
+    const topic = await topicWith(2, 20);
+    let leaving: { readonly partition: number | undefined; release(): void } | undefined;
+    const onLost = ([partition]: readonly number[]) =>
+      leaving ? undefined : new Promise<void>((release) => (leaving = { partition, release }));
+    const first = consume(topic, { onLost, sessionMs: 30_000 });
+    await eventually(() => first.seen.length === 20, { what: 'all are handled' });
+    const second = consume(topic, { sessionMs: 30_000 });
+    second.subscription.seek('earliest');
+    await second.subscription.started();
+    await eventually(() => leaving !== undefined, { what: 'a partition is being revoked' });
+    second.subscription.seek('latest', isForOne ? leaving!.partition : undefined);
+    leaving!.release();
+    await eventually(() => second.subscription.position.size === 1, { what: 'the partition has moved' });
+    await second.subscription.caughtUp();
+    expect(second.seen).toEqual([]);
+  });
+
   test('warns of a seek() for a partition that it does not get or have', async (context) => {
     const topic = await topicWith(1, 1);
     const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
