@@ -186,3 +186,29 @@ test('a record stays canceled when outboxes stop the trim between its cancellati
   await logs.time.advance(3_000);
   expect(logs.valuesOf(1)).toEqual(['kept']);
 });
+
+test('a record stays canceled when outboxes begin to need the log between the copy and the trim', async () => {
+  const logs = new LaterLogs();
+  await logs.time.advance(100);
+  const kept = `kept ${'x'.repeat(100_000)}`;
+  await after(logs, logs.acceptKeyed([kept], 2 * BUCKET_MS));
+  const canceled = await after(logs, logs.acceptKeyed(['canceled'], 2 * BUCKET_MS));
+  expect(await cancel(logs, canceled)).toBe(true);
+  const batch = encodeRecordBatch([{ value: Buffer.from('canceled') }], { nowMs: 1, crc32c });
+  const record = recordOf({ target: 1, dueMs: canceled.dueMs, batch, isCommitted: false });
+  logs.store(copyOf({ ...record, offset: canceled.id }));
+  const copyOffset = canceled.id + 2;
+  let isCopied = false;
+  const keptFrom = (): number => {
+    isCopied ||= logs.storedBytes > 2 * kept.length;
+    return isCopied ? copyOffset : Number.POSITIVE_INFINITY;
+  };
+  Object.defineProperty(logs.outbox, 'keptFrom', { get: keptFrom });
+  setDemoted(logs, true);
+  await passHours(logs, 48);
+  expect(logs.earliest).toBe(copyOffset);
+  logs.elect();
+  setDemoted(logs, false);
+  await logs.time.advance(3_000);
+  expect(logs.valuesOf(1).map((value) => value.split(' ')[0])).toEqual(['kept']);
+});
