@@ -1,6 +1,6 @@
 /**
  * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the plan takes about 35 minutes on two cores.
+ * that the plan takes about 45 minutes on two cores.
  */
 
 /** The marked sections of the page. Each shows the rows of its steps, and then their ratios to other systems. */
@@ -135,7 +135,7 @@ export const PLAN: readonly Step[] = [
     ['Restart until all are indexed', 'restart of a node until all streams are there'],
   ),
   own('scale', 35, 'idle --seconds 10', ['1,000 idle partitions: share of a core per node', 'of one core, a node']),
-  peer('Kafka, not flushed', 240, 'peers --only kafka --seconds 1 --repeats 2 --kills 1'),
+  peer('Kafka, not flushed', 500, 'peers --only kafka --seconds 1 --repeats 2 --kills 1'),
   own('log', 20, 'tls --repeats 3', ['Throughput with TLS, relative to plaintext', 'share']),
   own('scale', 20, 'fanout --records 5000 --repeats 3', [
     'Deliveries to 1,000 subscribers',
