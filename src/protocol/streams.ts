@@ -109,6 +109,8 @@ export interface StreamEnds {
   readonly last: HeaderTexts;
   /** When its last record was appended or its TTL started over, in ms since the epoch. */
   readonly writtenAtMs: number;
+  /** The leader's time, which decides expiry. */
+  readonly nowMs: number;
 }
 
 export interface ListedStream extends Omit<StreamInfo, 'records' | 'earliest' | 'isDeleted' | 'erased'> {

@@ -22,7 +22,7 @@ export interface CheckedKeys {
   readonly wrongBefore: number;
 }
 
-export type Ends = Omit<StreamEnds, 'partition'>;
+export type Ends = Omit<StreamEnds, 'partition' | 'nowMs'>;
 
 interface Types {
   readonly stream: DescribedStream;
@@ -71,7 +71,7 @@ const ROWS = {
     form: 'isEnds',
     // findsSequence: also return the last Stream-Seq if records without one follow it.
     fields: { groupId: 'count', stream: 'text', isEnds: 'flag', findsSequence: 'flag?' },
-    answer: { ends: 'ends?' },
+    answer: { ends: 'ends?', nowMs: 'count?' }, // nowMs: the leader's time; absent before 0.6.0
     isRepeatable: true,
   },
   'describe-stream': {

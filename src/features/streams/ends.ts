@@ -1,6 +1,7 @@
 /** When Durable Streams expire. */
 import { type CatalogTopic, mirrorOf } from '../../machines/index.ts';
-import { GONE_HEADER, type HeaderTexts, MARKER_HEADER, type StreamEnds } from '../../protocol/index.ts';
+import { GONE_HEADER, type HeaderTexts, MARKER_HEADER } from '../../protocol/index.ts';
+import type { Ends } from './calls.ts';
 
 /** The marker that hides a Durable Stream from all but its forks. A closed stream accepts no second `close`. */
 export function hidingMarker(isClosed: boolean): HeaderTexts {
@@ -11,7 +12,7 @@ export function hidingMarker(isClosed: boolean): HeaderTexts {
  * Returns when a Durable Stream expires, in ms since the epoch; a hidden one has expired already. It stays in the log
  * until a marker deletes it.
  */
-export function endMsOf({ first = {}, last, writtenAtMs }: Omit<StreamEnds, 'partition'>): number {
+export function endMsOf({ first = {}, last, writtenAtMs }: Ends): number {
   if (first[MARKER_HEADER] !== 'create') return Number.POSITIVE_INFINITY;
   const { 'stream-ttl': ttl, 'stream-expires-at': expiresAt } = first;
   if (last[GONE_HEADER] !== undefined) return Number.NEGATIVE_INFINITY;
@@ -25,15 +26,12 @@ export function endMsOf({ first = {}, last, writtenAtMs }: Omit<StreamEnds, 'par
  * Nothing can renew a TTL while its topic refuses writes. So a demotion suspends it, and it starts over when the topic
  * is reinstated or promoted. A copy gets its renewals from its source.
  */
-export function withRenewal<Ends extends Pick<StreamEnds, 'writtenAtMs'>>(
-  ends: Ends,
-  topic: CatalogTopic,
-  nowMs: number,
-): Ends {
+export function withRenewal<Given extends Ends>(ends: Given, topic: CatalogTopic, nowMs: number): Given {
   const isSuspended = topic.demotion !== undefined && mirrorOf(topic) === undefined;
   return { ...ends, writtenAtMs: Math.max(ends.writtenAtMs, isSuspended ? nowMs : (topic.writableAtMs ?? 0)) };
 }
 
-export function isOver(ends: Omit<StreamEnds, 'partition'>, nowMs: number): boolean {
+/** @param nowMs The time of the stream's leader, which has stamped its records. */
+export function isOver(ends: Ends, nowMs: number): boolean {
   return nowMs >= endMsOf(ends);
 }

@@ -50,7 +50,8 @@ export function serveStreamCalls(context: Context): CallServer {
     },
     'stream-ends': async ({ groupId, stream, findsSequence }) => {
       const { partition, name, row } = await findStream(context, groupId, stream);
-      return row === undefined || row.isDeleted ? {} : { ends: await endsOf(partition, name, row, findsSequence) };
+      if (row === undefined || row.isDeleted) return {};
+      return { ends: await endsOf(partition, name, row, findsSequence), nowMs: Math.floor(context.env.clock.nowMs()) };
     },
     'describe-stream': async ({ groupId, stream }) => {
       const { partition, name, row } = await findStream(context, groupId, stream);

@@ -107,8 +107,9 @@ export class Streams implements Feature {
   /** Returns undefined if there is no such stream. */
   async streamEnds(topic: string, stream: string, findsSequence?: boolean): Promise<StreamEnds | undefined> {
     const { groupId, partition } = this.#partitionOf(topic, stream);
-    const { ends } = await this.#ask('stream-ends', { groupId, stream, isEnds: true, findsSequence });
-    return ends && withRenewal({ partition, ...ends }, this.#topic(topic), this.#context.env.clock.nowMs());
+    const answer = await this.#ask('stream-ends', { groupId, stream, isEnds: true, findsSequence });
+    const { ends, nowMs = this.#context.env.clock.nowMs() } = answer;
+    return ends && withRenewal({ partition, nowMs, ...ends }, this.#topic(topic), nowMs);
   }
 
   /** Like describeStream(), but a deleted stream is not found. */
@@ -178,7 +179,7 @@ export class Streams implements Feature {
         const ends = fork === undefined ? undefined : await this.streamEnds(topic, fork);
         // The fork's creation may have failed, or another stream has its name now.
         if (ends?.first?.[SOURCE] !== idOfSource(stream, { began })) continue;
-        if (!isOver(ends, this.#context.env.clock.nowMs())) return true;
+        if (!isOver(ends, ends.nowMs)) return true;
         if (depth > 1 && (await this.hasForks(topic, fork!, ends.began, depth - 1))) return true;
       }
       before = page.next;
@@ -206,10 +207,10 @@ export class Streams implements Feature {
 
   /** See BrokerApi. The marker repeats the headers of the record before it. */
   async touchStream(topic: string, stream: string, everyMs: number): Promise<number> {
-    const nowMs = this.#context.env.clock.nowMs();
+    const { env, routes } = this.#context;
     // Only uses in the cluster that accepts writes extend the life of a stream.
-    if (isReadOnly(this.#context.routes.topic({ name: topic }))) return nowMs;
-    const ends = await this.streamEnds(topic, stream);
+    const ends = isReadOnly(routes.topic({ name: topic })) ? undefined : await this.streamEnds(topic, stream);
+    const nowMs = ends?.nowMs ?? env.clock.nowMs();
     // Nothing revives a stream that was deleted or has expired.
     if (ends === undefined || isOver(ends, nowMs)) return nowMs;
     if (nowMs - ends.writtenAtMs < everyMs) return ends.writtenAtMs;
@@ -223,7 +224,7 @@ export class Streams implements Feature {
    */
   async endExpired(topic: string, stream: string, version: number): Promise<boolean> {
     const ends = await this.streamEnds(topic, stream);
-    if (ends?.version !== version || !isOver(ends, this.#context.env.clock.nowMs())) return false;
+    if (ends?.version !== version || !isOver(ends, ends.nowMs)) return false;
     if (await this.hasForks(topic, stream, ends.began)) {
       if (ends.last[GONE_HEADER] === undefined) await this.mark(topic, stream, hidingMarker(ends.isClosed), version);
       return false;

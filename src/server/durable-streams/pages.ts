@@ -155,11 +155,14 @@ function* recordsIn(batch: Uint8Array, fromOffset: number): Generator<readonly [
 export class UseNotes {
   readonly #stream: DurableStream;
   readonly #state: StreamState;
+  /** How far the leader's clock is ahead of this node's. */
+  readonly #aheadMs: number;
   #lastMs: number;
 
   constructor(stream: DurableStream, state: StreamState) {
     this.#stream = stream;
     this.#state = state;
+    this.#aheadMs = state.nowMs - stream.world.env.clock.nowMs();
     this.#lastMs = state.writtenAtMs;
   }
 
@@ -174,7 +177,7 @@ export class UseNotes {
     const { broker, env, topic } = this.#stream.world;
     if (ttlSeconds === undefined) return;
     const everyMs = (ttlSeconds * 1_000) / USES_NOTED;
-    if (env.clock.nowMs() - this.#lastMs < everyMs) return;
+    if (env.clock.nowMs() + this.#aheadMs - this.#lastMs < everyMs) return;
     this.#lastMs = await broker.touchStream(topic, this.#stream.name, everyMs);
   }
 }

@@ -155,7 +155,7 @@ export class DurableStream {
 
   /** Whether it was deleted or its time has passed. It stays in the log until its path is used again. */
   isOver(state: StreamState): boolean {
-    return isOver(state, this.world.env.clock.nowMs());
+    return isOver(state, state.nowMs);
   }
 
   /** Whether any fork needs its records. */
