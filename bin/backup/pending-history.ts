@@ -5,7 +5,7 @@
  * such history twice, which its readers accept.
  */
 import type { Client } from '../../src/client/index.ts';
-import { type FinishedJobs, LogError, PENDING_HISTORY_MAX } from '../../src/protocol/index.ts';
+import { type FinishedJobs, LogError } from '../../src/protocol/index.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import type { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
@@ -13,6 +13,7 @@ import {
   exportState,
   type Gap,
   isQueueItem,
+  isRestorable,
   pendingHistoryIn,
   type StateItem,
   withPendingHistory,
@@ -57,15 +58,6 @@ export class PendingHistory {
   get gaps(): readonly Gap[] {
     return this.#gaps;
   }
-}
-
-/** A partition cannot write history during a restore, so it must be able to hold all rows. */
-function isRestorable(rows: readonly FinishedJobs[]): boolean {
-  const bytes = rows.reduce(
-    (sum, { result, progress, error }) => sum + Buffer.byteLength(result + progress + error),
-    0,
-  );
-  return rows.length < PENDING_HISTORY_MAX.rows && bytes < PENDING_HISTORY_MAX.bytes;
 }
 
 function nameOf({ feature, topic, key }: StateItem): string {

@@ -36,6 +36,7 @@ import {
   isQueueItem,
   partitionOfItem,
   pendingHistoryIn,
+  refusesHistory,
   removeState,
   type StateItem,
 } from '../state/index.ts';
@@ -148,9 +149,13 @@ export class Round {
     const onJobLevel = (topic: string, hasJobOptions: boolean): Promise<void> => this.#prepare(topic, hasJobOptions);
     const withParcels = new Set(topics.filter((topic) => state.itemsOf(topic).some(isParcel)));
     const admissions: StateItem[] = [];
-    this.#gaps = await exportState({ client: source, topics, isKnown, onJobLevel }, async (items, letters) => {
+    const refused: Gap[] = [];
+    const gaps = await exportState({ client: source, topics, isKnown, onJobLevel }, async (items, letters) => {
       signal.throwIfAborted();
       expectSameCluster();
+      // These items belong to one partition of a queue. It keeps its earlier state, as if it could not be read.
+      const unfit = items.find((item) => item.value !== undefined && refusesHistory(pendingHistoryIn(item)));
+      if (unfit !== undefined) return void refused.push(historyGap(unfit));
       const withValues = items.filter(({ value }) => value !== undefined);
       for (const item of items) this.#seen.add(nameOf(item));
       const unheld: StateItem[] = [];
@@ -171,6 +176,7 @@ export class Round {
       }
       await state.store(unheld);
     });
+    this.#gaps = [...gaps, ...refused];
     await state.store(admissions.filter((item) => this.#hasAllQueues(item.topic) && !this.#hold(item)));
     for (const [name, rounds] of stale) if (this.#hasAllQueues(name)) rounds.parcelsReadAtMs = this.#startedAtMs;
   }
@@ -420,6 +426,12 @@ export class Round {
     const times = topic.partitions.map(({ partition }) => copied[partition]?.progress.syncedAtMs);
     return Math.min(...times.map((atMs) => atMs ?? Number.NEGATIVE_INFINITY));
   }
+}
+
+function historyGap({ feature, topic }: ItemId): Gap {
+  const what = 'A queue has more unwritten history than a promotion can import';
+  const error = new LogError('NOT_YET', `${what}. Check why topic "${stepsTopicOf(topic)}" accepts no records.`);
+  return { feature, topic, what: `${topic}: work queues`, error };
 }
 
 /** A partition without a tail keeps its older state, so that it holds back no other. */

@@ -7,6 +7,7 @@ import { OPTIONS_LEVEL } from '../../src/protocol/feature-level.ts';
 import {
   deadLettersOf,
   type FieldsOf,
+  type FinishedJobs,
   HIDDEN_TOPIC,
   type JobExport,
   levelOfQueue,
@@ -22,7 +23,7 @@ import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
 import type { ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
-import { type ExportedQueue, isExact, savedQueue } from './queue-items.ts';
+import { type ExportedQueue, isExact, isRestorable, savedQueue } from './queue-items.ts';
 
 export interface QueueTarget {
   readonly topic: string;
@@ -204,6 +205,12 @@ function missedCuts({ settings, partitions }: ExportedQueue, tails: readonly num
   const { size } = partitions;
   const hasMovedKeys = tails.length > size && tails.length % size !== 0;
   return settings.order === 'key' && hasMovedKeys && partition < size ? [tails.slice(0, size)] : [];
+}
+
+/** Whether a partition would refuse some of these rows. It accepts the request that takes it past its limit. */
+export function refusesHistory(rows: readonly FinishedJobs[]): boolean {
+  const lastRequest = Math.floor((rows.length - 1) / FINISHED_AT_ONCE) * FINISHED_AT_ONCE;
+  return !isRestorable(rows.slice(0, lastRequest));
 }
 
 async function importOutcomes(

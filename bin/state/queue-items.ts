@@ -9,7 +9,14 @@
  * successors, so its partition item lists the spans that count.
  * A span repeats its dropped offsets, because a job that has left it would otherwise read as completed.
  */
-import type { ExportedJob, FinishedJobs, JobExport, QueueSettings, Timeline } from '../../src/protocol/index.ts';
+import {
+  type ExportedJob,
+  type FinishedJobs,
+  type JobExport,
+  PENDING_HISTORY_MAX,
+  type QueueSettings,
+  type Timeline,
+} from '../../src/protocol/index.ts';
 import { groupedBy } from '../copy/concurrently.ts';
 import type { StateItem } from './items.ts';
 import { covers, unpackRanges } from './packed-ranges.ts';
@@ -163,6 +170,15 @@ export function hasDrops({ feature, value }: StateItem): boolean {
 export function pendingHistoryIn({ feature, value }: StateItem): readonly FinishedJobs[] {
   const given = feature === QUEUES ? (value as QueueValue) : undefined;
   return given?.kind === 'partition' ? (given.exact?.finished ?? []) : [];
+}
+
+/** A partition cannot write history during a restore or a promotion, so it must be able to hold all rows. */
+export function isRestorable(rows: readonly FinishedJobs[]): boolean {
+  const bytes = rows.reduce(
+    (sum, { result, progress, error }) => sum + Buffer.byteLength(result + progress + error),
+    0,
+  );
+  return rows.length < PENDING_HISTORY_MAX.rows && bytes < PENDING_HISTORY_MAX.bytes;
 }
 
 /** Replaces the history in the item of a partition. A summary has no place for it. */

@@ -208,6 +208,29 @@ test('stays before a pending result until the steps topic has it in the target',
   expect((await rowOf('orders')).recoveryPointMs).toBeGreaterThan(ackedAtMs!);
 });
 
+test('keeps the earlier state of a queue whose pending history a promotion would refuse', async () => {
+  await eu.admin.run('setQueue', { topic: 'orders', queue: 'ship', history: true });
+  await eu.append('orders', 'book');
+  const result = JSON.stringify('x'.repeat(16_000));
+  const row = { first: 0, last: 0, outcome: 'completed', deliveries: 1, error: '', result, progress: '' };
+  let backlog: object | undefined;
+  const source = (client: Client): Client =>
+    intercepted(client, async (_, [operation], call) =>
+      operation === 'exportJobs' ? { ...((await call()) as object), ...backlog } : await call(),
+    );
+  {
+    await using mirror = new Mirror(eu, us, { source });
+    await mirror.round(...TOPICS);
+    // The jobs that were running when deliveries paused have taken the partition to 33 MiB.
+    backlog = { finished: Array.from({ length: 2_150 }, (_, timeMs) => ({ ...row, timeMs })) };
+    await eu.work('orders', 'ship', 1);
+    await mirror.requestRound();
+    await until('the problem', async () => (await rowOf('orders')).problem?.includes('unwritten history'));
+  }
+  await us.promote();
+  expect(await us.work('orders', 'ship', 1)).toEqual(['book']);
+});
+
 test.each(['orders.steps', 'orders.dead', '(hidden)'])(
   "is unknown if the mirror's user may not see %s",
   async (hidden) => {
