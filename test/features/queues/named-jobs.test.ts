@@ -130,8 +130,7 @@ describe('a name', () => {
   test('ignores the plain records and markers of its stream, which are delivered as always', async () => {
     const { mails, work, get, drained, ran } = await setUp({ order: 'key' });
     await mails.append({ key: name, value: 'before' });
-    await expect(mails.enqueue({ name, value: 'a' })).rejects.toThrow('has no named job');
-    const { id } = await mails.enqueue({ name, value: 'a' }, { replace });
+    const { id } = await mails.enqueue({ name, value: 'a' });
     await mails.append({ key: name, value: 'after', headers: { [JOB_HEADER]: 'of the application' } });
     expect(await mails.enqueue({ name, value: 'b' })).toEqual({ id, isNew: false });
     await mails.stream(name).close();

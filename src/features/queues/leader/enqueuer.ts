@@ -41,6 +41,7 @@ import { FenceTimer } from '../name-fence.ts';
 import { withoutLateReplacements } from './late-replacements.ts';
 import { NameCheck } from './name-check.ts';
 import { type NamedRecord, type NamesLeader, namedRecordOf } from './named-records.ts';
+import { appendUnlessTaken } from './occupied-stream.ts';
 import { restoreRedrivenHolders } from './redriven-names.ts';
 import { withReusedNames } from './reused-names.ts';
 
@@ -71,7 +72,12 @@ export class Enqueuer {
     this.#fence = new FenceTimer(context);
   }
 
-  async append(partition: Partition, append: JobAppend): Promise<JobAppendOutcome> {
+  append(partition: Partition, append: JobAppend): Promise<JobAppendOutcome> {
+    if (append.demands.ifVersion !== 'new') return this.#append(partition, append);
+    return appendUnlessTaken(this.#context, this.#leader, { partition, append }, (one) => this.#append(partition, one));
+  }
+
+  async #append(partition: Partition, append: JobAppend): Promise<JobAppendOutcome> {
     const { admission, log, machine } = this.#leader;
     // Before the end of an import, a job would be admitted as if it came from the source.
     if (machine.admitted.isImported) await withoutEffect(admission.reach(log.reads.tail));

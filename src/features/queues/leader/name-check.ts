@@ -2,11 +2,10 @@
 import { expectLeading } from '../../../broker/leader-requests.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
 import { overloaded } from '../../../node/index.ts';
-import { type LogError, withJobIndex } from '../../../protocol/index.ts';
+import type { LogError } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import { withoutNamedJob } from '../job-names.ts';
 import { type Duplicate, isRedriven, type NamedJob } from '../machine/index.ts';
-import { findInStream, indexedReads } from './name-index.ts';
+import { findHolderInStream, indexedReads } from './name-index.ts';
 import type { NamedRecord, NamesLeader } from './named-records.ts';
 
 type Names = readonly (NamedRecord | undefined)[];
@@ -56,7 +55,7 @@ export class NameCheck {
 
   /**
    * Returns the duplicates, which hold until the next await, or else a promise after which to check again.
-   * @param withStreams Whether a name that is the key of its record is also taken while its stream exists.
+   * @param withStreams Whether a name that is the key of its record is also taken while its stream has a job.
    * The promise rejects with INVALID or OVERLOADED if the request is refused.
    */
   check(topic: CatalogTopic, names: Names, withStreams: boolean): Duplicate[] | Promise<unknown> {
@@ -81,11 +80,12 @@ export class NameCheck {
         const held = latest?.isTaken === true ? undefined : this.#held.get(job.id);
         if (held !== undefined) return held;
         if (latest?.isTaken === true || (withStreams && isNameKey === true && this.#hasStream(job.name))) {
-          const holder = latest?.offset ?? this.#inStreams.get(job);
-          if (holder !== undefined) duplicates.push({ index, isInList: false, holder });
-          else if (!this.#inStreams.has(job)) unread.push(job);
-          else return this.#refuse(withJobIndex(withoutNamedJob(topic, job.name), index));
-          continue;
+          const isKnown = latest !== undefined && (latest.isTaken || this.#isInStream(job.name, latest));
+          const holder = isKnown ? latest.offset : this.#inStreams.get(job);
+          const isFree = holder === undefined && this.#inStreams.has(job);
+          if (holder !== undefined) duplicates.push({ index, isInList: false, holder: latest?.offset ?? holder });
+          else if (!isFree) unread.push(job);
+          if (!isFree) continue;
         }
       }
       if (isNameKey !== true && latest?.isTaken !== true && added.size >= room) {
@@ -143,13 +143,18 @@ export class NameCheck {
     return indexedReads(this.#context, this.#leader.groupId).streamRow(Buffer.from(name))?.isDeleted === false;
   }
 
+  #isInStream(name: string, { offset, isNameKey }: NamedJob): boolean {
+    const reads = indexedReads(this.#context, this.#leader.groupId);
+    return isNameKey === true && offset >= reads.earliestOf(Buffer.from(name));
+  }
+
   async #readStreams(jobs: readonly NamedRecord[]): Promise<void> {
     const { admission, groupId } = this.#leader;
     for (const job of jobs) {
       // The last record of the stream may not be committed yet.
       const last = indexedReads(this.#context, groupId).streamRow(Buffer.from(job.name))?.last ?? -1;
       await admission.reach(last + 1);
-      this.#inStreams.set(job, await findInStream(this.#context, this.#leader, job.name));
+      this.#inStreams.set(job, await findHolderInStream(this.#context, this.#leader, job.name));
     }
   }
 

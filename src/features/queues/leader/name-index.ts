@@ -4,6 +4,7 @@ import type { Reads } from '../../../partition/index.ts';
 import { type DecodedRecord, jobMarkIn, LogError, markerOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import type { Queues } from '../machine/index.ts';
+import type { NamesLeader } from './named-records.ts';
 
 /** How many records of a stream are read between two yields. */
 const RECORDS_AT_ONCE = 200;
@@ -55,5 +56,22 @@ export async function findInStream(
 ): Promise<number | undefined> {
   const jobs = jobsNamed(context, indexedReads(context, groupId), Buffer.from(name), { recordsMax: SEARCHED_MAX });
   for await (const offset of jobs) if (!machine.admitted.skipped.has(offset)) return offset;
+  return undefined;
+}
+
+/**
+ * Returns the last committed job from `from` on that keeps a name taken in its stream. A job that was replaced or
+ * skipped does so as long as the table knows the job that had the name instead.
+ */
+export async function findHolderInStream(
+  context: QueueContext,
+  { groupId, machine, admission }: NamesLeader,
+  name: string,
+  from = 0,
+): Promise<number | undefined> {
+  const search = { from, recordsMax: SEARCHED_MAX };
+  for await (const offset of jobsNamed(context, indexedReads(context, groupId), Buffer.from(name), search)) {
+    if (!machine.admitted.skipped.has(offset) || admission.findName(undefined, name) !== undefined) return offset;
+  }
   return undefined;
 }
