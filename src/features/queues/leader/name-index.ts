@@ -3,8 +3,7 @@ import { notIndexed } from '../../../broker/produce.ts';
 import type { Reads } from '../../../partition/index.ts';
 import { type DecodedRecord, jobMarkIn, LogError, markerOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import type { Queues } from '../machine/index.ts';
-import type { NamesLeader } from './named-records.ts';
+import type { NamedJob, Queues } from '../machine/index.ts';
 
 /** How many records of a stream are read between two yields. */
 const RECORDS_AT_ONCE = 200;
@@ -48,10 +47,16 @@ export async function* jobsNamed(
   }
 }
 
+interface NamedPartition {
+  readonly groupId: number;
+  readonly machine: Queues;
+  readonly admission: { findName(key: undefined, name: string): NamedJob | undefined };
+}
+
 /** Returns the offset of the last committed job in the stream of a name, except the duplicates of an outbox. */
 export async function findInStream(
   context: QueueContext,
-  { groupId, machine }: { readonly groupId: number; readonly machine: Queues },
+  { groupId, machine }: NamedPartition,
   name: string,
 ): Promise<number | undefined> {
   const jobs = jobsNamed(context, indexedReads(context, groupId), Buffer.from(name), { recordsMax: SEARCHED_MAX });
@@ -65,7 +70,7 @@ export async function findInStream(
  */
 export async function findHolderInStream(
   context: QueueContext,
-  { groupId, machine, admission }: NamesLeader,
+  { groupId, machine, admission }: NamedPartition,
   name: string,
   from = 0,
 ): Promise<number | undefined> {
