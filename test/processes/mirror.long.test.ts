@@ -34,16 +34,20 @@ test('the copy of a killed cluster is complete up to the offset that its promoti
       return 0;
     }
   };
+  const untilCopied = async (by: Running, records: number): Promise<void> => {
+    // The tail alone proves nothing about this mirror, because the last append of a killed one may still commit.
+    await eventually(() => by.stderr.includes('copying from'), { what: 'the mirror to begin', timeoutMs: 60_000 });
+    const before = await tail();
+    await eventually(async () => (await tail()) > before + records, { what: 'copied records', timeoutMs: 60_000 });
+  };
   let mirror = begin();
   for (let kills = 0; kills < 2; kills += 1) {
-    const before = await tail();
-    await eventually(async () => (await tail()) > before + 500, { what: 'copied records', timeoutMs: 60_000 });
+    await untilCopied(mirror, 500);
     mirror.process.kill('SIGKILL');
     await mirror.finished();
     mirror = begin();
   }
-  const before = await tail();
-  await eventually(async () => (await tail()) > before, { what: 'the next mirror', timeoutMs: 60_000 });
+  await untilCopied(mirror, 0);
   await eu.nodes[0]!.kill();
   isLost = true;
   await writing;
@@ -63,7 +67,8 @@ test('the copy of a killed cluster is complete up to the offset that its promoti
   expect((await target.topic('orders', utf8).append({ value: 'next' })).offset).toBe(found.size);
   // Also without its source.
   mirror.process.kill('SIGTERM');
-  expect((await mirror.finished()).code).toBe(0);
+  const { code, stderr } = await mirror.finished();
+  expect(code, `signal ${mirror.process.signalCode}: ${stderr}`).toBe(0);
 }, 180_000);
 
 test.runIf(hasReleased)(
