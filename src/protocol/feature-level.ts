@@ -93,3 +93,5 @@ export const FRACTIONS_LEVEL = 12;
 export const RELATED_TOPICS_LEVEL = 12;
 /** The feature level from which a topic remembers its growth for the queues that are created later. */
 export const GROWTH_HISTORY_LEVEL = 12;
+/** The feature level of the command `raise`, from which a redriven job claims its key from other partitions. */
+export const REDRIVE_CLAIMS_LEVEL = 12;

@@ -7,6 +7,7 @@
  */
 import type { TimerHandle } from '../../../base/env.ts';
 import { REQUEST_MS } from '../../../broker/leader-requests.ts';
+import type { AnswerOf } from '../../../cluster/index.ts';
 import type { CatalogQueue } from '../../../machines/index.ts';
 import type { ProposedRecords } from '../../../partition/index.ts';
 import { NAMES_LEVEL, READY_TIMES_LEVEL } from '../../../protocol/feature-level.ts';
@@ -17,6 +18,7 @@ import {
   type TakenRange,
   withinBudget,
 } from '../../../protocol/index.ts';
+import type { QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import {
   countOf,
@@ -283,13 +285,16 @@ export class Dispatcher {
    * Makes keys wait for the older jobs that another partition is about to start. See KeyClaims.
    * @returns the keys that are busy here, and the offset from which that partition's jobs need no claim, if known.
    */
-  claimKeys(claim: Claim): { readonly busy: readonly number[]; readonly claimsBelow: number | undefined } {
+  async claimKeys(claim: Claim): Promise<AnswerOf<'claim-keys', QueueCalls>> {
     // This leader's catalog may not have the order yet.
     if (this.cuts === undefined) return { busy: claim.claimedKeys, claimsBelow: undefined };
     const claimed = [...this.cuts.claim(claim), ...(this.#barrier === undefined ? [] : [this.#barrier.claim(claim)])];
-    const busy = [...new Set(claimed.flatMap(({ keys }) => keys))].filter((key) => this.candidates.isKeyBusy(key));
+    const busy = new Set(claimed.flatMap(({ keys }) => keys).filter((key) => this.candidates.isKeyBusy(key)));
+    // Even if the state has a barrier as not passed, the command that passes it may be in flight.
+    const raised = claimed.filter(({ keys }) => keys.some((key) => !busy.has(key)));
+    await Promise.all(raised.map(({ tails }) => this.#log.propose({ kind: 'raise', queue: this.#queue.name, tails })));
     const below = Math.max(0, ...claimed.map((each) => each.below));
-    return { busy, claimsBelow: Number.isFinite(below) ? below : undefined };
+    return { busy: [...busy], claimsBelow: Number.isFinite(below) ? below : undefined };
   }
 
   forgetWorker(id: string): void {

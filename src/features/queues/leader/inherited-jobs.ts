@@ -3,14 +3,15 @@
  * the queue may have been unordered before, or a dead job may have been redriven. They continue one at a time, oldest
  * first, and the new records of their key wait for all of them.
  *
- * A job that is redriven later joins them, and so does the job that has its key then. A postponed job whose key has
- * nothing else to do joins them too, so that its key can leave the read-ahead index.
+ * A job that is redriven later joins them once RedrivenJobs admits it, and so does the job that has its key then. A
+ * postponed job whose key has nothing else to do joins them too, so that its key can leave the read-ahead index.
  *
  * An unordered queue with a limit per key inherits only the leases that began before it needed their keys.
  */
 import type { TopicLog } from '../../../node/index.ts';
 import { PARKED_GRANT, type ParkedJob } from '../machine/index.ts';
 import type { CandidatesParts } from './candidates.ts';
+import { KeyLines } from './key-lines.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 
 export interface InheritedJobsParts extends Pick<CandidatesParts, 'queue' | 'nextTick'> {
@@ -18,6 +19,8 @@ export interface InheritedJobsParts extends Pick<CandidatesParts, 'queue' | 'nex
   readonly rules: { readonly isOrdered: boolean; readonly perKey: number };
   /** Gets the parked jobs during load(), in log order. They have not started, so they are not inherited. */
   onParked(job: ParkedJob): void;
+  /** See RedrivenJobs. */
+  readonly redriven: { add(offset: number, keyHash: number): boolean };
 }
 
 /** The grant tells the lease from a later one of the same job, whose end may not release the key. */
@@ -31,11 +34,8 @@ const JOBS_AT_ONCE = 2_000;
 
 export class InheritedJobs {
   readonly #parts: InheritedJobsParts;
-  /** The key hash of each job. A job that is redriven from another queue may have none in the state. */
-  readonly #all = new Map<number, number>();
-  /** The offsets by key hash. They descend, unless the key is in #unsorted. */
-  readonly #byKey = new Map<number, number[]>();
-  readonly #unsorted = new Set<number>();
+  /** A job that is redriven from another queue may have no key hash in the state. */
+  readonly #lines: KeyLines;
   /** The inherited leases that may still last, by key hash. */
   readonly #leases = new Map<number, Lease[]>();
   /** The jobs whose retry is due, but must wait for another job of their key. */
@@ -51,6 +51,10 @@ export class InheritedJobs {
   constructor(parts: InheritedJobsParts) {
     const { isOrdered, perKey } = parts.rules;
     this.#parts = parts;
+    this.#lines = new KeyLines(
+      (offset) => parts.queue()?.isDecided(offset) === true,
+      (offset) => this.#heldBack.delete(offset),
+    );
     this.#isLoading = isOrdered;
     this.#postponedFrom = isOrdered ? 0 : undefined;
     if (isOrdered || perKey === 0) return;
@@ -125,14 +129,17 @@ export class InheritedJobs {
   }
 
   add(offset: number, keyHash: number): void {
-    if (this.#all.has(offset)) return;
-    if (this.#parts.rules.isOrdered) {
-      this.#all.set(offset, keyHash);
-      if (this.#byKey.has(keyHash)) this.#unsorted.add(keyHash);
-      addTo(this.#byKey, keyHash, offset);
-    }
+    if (!this.#lines.has(offset) && !this.#parts.redriven.add(offset, keyHash)) this.admit(offset, keyHash);
+  }
+
+  /** Adds a job that needs nothing from other partitions. */
+  admit(offset: number, keyHash: number): void {
+    if (this.#parts.rules.isOrdered) this.#lines.add(offset, keyHash);
     const record = this.#parts.queue()?.open.get(offset);
-    if (record?.worker !== undefined) addTo(this.#leases, keyHash, { offset, grant: record.grant });
+    if (record?.worker === undefined) return;
+    const leases = this.#leases.get(keyHash) ?? [];
+    leases.push({ offset, grant: record.grant });
+    this.#leases.set(keyHash, leases);
   }
 
   /** Remembers the key of a redriven job that has none in the state. */
@@ -141,11 +148,11 @@ export class InheritedJobs {
   }
 
   keyHashes(): Iterable<number> {
-    return this.#byKey.keys();
+    return this.#lines.keyHashes();
   }
 
   keyHashOf(offset: number): number | undefined {
-    return this.#loadedKeys.get(offset) ?? this.#all.get(offset);
+    return this.#loadedKeys.get(offset) ?? this.#lines.keyHashOf(offset);
   }
 
   /** The key hash of a job that was dispatched without one. It stays known after the job is settled. */
@@ -155,7 +162,7 @@ export class InheritedJobs {
 
   /** Whether a retry must wait for another job of its key. */
   holds(offset: number, keyHash: number): boolean {
-    return this.#all.has(offset) && this.#next(keyHash) !== offset;
+    return this.#lines.has(offset) && this.#next(keyHash) !== offset;
   }
 
   /** @returns whether the retry must wait, in which case resume() returns it later. */
@@ -196,26 +203,11 @@ export class InheritedJobs {
 
   /** The key's oldest unsettled job, for which its new records wait. */
   oldest(keyHash: number): number | undefined {
-    const offsets = this.#byKey.get(keyHash);
-    if (offsets === undefined) return undefined;
-    if (this.#unsorted.delete(keyHash)) offsets.sort((a, b) => b - a);
-    while (offsets.length > 0 && this.#parts.queue()?.isDecided(offsets.at(-1)!) === true) {
-      const offset = offsets.pop()!;
-      this.#all.delete(offset);
-      this.#heldBack.delete(offset);
-    }
-    if (offsets.length === 0) this.#byKey.delete(keyHash);
-    return offsets.at(-1);
+    return this.#lines.oldest(keyHash);
   }
 
   #isHeld({ offset, grant }: Lease): boolean {
     const record = this.#parts.queue()?.open.get(offset);
     return record?.worker !== undefined && record.grant === grant;
   }
-}
-
-function addTo<Item>(byKey: Map<number, Item[]>, keyHash: number, item: Item): void {
-  const items = byKey.get(keyHash);
-  if (items === undefined) byKey.set(keyHash, [item]);
-  else items.push(item);
 }

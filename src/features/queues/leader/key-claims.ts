@@ -1,27 +1,31 @@
 /**
- * Keeps a job with a delay or a priority from overlapping with its key after partitions were added. Such a job blocks
- * nothing while it is not due, so its key may be running in another partition by then. Before the job starts, its
- * leader therefore claims the key from the other partitions. Each one makes the key wait behind its barrier or cuts
- * again, and answers whether a job of the key has started there. If so, the claim is repeated.
+ * Keeps a job with a delay or a priority, or a redriven one, from overlapping with its key after partitions were added.
+ * Such a job blocks nothing while it is dead or not due, so its key may be running in another partition by then. Before
+ * the job starts, its leader therefore claims the key from the other partitions. Each one makes the key wait behind its
+ * barrier or cuts again, and answers whether a job of the key has started there. If so, the claim is repeated.
  *
- * Crash argument: claims are not stored. A partition with such jobs keeps the barriers and cuts of the others from
- * being passed, and reports the key from the claim on until the job is settled. A new leader of another partition holds
- * all keys until it has asked. A new leader of this partition claims again, unless the job has started.
+ * Crash argument: claims are not stored. Before a partition grants one, it stores that its barrier or cut is not
+ * passed, so its next leader holds all keys until it has asked. This partition reports the key from the claim on until
+ * the job is settled, so they stay that way. A new leader of this partition claims again, unless the job has started.
  *
  * A leader whose catalog lags does not know whom to ask. The fence of name-fence.ts is in its own log, so it makes no
- * claim, and starts no such job, until its catalog has the outcome of the growth.
+ * claim, and starts no such job, until its catalog has the outcome of the growth. A topic without job options has no
+ * fence, so its redriven jobs wait while the node knows that its catalog lags. See CatalogLag.
  *
  * No deadlock: a claim waits only for started jobs, and those wait for no other partition.
  */
 import { Background } from '../../../base/background.ts';
 import { REQUEST_MS } from '../../../broker/leader-requests.ts';
 import type { CatalogTopic } from '../../../machines/index.ts';
+import { REDRIVE_CLAIMS_LEVEL } from '../../../protocol/feature-level.ts';
 import type { QueueContext } from '../context.ts';
 import { FenceTimer } from '../name-fence.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
 
 /** The number of jobs in one call, and of granted claims that one tick looks at. */
 const JOBS_AT_ONCE = 2_000;
+
+export type Claims = Pick<KeyClaims, 'has' | 'holds' | 'coversRedriven' | 'request' | 'use'>;
 
 export class KeyClaims {
   readonly #context: QueueContext;
@@ -53,9 +57,20 @@ export class KeyClaims {
     this.#calls = new Background(context.env.logger, 'keys cannot be claimed from other partitions; retrying');
   }
 
-  /** Whether the job must wait for a claim. Asking makes none. */
+  /** Whether the job must wait for a claim from other partitions. Asking makes none. */
   holds(offset: number): boolean {
     return !this.#granted.has(offset) && (this.#isFenced || this.#partitionsFor(offset).length > 0);
+  }
+
+  /** Whether the job is redriven, has not started since, and partitions may have been added. */
+  coversRedriven(offset: number): boolean {
+    return this.#isRedriven(offset) && (this.#hasGrown || this.#isFenced || !this.#context.lag.isCurrent);
+  }
+
+  #isRedriven(offset: number): boolean {
+    const row = this.#log.state?.postponed.get(offset);
+    if (row?.copy === undefined || row.deliveries > 0 || row.timeMs > 0) return false;
+    return this.#context.host.catalog.level >= REDRIVE_CLAIMS_LEVEL;
   }
 
   /** Whether the job's key must be reported, although a clock that went back may say that the job is not due. */
@@ -69,21 +84,38 @@ export class KeyClaims {
     this.#claimInBackground();
   }
 
+  /** Uses up the granted claim of a job, or requests one. @returns whether the job has its key. */
+  use(offset: number, keyHash: number): boolean {
+    if (this.#granted.delete(offset)) return true;
+    this.request(offset, keyHash);
+    return false;
+  }
+
   tick(): void {
     let left = Math.min(this.#granted.size, JOBS_AT_ONCE);
     for (const offset of this.#granted) {
       if (left === 0) break;
       left -= 1;
       this.#granted.delete(offset);
-      if (this.#log.state?.isDeferred(offset) === true) this.#granted.add(offset);
+      if (this.#needsClaim(offset)) this.#granted.add(offset);
     }
     for (const [offset, keyHash] of this.#refused) this.#wanted.set(offset, keyHash);
     this.#refused.clear();
     this.#claimInBackground();
   }
 
+  #needsClaim(offset: number): boolean {
+    return this.#log.state?.isDeferred(offset) === true || this.#isRedriven(offset);
+  }
+
   get #topic(): CatalogTopic | undefined {
     return this.#context.host.catalog.topicById(this.#queue.topicId);
+  }
+
+  get #hasGrown(): boolean {
+    const count = this.#topic?.partitions.length ?? 0;
+    const { originalPartitions, partitions = count } = this.#log.settings ?? {};
+    return count > (originalPartitions ?? partitions);
   }
 
   /** Whether partitions may have been added that this leader's catalog lacks. */
@@ -94,9 +126,8 @@ export class KeyClaims {
   /** The other partitions to which the key of a job may have moved. */
   #partitionsFor(offset: number): readonly number[] {
     const { partition } = this.#queue;
-    const count = this.#topic?.partitions.length ?? 0;
-    const { originalPartitions, partitions = count } = this.#log.settings ?? {};
-    if (count <= (originalPartitions ?? partitions)) return [];
+    if (!this.#hasGrown) return [];
+    const count = this.#topic!.partitions.length;
     if (this.#claimsBelow.length !== count) {
       this.#claimsBelow = Array.from({ length: count }, (_, at) => (at === partition ? 0 : Number.POSITIVE_INFINITY));
     }
@@ -105,24 +136,27 @@ export class KeyClaims {
 
   #claimInBackground(): void {
     if (this.#wanted.size === 0 || this.#calls.isBusy) return;
+    const { lag } = this.#context;
     this.#calls.run(async () => {
       while (this.#wanted.size > 0) {
         // The dispatch that has made the request may make more.
         await this.#context.nextTick();
+        const jobs = new Map<number, number>();
+        for (const [offset, keyHash] of this.#wanted) if (jobs.set(offset, keyHash).size === JOBS_AT_ONCE) break;
+        if (!lag.isCurrent && [...jobs.keys()].some((offset) => this.#isRedriven(offset))) await lag.wait();
         const topic = this.#topic;
         if (this.#log.isEnded || topic === undefined) return;
         // The next tick tries again.
         if (this.#isFenced) return await this.#fence.noteWait(topic, this.#queue.machine.enqueues.openEpoch - 1);
-        await this.#claimSome(topic);
+        await this.#claim(topic, jobs);
       }
     });
   }
 
-  async #claimSome({ partitions }: CatalogTopic): Promise<void> {
+  /** @param jobs Their key hashes, by offset. */
+  async #claim({ partitions }: CatalogTopic, jobs: ReadonlyMap<number, number>): Promise<void> {
     const { env, ask } = this.#context;
     const { partition, name: queue } = this.#queue;
-    const jobs = new Map<number, number>();
-    for (const [offset, keyHash] of this.#wanted) if (jobs.set(offset, keyHash).size === JOBS_AT_ONCE) break;
     const [offsets, claimedKeys] = [[...jobs.keys()], [...jobs.values()]];
     const others = this.#partitionsFor(Math.min(...offsets));
     const claimsBelow = this.#claimsBelow;
@@ -139,10 +173,10 @@ export class KeyClaims {
     const granted: number[] = [];
     for (const [offset, keyHash] of jobs) {
       this.#wanted.delete(offset);
-      const isDeferred = this.#log.state?.isDeferred(offset) === true;
-      if (isDeferred && busy.has(keyHash)) this.#refused.set(offset, keyHash);
+      const needsClaim = this.#needsClaim(offset);
+      if (needsClaim && busy.has(keyHash)) this.#refused.set(offset, keyHash);
       else granted.push(keyHash);
-      if (isDeferred && !busy.has(keyHash)) this.#granted.add(offset);
+      if (needsClaim && !busy.has(keyHash)) this.#granted.add(offset);
     }
     this.#onGranted(granted);
   }

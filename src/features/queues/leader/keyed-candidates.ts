@@ -30,12 +30,14 @@ import { Candidates, type CandidatesParts, type IsWanted, type KeyPage, type May
 import { InheritedJobs } from './inherited-jobs.ts';
 import { neverDispatched } from './job-state.ts';
 import { unsettledPage } from './jobs.ts';
+import type { Claims } from './key-claims.ts';
 import { QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
 import { OpenShares } from './open-shares.ts';
 import { type Pass, PassedKeys } from './passed-keys.ts';
 import type { LaneJob } from './priority-lanes.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
+import { RedrivenJobs } from './redriven-jobs.ts';
 
 export interface KeyRules {
   readonly isOrdered: boolean;
@@ -77,10 +79,7 @@ export interface KeyedParts extends CandidatesParts {
   readonly barrier?: { holds(keyHash: number): boolean } | undefined;
   /** See OrderCuts. */
   readonly cuts?: { holds(keyHash: number, offset: number): boolean } | undefined;
-  /** See KeyClaims. */
-  readonly claims?:
-    | { has(offset: number): boolean; holds(offset: number): boolean; request(offset: number, keyHash: number): void }
-    | undefined;
+  readonly claims?: Claims | undefined;
   readonly limits?: QueueLimits;
   /** See MarkedJobs. */
   readonly marked?: { readonly isActive: boolean; screen(batches: readonly Uint8Array[]): Promise<boolean> };
@@ -139,6 +138,7 @@ export class KeyedCandidates extends Candidates {
   /** Due jobs that a cut holds back. In their lane, they could hide an older job that another partition waits for. */
   readonly #behindCuts: number[] = [];
   readonly #inherited: InheritedJobs;
+  readonly #redriven: RedrivenJobs;
   readonly #passed: PassedKeys;
   readonly #openShares: OpenShares;
 
@@ -146,7 +146,17 @@ export class KeyedCandidates extends Candidates {
     super(parts);
     this.#parts = parts;
     const onParked = ({ offset, keyHash }: ParkedJob): void => this.#index(this.#keyState(keyHash), offset);
-    this.#inherited = new InheritedJobs({ ...parts, onParked });
+    this.#redriven = new RedrivenJobs({
+      queue: parts.queue,
+      claims: parts.claims,
+      isBehindOlder: (offset, keyHash) => this.#isBehindOlder(offset, keyHash),
+      hasStarted: (keyHash) => this.#hasStarted(keyHash),
+      admit: (offset, keyHash, isSetAside) => {
+        this.#inherited.admit(offset, keyHash);
+        if (isSetAside) this.add(offset);
+      },
+    });
+    this.#inherited = new InheritedJobs({ ...parts, onParked, redriven: this.#redriven });
     // In log order, no key is passed over: the reader stops when the index is full.
     const passFrom = this.#takesTurns ? this.#limits.indexed : Number.POSITIVE_INFINITY;
     this.#passed = new PassedKeys(passFrom, () => this.#indexSize);
@@ -263,7 +273,8 @@ export class KeyedCandidates extends Candidates {
   #blockOfNew(key: KeyState, offset: number, queue: Queue): Block | undefined {
     const blocker = this.#blockerOfNew(key, offset, queue);
     if (blocker === 'added-partition' || !this.#parts.rules.isOrdered) return blockBy(blocker);
-    const behind = this.#jobInFront(key, queue) ?? this.#firstDeferred(key) ?? this.#firstOf(key, queue) ?? offset;
+    const front = this.#jobInFront(key, queue) ?? this.#redrivenBefore(key, offset);
+    const behind = front ?? this.#firstDeferred(key) ?? this.#firstOf(key, queue) ?? offset;
     return behind === offset ? blockBy(blocker) : { blockedBy: 'order', behind };
   }
 
@@ -275,7 +286,7 @@ export class KeyedCandidates extends Candidates {
       return blockBy('added-partition');
     const first = this.#firstDeferred(key) ?? offset;
     const isOutranked = queue.priorityOf(first) >= queue.priorityOf(offset);
-    const behind = this.#jobInFront(key, queue) ?? (isOutranked ? first : offset);
+    const behind = this.#jobInFront(key, queue) ?? this.#redrivenBefore(key, offset) ?? (isOutranked ? first : offset);
     return behind === offset ? blockBy(blocker) : { blockedBy: 'order', behind };
   }
 
@@ -286,10 +297,19 @@ export class KeyedCandidates extends Candidates {
 
   #blockOfRetry(offset: number): Block | undefined {
     const keyHash = this.#keyHashOf(offset);
+    if (this.#redriven.has(offset)) return this.#blockOfRedriven(offset, keyHash);
     this.#inheritLast(keyHash);
     const behind = this.#inherited.holds(offset, keyHash) ? this.#inherited.oldest(keyHash) : offset;
     if (behind !== offset) return { blockedBy: 'order', behind };
     return blockBy(this.#reachedLimit(this.#knownKey(keyHash)));
+  }
+
+  #blockOfRedriven(offset: number, keyHash: number): Block | undefined {
+    const behind = Math.min(this.#inherited.oldest(keyHash) ?? offset, this.#redriven.oldest(keyHash) ?? offset);
+    if (behind !== offset) return { blockedBy: 'order', behind };
+    if (this.#hasStarted(keyHash) === true) return blockBy(this.#reachedLimit(this.#knownKey(keyHash)));
+    const isClaiming = this.#isBehindOlder(offset, keyHash) || this.#parts.claims?.holds(offset) === true;
+    return isClaiming ? blockBy('added-partition') : undefined;
   }
 
   /** The size limit that dispatching a new record of the key would exceed. In log order, no key is singled out. */
@@ -323,9 +343,14 @@ export class KeyedCandidates extends Candidates {
   }
 
   override isKeyBusy(keyHash: number): boolean {
-    const queue = this.#parts.queue();
     if (this.#inherited.isLoading) this.readAhead();
-    if (queue === undefined || this.#inherited.isLoading || this.holdsAll) return true;
+    return this.#hasStarted(keyHash) ?? true;
+  }
+
+  /** Whether a job of the key has started and is not settled. Undefined while that is unknown. */
+  #hasStarted(keyHash: number): boolean | undefined {
+    const queue = this.#parts.queue();
+    if (queue === undefined || this.#inherited.isLoading || this.holdsAll) return undefined;
     const key = this.#knownKey(keyHash);
     if (queue.leasedOfKey(keyHash) + key.chosen + key.removed > 0) return true;
     return this.#jobInFront(key, queue) !== undefined;
@@ -368,7 +393,13 @@ export class KeyedCandidates extends Candidates {
     // A job that has died in a queue without key rules lacks its key hash. Any other one without it has no key.
     if (job !== undefined && (job.keyHash !== 0 || job.copy !== undefined))
       this.#inherited.inherit(offset, job.keyHash);
+    this.#redriven.review(this.#keyHashOf(offset));
     this.add(offset);
+  }
+
+  override wakeKeys(keyHashes: readonly number[]): void {
+    for (const keyHash of keyHashes) this.#redriven.review(keyHash);
+    super.wakeKeys(keyHashes);
   }
 
   /** Finds an unsettled job that has had its turn among the records of its key. */
@@ -387,6 +418,7 @@ export class KeyedCandidates extends Candidates {
   /** @returns whether the retry must wait for an older job of its key. See InheritedJobs.holdBack(). */
   #holdBack(offset: number): boolean {
     const keyHash = this.#keyHashOf(offset);
+    if (this.#redriven.holdBack(offset, keyHash)) return true;
     this.#inheritLast(keyHash);
     return this.#inherited.holdBack(offset, keyHash);
   }
@@ -674,7 +706,7 @@ export class KeyedCandidates extends Candidates {
     if (keyless?.keyHash !== 0) return true;
     const key = this.#keyState(keyHash);
     this.#touched.add(key);
-    if (!this.#hasCapacity(key)) {
+    if (this.#redriven.add(offset, keyHash) || !this.#hasCapacity(key)) {
       this.#inherited.noteKey(offset, keyHash);
       return false;
     }
@@ -695,6 +727,7 @@ export class KeyedCandidates extends Candidates {
     this.#unthrottle(nowMs);
     const queue = this.#parts.queue();
     if (queue === undefined) return;
+    this.#redriven.tick();
     const touched = [...this.#touched];
     this.#touched.clear();
     for (const key of touched) this.#recheck(key, queue);
@@ -932,9 +965,21 @@ export class KeyedCandidates extends Candidates {
 
   /** The rule that holds back the first undispatched record of a key. */
   #blockerOfNew(key: KeyState, offset: number, queue: Queue): JobBlocker | undefined {
-    if (this.#parts.barrier?.holds(key.keyHash) === true) return 'added-partition';
-    if (this.#parts.cuts?.holds(key.keyHash, offset) === true) return 'added-partition';
-    return this.#jobInFront(key, queue) === undefined ? this.#reachedLimit(key) : 'order';
+    if (this.#isBehindOlder(offset, key.keyHash)) return 'added-partition';
+    const isBehind = this.#jobInFront(key, queue) !== undefined || this.#redrivenBefore(key, offset) !== undefined;
+    return isBehind ? 'order' : this.#reachedLimit(key);
+  }
+
+  /** Whether the job waits for older jobs of its key in other partitions. */
+  #isBehindOlder(offset: number, keyHash: number): boolean {
+    const { barrier, cuts } = this.#parts;
+    return barrier?.holds(keyHash) === true || cuts?.holds(keyHash, offset) === true;
+  }
+
+  /** The key's oldest redriven job that waits for its admission, if it precedes the offset. */
+  #redrivenBefore({ keyHash }: KeyState, offset: number): number | undefined {
+    const oldest = this.#redriven.oldest(keyHash);
+    return oldest !== undefined && oldest < offset ? oldest : undefined;
   }
 
   /** The chosen or dispatched job for which the new records of a key wait. */

@@ -50,6 +50,6 @@ export async function findOlderKeys(
 }
 
 /** Whether a job of this partition may be waiting for other partitions. */
-export function mayHaveWaitingJobs({ log, machine }: QueuePartition, { next, postponed }: Queue): boolean {
-  return next < log.reads.tail || (machine.admitted.isOn && postponed.size > 0);
+export function mayHaveWaitingJobs({ log }: QueuePartition, { next, postponed }: Queue): boolean {
+  return next < log.reads.tail || postponed.size > 0;
 }

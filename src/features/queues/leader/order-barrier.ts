@@ -2,9 +2,10 @@
  * When partitions are added, keys move to them. To keep the order of a key, its jobs in an added partition wait for
  * its older jobs: those that the earlier partitions had when the first record arrived here.
  *
- * The tails of that moment are stored before any job is dispatched, and so is the fact that no older job is left. A
- * backup or mirror carries only the tails, because older jobs may be open again in its copy of an earlier partition.
- * A queue without stored tails takes the current ones. That is safe, because they are no lower.
+ * The tails of that moment are stored before any job is dispatched, and so is the fact that no older job is left.
+ * The redrive of an older job raises the barrier again. A backup or mirror carries only the tails, because older jobs
+ * may be open again in its copy of an earlier partition. A queue without stored tails takes the current ones. That is
+ * safe, because they are no lower.
  *
  * Below feature level 11 nothing is stored. All keys wait, so that a dispatched job shows that the barrier was passed.
  * An imported job shows no such thing, because its source may have held back single keys. Those are looked up again.
@@ -64,26 +65,31 @@ export class OrderBarrier {
 
   /** See KeyClaims. */
   claim(claim: Claim): Claimed {
-    if (this.#keys.isOver || claim.partition >= this.#queue.partition) return { keys: [], below: 0 };
-    const tails = this.#log.state?.barrier?.tails ?? this.#tails;
-    const below = tails?.[claim.partition] ?? Number.POSITIVE_INFINITY;
-    return { keys: this.#keys.claim(claim, below), below };
+    const tails = this.#knownTails ?? [];
+    const isEarlier = claim.partition < this.#queue.partition;
+    const below = isEarlier ? (tails[claim.partition] ?? Number.POSITIVE_INFINITY) : 0;
+    return { keys: this.#keys.claim(claim, below), below, tails };
   }
 
   tick(): void {
     const { state, settings } = this.#log;
     const { tail } = this.#queue.log.reads;
     // A paused queue may be in the middle of an import.
-    if (state === undefined || state.barrier?.isPassed === true || tail === 0 || settings?.paused === true) return;
-    if (this.#checks.isBusy) return;
+    if (state === undefined || tail === 0 || settings?.paused === true || this.#checks.isBusy) return;
     this.#ticks += 1;
     const isNeeded = this.holdsAll || (!this.#keys.isEmpty && mayHaveWaitingJobs(this.#queue, state));
     if (this.#keys.isOver) {
-      if (this.#isStored) this.#checks.run(() => this.#store(true));
+      if (this.#isStored && state.barrier?.isPassed !== true) this.#checks.run(() => this.#store(true));
     } else if (this.#ticks > (isNeeded ? 0 : IDLE_TICKS)) {
       this.#ticks = 0;
       this.#checks.run(() => this.#check());
     }
+  }
+
+  /** A barrier that was passed below feature level 11 may be stored without tails. */
+  get #knownTails(): readonly number[] | undefined {
+    const stored = this.#log.state?.barrier?.tails ?? [];
+    return stored.length > 0 ? stored : this.#tails;
   }
 
   get #isStored(): boolean {
@@ -123,12 +129,10 @@ export class OrderBarrier {
     isWaiting: KeySearch['isWaiting'],
   ): Promise<OlderKeys | undefined> {
     const { name: queue } = this.#queue;
-    if (this.#log.state?.barrier === undefined) {
-      this.#tails ??= (await describeAll(this.#context, earlier, queue)).map(({ tail = 0 }) => tail);
-      if (this.#isStored) await this.#store(false);
-    }
+    this.#tails = this.#knownTails ?? (await describeAll(this.#context, earlier, queue)).map(({ tail = 0 }) => tail);
+    if (this.#log.state?.barrier === undefined && this.#isStored) await this.#store(false);
     return await findOlderKeys(this.#context, this.#queue, this.#log, {
-      tails: this.#log.state?.barrier?.tails ?? this.#tails ?? [],
+      tails: this.#knownTails ?? [],
       isWaiting,
       cleared: this.#keys.cleared,
       onExtraPage: () => {

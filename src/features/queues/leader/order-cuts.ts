@@ -18,7 +18,7 @@ import type { Barrier } from '../machine/index.ts';
 import { describeAll } from './across-partitions.ts';
 import { findOlderKeys, IDLE_TICKS, mayHaveWaitingJobs } from './older-keys.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
-import { type Claim, type Claimed, WaitingKeys } from './waiting-keys.ts';
+import { type Claim, type Claimed, NO_OLDER_KEYS, WaitingKeys } from './waiting-keys.ts';
 
 /** Prepares the ordered queues of a topic for a new partition count. @throws LogError if a partition has no leader. */
 export async function storeCuts(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
@@ -54,7 +54,8 @@ export class OrderCuts {
   readonly #log: QueueLog;
   readonly #onLowered: () => void;
   readonly #checks: Background;
-  readonly #progress = new Map<Barrier, WaitingKeys>();
+  /** By the tails of a cut. A claim can make keys wait behind a cut that the state still has as passed. */
+  readonly #progress = new Map<Barrier['tails'], WaitingKeys>();
   /** The ticks since the last check, minus one for each extra page that it took. */
   #ticks = 0;
 
@@ -70,26 +71,33 @@ export class OrderCuts {
   /** Whether all keys wait behind a cut. */
   get holdsAll(): boolean {
     const last = this.#queue.log.reads.tail - 1;
-    return this.#cuts.some((cut) => this.#isBehind(cut, last) && (this.#progress.get(cut)?.holdsAll ?? true));
+    return this.#cuts.some((cut) => this.#isBehind(cut, last) && (this.#progressOf(cut)?.holdsAll ?? !cut.isPassed));
   }
 
   holds(keyHash: number, offset: number): boolean {
-    return this.#cuts.some((cut) => this.#isBehind(cut, offset) && (this.#progress.get(cut)?.holds(keyHash) ?? true));
+    return this.#cuts.some(
+      (cut) => this.#isBehind(cut, offset) && (this.#progressOf(cut)?.holds(keyHash) ?? !cut.isPassed),
+    );
   }
 
   /** See KeyClaims. */
   claim(claim: Claim): readonly Claimed[] {
-    return this.#cuts
-      .filter(({ isPassed }) => !isPassed)
-      .map((cut) => {
-        const below = cut.tails[claim.partition] ?? 0;
-        return { keys: this.#keysOf(cut).claim(claim, below), below };
-      });
+    return this.#cuts.map((cut) => {
+      const { tails } = cut;
+      const below = tails[claim.partition] ?? 0;
+      return { keys: this.#keysOf(cut).claim(claim, below), below, tails };
+    });
+  }
+
+  #progressOf({ tails }: Barrier): WaitingKeys | undefined {
+    return this.#progress.get(tails);
   }
 
   #keysOf(cut: Barrier): WaitingKeys {
-    const keys = this.#progress.get(cut) ?? new WaitingKeys([this.#queue.partition]);
-    this.#progress.set(cut, keys);
+    const keys =
+      this.#progressOf(cut) ??
+      (cut.isPassed ? new WaitingKeys([...cut.tails.keys()], NO_OLDER_KEYS) : new WaitingKeys([this.#queue.partition]));
+    this.#progress.set(cut.tails, keys);
     return keys;
   }
 
@@ -100,16 +108,16 @@ export class OrderCuts {
   }
 
   tick(): void {
-    const open = this.#cuts.filter(({ isPassed }) => !isPassed);
-    for (const cut of this.#progress.keys()) {
-      if (open.includes(cut)) continue;
-      this.#progress.delete(cut);
+    const open = this.#cuts.filter((cut) => !cut.isPassed || this.#progressOf(cut)?.isOver === false);
+    for (const tails of this.#progress.keys()) {
+      if (this.#cuts.some((cut) => cut.tails === tails)) continue;
+      this.#progress.delete(tails);
       this.#onLowered();
     }
     // A paused queue may be in the middle of an import.
     if (open.length === 0 || this.#log.settings?.paused === true || this.#checks.isBusy) return;
     this.#ticks += 1;
-    const holdsAny = open.some((cut) => this.#progress.get(cut)?.isEmpty !== true);
+    const holdsAny = open.some((cut) => this.#progressOf(cut)?.isEmpty !== true);
     if (this.#ticks <= (holdsAny && mayHaveWaitingJobs(this.#queue, this.#log.state!) ? 0 : IDLE_TICKS)) return;
     this.#ticks = 0;
     this.#checks.run(async () => {
@@ -121,8 +129,8 @@ export class OrderCuts {
     return this.#log.state?.cuts ?? [];
   }
 
-  #isBehind({ tails, isPassed }: Barrier, offset: number): boolean {
-    return !isPassed && offset >= tails[this.#queue.partition]!;
+  #isBehind({ tails }: Barrier, offset: number): boolean {
+    return offset >= tails[this.#queue.partition]!;
   }
 
   async #check(cut: Barrier): Promise<void> {

@@ -224,7 +224,7 @@ export class PartitionLeader implements Leader {
   async claimKeys(request: CallOf<'claim-keys', QueueCalls>): Promise<AnswerOf<'claim-keys', QueueCalls>> {
     // A later leader asks for the keys itself, after this call has begun.
     await expectLeading(this.log);
-    return this.expectQueue(request.queue).dispatcher.claimKeys(request);
+    return await this.expectQueue(request.queue).dispatcher.claimKeys(request);
   }
 
   async storeCut(queue: string, tails: readonly number[]): Promise<object> {

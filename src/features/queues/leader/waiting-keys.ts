@@ -18,6 +18,8 @@ export interface Claimed {
   readonly keys: readonly number[];
   /** The claiming partition's jobs from this offset on are not older. Infinity while that is unknown. */
   readonly below: number;
+  /** Identifies the barrier or cut. */
+  readonly tails: readonly number[];
 }
 
 export const NO_OLDER_KEYS: OlderKeys = { keys: new Set(), hasDeferred: false };
@@ -31,6 +33,8 @@ export class WaitingKeys {
   #claimed = new Set<number>();
   /** The keys that were claimed before that, until a search has succeeded. */
   readonly #searched = new Set<number>();
+  /** The partitions that have claimed keys since the last search began, which may have cleared them. */
+  readonly #claimers = new Set<number>();
 
   constructor(cleared: readonly number[], found?: OlderKeys) {
     this.cleared = new Set(cleared);
@@ -46,7 +50,7 @@ export class WaitingKeys {
     return this.#found?.keys.size === 0 && this.#claimed.size + this.#searched.size === 0;
   }
 
-  /** Whether no key will ever wait again. */
+  /** Whether no key will wait again, unless an older job is redriven. */
   get isOver(): boolean {
     return this.isEmpty && this.#found?.hasDeferred === false;
   }
@@ -60,9 +64,10 @@ export class WaitingKeys {
   }
 
   /** Makes the keys of the claimed jobs below an offset wait. @returns these keys. */
-  claim({ offsets, claimedKeys }: Claim, below: number): readonly number[] {
+  claim({ partition, offsets, claimedKeys }: Claim, below: number): readonly number[] {
     const keys = claimedKeys.filter((_, at) => offsets[at]! < below);
     for (const keyHash of keys) this.#claimed.add(keyHash);
+    if (keys.length > 0) this.#claimers.add(partition);
     return keys;
   }
 
@@ -74,6 +79,8 @@ export class WaitingKeys {
   async search(find: (isWaiting: (keyHash: number) => boolean) => Promise<OlderKeys | undefined>): Promise<boolean> {
     for (const keyHash of this.#claimed) if (!this.#wasWaiting(keyHash)) this.#searched.add(keyHash);
     this.#claimed = new Set();
+    for (const partition of this.#claimers) this.cleared.delete(partition);
+    this.#claimers.clear();
     const found = await find((keyHash) => this.#wasWaiting(keyHash));
     if (found === undefined) return false;
     const before = (this.#found?.keys.size ?? Number.POSITIVE_INFINITY) + this.#searched.size;

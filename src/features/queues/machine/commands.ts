@@ -200,6 +200,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   import: [16, { queue: text, ranges: RANGES, jobs: list(varint, imported) }],
   barrier: [17, { queue: text, ...barrier }],
   cut: [18, { queue: text, ...barrier }],
+  raise: [19, { queue: text, tails: barrier.tails }],
   lease: [20, { queue: text, leaseMs: varint }],
   expire: [21, { queue: text, worker: WORKER_ID, ranges: RANGES }],
   stopped: [22, { queue: text, jobs: granted }],

@@ -572,7 +572,15 @@ export class Queue {
   setCut({ tails, isPassed }: Barrier): void {
     const at = this.cuts.findIndex((cut) => cut.tails.join() === tails.join());
     if (at < 0 && !isPassed) this.cuts = [...this.cuts, { tails, isPassed }].slice(-CUTS_MAX);
-    else if (at >= 0 && isPassed) this.cuts = this.cuts.with(at, { tails, isPassed });
+    else if (at >= 0 && isPassed) this.cuts = this.cuts.with(at, { ...this.cuts[at]!, isPassed });
+  }
+
+  /** A barrier without tails is forgotten, so that the leader stores it again with the current ones. */
+  raise(tails: readonly number[]): void {
+    const raised = (each: Barrier): Barrier =>
+      each.tails.join() === tails.join() ? { ...each, isPassed: false } : each;
+    this.cuts = this.cuts.map(raised);
+    this.barrier = this.barrier?.tails.length ? raised(this.barrier) : undefined;
   }
 
   /** Makes an archive adopt no more jobs from an offset on. Its settled offsets beyond `next` are adopted already. */

@@ -256,6 +256,9 @@ export class Queues implements StateMachine {
       case 'cut':
         queue.setCut(command);
         return DONE;
+      case 'raise':
+        queue.raise(command.tails);
+        return DONE;
       case 'narrow':
         queue.narrow(command.before);
         return DONE;

@@ -298,10 +298,12 @@ export type QueueCommand =
       readonly dropped: readonly OffsetRange[];
       readonly finished: readonly FinishedJobs[];
     }
-  /** Stores the order barrier. Its first tails stay, and it stays passed. Needs feature level 11. */
+  /** Stores the order barrier. Its first tails stay, and only `raise` undoes its passing. Needs feature level 11. */
   | ({ readonly kind: 'barrier'; readonly queue: string } & Barrier)
   /** Adds a cut, or marks the one with these tails as passed. Needs feature level 11. */
   | ({ readonly kind: 'cut'; readonly queue: string } & Barrier)
+  /** Marks the barrier or cut with these tails as not passed. Needs feature level 12. */
+  | { readonly kind: 'raise'; readonly queue: string; readonly tails: Barrier['tails'] }
   /** Lets the queue store the state that needs this feature level. Needs feature level 12. */
   | { readonly kind: 'level'; readonly queue: string; readonly level: number }
   /** Changes the standing of the jobs that are leased under this grant. Needs feature level 12. */

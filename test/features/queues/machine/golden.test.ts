@@ -222,6 +222,13 @@ const PACE_COMMANDS: readonly QueueCommand[] = [
   },
 ];
 
+const RAISE_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'barrier', queue, tails: [7], isPassed: true },
+  ...[false, true].map((isPassed): QueueCommand => ({ kind: 'cut', queue, tails: [9, 2], isPassed })),
+  { kind: 'raise', queue, tails: [9, 2] },
+];
+
 test.each([
   ['v1', COMMANDS],
   ['v2', NEW_COMMANDS],
@@ -229,6 +236,7 @@ test.each([
   ['v4', LEASE_COMMANDS],
   ['v5', LEVEL_COMMANDS],
   ['v5-pace', PACE_COMMANDS],
+  ['v5-raise', RAISE_COMMANDS],
   ['v5-admission', ADMISSION_COMMANDS],
   ['v5-carried', CARRY_COMMANDS],
   ['v5-enqueues', ENQUEUE_COMMANDS],

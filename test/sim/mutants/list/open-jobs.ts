@@ -48,7 +48,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'order-barrier-holds-no-key',
     mistake: 'A job in an added partition overtakes an older job of its key.',
-    edits: [{ file: KEYED, from: 'this.#parts.barrier?.holds(key.keyHash) === true', to: 'false' }],
+    edits: [{ file: KEYED, from: 'barrier?.holds(keyHash) === true', to: 'false' }],
   },
   {
     id: 'growth-without-cut',

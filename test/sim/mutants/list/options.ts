@@ -115,6 +115,13 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     edits: [{ file: `${LEADER}/inherited-jobs.ts`, from: 'if (grant !== queue?.id) this', to: 'this' }],
   },
   {
+    id: 'redriven-job-claims-nothing',
+    mistake: 'A redriven job starts while its key is running in an added partition.',
+    edits: [
+      { file: `${LEADER}/redriven-jobs.ts`, from: 'this.#parts.claims?.coversRedriven(offset) !== true', to: 'true' },
+    ],
+  },
+  {
     id: 'parcel-never-repacked',
     mistake: 'A parcel with one waiting job keeps all later segments.',
     edits: [

@@ -75,6 +75,12 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
 
 export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
   {
+    id: 'claim-raises-nothing',
+    mistake: 'A barrier stays stored as passed, so the next leader frees the key of a redriven job.',
+    test: 'test/features/queues/redrive-after-growth.test.ts',
+    edits: [{ file: 'src/features/queues/machine/queues.ts', from: 'queue.raise(command.tails);', to: '' }],
+  },
+  {
     // The clocks of nodes differ by hours only for a moment after a jump.
     id: 'forwarded-job-has-wrong-time',
     mistake: "A node forwards a job with its own time instead of the leader's, so a sleep ends late.",

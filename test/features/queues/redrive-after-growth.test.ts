@@ -1,0 +1,157 @@
+/** Redriven jobs of an ordered queue whose key has moved to another partition, on a real broker in memory. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { utf8 } from '../../../src/client/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+import { listOf } from '../../support/copies.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
+
+/**
+ * The first word of a value is its key. A job dies at its first delivery if its value says so. After that, one that
+ * naps holds its key until it is dropped.
+ */
+async function scene(partitions: number, queue = 'ship') {
+  const broker = await testBroker();
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const { admin } = client;
+  const orders = client.topic('orders', utf8);
+  await admin.createTopic({ name: 'orders', partitions });
+  await admin.ensureQueue({ topic: 'orders', name: 'ship', order: 'key' });
+  await admin.ensureQueue({ topic: 'orders', name: queue, ...(queue === 'ship' && { order: 'key' }) });
+  const died = new Set<string>();
+  return {
+    admin,
+    append: (partition: number, ...values: readonly string[]) =>
+      orders.appendBatch(values.map((value) => ({ partition, key: value.split(' ')[0]!, value }))),
+    restart: () => broker.kill('n1').then(() => broker.restart()),
+    redrive: () => admin.redriveQueue('orders', queue, { to: 'ship' }),
+    endNaps: () => admin.dropJobs('orders', 'ship', { state: 'postponed' }),
+    /** Runs jobs for so long that idle barriers are passed too. @returns those that start, and do not die. */
+    async work(name = 'ship'): Promise<readonly string[]> {
+      const started: string[] = [];
+      const worker = orders.queue(name).work(async (job) => {
+        if (name === queue && job.value.includes('dies') && !died.has(job.value)) {
+          died.add(job.value);
+          return await job.reject('on purpose');
+        }
+        started.push(job.value);
+        if (job.value.endsWith('naps') && died.has(job.value) === job.value.includes('dies'))
+          await job.postpone({ afterMs: 1e9 });
+      });
+      await sleep(15_000);
+      await worker.drain();
+      return started;
+    },
+  };
+}
+
+describe.each([
+  ['a barrier', 1, 2],
+  ['a cut', 2, 3],
+])('after %s was passed', (_, before, after) => {
+  /** A job of `ann` is dead in partition 0, and the key has moved to partition 1. */
+  async function grown(dead: string, queue?: string) {
+    const it = await scene(before, queue);
+    await it.append(0, dead);
+    await it.work();
+    if (queue !== undefined) await it.work(queue);
+    await it.admin.setPartitions('orders', after);
+    await it.append(1, 'ann 2');
+    expect(await it.work()).toEqual(['ann 2']);
+    return it;
+  }
+
+  test('a redriven job waits for the job that has its key, and holds back no other key', async () => {
+    const { admin, append, redrive, endNaps, restart, work } = await grown('ann dies');
+    await append(1, 'ann naps', 'ann 4');
+    expect(await work()).toEqual(['ann naps']);
+    await redrive();
+    await append(1, 'bob 1');
+    expect(await work()).toEqual(['bob 1']);
+    const waiting = await listOf(admin.listJobs('orders', 'ship', { state: 'waiting' }));
+    expect(waiting.map(({ blockedBy }) => blockedBy)).toEqual(['added-partition', 'added-partition']);
+    await restart();
+    expect(await work()).toEqual([]);
+    await endNaps();
+    expect(await work()).toEqual(['ann dies', 'ann 4']);
+  });
+
+  test.each(['ship', 'plain'])('a job that is redriven from "%s" keeps its key after a restart', async (queue) => {
+    const { append, redrive, endNaps, restart, work } = await grown('ann dies, naps', queue);
+    await redrive();
+    expect(await work()).toEqual(['ann dies, naps']);
+    await append(1, 'ann 3', 'bob 1');
+    expect(await work()).toEqual(['bob 1']);
+    await restart();
+    await append(1, 'bob 2');
+    expect(await work()).toEqual(['bob 2']);
+    await endNaps();
+    expect(await work()).toEqual(['ann 3']);
+  });
+
+  test('the redriven jobs of a key in two partitions run one after the other', async () => {
+    const { append, redrive, endNaps, work } = await grown('ann dies, naps');
+    await append(1, 'ann dies too, naps');
+    await work();
+    await redrive();
+    const first = await work();
+    await endNaps();
+    const second = await work();
+    expect([first.length, [...first, ...second].sort()]).toEqual([1, ['ann dies too, naps', 'ann dies, naps']]);
+  });
+
+  test('a redriven job does not wait for a claim that waits for a later job in its partition', async () => {
+    const { admin, append, redrive, work } = await grown('ann dies');
+    await append(1, 'ann dies too', 'ann naps');
+    await work();
+    await redrive();
+    expect(await work()).toEqual(['ann dies too']);
+    await admin.dropJobs('orders', 'ship', { state: 'postponed' });
+    expect(await work()).toEqual(['ann dies']);
+  });
+
+  test('dropping a redriven job that waits frees its key', async () => {
+    const { admin, append, redrive, endNaps, work } = await grown('ann dies');
+    await append(1, 'ann naps');
+    await work();
+    await redrive();
+    await work();
+    await admin.dropJobs('orders', 'ship', { state: 'waiting' });
+    await endNaps();
+    await append(1, 'ann 4');
+    expect(await work()).toEqual(['ann 4']);
+  });
+});
+
+test('a barrier that was passed before its tails could be stored is raised too', async () => {
+  foundClustersAt(10);
+  const { admin, append, redrive, endNaps, restart, work } = await scene(1);
+  await append(0, 'ann dies, naps');
+  await admin.setPartitions('orders', 2);
+  await append(1, 'ann 2');
+  expect(await work()).toEqual(['ann 2']);
+  await restart();
+  await admin.upgradeCluster();
+  await work();
+  await redrive();
+  expect(await work()).toEqual(['ann dies, naps']);
+  await restart();
+  await append(1, 'ann 3', 'bob 1');
+  expect(await work()).toEqual(['bob 1']);
+  await endNaps();
+  expect(await work()).toEqual(['ann 3']);
+});
+
+test('below feature level 12, a redriven job starts without a claim, and the level stays', async () => {
+  foundClustersAt(11);
+  const { admin, append, redrive, work } = await scene(1);
+  await append(0, 'ann dies');
+  await admin.setPartitions('orders', 2);
+  await append(1, 'ann naps');
+  await work();
+  await redrive();
+  expect(await work()).toEqual(['ann dies']);
+  expect((await admin.cluster()).featureLevel).toBe(11);
+});
