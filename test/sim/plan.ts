@@ -56,6 +56,7 @@ export const KINDS: readonly string[] = [
   ...['scrub', 'compaction', 'packing', 'erasing', 'interrupted-change', 'single-founder', 'small-buckets'],
   'trim-deleted',
   'bulk-load',
+  'ordinary-records',
   SLOW_DISKS,
   ...COORDINATED,
   ...LEVEL_KINDS,
@@ -104,6 +105,8 @@ export class Plan {
   readonly interruption: Prng | undefined;
   /** Average time between two calls of a client, ms. */
   readonly paceMs: number;
+  /** Whether ordinary records use the names of `named-jobs` as their keys. */
+  readonly #hasOrdinaryRecords: boolean;
 
   constructor(options: PlanOptions) {
     const { seed } = options;
@@ -222,6 +225,9 @@ export class Plan {
     };
     const mayTrim = this.coordinated.includes('streams') && this.levels.initialLevel === FEATURE_LEVEL;
     this.trimsDeleted = mayTrim && new Prng(seed * 64 + 52).chance(0.4) && !without.includes('trim-deleted');
+    const mayHaveOrdinary = this.workloads.some(({ workload }) => workload.name === 'named-jobs');
+    this.#hasOrdinaryRecords =
+      mayHaveOrdinary && namedStream(seed, 'ordinary-records').chance(0.4) && !without.includes('ordinary-records');
     this.unlucky = random.pick(nodeIds);
   }
 
@@ -232,6 +238,7 @@ export class Plan {
     const packing = this.cluster.broker?.packAfterMs === undefined ? [] : ['packing'];
     const interruption = this.interruption === undefined ? [] : ['interrupted-change'];
     const clients = [...this.inProcess, ...this.coordinated, ...this.workloads.map(({ workload }) => workload.name)];
+    if (this.#hasOrdinaryRecords) clients.push('ordinary-records');
     const features = [...this.features, ...this.levels.kinds, ...(this.growth === undefined ? [] : ['single-founder'])];
     const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];
     const erasing = this.coordinated.includes('streams') && this.cluster.broker.eraseMs ? ['erasing'] : [];

@@ -27,6 +27,8 @@ export interface NameWorld {
 
 /** A delay that outlasts the run. */
 export const FAR_MS: number = 80 * 86_400_000;
+/** The value of the records that have a name as their key, but are no named jobs. */
+export const ORDINARY = 'ordinary';
 
 type Place = Pick<Committed, 'partition' | 'offset' | 'value'>;
 
@@ -127,7 +129,13 @@ export class NameOracle {
   /** Compares the unfinished jobs of a drained queue with those that are not due yet. */
   problemIn(ids: readonly string[]): string | undefined {
     const far = this.#current().filter((job) => this.#far.has(job.value) && !this.#droppedMs.has(keyOf(job)));
-    const extra = ids.find((id) => !far.some((job) => hasId(job, id)));
+    // In an ordered queue, an ordinary record may wait behind such a job.
+    const behind = this.#world
+      .records()
+      .filter(
+        ({ key, offset, value }) => value === ORDINARY && far.some((job) => job.key === key && job.offset < offset),
+      );
+    const extra = ids.find((id) => ![...far, ...behind].some((job) => hasId(job, id)));
     if (extra !== undefined) return `job ${extra} is still in its queue`;
     const lost = far.find((job) => !this.#mayBeDropped.has(job.key) && !ids.some((id) => hasId(job, id)));
     return lost && `${keyOf(lost)} no longer waits`;
@@ -141,11 +149,12 @@ export class NameOracle {
   }
 
   #current(): readonly Committed[] {
-    return [...new Map(this.#world.records().map((job) => [job.key, job])).values()];
+    const jobs = this.#world.records().filter(({ value }) => value !== ORDINARY);
+    return [...new Map(jobs.map((job) => [job.key, job])).values()];
   }
 
   #jobsOf(name: string | undefined): readonly Committed[] {
-    return this.#world.records().filter(({ key }) => key === name);
+    return this.#world.records().filter(({ key, value }) => key === name && value !== ORDINARY);
   }
 
   #successorOf(job: Job<string, string>): Committed | undefined {

@@ -8,7 +8,7 @@ import type { SimClient } from '../clients/client-world.ts';
 import { SESSION_MS, type Work } from '../groups/members.ts';
 import { isStopped, listOf, none } from '../queues/settling.ts';
 import { repeat } from '../regions/applications/application.ts';
-import { FAR_MS, NameOracle, type NameWorld } from './name-oracle.ts';
+import { FAR_MS, NameOracle, type NameWorld, ORDINARY } from './name-oracle.ts';
 
 export const TOPIC = 'notices';
 export const WORKERS: readonly string[] = ['notifier1', 'notifier2'];
@@ -43,6 +43,14 @@ export class Notices {
     await admin.ensureQueue({ topic: TOPIC, name: QUEUE, ...settings, ...(this.#isOrdered && { order: 'key' }) });
   }
 
+  /** Gives names ordinary records, mostly before their first job. Runs until the faults end. */
+  appendOrdinary(it: SimClient): Promise<void> {
+    const topic = it.sdk.topic(TOPIC, utf8);
+    const append = (ahead: number): Promise<unknown> =>
+      topic.append({ key: this.#nameOf(it, true, ahead), value: ORDINARY }).catch(none);
+    return repeat(it, 400, () => Promise.all([0, 2, 3].map(append)));
+  }
+
   /** Runs until the faults end. */
   async produce(it: SimClient): Promise<void> {
     const outbox = it.sdk.outbox(TOPIC, { check: () => 'commit', checkAfterMs: 400 });
@@ -73,8 +81,8 @@ export class Notices {
     return jobs === undefined ? 'the named jobs cannot be listed' : this.oracle.problemIn(jobs.map(({ job }) => job));
   }
 
-  #nameOf({ random }: SimClient, isUnique: boolean): string {
-    return `${isUnique ? 'receipt' : 'reminder'}-${Math.floor(this.#jobs / JOBS_PER_NAME) + random.below(2)}`;
+  #nameOf({ random }: SimClient, isUnique: boolean, ahead = 0): string {
+    return `${isUnique ? 'receipt' : 'reminder'}-${Math.floor(this.#jobs / JOBS_PER_NAME) + ahead + random.below(2)}`;
   }
 
   #newJob(
@@ -115,6 +123,7 @@ export class Notices {
   }
 
   async #handle(own: SimClient, job: Job<string, string>, workerSinceMs: number): Promise<void> {
+    if (job.value === ORDINARY) return;
     const { random, world } = own;
     const { signal } = job;
     this.oracle.started(job, workerSinceMs);

@@ -19,7 +19,7 @@ export const NAMED_JOBS: Workload = {
   excludes: ['clock-drift'],
   levelMin: NAMES_LEVEL,
   shape: () => ({ chaosMsMin: 6_000 }),
-  create({ random, logged, view, newClient, fail }) {
+  create({ random, kinds, logged, view, newClient, fail }) {
     const records: Committed[] = [];
     const appliedIndexes = new Map<number, number>();
     let nowMs = (): number => 0;
@@ -51,6 +51,7 @@ export const NAMED_JOBS: Workload = {
       { nowMs: () => nowMs(), clocks, records: () => records, report, note: () => undefined },
       random,
     );
+    const hasOrdinary = kinds.includes('ordinary-records');
     return {
       invariants: [leaderTime.invariant, { applied, timeRead }],
       prepare: (it) => retry(it, [], () => notices.setUp(it)),
@@ -59,7 +60,11 @@ export const NAMED_JOBS: Workload = {
         hasJumped = () => it.process.scheduler.hasClockJumped;
         const members = new Members({ it, slots: WORKERS, newClient, workOf: (own) => notices.workOf(own) });
         members.startAll();
-        await Promise.all([notices.produce(it), members.disturbUntilHealed()]);
+        await Promise.all([
+          notices.produce(it),
+          members.disturbUntilHealed(),
+          hasOrdinary && notices.appendOrdinary(it),
+        ]);
         await untilOver(it);
         await settleDelayed(it, () => {
           members.startAll();

@@ -2,6 +2,7 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const MARKED = 'src/features/queues/leader/marked-jobs.ts';
+const OCCUPIED = 'src/features/queues/leader/occupied-stream.ts';
 const DISPATCHER = 'src/features/queues/leader/dispatcher.ts';
 
 export const NAME_MUTANTS: readonly Mutant[] = [
@@ -9,6 +10,11 @@ export const NAME_MUTANTS: readonly Mutant[] = [
     id: 'name-not-unique',
     mistake: 'A named job is appended although its name is taken.',
     edits: [{ file: 'src/features/queues/enqueue.ts', from: "undefined : 'new'", to: 'undefined : undefined' }],
+  },
+  {
+    id: 'name-taken-after-search',
+    mistake: 'A job follows the ordinary records of its name, although another job has done so since the search.',
+    edits: [{ file: OCCUPIED, from: "ifVersion: actual ?? 'new'", to: 'ifVersion: undefined' }],
   },
   {
     id: 'job-not-deferred',
