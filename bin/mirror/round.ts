@@ -153,7 +153,7 @@ export class Round {
     const gaps = await exportState({ client: source, topics, isKnown, onJobLevel }, async (items, letters) => {
       signal.throwIfAborted();
       expectSameCluster();
-      // These items belong to one partition of a queue. It keeps its earlier state, as if it could not be read.
+      // These items belong to one partition of a queue. It keeps its earlier item, as if its export had broken off.
       const unfit = items.find((item) => item.value !== undefined && refusesHistory(pendingHistoryIn(item)));
       if (unfit !== undefined) return void refused.push(historyGap(unfit));
       const withValues = items.filter(({ value }) => value !== undefined);
