@@ -5,9 +5,8 @@ export class KeyLines {
   readonly #onForgotten: (offset: number) => void;
   /** The key hash of each job. */
   readonly #all = new Map<number, number>();
-  /** The offsets by key hash. They descend, unless the key is in #unsorted. */
+  /** The offsets by key hash. Each list is a binary min-heap, because additions and reads alternate. */
   readonly #byKey = new Map<number, number[]>();
-  readonly #unsorted = new Set<number>();
 
   constructor(hasEnded: (offset: number) => boolean, onForgotten: (offset: number) => void) {
     this.#hasEnded = hasEnded;
@@ -31,29 +30,45 @@ export class KeyLines {
     this.#all.set(offset, keyHash);
     const offsets = this.#byKey.get(keyHash);
     if (offsets === undefined) this.#byKey.set(keyHash, [offset]);
-    else {
-      offsets.push(offset);
-      this.#unsorted.add(keyHash);
-    }
+    else heapPush(offsets, offset);
   }
 
   oldest(keyHash: number): number | undefined {
     const offsets = this.#byKey.get(keyHash);
     if (offsets === undefined) return undefined;
-    if (this.#unsorted.delete(keyHash)) offsets.sort((a, b) => b - a);
-    while (offsets.length > 0 && this.#hasEnded(offsets.at(-1)!)) {
-      const offset = offsets.pop()!;
+    while (offsets.length > 0 && this.#hasEnded(offsets[0]!)) {
+      const offset = heapPop(offsets);
       this.#all.delete(offset);
       this.#onForgotten(offset);
     }
     if (offsets.length === 0) this.#byKey.delete(keyHash);
-    return offsets.at(-1);
+    return offsets[0];
   }
 
   /** Removes the job that oldest() has just returned. */
   shift(keyHash: number): void {
     const offsets = this.#byKey.get(keyHash)!;
-    this.#all.delete(offsets.pop()!);
+    this.#all.delete(heapPop(offsets));
     if (offsets.length === 0) this.#byKey.delete(keyHash);
   }
+}
+
+function heapPush(heap: number[], offset: number): void {
+  let at = heap.length;
+  for (; at > 0 && offset < heap[(at - 1) >> 1]!; at = (at - 1) >> 1) heap[at] = heap[(at - 1) >> 1]!;
+  heap[at] = offset;
+}
+
+/** Removes the lowest offset, and returns it. */
+function heapPop(heap: number[]): number {
+  const [first, last] = [heap[0]!, heap.pop()!];
+  let at = 0;
+  for (let child = 1; child < heap.length; child = 2 * at + 1) {
+    if (child + 1 < heap.length && heap[child + 1]! < heap[child]!) child += 1;
+    if (last < heap[child]!) break;
+    heap[at] = heap[child]!;
+    at = child;
+  }
+  if (heap.length > 0) heap[at] = last;
+  return first;
 }
