@@ -14,7 +14,7 @@ test('a redriven job is claimed from the partitions that the catalog has once it
   const context = { env, host: { catalog }, lag, ask, nextTick: async () => undefined };
   const queue = { partition: 0, name: 'ship', machine: { enqueues: { openEpoch: 0 } } };
   const postponed = new Map([[5, { copy: { group: 1, offset: 0 }, deliveries: 0, timeMs: 0 }]]);
-  const log = { settings: { partitions: 1 }, state: { postponed, isDeferred: () => false } };
+  const log = { settings: { partitions: 1 }, state: { postponed, cuts: [], isDeferred: () => false } };
   const claims = new KeyClaims(context as never, queue as never, log as never, () => undefined);
   expect(claims.coversRedriven(5)).toBe(false);
 

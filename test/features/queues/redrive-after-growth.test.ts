@@ -1,8 +1,11 @@
 /** Redriven jobs of an ordered queue whose key has moved to another partition, on a real broker in memory. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Topics } from '../../../src/broker/topics.ts';
 import { utf8 } from '../../../src/client/index.ts';
+import { Dispatcher } from '../../../src/features/queues/leader/dispatcher.ts';
+import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
@@ -112,6 +115,27 @@ describe.each([
     expect(await work()).toEqual(['ann dies']);
   });
 
+  test('an imported redriven job waits for a job of its key that is imported later', async () => {
+    const { admin, append, redrive, endNaps, work } = await grown('ann dies');
+    await append(1, 'ann naps');
+    await work();
+    await redrive();
+    const queue = { topic: 'orders', queue: 'ship' };
+    const pages = [];
+    for (let partition = 0; partition < after; partition += 1)
+      pages.push(await admin.run('exportJobs', { ...queue, partition, level: 12 }));
+    await admin.run('deleteQueue', queue);
+    await admin.run('createQueue', { ...queue, order: 'key', paused: true, originalPartitions: before });
+    for (const [partition, { dispatched, jobs, orderBarrier, orderCuts }] of pages.entries()) {
+      await admin.run('importJobs', { ...queue, partition, dispatched, jobs, orderBarrier, orderCut: orderCuts?.[0] });
+      expect(await work()).toEqual([]);
+    }
+    await admin.run('setQueue', { ...queue, paused: false });
+    expect(await work()).toEqual([]);
+    await endNaps();
+    expect(await work()).toEqual(['ann dies']);
+  });
+
   test('dropping a redriven job that waits frees its key', async () => {
     const { admin, append, redrive, endNaps, work } = await grown('ann dies');
     await append(1, 'ann naps');
@@ -123,6 +147,46 @@ describe.each([
     await append(1, 'ann 4');
     expect(await work()).toEqual(['ann 4']);
   });
+});
+
+test('the redriven jobs of a key that has left a partition and returned run one after the other', async () => {
+  const { admin, append, redrive, endNaps, work } = await scene(2);
+  await append(0, 'ann dies');
+  await admin.setPartitions('orders', 3);
+  await append(1, 'ann dies too, naps');
+  await admin.setPartitions('orders', 4);
+  await append(0, 'ann dies last, naps');
+  await work();
+  await work();
+  // The claim of the second job is granted first, but the answer arrives after the claim of the first job.
+  const { claimKeys } = Dispatcher.prototype;
+  const slow = vi.spyOn(Dispatcher.prototype, 'claimKeys').mockImplementation(async function (this: Dispatcher, claim) {
+    if (claim.partition === 0) await sleep(300);
+    const answer = await claimKeys.call(this, claim);
+    if (claim.partition === 1) await sleep(600);
+    return answer;
+  });
+  onTestFinished(() => slow.mockRestore());
+  await redrive();
+  expect(await work()).toEqual(['ann dies', 'ann dies too, naps']);
+  await endNaps();
+  expect(await work()).toEqual(['ann dies last, naps']);
+});
+
+test('a job that is redriven between the cut and the growth keeps its key', async () => {
+  const { admin, append, redrive, endNaps, work } = await scene(2);
+  await append(0, 'ann dies, naps');
+  await work();
+  const change = vi.spyOn(Topics.prototype, 'change').mockRejectedValue(new LogError('INVALID', 'on purpose'));
+  await expect(admin.setPartitions('orders', 3)).rejects.toThrow('on purpose');
+  change.mockRestore();
+  await work();
+  await redrive();
+  await admin.setPartitions('orders', 3);
+  await append(1, 'ann 2');
+  expect(await work()).toEqual(['ann dies, naps']);
+  await endNaps();
+  expect(await work()).toEqual(['ann 2']);
 });
 
 test('a barrier that was passed before its tails could be stored is raised too', async () => {

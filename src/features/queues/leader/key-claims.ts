@@ -64,7 +64,8 @@ export class KeyClaims {
 
   /** Whether the job is redriven, has not started since, and partitions may have been added. */
   coversRedriven(offset: number): boolean {
-    return this.#isRedriven(offset) && (this.#hasGrown || this.#isFenced || !this.#context.lag.isCurrent);
+    if (!this.#isRedriven(offset)) return false;
+    return this.#hasGrown || this.#precedesGrowth(offset) || this.#isFenced || !this.#context.lag.isCurrent;
   }
 
   #isRedriven(offset: number): boolean {
@@ -118,6 +119,12 @@ export class KeyClaims {
     return count > (originalPartitions ?? partitions);
   }
 
+  /** Whether the job precedes the cut of a pending or failed growth. Other partitions may have passed that cut. */
+  #precedesGrowth(offset: number): boolean {
+    const { tails = [] } = this.#log.state?.cuts.at(-1) ?? {};
+    return tails.length === this.#topic?.partitions.length && offset < tails[this.#queue.partition]!;
+  }
+
   /** Whether partitions may have been added that this leader's catalog lacks. */
   get #isFenced(): boolean {
     return (this.#topic?.growthEpoch ?? 0) < this.#queue.machine.enqueues.openEpoch;
@@ -126,6 +133,7 @@ export class KeyClaims {
   /** The other partitions to which the key of a job may have moved. */
   #partitionsFor(offset: number): readonly number[] {
     const { partition } = this.#queue;
+    if (this.#precedesGrowth(offset)) return [...this.#topic!.partitions.keys()].filter((at) => at !== partition);
     if (!this.#hasGrown) return [];
     const count = this.#topic!.partitions.length;
     if (this.#claimsBelow.length !== count) {
@@ -145,7 +153,8 @@ export class KeyClaims {
         for (const [offset, keyHash] of this.#wanted) if (jobs.set(offset, keyHash).size === JOBS_AT_ONCE) break;
         if (!lag.isCurrent && [...jobs.keys()].some((offset) => this.#isRedriven(offset))) await lag.wait();
         const topic = this.#topic;
-        if (this.#log.isEnded || topic === undefined) return;
+        // A paused queue may be in the middle of an import, so other partitions may lack their jobs and cuts.
+        if (this.#log.isEnded || topic === undefined || this.#log.settings?.paused === true) return;
         // The next tick tries again.
         if (this.#isFenced) return await this.#fence.noteWait(topic, this.#queue.machine.enqueues.openEpoch - 1);
         await this.#claim(topic, jobs);
@@ -159,7 +168,8 @@ export class KeyClaims {
     const { partition, name: queue } = this.#queue;
     const [offsets, claimedKeys] = [[...jobs.keys()], [...jobs.values()]];
     const others = this.#partitionsFor(Math.min(...offsets));
-    const claimsBelow = this.#claimsBelow;
+    // The other partitions may not have stored the cut of a pending growth yet, so their answers are not kept.
+    const claimsBelow = this.#precedesGrowth(Math.min(...offsets)) ? [] : this.#claimsBelow;
     const answers = await Promise.all(
       others.map(async (at) => {
         const { groupId } = partitions[at]!;

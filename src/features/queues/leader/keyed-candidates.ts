@@ -78,7 +78,7 @@ export interface KeyedParts extends CandidatesParts {
   /** See OrderBarrier. */
   readonly barrier?: { holds(keyHash: number): boolean } | undefined;
   /** See OrderCuts. */
-  readonly cuts?: { holds(keyHash: number, offset: number): boolean } | undefined;
+  readonly cuts?: { holds(keyHash: number, offset: number, after?: number): boolean } | undefined;
   readonly claims?: Claims | undefined;
   readonly limits?: QueueLimits;
   /** See MarkedJobs. */
@@ -150,6 +150,8 @@ export class KeyedCandidates extends Candidates {
       queue: parts.queue,
       claims: parts.claims,
       isBehindOlder: (offset, keyHash) => this.#isBehindOlder(offset, keyHash),
+      isBehindLaterCut: (offset, keyHash) =>
+        parts.cuts?.holds(keyHash, offset, this.#jobInFront(this.#knownKey(keyHash), parts.queue()!)) === true,
       hasStarted: (keyHash) => this.#hasStarted(keyHash),
       admit: (offset, keyHash, isSetAside) => {
         this.#inherited.admit(offset, keyHash);

@@ -74,9 +74,13 @@ export class OrderCuts {
     return this.#cuts.some((cut) => this.#isBehind(cut, last) && (this.#progressOf(cut)?.holdsAll ?? !cut.isPassed));
   }
 
-  holds(keyHash: number, offset: number): boolean {
+  /** @param after The cuts that this offset is behind do not count. */
+  holds(keyHash: number, offset: number, after = -1): boolean {
     return this.#cuts.some(
-      (cut) => this.#isBehind(cut, offset) && (this.#progressOf(cut)?.holds(keyHash) ?? !cut.isPassed),
+      (cut) =>
+        this.#isBehind(cut, offset) &&
+        !this.#isBehind(cut, after) &&
+        (this.#progressOf(cut)?.holds(keyHash) ?? !cut.isPassed),
     );
   }
 

@@ -4,7 +4,8 @@
  * one: it waits behind the barrier and the cuts, and then claims the key. See KeyClaims, also for the crash argument.
  *
  * It is then *admitted* to InheritedJobs, and counts as started. While a job of the key has started in this partition,
- * no other partition has the key, so redriven jobs are admitted without a claim.
+ * no other partition has the key, so redriven jobs are admitted without a claim. They still wait behind a cut that the
+ * started job precedes: the key has been elsewhere in between, and a job there may already have a granted claim.
  *
  * No deadlock: until they are admitted, they hold back only later jobs of their key that have not started, and no claim
  * waits for them. Once admitted, they wait for no other partition.
@@ -18,6 +19,8 @@ export interface RedrivenJobsParts {
   readonly claims: Claims | undefined;
   /** Whether the job waits behind the barrier or a cut. */
   isBehindOlder(offset: number, keyHash: number): boolean;
+  /** Whether the job waits behind a cut that the started job of its key precedes. */
+  isBehindLaterCut(offset: number, keyHash: number): boolean;
   /** Whether an unsettled job of the key has started here. Undefined while that is unknown. */
   hasStarted(keyHash: number): boolean | undefined;
   /** @param isSetAside Whether the job must become a candidate again. */
@@ -74,9 +77,9 @@ export class RedrivenJobs {
   }
 
   #hasKey(oldest: number, keyHash: number): boolean {
-    const { claims, hasStarted, isBehindOlder } = this.#parts;
+    const { claims, hasStarted, isBehindOlder, isBehindLaterCut } = this.#parts;
     const isStarted = hasStarted(keyHash);
-    if (isStarted !== false) return isStarted === true;
+    if (isStarted !== false) return isStarted === true && !isBehindLaterCut(oldest, keyHash);
     return !isBehindOlder(oldest, keyHash) && claims?.use(oldest, keyHash) === true;
   }
 
