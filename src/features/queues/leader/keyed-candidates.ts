@@ -31,6 +31,7 @@ import { InheritedJobs } from './inherited-jobs.ts';
 import { neverDispatched } from './job-state.ts';
 import { unsettledPage } from './jobs.ts';
 import type { Claims } from './key-claims.ts';
+import type { KeyRules } from './key-rules.ts';
 import { QUEUE_LIMITS, type QueueLimits, reserveOf } from './limits.ts';
 import { OffsetMap } from './offset-map.ts';
 import { OpenShares } from './open-shares.ts';
@@ -38,16 +39,6 @@ import { type Pass, PassedKeys } from './passed-keys.ts';
 import type { LaneJob } from './priority-lanes.ts';
 import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
 import { RedrivenJobs } from './redriven-jobs.ts';
-
-export interface KeyRules {
-  readonly isOrdered: boolean;
-  /** How many records of a key may be leased at a time. 0 means no limit. */
-  readonly perKey: number;
-  /** How many records of a key may be dispatched per second. */
-  readonly ratePerKey?: number | undefined;
-  /** The keys take no turns, because the queue has no key setting. */
-  readonly isInLogOrder?: boolean;
-}
 
 interface KeyState {
   readonly keyHash: number;

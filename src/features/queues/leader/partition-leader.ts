@@ -42,7 +42,7 @@ import { offsetOfPlace, rankedJobs } from './job-ranks.ts';
 import { stateOf } from './job-state.ts';
 import { endsWait } from './job-waiters.ts';
 import { describe, describeFinished, inspect, type JobsView, jobsOf, type WorkerWait } from './jobs.ts';
-import type { KeyRules } from './keyed-candidates.ts';
+import type { KeyRules } from './key-rules.ts';
 import { importOptionState, withOptionState } from './option-export.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand, levelCommand } from './queue-log.ts';

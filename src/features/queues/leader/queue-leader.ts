@@ -43,7 +43,7 @@ import { HistoryWriter } from './history-writer.ts';
 import { JobReports } from './job-reports.ts';
 import { hasActiveJobs, type JobTally, type QueueMoment, tallyOf } from './job-state.ts';
 import { JobWaiters } from './job-waiters.ts';
-import type { KeyRules } from './keyed-candidates.ts';
+import type { KeyRules } from './key-rules.ts';
 import { Leases, type Renewal } from './leases.ts';
 import { hasCutNames, withAllNames } from './long-waits.ts';
 import { Meter } from './meter.ts';

@@ -10,7 +10,7 @@ import { encodeQueueCommand, type Queue, type QueueCommand, type QueueOutcome, t
 import { isSlowRate } from '../rate.ts';
 import { queueIn } from '../settings.ts';
 import type { Admission } from './admission.ts';
-import type { KeyRules } from './keyed-candidates.ts';
+import type { KeyRules } from './key-rules.ts';
 
 /** The commands that can add to the history. */
 const SETTLING: readonly QueueCommand['kind'][] = ['settle', 'skip', 'drop', 'cancel'];
