@@ -33,4 +33,10 @@ test('a redriven job is claimed from the partitions that the catalog has once it
     expect.any(Number),
   );
   expect([claims.use(5, 77), claims.use(5, 77)]).toEqual([true, false]);
+
+  // The job starts while that claim is in flight, so the answer does not count for its next redrive.
+  claims.announce(5, 77);
+  lag.isCurrent = true;
+  await sleep(1);
+  expect([claims.has(5), claims.use(5, 77)]).toEqual([false, false]);
 });

@@ -5,6 +5,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { Dispatcher } from '../../../src/features/queues/leader/dispatcher.ts';
+import { PartitionLeader } from '../../../src/features/queues/leader/partition-leader.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
@@ -187,6 +188,58 @@ test('a job that is redriven between the cut and the growth keeps its key', asyn
   expect(await work()).toEqual(['ann dies, naps']);
   await endNaps();
   expect(await work()).toEqual(['ann 2']);
+});
+
+test('a job that is redriven while only another partition has the cut keeps its key', async () => {
+  const { admin, append, redrive, endNaps, work } = await scene(2);
+  await append(0, 'ann dies, naps');
+  await work();
+  const { storeCut } = PartitionLeader.prototype;
+  const failing = vi.spyOn(PartitionLeader.prototype, 'storeCut');
+  onTestFinished(() => failing.mockRestore());
+  failing.mockImplementation(async function (this: PartitionLeader, queue, tails) {
+    if (this.log.reads.tail > 0) throw new LogError('INVALID', 'on purpose');
+    return await storeCut.call(this, queue, tails);
+  });
+  await expect(admin.setPartitions('orders', 3)).rejects.toThrow('on purpose');
+  failing.mockRestore();
+  await work();
+  await redrive();
+  expect(await work()).toEqual(['ann dies, naps']);
+  await admin.setPartitions('orders', 3);
+  await append(1, 'ann 2');
+  expect(await work()).toEqual([]);
+  await endNaps();
+  expect(await work()).toEqual(['ann 2']);
+});
+
+test('a job that is redriven between two pages of a search keeps its key', async () => {
+  const { admin, append, redrive, work } = await scene(1);
+  await append(0, 'ann dies, naps', 'bob naps', ...Array.from({ length: 5_000 }, () => 'bob waits'), 'ann naps');
+  await work();
+  const [, ann] = await listOf(admin.listJobs('orders', 'ship', { state: 'postponed' }));
+  const { claimKeys, unfinishedKeys } = PartitionLeader.prototype;
+  const [claims, pages] = [
+    vi.spyOn(PartitionLeader.prototype, 'claimKeys'),
+    vi.spyOn(PartitionLeader.prototype, 'unfinishedKeys'),
+  ];
+  onTestFinished(() => claims.mockRestore());
+  onTestFinished(() => pages.mockRestore());
+  claims.mockImplementation(async function (this: PartitionLeader, request) {
+    await sleep(2_000);
+    return await claimKeys.call(this, request);
+  });
+  pages.mockImplementation(async function (this: PartitionLeader, request) {
+    if (request.from > 0) {
+      pages.mockRestore();
+      await redrive();
+      await admin.dropJobs('orders', 'ship', { job: ann!.job });
+    }
+    return await unfinishedKeys.call(this, request);
+  });
+  await admin.setPartitions('orders', 2);
+  await append(1, 'ann 3');
+  expect(await work()).toEqual(['ann dies, naps']);
 });
 
 test('a barrier that was passed before its tails could be stored is raised too', async () => {

@@ -25,7 +25,10 @@ import type { QueueLog, QueuePartition } from './queue-log.ts';
 /** The number of jobs in one call, and of granted claims that one tick looks at. */
 const JOBS_AT_ONCE = 2_000;
 
-export type Claims = Pick<KeyClaims, 'has' | 'holds' | 'coversRedriven' | 'request' | 'use'>;
+export type Claims = Pick<
+  KeyClaims,
+  'has' | 'holds' | 'coversRedriven' | 'request' | 'announce' | 'unanswered' | 'use'
+>;
 
 export class KeyClaims {
   readonly #context: QueueContext;
@@ -40,6 +43,8 @@ export class KeyClaims {
   readonly #refused = new Map<number, number>();
   /** The jobs that may start, until they have. */
   readonly #granted = new Set<number>();
+  /** The wanted claims that no job waits for. */
+  readonly #announced = new Set<number>();
   /** `claimsBelow` of each partition. It holds while their count is unchanged. */
   #claimsBelow: number[] = [];
 
@@ -79,10 +84,23 @@ export class KeyClaims {
     return this.#granted.has(offset) || this.#wanted.has(offset) || this.#refused.has(offset);
   }
 
+  /** The key hashes of the jobs whose claims other partitions may not have received yet, by offset. */
+  get unanswered(): ReadonlyMap<number, number> {
+    return this.#wanted;
+  }
+
   request(offset: number, keyHash: number): void {
     if (this.has(offset)) return;
     this.#wanted.set(offset, keyHash);
     this.#claimInBackground();
+  }
+
+  /** Claims the key for a job that starts anyway. It gets no grant, which could outlast it until its next redrive. */
+  announce(offset: number, keyHash: number): void {
+    this.#granted.delete(offset);
+    this.#refused.delete(offset);
+    this.#announced.add(offset);
+    this.request(offset, keyHash);
   }
 
   /** Uses up the granted claim of a job, or requests one. @returns whether the job has its key. */
@@ -121,8 +139,10 @@ export class KeyClaims {
 
   /** Whether the job precedes the cut of a pending or failed growth. Other partitions may have passed that cut. */
   #precedesGrowth(offset: number): boolean {
-    const { tails = [] } = this.#log.state?.cuts.at(-1) ?? {};
-    return tails.length === this.#topic?.partitions.length && offset < tails[this.#queue.partition]!;
+    const { cuts = [] } = this.#log.state ?? {};
+    return cuts.some(
+      ({ tails }) => tails.length === this.#topic?.partitions.length && offset < tails[this.#queue.partition]!,
+    );
   }
 
   /** Whether partitions may have been added that this leader's catalog lacks. */
@@ -183,7 +203,7 @@ export class KeyClaims {
     const granted: number[] = [];
     for (const [offset, keyHash] of jobs) {
       this.#wanted.delete(offset);
-      const needsClaim = this.#needsClaim(offset);
+      const needsClaim = !this.#announced.delete(offset) && this.#needsClaim(offset);
       if (needsClaim && busy.has(keyHash)) this.#refused.set(offset, keyHash);
       else granted.push(keyHash);
       if (needsClaim && !busy.has(keyHash)) this.#granted.add(offset);

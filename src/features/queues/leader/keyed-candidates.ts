@@ -331,6 +331,10 @@ export class KeyedCandidates extends Candidates {
       else if (record.reason === undefined) keyHashes.add(this.#keyHashOf(offset));
     }
     for (const keyHash of this.#passed.keyHashesBelow(end)) keyHashes.add(keyHash);
+    // These jobs may have been redriven since their page was read.
+    for (const [offset, keyHash] of from > 0 ? (claims?.unanswered ?? []) : []) {
+      if (offset < from) keyHashes.add(keyHash);
+    }
     keyHashes.delete(0);
     return { keyHashes: [...keyHashes], hasDeferred, next };
   }

@@ -22,14 +22,19 @@ import { type Claim, type Claimed, NO_OLDER_KEYS, WaitingKeys } from './waiting-
 
 /** Prepares the ordered queues of a topic for a new partition count. @throws LogError if a partition has no leader. */
 export async function storeCuts(context: QueueContext, topic: CatalogTopic, count: number): Promise<void> {
-  const { env, ask } = context;
-  const { partitions } = topic;
   for (const queue of queuesToCut(context, topic, count)) {
-    const cut = (await describeAll(context, partitions, queue)).map(({ tail = 0 }) => tail);
-    await askAll(partitions, env, false, ({ groupId }, byMs) =>
-      ask(groupId, 'store-cut', { groupId, queue, cut }, byMs),
-    );
+    const cut = (await describeAll(context, topic.partitions, queue)).map(({ tail = 0 }) => tail);
+    await storeCut(context, topic, queue, cut);
   }
+}
+
+async function storeCut(
+  { env, ask }: QueueContext,
+  { partitions }: CatalogTopic,
+  queue: string,
+  cut: readonly number[],
+): Promise<void> {
+  await askAll(partitions, env, false, ({ groupId }, byMs) => ask(groupId, 'store-cut', { groupId, queue, cut }, byMs));
 }
 
 /**
@@ -139,8 +144,11 @@ export class OrderCuts {
 
   async #check(cut: Barrier): Promise<void> {
     const { tails } = cut;
-    const { name: queue } = this.#queue;
+    const { name: queue, topicId } = this.#queue;
     const keys = this.#keysOf(cut);
+    const topic = this.#context.host.catalog.topicById(topicId);
+    // The growth is pending or has failed. A partition that lacks the cut would redrive jobs without a claim.
+    if (keys.holdsAll && topic?.partitions.length === tails.length) await storeCut(this.#context, topic, queue, tails);
     const onExtraPage = (): void => {
       this.#ticks -= 1;
     };

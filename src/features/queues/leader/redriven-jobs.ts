@@ -4,7 +4,7 @@
  * one: it waits behind the barrier and the cuts, and then claims the key. See KeyClaims, also for the crash argument.
  *
  * It is then *admitted* to InheritedJobs, and counts as started. While a job of the key has started in this partition,
- * no other partition has the key, so redriven jobs are admitted without a claim. They still wait behind a cut that the
+ * no other partition has the key, so redriven jobs do not wait for their claims. They still wait behind a cut that the
  * started job precedes: the key has been elsewhere in between, and a job there may already have a granted claim.
  *
  * No deadlock: until they are admitted, they hold back only later jobs of their key that have not started, and no claim
@@ -79,8 +79,11 @@ export class RedrivenJobs {
   #hasKey(oldest: number, keyHash: number): boolean {
     const { claims, hasStarted, isBehindOlder, isBehindLaterCut } = this.#parts;
     const isStarted = hasStarted(keyHash);
-    if (isStarted !== false) return isStarted === true && !isBehindLaterCut(oldest, keyHash);
-    return !isBehindOlder(oldest, keyHash) && claims?.use(oldest, keyHash) === true;
+    if (isStarted === false) return !isBehindOlder(oldest, keyHash) && claims?.use(oldest, keyHash) === true;
+    if (isStarted === undefined || isBehindLaterCut(oldest, keyHash)) return false;
+    // A search may be past this job's page, and reach that of the started job only after it has ended.
+    claims?.announce(oldest, keyHash);
+    return true;
   }
 
   tick(): void {
