@@ -70,3 +70,20 @@ test('a vote is doubtful unless the candidate or the voter has an entry of a lat
   solo.step({ kind: 'append', term: 2, previous: at(2, 1), entries: entries(3, [2]), commit: 2 });
   expect(solo.raft.isInDoubt).toBe(false);
 });
+
+test.each([
+  [true, true],
+  [false, undefined],
+])('a voter reports damage to a shorter log if it is beyond repair: %s', (isBeyondRepair, isDamaged) => {
+  const solo = new Solo({ terms: [1, 1] });
+  solo.do((raft) => raft.setBeyondRepair(isBeyondRepair));
+  for (const last of [at(1, 1), at(2, 1)]) solo.step({ kind: 'pre-vote', term: 2, last });
+  const replies = [...solo.sent('pre-vote-reply')];
+  for (const last of [at(1, 1), at(2, 1)]) solo.step({ kind: 'vote', term: 2, last, isTransfer: false });
+  replies.push(...solo.waiting('vote-reply'));
+  const [toShorter, toEqual] = [
+    [false, isDamaged],
+    [true, undefined],
+  ];
+  expect(replies.map((reply) => [reply.granted, reply.isDamaged])).toEqual([toShorter, toEqual, toShorter, toEqual]);
+});

@@ -118,6 +118,11 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'unrepairable-log-blocks-election',
+    mistake: 'A replica that can never lead refuses shorter logs without reporting its damage.',
+    edits: [{ file: 'src/raft/election.ts', from: 'state.isBeyondRepair && ', to: 'false && ' }],
+  },
+  {
     id: 'transfer-waits-in-doubt',
     mistake: 'The vote of the old leader does not outweigh the doubt of its successor.',
     edits: [{ file: 'src/raft/doubt.ts', from: 'if (isLogComplete) return true;', to: '' }],
