@@ -6,6 +6,7 @@ import { Topics } from '../../../src/broker/topics.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { Dispatcher } from '../../../src/features/queues/leader/dispatcher.ts';
 import { PartitionLeader } from '../../../src/features/queues/leader/partition-leader.ts';
+import { QueueLog } from '../../../src/features/queues/leader/queue-log.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
@@ -93,6 +94,25 @@ describe.each([
     expect(await work()).toEqual(['bob 2']);
     await endNaps();
     expect(await work()).toEqual(['ann 3']);
+  });
+
+  test('a second redrive raises it again', async () => {
+    const { admin, append, endNaps, restart, work } = await scene(before);
+    await append(0, 'ann dies', 'bob dies, naps');
+    await work();
+    await admin.setPartitions('orders', after);
+    await append(1, 'ann 2');
+    await work();
+    for (const { job } of await listOf(admin.listJobs('orders', 'ship', { state: 'dead' }))) {
+      await admin.redriveQueue('orders', 'ship', { job });
+      expect(await work()).toHaveLength(1);
+      await work();
+    }
+    await restart();
+    await append(1, 'bob 2');
+    expect(await work()).toEqual([]);
+    await endNaps();
+    expect(await work()).toEqual(['bob 2']);
   });
 
   test('the redriven jobs of a key in two partitions run one after the other', async () => {
@@ -211,6 +231,41 @@ test('a job that is redriven while only another partition has the cut keeps its 
   expect(await work()).toEqual([]);
   await endNaps();
   expect(await work()).toEqual(['ann 2']);
+});
+
+test('the cut of a failed growth is not stored again while the older keys stay unknown', async () => {
+  const { admin, append, work } = await scene(2);
+  const pages = vi.spyOn(PartitionLeader.prototype, 'unfinishedKeys').mockResolvedValue({});
+  const change = vi.spyOn(Topics.prototype, 'change').mockRejectedValue(new LogError('INVALID', 'on purpose'));
+  const stores = vi.spyOn(PartitionLeader.prototype, 'storeCut');
+  for (const spy of [pages, change, stores]) onTestFinished(() => spy.mockRestore());
+  await expect(admin.setPartitions('orders', 3)).rejects.toThrow('on purpose');
+  change.mockRestore();
+  await append(1, 'ann 1');
+  await work();
+  stores.mockClear();
+  expect(await work()).toEqual([]);
+  expect(stores.mock.calls.length).toBe(0);
+  pages.mockRestore();
+  expect(await work()).toEqual(['ann 1']);
+});
+
+test('a claim that one partition keeps refusing adds no more entries to the logs of the others', async () => {
+  const { admin, append, redrive, endNaps, work } = await scene(1);
+  await append(0, 'ann dies');
+  await work();
+  await admin.setPartitions('orders', 4);
+  await append(1, 'ann naps');
+  await append(2, 'bob 1');
+  await work();
+  await redrive();
+  await work();
+  const proposals = vi.spyOn(QueueLog.prototype, 'propose');
+  onTestFinished(() => proposals.mockRestore());
+  expect(await work()).toEqual([]);
+  expect(proposals.mock.calls.filter(([{ kind }]) => kind === 'raise' || kind === 'barrier').length).toBe(0);
+  await endNaps();
+  expect(await work()).toEqual(['ann dies']);
 });
 
 test('a job that is redriven between two pages of a search keeps its key', async () => {

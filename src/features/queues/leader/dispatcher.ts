@@ -292,7 +292,7 @@ export class Dispatcher {
     const busy = new Set(claimed.flatMap(({ keys }) => keys).filter((key) => this.candidates.isKeyBusy(key)));
     // Even if the state has a barrier as not passed, the command that passes it may be in flight.
     const raised = claimed.filter(({ keys }) => keys.some((key) => !busy.has(key)));
-    await Promise.all(raised.map(({ tails }) => this.#log.propose({ kind: 'raise', queue: this.#queue.name, tails })));
+    await Promise.all(raised.map(({ tails }) => this.#log.raise(tails)));
     const below = Math.max(0, ...claimed.map((each) => each.below));
     return { busy: [...busy], claimsBelow: Number.isFinite(below) ? below : undefined };
   }

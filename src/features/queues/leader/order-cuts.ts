@@ -61,6 +61,8 @@ export class OrderCuts {
   readonly #checks: Background;
   /** By the tails of a cut. A claim can make keys wait behind a cut that the state still has as passed. */
   readonly #progress = new Map<Barrier['tails'], WaitingKeys>();
+  /** The tails of the cuts that this leader has stored in all partitions. */
+  readonly #shared = new WeakSet<Barrier['tails']>();
   /** The ticks since the last check, minus one for each extra page that it took. */
   #ticks = 0;
 
@@ -148,7 +150,10 @@ export class OrderCuts {
     const keys = this.#keysOf(cut);
     const topic = this.#context.host.catalog.topicById(topicId);
     // The growth is pending or has failed. A partition that lacks the cut would redrive jobs without a claim.
-    if (keys.holdsAll && topic?.partitions.length === tails.length) await storeCut(this.#context, topic, queue, tails);
+    if (keys.holdsAll && topic?.partitions.length === tails.length && !this.#shared.has(tails)) {
+      await storeCut(this.#context, topic, queue, tails);
+      this.#shared.add(tails);
+    }
     const onExtraPage = (): void => {
       this.#ticks -= 1;
     };

@@ -56,6 +56,8 @@ export class QueueLog {
   #proposedKeyIntervalMs: number | undefined;
   /** The `configure` command in flight. */
   #configuring: { readonly hasHistory: boolean; readonly applied: Promise<unknown> } | undefined;
+  /** The `raise` commands that no command has undone since, by their joined tails. */
+  readonly #raises = new Map<string, Promise<unknown>>();
   #isRaisingLevel = false;
   #isEnded = false;
 
@@ -119,6 +121,9 @@ export class QueueLog {
     if (command.kind === 'settle' && 'reason' in command.settlement) this.#storeLetterTopic();
     if (SETTLING.includes(command.kind)) void this.configure();
     if (command.kind === 'take') this.#storeKeyInterval();
+    if ((command.kind === 'barrier' || command.kind === 'cut') && command.isPassed) {
+      this.#raises.delete(command.tails.join());
+    }
     const proposed = this.#queue.log.propose(encodeQueueCommand(command));
     this.#pending.add(proposed);
     try {
@@ -127,6 +132,19 @@ export class QueueLog {
     } finally {
       this.#pending.delete(proposed);
     }
+  }
+
+  /** Stores that a barrier or cut is not passed. A refused claim is repeated at each tick, but adds only one entry. */
+  raise(tails: readonly number[]): Promise<unknown> {
+    const id = tails.join();
+    const raised =
+      this.#raises.get(id) ??
+      this.propose({ kind: 'raise', queue: this.#queue.name, tails }).catch((error: unknown) => {
+        this.#raises.delete(id);
+        throw error;
+      });
+    this.#raises.set(id, raised);
+    return raised;
   }
 
   /** Keeps the stored settings current: `history`, the level, and the dead-letter topic of rejected jobs. */
