@@ -78,9 +78,9 @@ test.each([
   const solo = new Solo({ terms: [1, 1] });
   solo.do((raft) => raft.setBeyondRepair(isBeyondRepair));
   for (const last of [at(1, 1), at(2, 1)]) solo.step({ kind: 'pre-vote', term: 2, last });
-  const replies = [...solo.sent('pre-vote-reply')];
+  const preVotes = [...solo.sent('pre-vote-reply')];
   for (const last of [at(1, 1), at(2, 1)]) solo.step({ kind: 'vote', term: 2, last, isTransfer: false });
-  replies.push(...solo.waiting('vote-reply'));
+  const replies = [...preVotes, ...solo.waiting('vote-reply')];
   const [toShorter, toEqual] = [
     [false, isDamaged],
     [true, undefined],
