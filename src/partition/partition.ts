@@ -116,7 +116,7 @@ export class Partition implements Replica {
     this.#pending = pending;
     const cache = new TailCache(dependencies.cacheBudget);
     this.#cache = cache;
-    const raft = createRaft(options, dependencies, { log, state, pending, isRejoining: marker !== undefined });
+    const raft = createRaft(options, dependencies, { ...opened, isRejoining: marker !== undefined });
     this.#raft = raft;
     const eligibility = new VotingEligibility(log, raft, dependencies.diskSpace);
     this.#eligibility = eligibility;

@@ -1,6 +1,8 @@
 /** A replica stops voting and acknowledging as soon as damage is detected (R19), even with work in progress. */
 import { expect, test } from 'vitest';
+import type { Unsupplied } from '../../src/partition/repair/entry-supply.ts';
 import { encodeControl } from '../../src/partition/state/control.ts';
+import type { LogEntry } from '../../storage/index.ts';
 import { ModelDisk } from '../support/model-disk.ts';
 import { entriesAfter, follow } from './support/entries.ts';
 import { Replica } from './support/replica.ts';
@@ -68,4 +70,51 @@ test('it acknowledges again when the damage is trimmed here as well: nothing is 
   replica.feed([], { from: 'n3', term: 2, previous: other!, commit: 3 });
   await replica.settle(10);
   expect(replica.take('append-reply').at(-1)?.message.message).toMatchObject({ accepted: true, index: 3 });
+});
+
+/** Returns a follower whose first entry is damaged in a sealed segment, and that no peer supplies. */
+async function withSealedDamage(unsupplied: Unsupplied): Promise<{ replica: Replica; last: LogEntry }> {
+  const disk = new ModelDisk();
+  const replica = await Replica.open({
+    disk,
+    segmentBytes: 8_192,
+    cacheBytesMax: 0,
+    fetchEntry: async () => unsupplied,
+  });
+  const entries = entriesAfter({}, { values: ['one'.padEnd(9_000)] }, { values: ['two'] });
+  replica.feed(entries, { commit: 2 });
+  await replica.settle(100);
+  const at = Buffer.from(disk.peek(SEGMENT)).indexOf('one');
+  disk.damage(SEGMENT, (bytes) => bytes.with(at, bytes[at]! ^ 4));
+  expect(await replica.wait(replica.partition.reads.read(0, 1_000))).toMatchObject({ kind: 'damaged' });
+  return { replica, last: entries[1]! };
+}
+
+async function reportsDamageToShorterLog(replica: Replica): Promise<boolean> {
+  replica.deliver({ kind: 'vote', from: 'n3', term: 2, last: { term: 1, index: 1 }, isTransfer: true });
+  await replica.settle(50);
+  const replies = replica.take('vote-reply').map(({ message }) => message.message);
+  expect(replies).toMatchObject([{ granted: false }]);
+  return replies[0]!.isDamaged === true;
+}
+
+test.each([
+  ['the others have trimmed', [], true, true],
+  ['no other replica has', [], false, true],
+  ['an unreachable replica may have', ['n2'], false, false],
+])('it reports to shorter logs only damage beyond repair: an entry that %s', async (_, unreachable, isTrimmed, is) => {
+  const { replica } = await withSealedDamage({ entry: undefined, unreachable, isTrimmed });
+  expect(await reportsDamageToShorterLog(replica)).toBe(is);
+});
+
+test('it stops reporting damage beyond repair as soon as a trim has removed it', async () => {
+  const { replica, last } = await withSealedDamage({ entry: undefined, unreachable: [], isTrimmed: true });
+  const trim = encodeControl({ kind: 'trim', before: 2 });
+  replica.feed(entriesAfter(follow(last), { kind: 'control', payload: trim }), { previous: last, commit: 3 });
+  await replica.settle(200);
+  expect(replica.partition.status.damage).toEqual([]);
+  // After this refresh, no repair looks at the log again.
+  replica.partition.diskChanged();
+  await replica.wait(replica.partition.damage.repairAll());
+  expect(await reportsDamageToShorterLog(replica)).toBe(false);
 });

@@ -75,10 +75,9 @@ test.each([
   [true, true],
   [false, undefined],
 ])('a voter reports damage to a shorter log if it is beyond repair: %s', (isBeyondRepair, isDamaged) => {
-  const solo = new Solo({ terms: [1, 1] });
-  solo.do((raft) => raft.setBeyondRepair(isBeyondRepair));
+  const solo = new Solo({ terms: [1, 1], raft: { isBeyondRepair: () => isBeyondRepair } });
   for (const last of [at(1, 1), at(2, 1)]) solo.step({ kind: 'pre-vote', term: 2, last });
-  const preVotes = [...solo.sent('pre-vote-reply')];
+  const preVotes = solo.sent('pre-vote-reply');
   for (const last of [at(1, 1), at(2, 1)]) solo.step({ kind: 'vote', term: 2, last, isTransfer: false });
   const replies = [...preVotes, ...solo.waiting('vote-reply')];
   const [toShorter, toEqual] = [

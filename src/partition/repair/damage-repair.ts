@@ -121,10 +121,9 @@ export class DamageRepair {
 
   /** To be called when the damage of the log has changed. */
   changed(): void {
-    const { log, raft, entryRepair, eligibility, isClosed, run } = this.#parts;
+    const { raft, entryRepair, eligibility, isClosed, run } = this.#parts;
     if (isClosed()) return;
     eligibility.refresh();
-    raft.setBeyondRepair(log.damage.some(({ firstIndex }) => entryRepair.whyBeyondRepair(firstIndex) !== undefined));
     // Nothing may be appended after an entry that every replica has lost, so there must be no leader until it is back.
     if (entryRepair.isStopped) raft.stepDown();
     run();

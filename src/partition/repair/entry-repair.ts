@@ -75,6 +75,14 @@ export class EntryRepair {
     return this.#lost.gravest?.unreachable.length === 0;
   }
 
+  /** The log has damage that none of the other replicas can repair. */
+  get isBeyondRepair(): boolean {
+    return this.#parts.log.damage.some(
+      ({ firstIndex }) =>
+        this.whyBeyondRepair(firstIndex) !== undefined || this.#lost.get(firstIndex)?.unreachable.length === 0,
+    );
+  }
+
   /** Some requested entry was not supplied yet. */
   get isWaiting(): boolean {
     return this.#lost.gravest !== undefined;

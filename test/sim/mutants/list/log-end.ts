@@ -120,7 +120,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
   {
     id: 'unrepairable-log-blocks-election',
     mistake: 'A replica that can never lead refuses shorter logs without reporting its damage.',
-    edits: [{ file: 'src/raft/election.ts', from: 'state.isBeyondRepair && ', to: 'false && ' }],
+    edits: [{ file: 'src/raft/election.ts', from: 'state.options.isBeyondRepair?.() === true', to: 'false' }],
   },
   {
     id: 'transfer-waits-in-doubt',
