@@ -77,7 +77,7 @@ export const TESTED_QUEUE_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'claim-raises-nothing',
     mistake: 'A barrier stays stored as passed, so the next leader frees the key of a redriven job.',
-    test: 'test/features/queues/redrive-after-growth.test.ts',
+    test: 'test/features/queues/machine/golden.test.ts',
     edits: [{ file: 'src/features/queues/machine/queues.ts', from: 'queue.raise(command.tails);', to: '' }],
   },
   {
