@@ -39,7 +39,9 @@ export const TESTED_SLOW_DISK_MUTANTS: readonly TestedMutant[] = [
     id: 'pre-vote-overtakes-abstention',
     mistake: 'A damaged voter helps to start a new term while its abstention waits for the disk.',
     test: VOTES_TEST,
-    edits: [{ file: ELECTION, from: 'if (!mayVote(state) && !isHardStateDurable(state)) return;', to: '' }],
+    edits: [
+      { file: ELECTION, from: 'if (abstains(state, request.last) && !isHardStateDurable(state)) return;', to: '' },
+    ],
   },
   {
     id: 'campaign-behind-queued-votes',
