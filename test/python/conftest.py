@@ -2,7 +2,6 @@ import os
 
 import pytest
 
-import logdrive
 from support.cluster import Cluster
 from support.processes import run_typescript
 from support.proxy import Proxy
@@ -72,7 +71,7 @@ def relay(node):
 
 
 @pytest.fixture
-def proxied(proxy):
+def proxied(node, proxy):
     """A client whose requests pass the proxy."""
-    with logdrive.Client(proxy.address, request_timeout_ms=3_000) as client:
+    with node.client(servers=proxy.address) as client:
         yield client

@@ -12,7 +12,7 @@ import pytest
 
 from logdrive import NewRecord, _producers, _records, _topics
 from logdrive._partitioning import murmur2, partition_of_key
-from support.calls import create_topic, fails_with, values
+from support.calls import create_topic, fails_with, giving_up_after, values
 from support.processes import ROOT, eventually
 
 KEY_HASHES = json.loads((ROOT / "test/golden/key-hashes.json").read_bytes())
@@ -151,7 +151,7 @@ def test_the_append_after_an_unknown_outcome_is_not_taken_for_a_duplicate(client
     topic = create_topic(client)
     proxied.append(topic, "first")
     proxy.responses_to_lose = 1_000
-    with fails_with("CONNECTION", "unknown"):
+    with giving_up_after(3), fails_with("CONNECTION", "unknown"):
         proxied.append(topic, "in doubt")
     proxy.responses_to_lose = 0
     proxied.append(topic, "next")

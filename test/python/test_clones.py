@@ -7,7 +7,7 @@ import pytest
 
 from logdrive import _producers
 from support.calls import create_topic, fails_with, values
-from support.processes import eventually
+from support.processes import DEADLINE, eventually
 
 APPENDS = {
     "record": lambda client, topic, value: client.append(topic, value),
@@ -63,6 +63,8 @@ def test_pauses_do_not_fill_the_table_of_producers(client, proxy, proxied, monke
 @pytest.mark.parametrize("batch", [["lost"], ["lost", "stored"]])
 def test_a_clone_that_notices_no_pause_does_not_acknowledge_the_records_of_another(client, monkeypatch, batch):
     monkeypatch.setattr(_producers, "_SNAPSHOT_TIME", 3_600)
+    # A duplicate counts as a success if its original cannot be read in time.
+    monkeypatch.setattr(_producers, "_CHECK_TIME", DEADLINE)
     topic = create_topic(client)
     client.append(topic, "warm-up")
     restore = snapshot(client)

@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 
 import logdrive
-from support.calls import create_queue, create_topic, fails_with, is_settled, values, working
+from support.calls import create_queue, create_topic, fails_with, giving_up_after, is_settled, values, working
 from support.cluster import Cluster
 from support.processes import DEADLINE, PROGRAMS, eventually, output_of, running
 
@@ -118,7 +118,9 @@ def test_a_group_and_a_stream_go_on_when_the_leader_is_killed(cluster, client):
 def test_a_wrong_token_and_an_unknown_ca_are_refused(cluster):
     with cluster.client(token="ld_wrong") as client, fails_with("UNAUTHENTICATED"):
         client.request("GET", "/v1/topics")
-    with cluster.client(ca=None, request_timeout_ms=1_000) as client, fails_with("CONNECTION") as raised:
+    # The error is that of the last attempt, and n1 may still be restarting after another test.
+    servers = cluster.servers[1:]
+    with cluster.client(servers=servers, ca=None) as client, giving_up_after(3), fails_with("CONNECTION") as raised:
         client.request("GET", "/v1/topics")
     assert "CERTIFICATE_VERIFY_FAILED" in str(raised.value)
 

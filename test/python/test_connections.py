@@ -10,7 +10,7 @@ import pytest
 import logdrive
 from logdrive import aio
 from logdrive._addresses import Address
-from support.calls import create_topic, fails_with, values
+from support.calls import create_topic, fails_with, giving_up_after, values
 from support.cluster import EXECUTABLE, Cluster, free_ports
 from support.processes import eventually, output_of
 
@@ -121,8 +121,8 @@ def test_the_ca_file_is_read_for_each_new_connection(tmp_path):
         output_of("node", EXECUTABLE, "cert", "create", "n1=127.0.0.1", "--out", tmp_path / "other")
         ca = tmp_path / "other/ca.crt"
         other = ca.read_bytes()
-        with cluster.client(ca=ca, request_timeout_ms=2_000) as client:
-            with fails_with("CONNECTION"):
+        with cluster.client(ca=ca) as client:
+            with giving_up_after(3), fails_with("CONNECTION"):
                 client.request("GET", "/v1/topics")
             ca.write_bytes(cluster.ca.read_bytes())
             assert client.request("GET", "/v1/topics")["topics"] == []
@@ -136,8 +136,7 @@ async def replace_the_ca(cluster, ca, other):
         ca.write_text("half written")
         await client.request("GET", "/v1/topics")
         ca.write_bytes(other)
-        client._transport._timeout = 0.2
-        with fails_with("CONNECTION"):
+        with giving_up_after(3), fails_with("CONNECTION"):
             await client.request("GET", "/v1/topics")
 
 

@@ -97,6 +97,9 @@ def test_a_long_traceback_keeps_what_matters_and_marks_its_cuts(client, deliveri
 
     with working(client, topic, embed):
         [job] = eventually(lambda: jobs_in(client, topic, "dead" if deliveries == 1 else "postponed"))
+    if deliveries == 1:
+        # A job counts as dead before its dead letter is written.
+        eventually(lambda: is_settled(client, topic))
     headline = (dead_reasons(client, topic)[0] if deliveries == 1 else job["error"]).splitlines()[0]
     assert re.fullmatch(
         r"ValueError: a line .*\[…\] \(at test_workers.py:\d+ in fail; full traceback .* log\)", headline
@@ -222,7 +225,8 @@ def test_a_job_of_a_deleted_topic_does_not_settle_one_of_the_recreated_topic(cli
         taken.extend(client.request("POST", f"/v1/topics/{topic}/queues/jobs/take", {"worker": "other"})["jobs"])
 
     with fails_with("TOPIC_NOT_FOUND"), working(client, topic, recreate, concurrency=1) as worker:
-        eventually(lambda: worker.done() or (taken and is_settled(client, topic)))
+        # A renewal can end the worker while its handler still runs.
+        eventually(lambda: taken and (worker.done() or is_settled(client, topic)))
     assert len(jobs_in(client, topic, "running")) == 1
 
 
@@ -289,6 +293,9 @@ def test_a_handler_that_holds_the_gil_loses_its_job(node, client):
     deliveries = []
     with worker_process(node, topic) as worker:
         assert worker.stdout.readline() == "began 0 1\n"
+        eventually(lambda: not jobs_in(client, topic, "running"))
+        # Only the first lease may expire.
+        client.request("POST", f"/v1/topics/{topic}/queues/jobs/settings", {"holdMs": 600_000})
         work_off(client, topic, lambda job: deliveries.append(job.deliveries))
     assert deliveries == [2]
 

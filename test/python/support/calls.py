@@ -2,9 +2,11 @@
 
 import contextlib
 import json
+import math
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import pytest
 
@@ -47,6 +49,15 @@ def fails_with(code, outcome="none"):
     with pytest.raises(logdrive.LogError) as raised:
         yield raised
     assert (raised.value.code, raised.value.outcome) == (code, outcome)
+
+
+def giving_up_after(attempts):
+    """Make one request reach its time limit in the pause after so many attempts.
+
+    A short time limit would also cut the last attempt short, whose error may then be TIMEOUT.
+    """
+    pauses = [0] * (attempts - 1) + [math.inf]
+    return mock.patch("logdrive._transport.random", mock.Mock(uniform=mock.Mock(side_effect=pauses)))
 
 
 @contextlib.contextmanager
