@@ -57,6 +57,11 @@ test('a client whose server is killed keeps its rooms, and misses nothing', asyn
   reader.on('said', (_room, text) => seen.push(text));
   await reader.emitWithAck('enter', 'kitchen');
   const { id } = reader;
+  const { _pid } = reader as unknown as { readonly _pid: string };
+  const session = broker.client().topic('socket.io', json()).stream(`session/${_pid}`);
+  const last = async (): Promise<unknown> => (await session.fold<unknown>((_, value) => value, undefined)).state;
+  // The server acknowledges before it has stored the room, and a kill in between would lose it.
+  await expect.poll(last).toMatchObject({ rooms: expect.arrayContaining(['kitchen']) });
 
   let said = 0;
   const saying = setInterval(() => writer.emit('say', said % 5 === 4 ? 'cellar' : 'kitchen', said++), 10);
@@ -85,10 +90,7 @@ test('a client whose server is killed keeps its rooms, and misses nothing', asyn
   expect([reader.recovered, reader.id]).toEqual([true, id]);
 
   // A client that leaves by itself does not come back to its rooms.
-  const { _pid } = reader as unknown as { readonly _pid: string };
-  const session = broker.client().topic('socket.io', json()).stream(`session/${_pid}`);
   reader.disconnect();
-  const last = async (): Promise<unknown> => (await session.fold<unknown>((_, value) => value, undefined)).state;
   await eventually(async () => (await last()) === null, { what: 'the end of the session' });
   reader.connect();
   await once(reader as never, 'connect');
