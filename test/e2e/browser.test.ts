@@ -107,8 +107,9 @@ describe.skipIf(executablePath === undefined)('a web page in Chromium', () => {
     );
     expect(state).toMatchObject({ error: undefined, violations: [] });
     // All records may have arrived before the page notices the loss.
-    await eventually(async () => (await stateOf(page)).reconnected > 0, { what: 'the page to reconnect' });
-    expect(relay.taken).toBeGreaterThan(takenBefore);
+    await eventually(async () => (await stateOf(page)).reconnected > 0, { what: 'the page to notice the loss' });
+    // The client reports the loss first, and connects again after a pause.
+    await eventually(() => relay.taken > takenBefore, { what: 'the page to reconnect' });
     const log: (readonly [number, string])[] = [];
     for await (const { offset, value } of chat.subscribe({ to: 'tail' })) log.push([offset, value]);
     expect(state.records).toEqual(log);

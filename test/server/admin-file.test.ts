@@ -24,16 +24,20 @@ afterEach(closeAll);
 
 const logger = new MemoryLogger();
 
+const readText = (): Promise<string> => readFile(join(dataDir, 'admin.json'), 'utf8');
+const readNode = async (): Promise<LocalNode> => JSON.parse(await readText());
+
 async function startNode(more: ConfigInput = {}): Promise<NodeServer> {
+  const before = await readText().catch(() => undefined);
   // Callers without a token may do nothing, on this machine too.
   const input = { listen: '127.0.0.1:0', dataDir, bootstrap: true, auth: { anonymous: 'no' }, ...more } as const;
   const node = await startServer(configOf(input), { logger });
   closeLater(() => node.stop());
   await node.ready();
+  // The node writes the file in the background, and may be ready first.
+  if (more.storage !== 'memory') await eventually(async () => (await readText()) !== before, { what: 'admin.json' });
   return node;
 }
-
-const readNode = async (): Promise<LocalNode> => JSON.parse(await readFile(join(dataDir, 'admin.json'), 'utf8'));
 
 async function callerOf(local: LocalNode): Promise<string> {
   try {

@@ -58,9 +58,10 @@ test('copies a topic with a queue, a group and a record for later, and promotes 
   await orders.appendLater({ value: 'b' }, { afterMs: 3_600_000 });
   await admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
   const mirror = new Command(['mirror', '-t', 'orders*', ...from!.flags, ...to!.flags]);
-  const status = async (): Promise<{ readonly reportedAtMs?: number }[]> =>
+  const status = async (): Promise<{ readonly recoveryPointMs?: number }[]> =>
     JSON.parse((await logdriveOk(['mirror', 'status', ...to!.flags, '--output', 'json'])).stdout.toString());
-  await eventually(async () => (await status())[0]?.reportedAtMs != null, { what: 'a report' });
+  // A report alone may precede the copy of the queue, which waits for its dead-letter topic.
+  await eventually(async () => (await status())[0]?.recoveryPointMs != null, { what: 'a recovery point' });
   mirror.process.kill('SIGTERM');
   expect((await mirror.finished()).code).toBe(0);
   expect(mirror.stderr).not.toMatch(/not copied|retrying|right/);
