@@ -167,13 +167,9 @@ function isProvenDead({ state, stamp }: FoundSocket): boolean {
 /** @param text The present content of the lock file; undefined when it is gone. */
 function lockedBy(path: string, text: string | undefined): StorageError {
   if (text === undefined) {
-    return new StorageError(
-      'LOCKED',
-      'the lock of a running process was deleted, perhaps with the whole data directory',
-      {
-        file: path,
-      },
-    );
+    // A takeover removes the old stamp before it writes the new one.
+    const causes = 'perhaps with the whole data directory or by a second node';
+    return new StorageError('LOCKED', `the lock of a running process was deleted, ${causes}`, { file: path });
   }
   const holder = decodeStamp(text);
   const where = holder === undefined || isSeenAlive(holder) ? '' : ' of another container or machine';

@@ -9,6 +9,7 @@ import fs, {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
@@ -36,6 +37,12 @@ function lock(file: string): Promise<DiskLock> {
   return disk.lock(file, (error) => {
     throw error;
   });
+}
+
+/** In one step, so that the holder cannot read an empty file. */
+function replace(file: string, text: string): void {
+  writeFileSync(`${file}.new`, text);
+  renameSync(`${file}.new`, file);
 }
 
 function holderArguments(file: string): string[] {
@@ -149,9 +156,11 @@ describe('a lock', () => {
     tags: 'slow',
   }, async () => {
     const damage: Record<string, (file: string) => void> = {
-      'lock of a running process was deleted': (file) => rmSync(file),
       'with the whole data directory': (file) => rmSync(join(file, '..'), { recursive: true }),
-      'process 7 of another container or machine': (file) => writeFileSync(file, '7 0-0 1\n'),
+      // The three steps of a takeover.
+      'was deleted, perhaps with the whole data directory or by a second node': (file) => rmSync(file),
+      'process unknown is alive': (file) => writeFileSync(file, ''),
+      'process 7 of another container or machine': (file) => replace(file, '7 0-0 1\n'),
     };
     for (const [words, change] of Object.entries(damage)) {
       const file = join(temporaryPath(), 'lock');
