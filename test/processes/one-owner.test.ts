@@ -86,7 +86,11 @@ test('without socket locks a second container takes over, and the first node end
     // The node writes to the directory only after this log line.
     await Promise.race([ended, second.ready()]);
     expect(first.isRunning).toBe(false);
-    expect(first.log).toContain('of another container or machine is alive and holds the lock');
+    expect(first.log).toContain('this node lost its data directory; the process exits');
+    // A takeover removes the lock file, creates it and writes the stamp. The first node may look after any step.
+    expect(first.log).toMatch(
+      /was deleted, .* or by a second node|process (unknown|1 of another container or machine) is alive and holds/,
+    );
     await second.ready();
     const read = await logdriveOk(['consume', 't', '-e', '-o', 'earliest', '-s', second.address]);
     expect(read.stdout.toString()).toBe('one\n');
@@ -98,7 +102,8 @@ test('without socket locks a second container takes over, and the first node end
 test('a node whose directory was deleted ends within seconds, with the reason', async () => {
   await using cluster = await TestCluster.create({ nodes: 1 });
   const node = cluster.nodes[0]!;
-  await rm(node.dataDir, { recursive: true });
+  // The node may create a file meanwhile, such as its witness shortly after the start.
+  await rm(node.dataDir, { recursive: true, maxRetries: 5 });
   expect(await node.exited()).toEqual({ code: 1, signal: null });
   expect(node.log).toContain('this node lost its data directory; the process exits');
   expect(node.log).toContain('the lock of a running process was deleted, perhaps with the whole data directory');
