@@ -3,6 +3,7 @@
  * reader each, and HTTP requests. The light rate leaves two cores partly idle, so its times are the cluster's latency.
  * The heavy rate saturates two cores, so its times are mostly queueing.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '../../src/client/index.ts';
 import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
 import { connectTo } from '../load.ts';
@@ -20,6 +21,8 @@ const STREAMS = 100;
 /** Bytes of records, each as often as it is listed. */
 const SIZES = [100, 100, 100, 100, 100, 1_000, 1_000, 10_000];
 const HTTP_TOPIC = 'requests';
+const POST_ATTEMPTS_MAX = 300;
+const POST_RETRY_MS = 100;
 
 export const mixed: Scenario = defineScenario({
   name: 'mixed',
@@ -115,16 +118,22 @@ async function startStreams(cluster: BenchCluster, client: Client): Promise<Roun
 async function startHttp(cluster: BenchCluster): Promise<RoundTrips> {
   await cluster.createTopic(HTTP_TOPIC);
   const { address } = await cluster.leaderOf(HTTP_TOPIC);
-  const headers = { 'content-type': 'application/octet-stream' };
   const trips = new RoundTrips(SIZES, async (body) => {
-    const response = await fetch(`http://${address}/v1/topics/${HTTP_TOPIC}/records`, {
-      method: 'POST',
-      headers,
-      body,
-    });
-    const answer = await response.text();
-    if (!response.ok) throw new Error(`a POST returned ${response.status}: ${answer}`);
+    await post(`http://${address}/v1/topics/${HTTP_TOPIC}/records`, body);
     trips.received(body);
   });
   return trips;
+}
+
+/** Retries during an election or an overload, as the client does for the other loads. The wait counts as latency. */
+async function post(url: string, body: Uint8Array<ArrayBuffer>): Promise<void> {
+  const headers = { 'content-type': 'application/octet-stream' };
+  for (let attempt = 1; ; attempt++) {
+    const response = await fetch(url, { method: 'POST', headers, body });
+    const answer = await response.text();
+    if (response.ok) return;
+    const isRetriable = response.status === 429 || response.status === 503;
+    if (!isRetriable || attempt === POST_ATTEMPTS_MAX) throw new Error(`a POST returned ${response.status}: ${answer}`);
+    await delay(POST_RETRY_MS);
+  }
 }
