@@ -341,7 +341,8 @@ describe('work queues', () => {
   test('lose no record that is settled or appended during the backup', async () => {
     await using source = await TestCluster.create({ isNear: true, nodes: 1 });
     await using target = await TestCluster.create({ isNear: true, nodes: 1 });
-    await using scene = await QueueScene.create(source, TOPIC, 2);
+    // The lease outlasts the test, because the deliveries after the restore are counted.
+    await using scene = await QueueScene.create(source, TOPIC, 2, { holdMs: 900_000 });
     const worker = scene.start({ workMs: 1 });
     let isSaved = false;
     const appending = (async () => {
@@ -352,7 +353,8 @@ describe('work queues', () => {
     await logdriveOk(['snapshot', 'save', file, '-s', source.servers]);
     isSaved = true;
     await appending;
-    await worker.kill();
+    // A killed worker may not have recorded an ack that the backup has.
+    await worker.stop();
     await logdriveOk(['snapshot', 'restore', file, '-s', target.servers]);
 
     const missing = new Set<string>();

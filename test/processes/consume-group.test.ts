@@ -112,10 +112,14 @@ describe('when the reader of the output is slow', () => {
     const { stdout } = slow.process;
     const pause = (): unknown => stdout.pause();
     stdout.on('data', pause);
-    const reading = setInterval(() => stdout.resume(), 50);
-    await eventually(async () => (await nextOf(topic)) > 0, { what: 'a saved position' });
+    // One chunk is read per response, so the output cannot reach its end while a response is late.
+    const isSaved = async (): Promise<boolean> => {
+      if ((await nextOf(topic)) > 0) return true;
+      stdout.resume();
+      return false;
+    };
+    await eventually(isSaved, { what: 'a saved position', pollMs: 50 });
     slow.process.kill('SIGKILL');
-    clearInterval(reading);
     stdout.off('data', pause).resume();
     const written = valuesOf(await slow.finished());
     const next = await nextOf(topic);

@@ -63,7 +63,9 @@ async function bytesLeave(): Promise<void> {
     await fill(client);
     // Only a small append goes through the journal.
     await client.topic('chats', utf8).stream('ann').append(SECRET);
-    for (const id of ['n1', 'n2', 'n3']) expect(await filesWith(SECRET, join(cluster.dir, id))).not.toEqual([]);
+    // An acknowledgment only proves that a majority has the records.
+    for (const { id, dataDir } of cluster.nodes)
+      await eventually(async () => (await filesWith(SECRET, dataDir)).length > 0, { what: `the records on ${id}` });
     await client.topic('chats', utf8).stream('ann').delete();
     // The passes have begun by then. Any state of them is good for this test.
     await new Promise((resolve) => setTimeout(resolve, 3_000));

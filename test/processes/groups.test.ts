@@ -29,9 +29,7 @@ test('a consumer that was paused for longer than its session loses its partition
   await using scene = await GroupScene.create(cluster, 'paused', 4);
   const [paused, other] = [scene.start(), scene.start({ sessionMs: LASTING_MS })];
   await scene.divided(2, 2);
-  const working = scene.busy(paused);
-  await scene.append(2_000);
-  await working;
+  await scene.feed(paused, 2_000);
   await whilePaused(paused, async () => {
     await eventually(() => other.look().partitions.size === 4, { what: 'the takeover' });
     const takingOver = scene.busy(other);
@@ -40,9 +38,7 @@ test('a consumer that was paused for longer than its session loses its partition
   });
   await scene.divided(2, 2);
   expect([paused.isFenced, other.isFenced]).toEqual([true, false]);
-  const again = scene.busy(paused);
-  await scene.append(1_000);
-  await again;
+  await scene.feed(paused, 1_000);
   await scene.saved();
   expect(await scene.finish()).toMatchObject({ skipped: [], repeated: [], lag: 0, failures: [] });
 });

@@ -26,9 +26,7 @@ export async function runGroupJob(
     const slot = step % consumers;
     const run = team[slot]!;
     await run.hasPartitions();
-    const working = scene.busy(run);
-    await scene.append(Math.ceil((records - scene.appended.length) / (steps - step)));
-    await working;
+    await scene.feed(run, Math.ceil((records - scene.appended.length) / (steps - step)));
     if (step % 2 === 0) {
       await run.kill();
       team[slot] = scene.start();

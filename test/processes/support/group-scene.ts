@@ -6,6 +6,9 @@ import { type ConsumerOptions, ConsumerProcess, type Outcome, outcomeOf } from '
 import type { TestCluster } from './test-cluster.ts';
 import type { TestNode } from './test-node.ts';
 
+/** A consumer counts as working when it has handled this many records. */
+const BUSY_RECORDS = 50;
+
 export interface GroupReport extends Outcome {
   /** Records behind the saved positions, when all consumers have ended. */
   readonly lag: number;
@@ -57,9 +60,25 @@ export class GroupScene implements AsyncDisposable {
   }
 
   /** Waits until the consumer has handled some of the latest records. */
-  async busy(run: ConsumerProcess, records = 50): Promise<void> {
+  async busy(run: ConsumerProcess, records = BUSY_RECORDS): Promise<void> {
     const target = run.look().handled.length + records;
     await eventually(() => run.look().handled.length >= target, { what: `a consumer of ${this.name} to work` });
+  }
+
+  /**
+   * Appends records, and waits until the consumer has handled some. If its session ends in a stall, the others may
+   * handle all of them, so more are appended whenever none is left.
+   */
+  async feed(run: ConsumerProcess, count: number): Promise<void> {
+    const target = run.look().handled.length + BUSY_RECORDS;
+    await this.append(count);
+    const hasWorked = async (): Promise<boolean> => {
+      const handled = this.runs.reduce((sum, each) => sum + each.look().handled.length, 0);
+      if (run.handled.length >= target) return true;
+      if (handled >= this.appended.length) await this.append(BUSY_RECORDS);
+      return false;
+    };
+    await eventually(hasWorked, { what: `a consumer of ${this.name} to work` });
   }
 
   /** Waits until all positions are saved. A consumer whose short session has just ended cannot save when it stops. */
