@@ -36,6 +36,11 @@ export class AdminFile {
     this.#writing = this.#writing.then(() => this.#write(content));
   }
 
+  /** Resolves when the writes so far have succeeded or failed. */
+  settled(): Promise<void> {
+    return this.#writing;
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#retry?.cancel();

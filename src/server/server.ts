@@ -210,8 +210,9 @@ export class NodeServer {
       ...(disk instanceof NodeDisk && { reserveBytes: RESERVE_BYTES }),
       onFatal: (error) => this.#die(error),
     });
-    if (this.#http !== undefined && this.#config.storage === 'disk')
-      this.#openAdminFile(this.#directory, this.#http.port);
+    if (this.#http !== undefined && this.#config.storage === 'disk') {
+      await this.#openAdminFile(this.#directory, this.#http.port);
+    }
     const dependencies = {
       env: this.#env,
       metrics: this.#metrics,
@@ -374,7 +375,8 @@ export class NodeServer {
     });
   }
 
-  #openAdminFile(directory: DataDirectory, port: number): void {
+  /** Resolves after the first attempt to write it, so that a command with --data-dir reaches a node that is ready. */
+  #openAdminFile(directory: DataDirectory, port: number): Promise<void> {
     const file = new AdminFile(this.#env, (content) => directory.storeAdminFile(content));
     this.#adminFile = file;
     const { host } = parseAddress(this.#config.listen);
@@ -384,6 +386,7 @@ export class NodeServer {
     certificates?.use(({ leaf }) => {
       file.write({ ...content, url: `https://${localAddress(host, port)}`, fingerprint: leaf.fingerprint256 });
     });
+    return file.settled();
   }
 
   async #listen(): Promise<void> {

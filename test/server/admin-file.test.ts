@@ -3,12 +3,14 @@
 import { chmod, copyFile, mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { LogError } from '../../src/client/index.ts';
 import { connectToLocalNode, type LocalNode } from '../../src/client/local-node.ts';
 import { type ConfigInput, configOf } from '../../src/config/config.ts';
 import { AdminFile } from '../../src/server/admin-file.ts';
 import { type NodeServer, startServer } from '../../src/server/index.ts';
+import { DataDirectory } from '../../storage/index.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { eventually } from '../support/eventually.ts';
 import { closeAll, closeLater } from './support/closing.ts';
@@ -24,20 +26,16 @@ afterEach(closeAll);
 
 const logger = new MemoryLogger();
 
-const readText = (): Promise<string> => readFile(join(dataDir, 'admin.json'), 'utf8');
-const readNode = async (): Promise<LocalNode> => JSON.parse(await readText());
-
 async function startNode(more: ConfigInput = {}): Promise<NodeServer> {
-  const before = await readText().catch(() => undefined);
   // Callers without a token may do nothing, on this machine too.
   const input = { listen: '127.0.0.1:0', dataDir, bootstrap: true, auth: { anonymous: 'no' }, ...more } as const;
   const node = await startServer(configOf(input), { logger });
   closeLater(() => node.stop());
   await node.ready();
-  // The node writes the file in the background, and may be ready first.
-  if (more.storage !== 'memory') await eventually(async () => (await readText()) !== before, { what: 'admin.json' });
   return node;
 }
+
+const readNode = async (): Promise<LocalNode> => JSON.parse(await readFile(join(dataDir, 'admin.json'), 'utf8'));
 
 async function callerOf(local: LocalNode): Promise<string> {
   try {
@@ -61,6 +59,19 @@ test('its token has all rights until the node stops', async () => {
   expect(await callerOf({ ...local, url: again.httpUrl! })).toBe('UNAUTHENTICATED');
   expect(await callerOf(await readNode())).toBe('owner true');
   expect(JSON.stringify(logger.lines)).not.toContain(local.token.slice(20));
+});
+
+test('a node is not ready before it has written the file', async () => {
+  const { storeAdminFile } = DataDirectory.prototype;
+  const slow = vi.spyOn(DataDirectory.prototype, 'storeAdminFile');
+  onTestFinished(() => slow.mockRestore());
+  slow.mockImplementation(async function (this: DataDirectory, content) {
+    await delay(1_500);
+    await storeAdminFile.call(this, content);
+  });
+  await startNode();
+  expect(slow).toHaveBeenCalledOnce();
+  expect(await callerOf(await readNode())).toBe('owner true');
 });
 
 test('only its owner can read it, whatever was there before', async () => {
