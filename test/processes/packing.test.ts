@@ -8,6 +8,7 @@ import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 import { LOGDRIVE } from './support/command-line.ts';
+import { replicated } from './support/replicated.ts';
 import { TestCluster } from './support/test-cluster.ts';
 import type { TestNode } from './support/test-node.ts';
 
@@ -50,28 +51,30 @@ test('three nodes pack, show both sizes, serve every reader, and repair a flippe
   await using cluster = await TestCluster.create({ isNear: true, flags: [...SMALL, '--wal-pack-after-ms', '0'] });
   await using client = await connect(cluster.servers);
   await fill(client, 'lines');
+  await replicated(cluster, 'lines', LINES.length - 1);
   await allPacked(cluster);
   expect(await consumed('lines', cluster.servers)).toEqual(LINES);
 
-  const { storedBytes, diskBytes } = (await client.admin.describeTopic('lines')).partitions[0]!;
-  expect(storedBytes).toBeGreaterThan(LINES.join('').length);
-  expect(diskBytes).toBeLessThan(storedBytes! / 3);
-  const info = await logdriveOk(['topic', 'info', 'lines', '-s', cluster.servers]);
-  expect(info.stdout.toString()).toMatch(/SIZE +ON DISK\n.* ok +[\d.]+ \w+ +[\d.]+ \w+\n/);
-  // Only the leader reports the sizes, and a stall may change the leader.
-  const { leader, metrics } = await eventually(
+  // Only the leader reports the sizes, so they are missing during an election. It also counts a segment as packed only
+  // after it has flushed the new file's directory.
+  const leader = await eventually(
     async () => {
+      const { storedBytes, diskBytes } = (await client.admin.describeTopic('lines')).partitions[0]!;
+      expect(storedBytes).toBeGreaterThan(LINES.join('').length);
+      expect(diskBytes).toBeLessThan(storedBytes! / 3);
+      const info = await logdriveOk(['topic', 'info', 'lines', '-s', cluster.servers]);
+      expect(info.stdout.toString()).toMatch(/SIZE +ON DISK\n.* ok +[\d.]+ \w+ +[\d.]+ \w+\n/);
       const leader = await cluster.leaderOf('lines');
       const metrics = await (await fetch(`http://${leader.address}/metrics`)).text();
-      return metrics.includes('logdrive_topic_disk_bytes{topic="lines"}') && { leader, metrics };
+      const gauge = (name: string): number =>
+        Number(new RegExp(`^${name}\\{topic="lines"\\} (\\d+)`, 'm').exec(metrics)![1]);
+      expect(gauge('logdrive_topic_disk_bytes')).toBeLessThan(gauge('logdrive_topic_stored_bytes') / 3);
+      const [overview] = (await client.admin.overview()).topics;
+      expect(overview!.diskBytes).toBeLessThan(overview!.storedBytes / 3);
+      return leader;
     },
-    { what: 'the metrics of the leader' },
+    { what: 'the leader to report the packed sizes' },
   );
-  const gauge = (name: string): number =>
-    Number(new RegExp(`^${name}\\{topic="lines"\\} (\\d+)`, 'm').exec(metrics)![1]);
-  expect(gauge('logdrive_topic_disk_bytes')).toBeLessThan(gauge('logdrive_topic_stored_bytes') / 3);
-  const [overview] = (await client.admin.overview()).topics;
-  expect(overview!.diskBytes).toBeLessThan(overview!.storedBytes / 3);
 
   const backup = join(cluster.dir, 'backup.logdrive');
   await logdriveOk(['snapshot', 'save', backup, '-s', cluster.servers]);

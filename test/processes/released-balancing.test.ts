@@ -25,16 +25,24 @@ test.runIf(hasReleased)('a node of 0.3.0 holds back balancing, is removed the ol
   expect(await send('DELETE', '/balance')).toMatchObject({ canceled: 0 });
   expect(await send('GET', '/balance')).toMatchObject({ isDone: true });
 
+  // A removal is refused while a partition is electing a leader, or while a stalled node counts as down.
+  const remove = async (id: string): Promise<void> => {
+    const attempt = () =>
+      client.admin.removeNode(id).then(
+        () => 'accepted',
+        (error) => error.code !== 'NODE_DOWN' && error,
+      );
+    expect(await eventually(attempt, { what: `the removal of ${id}` })).toBe('accepted');
+  };
   // Nodes of both versions lead moves, and compute the same targets.
-  await client.admin.removeNode('n4');
+  await remove('n4');
   const hasLeft = (id: string) => async () => !(await client.admin.cluster()).nodes.some((node) => node.id === id);
   await eventually(hasLeft('n4'), { what: 'n4 to leave' });
   await eventually(async () => `${await replicasOn('n3')}` === `${await replicasOn('n1')}`, { what: 'equal catalogs' });
-  // A removal is refused while a partition that n4 led is still electing its successor.
   const isLed = async () =>
     (await client.admin.describeTopic('orders')).partitions.every(({ leader, replicas }) => replicas.includes(leader!));
   await eventually(isLed, { what: 'leaders among the remaining nodes' });
-  await client.admin.removeNode('n3');
+  await remove('n3');
   await eventually(hasLeft('n3'), { what: 'n3 to leave' });
   expect(await send('GET', '')).toMatchObject({ featureLevel: 9 });
 

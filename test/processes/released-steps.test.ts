@@ -18,7 +18,9 @@ test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and wit
   await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true });
   const orders = client.topic('orders', utf8);
   for (const [partition, node] of ['n1', 'n2', 'n3'].entries()) {
-    await client.admin.transferLeader('orders', partition, node);
+    // A stalled node counts as down, and a transfer to it is refused.
+    const transfer = () => client.admin.transferLeader('orders', partition, node).then(() => true);
+    await eventually(transfer, { what: `${node} to lead` });
     await orders.append({ value: 'book', partition });
   }
   const results: unknown[] = [];

@@ -9,6 +9,7 @@ import { connect, utf8 } from '../../src/client/index.ts';
 import type { ExportedUser, NewToken } from '../../src/protocol/index.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { logdrive } from '../support/command.ts';
+import { eventually } from '../support/eventually.ts';
 import { TestSigner } from '../support/test-signer.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
@@ -30,7 +31,9 @@ test('no secret and no record is in a log, a metric, an error or a report', asyn
   secrets.push((await readFile(join(tlsDir, 'tls.key'), 'utf8')).split('\n')[1]!);
   const written: string[] = [];
 
-  const owner = JSON.parse(await readFile(join(first!.dataDir, 'admin.json'), 'utf8')) as { readonly token: string };
+  // A node does not wait for this file before it is ready.
+  const adminFile = await eventually(() => readFile(first!.path('admin.json'), 'utf8'), { what: 'admin.json' });
+  const owner = JSON.parse(adminFile) as { readonly token: string };
   secrets.push(owner.token.slice(-20));
   const call = async (
     method: string,
@@ -45,10 +48,19 @@ test('no secret and no record is in a log, a metric, an error or a report', asyn
     if (!answer.ok) written.push(`${method} ${path.split('?')[0]} ${JSON.stringify([...answer.headers])} ${result}`);
     return result;
   };
+  /** A change that later steps need. A node does not repeat it if the leader is deposed meanwhile. */
+  const change = (method: string, path: string, body?: unknown): Promise<string> =>
+    eventually(
+      async () => {
+        const result = await call(method, path, body);
+        return !/"(NOT_LEADER|NO_LEADER|CONNECTION|TIMEOUT)"/.test(result) && result;
+      },
+      { what: `${method} ${path}` },
+    );
 
   // Users, tokens and issuers.
-  await call('PUT', '/v1/access/users/admin', { admin: true });
-  const { token } = JSON.parse(await call('POST', '/v1/access/users/admin/tokens')) as NewToken;
+  await change('PUT', '/v1/access/users/admin', { admin: true });
+  const { token } = JSON.parse(await change('POST', '/v1/access/users/admin/tokens')) as NewToken;
   const { name, tokens, ...rights } = JSON.parse(await call('GET', '/v1/access/exports/admin')) as ExportedUser;
   const { hash, scram } = tokens[0]!;
   secrets.push(token.slice(-43), hash, scram.salt);
@@ -78,7 +90,7 @@ test('no secret and no record is in a log, a metric, an error or a report', asyn
   // Records, whole and malformed.
   const records = '/v1/topics/orders/records';
   const lines = { type: 'application/x-ndjson' };
-  await call('POST', '/v1/topics', { name: 'orders', replicas: 3 });
+  await change('POST', '/v1/topics', { name: 'orders', replicas: 3 });
   await call('POST', records, { records: [RECORD] });
   await call('POST', records, `{"records": [{"value": "${MARKER}"`);
   await call('POST', records, { records: [{ value: { [MARKER]: 1 } }] });

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { CLOSE_CODES, SUBPROTOCOL } from '../../src/protocol/index.ts';
+import { NodeDisk } from '../../storage/index.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
@@ -56,6 +57,10 @@ test('a node whose terminal is closed shuts down in order', async () => {
     // The code would be 1006 if the process just ended.
     expect((await once(client, 'close'))[0]).toBe(CLOSE_CODES.goingAway);
     await eventually(async () => !(await cluster.nodes[0]!.isUsualPortOpen()), { what: 'the end of the node' });
+    // It still writes to its directory after it has closed the port.
+    const isUnlocked = async (): Promise<boolean> =>
+      (await new NodeDisk().lockHolder(join(dataDir, 'lock'))) === undefined;
+    await eventually(isUnlocked, { what: 'the release of the data directory' });
   } finally {
     terminal.kill('SIGKILL');
   }
@@ -68,7 +73,7 @@ test('a command whose terminal is closed ends with its exit code, and does not c
   const result = join(dataDir, '..', 'exit-code');
   const consume = `${process.execPath} ${LOGDRIVE} consume lines -o earliest -s ${address}`;
   // As an interactive shell does, this one passes SIGHUP on. That ends its first wait.
-  const shell = `ulimit -c 0; ${consume} & trap 'kill -HUP $!' HUP; wait $!; wait $!; echo $? > ${result}`;
+  const shell = `ulimit -c 0; trap 'kill -HUP $!' HUP; ${consume} & wait $!; wait $!; echo $? > ${result}`;
   const terminal = spawn('script', ['-q', '-c', shell, '/dev/null'], { env: { ...process.env, SHELL: '/bin/sh' } });
   try {
     let output = '';

@@ -175,12 +175,15 @@ test.skipIf(!isRoot)(
               stdin: line.repeat(100),
             },
           );
-          return finished.code !== 0 && finished;
+          if (finished.code === 0) return false;
+          const error = JSON.parse(finished.stderr.trim().split('\n').at(-1)!);
+          // After a stall, the command may have given up before the node has answered.
+          return !['TIMEOUT', 'CONNECTION'].includes(error.code) && error;
         },
         { what: 'an append that the disk has no room for' },
       );
       // An append that was accepted before the disk was full may still succeed.
-      expect(JSON.parse(refused.stderr.trim().split('\n').at(-1)!)).toMatchObject({ code: 'STORAGE_FULL' });
+      expect(refused).toMatchObject({ code: 'STORAGE_FULL' });
       expect(node.isRunning).toBe(true);
       const kept = await logdriveOk(['consume', 'full', '-e', '-n', '1', '-o', 'earliest', '-s', node.address]);
       expect(kept.stdout.toString()).toBe(line);

@@ -6,6 +6,9 @@ import { HANG_MS } from '../../support/real-time.ts';
 import { type Fate, type Outcome, outcomeOf, type WorkerOptions, WorkerProcess } from './queue-workers.ts';
 import type { TestCluster } from './test-cluster.ts';
 
+/** How often busy() checks whether jobs are left. */
+const REFILL_MS = 1_000;
+
 export interface QueueReport extends Outcome {
   /** Errors with which workers ended. */
   readonly failures: readonly string[];
@@ -20,12 +23,14 @@ export class QueueScene implements AsyncDisposable {
   readonly name: string;
   /** The number of distinct keys; undefined if each record has its own. */
   readonly #keys: number | undefined;
+  readonly #holdMs: number;
   readonly #cluster: TestCluster;
 
-  private constructor(cluster: TestCluster, name: string, client: Client, keys: number | undefined) {
+  private constructor(cluster: TestCluster, name: string, client: Client, holdMs: number, keys: number | undefined) {
     this.#cluster = cluster;
     this.name = name;
     this.client = client;
+    this.#holdMs = holdMs;
     this.#keys = keys;
   }
 
@@ -39,12 +44,13 @@ export class QueueScene implements AsyncDisposable {
   ): Promise<QueueScene> {
     const client = await connect(cluster.servers, { connectTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS });
     await client.admin.createTopic({ name, partitions });
-    await client.admin.ensureQueue({ topic: name, name, holdMs: 3_000, backoffMs: [20], maxDeliveries: 6, ...spec });
-    return new QueueScene(cluster, name, client, keys);
+    const { holdMs = 3_000 } = spec;
+    await client.admin.ensureQueue({ topic: name, name, holdMs, backoffMs: [20], maxDeliveries: 6, ...spec });
+    return new QueueScene(cluster, name, client, holdMs, keys);
   }
 
   start(options: Partial<WorkerOptions> = {}): WorkerProcess {
-    const fields = { servers: this.#cluster.servers, topic: this.name, ...options };
+    const fields = { servers: this.#cluster.servers, topic: this.name, holdMs: this.#holdMs, ...options };
     const run = new WorkerProcess(this.#cluster.dir, `${this.name}-${this.runs.length}`, fields);
     this.runs.push(run);
     return run;
@@ -68,7 +74,10 @@ export class QueueScene implements AsyncDisposable {
 
   /** Records that a worker had after a later one of the same key. */
   disordered(): readonly string[] {
-    const deliveries = this.runs.flatMap((run) => run.deliveries).sort((a, b) => a.atUs - b.atUs);
+    const deliveries = this.runs
+      .flatMap((run) => run.deliveries)
+      .filter(({ mayBeStale }) => !mayBeStale)
+      .sort((a, b) => a.atUs - b.atUs);
     const newest = new Map<string, number>();
     return deliveries.flatMap(({ record }) => {
       const [key, offset] = [this.#keyOfRecord.get(record)!, Number(record.split('/')[1])];
@@ -85,12 +94,20 @@ export class QueueScene implements AsyncDisposable {
     await eventually(haveStarted, { what: `${workers} workers of ${this.name} to start`, timeoutMs: 40_000 });
   }
 
-  /** Waits until the worker has begun some more jobs. */
+  /** Waits until the worker has begun some more jobs. If the others have finished them all, it appends more. */
   async busy(run: WorkerProcess, jobs = 50): Promise<void> {
     const target = run.look().deliveries.length + jobs;
     const what = `a worker of ${this.name} to work`;
+    let checkedMs = performance.now();
+    const hasWorked = async (): Promise<boolean> => {
+      if (run.look().deliveries.length >= target) return true;
+      if (performance.now() - checkedMs < REFILL_MS) return false;
+      if (await this.isSettled()) await this.append(jobs * this.runs.length);
+      checkedMs = performance.now();
+      return false;
+    };
     // It may just begin, on a busy machine.
-    await eventually(() => run.look().deliveries.length >= target, { what, timeoutMs: 40_000 });
+    await eventually(hasWorked, { what, timeoutMs: 40_000 });
   }
 
   /** Waits until each record is settled, and ends the workers. */

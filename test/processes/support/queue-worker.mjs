@@ -6,14 +6,29 @@
  *   acked PARTITION/OFFSET                 the cluster has confirmed the settlement
  *   threw PARTITION/OFFSET                 the handler throws: the job comes again, or goes to the dead letters
  *   lost PARTITION/OFFSET                  the worker was silent for too long, and another one gets the job
+ *   stalled                                the process stood still for so long that its leases may have expired
  *   ended CODE                             with an error or without
  */
 import { openSync, writeSync } from 'node:fs';
 import { connect, Reject, utf8 } from 'logdrive/client';
 
-const { servers, topic, file, workMs, concurrency } = JSON.parse(process.argv[2]);
+const { servers, topic, file, workMs, concurrency, holdMs } = JSON.parse(process.argv[2]);
 const journal = openSync(file, 'a');
-const note = (...words) => writeSync(journal, `${words.join(' ')}\n`);
+
+// A job's signal does not report a lease that expires while its settlement is pending.
+const STALL_MS = 0.4 * holdMs;
+let awakeMs = performance.now();
+function checkForStall() {
+  const sinceMs = awakeMs;
+  awakeMs = performance.now();
+  if (awakeMs - sinceMs > STALL_MS) writeSync(journal, 'stalled\n');
+}
+setInterval(checkForStall, 100).unref();
+
+function note(...words) {
+  checkForStall();
+  writeSync(journal, `${words.join(' ')}\n`);
+}
 
 // Ends with the test, whatever became of that.
 process.stdin

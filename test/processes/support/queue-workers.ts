@@ -9,6 +9,8 @@ export interface WorkerOptions {
   readonly servers: string;
   /** Also the name of the queue. */
   readonly topic: string;
+  /** The lease duration of the queue. */
+  readonly holdMs: number;
   readonly concurrency?: number;
   /** How long a handler takes. */
   readonly workMs?: number;
@@ -21,6 +23,10 @@ interface Delivery {
   isAcked: boolean;
   /** The handler threw, or the worker lost the job or was killed before it was confirmed: others may get it. */
   mayRepeat: boolean;
+  /** The worker stalled before it was confirmed: others may have got it, even if a late settlement is accepted. */
+  mayHaveExpired: boolean;
+  /** The first one after a stall. Its lease may have been checked before the stall, so its time proves nothing. */
+  readonly mayBeStale: boolean;
 }
 
 /** One run of a worker, from its start to its end. */
@@ -32,6 +38,7 @@ export class WorkerProcess extends JournaledProcess {
   failure: string | undefined;
   /** The latest one of each record. */
   readonly #latest = new Map<string, Delivery>();
+  #hasJustStalled = false;
 
   constructor(dir: string, name: string, options: WorkerOptions) {
     super('queue-worker.mjs', dir, name, { concurrency: 20, workMs: 0, ...options });
@@ -40,12 +47,17 @@ export class WorkerProcess extends JournaledProcess {
   protected override note(line: string): void {
     const [kind, what = '', atUs] = line.split(' ');
     if (kind === 'began') {
-      const delivery = { record: what, atUs: Number(atUs), isAcked: false, mayRepeat: false };
+      const flags = { isAcked: false, mayRepeat: false, mayHaveExpired: false, mayBeStale: this.#hasJustStalled };
+      const delivery = { record: what, atUs: Number(atUs), ...flags };
+      this.#hasJustStalled = false;
       this.deliveries.push(delivery);
       this.#latest.set(what, delivery);
     } else if (kind === 'acked') this.#latest.get(what)!.isAcked = true;
     else if (kind === 'ended') this.failure = what || undefined;
-    else {
+    else if (kind === 'stalled') {
+      this.#hasJustStalled = true;
+      for (const delivery of this.deliveries) if (!delivery.isAcked) delivery.mayHaveExpired = true;
+    } else {
       this.#latest.get(what)!.mayRepeat = true;
       if (kind === 'lost') this.lost += 1;
     }
@@ -71,6 +83,10 @@ export interface Outcome {
   readonly lost: number;
 }
 
+function isExcused({ isAcked, mayRepeat, mayHaveExpired }: Delivery): boolean {
+  return mayHaveExpired || (mayRepeat && !isAcked);
+}
+
 /**
  * @param expected Each record, as partition/offset.
  * @param deadLetters The records of the dead letters.
@@ -89,8 +105,8 @@ export function outcomeOf(
   const repeated: string[] = [];
   let excused = 0;
   for (const [record, times] of deliveries) {
-    const earlier = times.sort((a, b) => a.atUs - b.atUs).slice(0, -1);
-    if (earlier.every(({ isAcked, mayRepeat }) => mayRepeat && !isAcked)) excused += earlier.length;
+    const ordered = times.filter(({ mayBeStale }) => !mayBeStale).sort((a, b) => a.atUs - b.atUs);
+    if (ordered.slice(0, -1).every(isExcused)) excused += times.length - 1;
     else repeated.push(record);
   }
   const dead = new Map<string, number>();
