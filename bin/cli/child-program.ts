@@ -86,10 +86,10 @@ export class ChildProgram {
   }
 
   /** Passes a signal on that this process has received. */
-  readonly forward = (signal: NodeJS.Signals): void => {
+  forward(signal: NodeJS.Signals): void {
     // The terminal has sent these to the program as well.
     if (this.#hasGroup || !['SIGINT', 'SIGQUIT'].includes(signal)) this.#send(signal);
-  };
+  }
 
   /** Sends SIGTERM, and SIGKILL to what is left after `graceMs`. */
   async stop(graceMs: number): Promise<void> {

@@ -1,10 +1,8 @@
 /** `logdrive lock` against a real node: one program at a time, and what happens when a part of it is killed. */
 
-import { readFile, writeFile } from 'node:fs/promises';
-import { constants } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { STOP_SIGNALS } from '../../bin/cli/signals.ts';
 import { RunningTime, TICK_MS } from '../../src/broker/running-time.ts';
 import { nodePlatform } from '../../src/client/index.ts';
 import { IS_LONG } from '../support/amount.ts';
@@ -32,21 +30,13 @@ function wordsWith(sessionMs: number, name: string, ...words: readonly string[])
 
 const wordsOf = (name: string, ...words: readonly string[]): string[] => wordsWith(LASTING_MS, name, ...words);
 
-/** Whether the command has handlers for the signals that would end it. */
-async function forwardsSignals({ process }: Running): Promise<boolean> {
-  const [, caught] = /^SigCgt:\s*(\w+)/m.exec(await readFile(`/proc/${process.pid}/status`, 'utf8'))!;
-  return STOP_SIGNALS.every((signal) => (BigInt(`0x${caught}`) >> BigInt(constants.signals[signal] - 1)) & 1n);
-}
-
 /**
  * Starts a program, and resolves when it has the lock. The command counts as finished when
  * all processes that have its output are gone.
  */
 async function started(name: string, script: string, sessionMs = LASTING_MS): Promise<Running> {
   const running = new Running(wordsWith(sessionMs, name, '--', 'sh', '-c', `echo started; ${script}`));
-  // The program may write before its command runs again.
-  const isSupervised = async (): Promise<boolean> => running.stdout.length > 0 && (await forwardsSignals(running));
-  await eventually(() => running.process.exitCode !== null || isSupervised(), { what: 'the program' });
+  await eventually(() => running.stdout.length > 0 || running.process.exitCode !== null, { what: 'the program' });
   if (running.stdout.length > 0) return running;
   // A stall can end a short session before the program starts.
   expect([sessionMs, (await running.finished()).stderr]).toEqual([
@@ -97,6 +87,14 @@ test('the next command gets the lock when the first one has ended, even when it 
   await running.finished();
   const third = await runProgram(wordsOf('line', '--wait', '15m', '--', 'echo', 'third'));
   expect(third.stdout.toString()).toBe('third\n');
+});
+
+test('a signal at the start of the program reaches it, and the lock is released', async () => {
+  const env = { NODE_OPTIONS: `--import ${new URL('./support/signal-at-spawn.mjs', import.meta.url)}` };
+  // This program ends with its command, because nothing else could stop it if the signal killed that.
+  const words = wordsOf('early', '--', 'sh', '-c', 'while kill -0 $PPID; do sleep 0.05; done');
+  expect((await runProgram(words, { env })).code).toBe(128 + 15);
+  await expect(cluster.nodes[0]!.get('/v1/groups/early')).rejects.toThrow('GROUP_NOT_FOUND');
 });
 
 test('signals without a meaning for the command reach the program, which keeps the lock', async () => {
