@@ -31,9 +31,7 @@ test('no secret and no record is in a log, a metric, an error or a report', asyn
   secrets.push((await readFile(join(tlsDir, 'tls.key'), 'utf8')).split('\n')[1]!);
   const written: string[] = [];
 
-  // A node does not wait for this file before it is ready.
-  const adminFile = await eventually(() => readFile(first!.path('admin.json'), 'utf8'), { what: 'admin.json' });
-  const owner = JSON.parse(adminFile) as { readonly token: string };
+  const owner = JSON.parse(await readFile(join(first!.dataDir, 'admin.json'), 'utf8')) as { readonly token: string };
   secrets.push(owner.token.slice(-20));
   const call = async (
     method: string,
