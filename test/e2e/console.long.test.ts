@@ -198,6 +198,8 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await using start = await open('');
     const { page } = start;
     const focus = async (name: string): Promise<void> => {
+      // A screen that is still loading would use up the presses.
+      await page.getByText(name, { exact: true }).first().waitFor();
       for (let presses = 0; presses < 60; presses++) {
         const text = await page.evaluate('document.activeElement.innerText');
         if (String(text).startsWith(name)) return;
@@ -225,7 +227,8 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.keyboard.press(' ');
     await page.getByRole('button', { name: 'Paused' }).waitFor();
     await page.keyboard.press('g');
-    await page.getByRole('textbox', { name: 'Offset or time' }).waitFor();
+    // The input gets the focus one frame after it appears.
+    await page.getByRole('textbox', { name: 'Offset or time' }).and(page.locator(':focus')).waitFor();
     await page.keyboard.type('17');
     await page.keyboard.press('Enter');
     await page.getByText(`Read ${newest - 16} records`).waitFor();

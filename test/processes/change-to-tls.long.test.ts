@@ -53,8 +53,10 @@ function startLoad(cluster: TestCluster, scheme: string, options: today.ConnectO
   return Promise.all(programs);
 }
 
-async function reloadCertificates(node: TestNode): Promise<void> {
+async function replaceCertificates(node: TestNode, copy: () => Promise<void>): Promise<void> {
+  // The node also polls its files, so it may load them before the signal.
   const logged = node.log.length;
+  await copy();
   node.signal('SIGHUP');
   const isLoaded = (): boolean => node.log.slice(logged).includes('new connections use a new certificate');
   await eventually(isLoaded, { what: `${node.id} to use its new certificate` });
@@ -88,8 +90,7 @@ test('a cluster changes to TLS and to a new authority under load', { timeout: 18
 
   // Running nodes load the new files. One restart makes new links between old and new certificates.
   for (const node of cluster.nodes) {
-    await install('second', node);
-    await reloadCertificates(node);
+    await replaceCertificates(node, () => install('second', node));
     if (node.id === 'n1') restarts.push(...(await restartEach([node], strict)));
   }
   for (const caller of secure) await caller.stop();
@@ -121,10 +122,12 @@ test('a node is refused until its certificate is right, and then needs no restar
       await eventually(() => node.log.includes(reason), { what: `${node.id} to log: ${reason}` });
     }
   };
-  const replace = async (dir: string): Promise<void> => {
-    await cp(dir, elsewhere, { recursive: true });
-    await reloadCertificates(third);
-  };
+  const replace = (dir: string): Promise<void> =>
+    replaceCertificates(third, () => cp(dir, elsewhere, { recursive: true }));
+  // A node dials its peers before it opens its data directory, and SIGHUP has no effect until it has started.
+  for (const node of [first, third]) {
+    await eventually(() => node.log.includes('node started'), { what: `${node.id} to start`, timeoutMs: READY_MS });
+  }
   await refused('is valid for IP Address:10.0.0.9, and node');
   await replace(await made.addUser('shop'));
   await refused('is valid for URI:logdrive:user:shop, and node');

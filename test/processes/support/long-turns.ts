@@ -79,7 +79,8 @@ export async function longTurns(amounts: Amounts): Promise<readonly string[]> {
     await client.close();
   }
   for (const pid of await readdir(turnsDir)) {
-    const lines = (await readFile(join(turnsDir, pid), 'utf8')).trimEnd().split('\n');
+    // The nodes still run, so a file may be empty or end within a line.
+    const lines = (await readFile(join(turnsDir, pid), 'utf8')).split('\n').slice(0, -1);
     for (const { atMs, usedMs, stacks = [] } of lines.map((line) => JSON.parse(line) as Turn)) {
       if (atMs < (readyMs.get(pid) ?? Number.POSITIVE_INFINITY)) continue;
       const phase = phases.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs);
