@@ -60,7 +60,7 @@ export class GroupScene implements AsyncDisposable {
   }
 
   /** Waits until the consumer has handled some of the latest records. */
-  async busy(run: ConsumerProcess, records = BUSY_RECORDS): Promise<void> {
+  async busy(run: ConsumerProcess, records: number = BUSY_RECORDS): Promise<void> {
     const target = run.look().handled.length + records;
     await eventually(() => run.look().handled.length >= target, { what: `a consumer of ${this.name} to work` });
   }
