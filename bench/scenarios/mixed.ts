@@ -62,6 +62,11 @@ interface Load {
   readonly trips: RoundTrips;
 }
 
+interface Problem {
+  readonly retriable: boolean;
+  readonly retryAfterMs?: number;
+}
+
 interface Phase {
   readonly label: string;
   readonly rate: number;
@@ -125,15 +130,15 @@ async function startHttp(cluster: BenchCluster): Promise<RoundTrips> {
   return trips;
 }
 
-/** Retries during an election or an overload, as the client does for the other loads. The wait counts as latency. */
+/** Retries what the node calls retriable, as during an election. The wait counts as latency; a record may repeat. */
 async function post(url: string, body: Uint8Array<ArrayBuffer>): Promise<void> {
   const headers = { 'content-type': 'application/octet-stream' };
   for (let attempt = 1; ; attempt++) {
     const response = await fetch(url, { method: 'POST', headers, body });
     const answer = await response.text();
     if (response.ok) return;
-    const isRetriable = response.status === 429 || response.status === 503;
-    if (!isRetriable || attempt === POST_ATTEMPTS_MAX) throw new Error(`a POST returned ${response.status}: ${answer}`);
-    await delay(POST_RETRY_MS);
+    const { retriable, retryAfterMs = POST_RETRY_MS } = JSON.parse(answer) as Problem;
+    if (!retriable || attempt === POST_ATTEMPTS_MAX) throw new Error(`a POST returned ${response.status}: ${answer}`);
+    await delay(retryAfterMs);
   }
 }
