@@ -375,7 +375,7 @@ export class NodeServer {
     });
   }
 
-  /** Resolves after the first attempt to write it, so that a command with --data-dir reaches a node that is ready. */
+  /** Resolves after the first attempt to write admin.json, so that commands with --data-dir reach a ready node. */
   #openAdminFile(directory: DataDirectory, port: number): Promise<void> {
     const file = new AdminFile(this.#env, (content) => directory.storeAdminFile(content));
     this.#adminFile = file;
