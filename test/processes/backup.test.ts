@@ -10,6 +10,7 @@ import { describe, expect, test } from 'vitest';
 import { type Client, connect, type Job, utf8 } from '../../src/client/index.ts';
 import { logdrive, logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
+import { HANG_MS } from '../support/real-time.ts';
 import { hasReleased, Released } from '../support/released.ts';
 import { Running } from './support/command-line.ts';
 import { QueueScene } from './support/queue-scene.ts';
@@ -342,7 +343,7 @@ describe('work queues', () => {
     await using source = await TestCluster.create({ isNear: true, nodes: 1 });
     await using target = await TestCluster.create({ isNear: true, nodes: 1 });
     // The lease outlasts the test, because the deliveries after the restore are counted.
-    await using scene = await QueueScene.create(source, TOPIC, 2, { holdMs: 900_000 });
+    await using scene = await QueueScene.create(source, TOPIC, 2, { holdMs: HANG_MS });
     const worker = scene.start({ workMs: 1 });
     let isSaved = false;
     const appending = (async () => {

@@ -1,4 +1,5 @@
 /** A running cluster changes to TLS, and its certificates are replaced, as docs/security.md describes it. */
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -53,13 +54,12 @@ function startLoad(cluster: TestCluster, scheme: string, options: today.ConnectO
   return Promise.all(programs);
 }
 
-async function replaceCertificates(node: TestNode, copy: () => Promise<void>): Promise<void> {
-  // The node also polls its files, so it may load them before the signal.
-  const logged = node.log.length;
-  await copy();
+async function reloadCertificates(node: TestNode, dir: string): Promise<void> {
   node.signal('SIGHUP');
-  const isLoaded = (): boolean => node.log.slice(logged).includes('new connections use a new certificate');
-  await eventually(isLoaded, { what: `${node.id} to use its new certificate` });
+  // The node also polls its files, so it may have logged this before the signal.
+  const { fingerprint256 } = new X509Certificate(readFileSync(join(dir, 'tls.crt')));
+  const line = `"fingerprint":"${fingerprint256}","msg":"new connections use a new certificate"`;
+  await eventually(() => node.log.includes(line), { what: `${node.id} to use its new certificate` });
 }
 
 test('a cluster changes to TLS and to a new authority under load', { timeout: 180_000 }, async ({ skip }) => {
@@ -90,7 +90,8 @@ test('a cluster changes to TLS and to a new authority under load', { timeout: 18
 
   // Running nodes load the new files. One restart makes new links between old and new certificates.
   for (const node of cluster.nodes) {
-    await replaceCertificates(node, () => install('second', node));
+    await install('second', node);
+    await reloadCertificates(node, tlsDir(node));
     if (node.id === 'n1') restarts.push(...(await restartEach([node], strict)));
   }
   for (const caller of secure) await caller.stop();
@@ -122,8 +123,10 @@ test('a node is refused until its certificate is right, and then needs no restar
       await eventually(() => node.log.includes(reason), { what: `${node.id} to log: ${reason}` });
     }
   };
-  const replace = (dir: string): Promise<void> =>
-    replaceCertificates(third, () => cp(dir, elsewhere, { recursive: true }));
+  const replace = async (dir: string): Promise<void> => {
+    await cp(dir, elsewhere, { recursive: true });
+    await reloadCertificates(third, elsewhere);
+  };
   // A node dials its peers before it opens its data directory, and SIGHUP has no effect until it has started.
   for (const node of [first, third]) {
     await eventually(() => node.log.includes('node started'), { what: `${node.id} to start`, timeoutMs: READY_MS });

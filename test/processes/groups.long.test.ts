@@ -5,9 +5,6 @@ import { runGroupJob } from './support/group-job.ts';
 import { GroupScene } from './support/group-scene.ts';
 import { TestCluster } from './support/test-cluster.ts';
 
-/** The time limit of the rolling restart. Its sessions are as long, because a stall can end a short one. */
-const ROLLING_MS = 120_000;
-
 let cluster: TestCluster;
 
 beforeAll(async () => {
@@ -28,9 +25,9 @@ test('100,000 records are all handled while consumers and coordinators are kille
   expect(report.excused).toBeGreaterThan(0);
 });
 
-test('nothing is repeated when all nodes are restarted in turn', { timeout: ROLLING_MS }, async () => {
+test('nothing is repeated when all nodes are restarted in turn', { timeout: 120_000 }, async () => {
   await using scene = await GroupScene.create(cluster, 'rolling', 6);
-  const team = [scene.start({ sessionMs: ROLLING_MS }), scene.start({ sessionMs: ROLLING_MS })];
+  const team = [scene.start({ sessionMs: 10_000 }), scene.start({ sessionMs: 10_000 })];
   await scene.divided(3, 3);
   for (const node of cluster.nodes) {
     const working = scene.busy(team[0]!);

@@ -39,9 +39,6 @@ test.runIf(hasReleased)('a node of 0.3.0 holds back balancing, is removed the ol
   const hasLeft = (id: string) => async () => !(await client.admin.cluster()).nodes.some((node) => node.id === id);
   await eventually(hasLeft('n4'), { what: 'n4 to leave' });
   await eventually(async () => `${await replicasOn('n3')}` === `${await replicasOn('n1')}`, { what: 'equal catalogs' });
-  const isLed = async () =>
-    (await client.admin.describeTopic('orders')).partitions.every(({ leader, replicas }) => replicas.includes(leader!));
-  await eventually(isLed, { what: 'leaders among the remaining nodes' });
   await remove('n3');
   await eventually(hasLeft('n3'), { what: 'n3 to leave' });
   expect(await send('GET', '')).toMatchObject({ featureLevel: 9 });

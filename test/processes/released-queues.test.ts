@@ -4,15 +4,14 @@ import { connect, Reject, utf8 } from '../../src/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { hasReleased } from '../support/released.ts';
 import { STEADY_LEADERS, TestCluster } from './support/test-cluster.ts';
-import { underLeader } from './support/under-leader.ts';
+import { makeLeader, underLeader } from './support/under-leader.ts';
 
 test.runIf(hasReleased)('queues are changed, created again and redriven beside a node of 0.3.0', async () => {
   await using cluster = await TestCluster.create({ released: { n3: '0.3.0' }, flags: STEADY_LEADERS });
   await using client = await connect(cluster.node('n1').address, { discover: false });
   const { admin } = client;
   const orders = client.topic('orders', utf8);
-  const lead = (node: string): Promise<boolean> =>
-    eventually(() => admin.transferLeader('orders', 0, node).then(() => true), { what: `${node} to lead` });
+  const lead = (node: string): Promise<void> => makeLeader(client, 'orders', 0, node);
   await admin.createTopic({ name: 'orders' });
   await admin.ensureQueue({ topic: 'orders', name: 'mails' });
   const changed = await admin.setQueue('orders', 'mails', { expiresAfterMs: 3_600_000 });

@@ -4,6 +4,7 @@ import { type Client, connect, type Job, type JobInfo, utf8 } from '../../src/cl
 import { eventually } from '../support/eventually.ts';
 import { hasReleased, Released } from '../support/released.ts';
 import { TestCluster } from './support/test-cluster.ts';
+import { makeLeader } from './support/under-leader.ts';
 
 async function postponed({ admin }: Client): Promise<JobInfo[]> {
   const jobs: JobInfo[] = [];
@@ -18,9 +19,7 @@ test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and wit
   await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true });
   const orders = client.topic('orders', utf8);
   for (const [partition, node] of ['n1', 'n2', 'n3'].entries()) {
-    // A stalled node counts as down, and a transfer to it is refused.
-    const transfer = () => client.admin.transferLeader('orders', partition, node).then(() => true);
-    await eventually(transfer, { what: `${node} to lead` });
+    await makeLeader(client, 'orders', partition, node);
     await orders.append({ value: 'book', partition });
   }
   const results: unknown[] = [];

@@ -60,9 +60,11 @@ test('no secret and no record is in a log, a metric, an error or a report', asyn
   await change('PUT', '/v1/access/users/admin', { admin: true });
   const { token } = JSON.parse(await change('POST', '/v1/access/users/admin/tokens')) as NewToken;
   const { name, tokens, ...rights } = JSON.parse(await call('GET', '/v1/access/exports/admin')) as ExportedUser;
-  const { hash, scram } = tokens[0]!;
-  secrets.push(token.slice(-43), hash, scram.salt);
-  for (const { storedKey, serverKey } of [scram.sha256, scram.sha512]) secrets.push(storedKey, serverKey);
+  secrets.push(token.slice(-43));
+  for (const { hash, scram } of tokens) {
+    secrets.push(hash, scram.salt);
+    for (const { storedKey, serverKey } of [scram.sha256, scram.sha512]) secrets.push(storedKey, serverKey);
+  }
   await call('PUT', `/v1/access/exports/${name}`, { ...rights, tokens });
   await call('PUT', `/v1/access/exports/${name}`, { ...rights, tokens: [{ ...tokens[0], hash: MARKER }] });
   const signer = new TestSigner();

@@ -178,7 +178,7 @@ test.skipIf(!isRoot)(
           if (finished.code === 0) return false;
           const error = JSON.parse(finished.stderr.trim().split('\n').at(-1)!);
           // After a stall, the command may have given up before the node has answered.
-          return !['TIMEOUT', 'CONNECTION'].includes(error.code) && error;
+          return !(node.isRunning && ['TIMEOUT', 'CONNECTION'].includes(error.code)) && error;
         },
         { what: 'an append that the disk has no room for' },
       );

@@ -4,7 +4,7 @@ import { Connection } from '../../src/client/connection/connection.ts';
 import { connect, LogError, utf8 } from '../../src/client/index.ts';
 import { outcomeOf } from '../client/support/setup.ts';
 import { TestCluster } from '../processes/support/test-cluster.ts';
-import { eventually } from '../support/eventually.ts';
+import { makeLeader } from '../processes/support/under-leader.ts';
 import { hasReleased } from '../support/released.ts';
 
 test.runIf(hasReleased).each(['0.2.0', '0.5.0'] as const)('a node of %s answers each call', async (version) => {
@@ -29,22 +29,19 @@ test.runIf(hasReleased)('jobs whose responses are lost survive a change to a lea
   const { address } = cluster.node('n1');
   await using operator = await connect(address);
   await operator.admin.createTopic({ name: 'mails', streams: true });
-  // A stalled node counts as down, and a transfer to it is refused.
-  const lead = (node: string): Promise<boolean> =>
-    eventually(() => operator.admin.transferLeader('mails', 0, node).then(() => true), { what: `${node} to lead` });
-  await lead('n1');
+  await makeLeader(operator, 'mails', 0, 'n1');
   await using client = await connect(address);
   const mails = client.topic('mails', utf8);
   await mails.enqueue({ name: 'first', value: 'first' });
 
-  let transfer: Promise<boolean> | undefined;
+  let transfer: Promise<void> | undefined;
   let isLosing = true;
   const { append } = Connection.prototype;
   const spy = vi.spyOn(Connection.prototype, 'append').mockImplementation(function (this: Connection, ...call) {
     const [message, batch, handler] = call;
     const lose = async (): Promise<void> => {
       isLosing = false;
-      transfer ??= lead('n3');
+      transfer ??= makeLeader(operator, 'mails', 0, 'n3');
       await transfer;
       handler.onNack(new LogError('NOT_LEADER', undefined, { outcome: 'unknown' }));
     };

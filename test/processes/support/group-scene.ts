@@ -60,8 +60,8 @@ export class GroupScene implements AsyncDisposable {
   }
 
   /** Waits until the consumer has handled some of the latest records. */
-  async busy(run: ConsumerProcess, records: number = BUSY_RECORDS): Promise<void> {
-    const target = run.look().handled.length + records;
+  async busy(run: ConsumerProcess): Promise<void> {
+    const target = run.look().handled.length + BUSY_RECORDS;
     await eventually(() => run.look().handled.length >= target, { what: `a consumer of ${this.name} to work` });
   }
 
@@ -71,14 +71,15 @@ export class GroupScene implements AsyncDisposable {
    */
   async feed(run: ConsumerProcess, count: number): Promise<void> {
     const target = run.look().handled.length + BUSY_RECORDS;
-    await this.append(count);
-    const hasWorked = async (): Promise<boolean> => {
-      const handled = this.runs.reduce((sum, each) => sum + each.look().handled.length, 0);
-      if (run.handled.length >= target) return true;
-      if (handled >= this.appended.length) await this.append(BUSY_RECORDS);
-      return false;
-    };
-    await eventually(hasWorked, { what: `a consumer of ${this.name} to work` });
+    const isBusy = (): boolean => run.look().handled.length >= target;
+    const isDrained = (): boolean =>
+      new Set(this.runs.flatMap((each) => each.look().handled.map(({ record }) => record))).size >=
+      this.appended.length;
+    for (let more = count; ; more = BUSY_RECORDS) {
+      await this.append(more);
+      await eventually(() => isBusy() || isDrained(), { what: `a consumer of ${this.name} to work` });
+      if (isBusy()) return;
+    }
   }
 
   /** Waits until all positions are saved. A consumer whose short session has just ended cannot save when it stops. */

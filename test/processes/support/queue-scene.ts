@@ -6,7 +6,7 @@ import { HANG_MS } from '../../support/real-time.ts';
 import { type Fate, type Outcome, outcomeOf, type WorkerOptions, WorkerProcess } from './queue-workers.ts';
 import type { TestCluster } from './test-cluster.ts';
 
-/** How often busy() checks whether jobs are left. */
+/** How long busy() waits before it checks whether jobs are left. */
 const REFILL_MS = 1_000;
 
 export interface QueueReport extends Outcome {
@@ -76,7 +76,7 @@ export class QueueScene implements AsyncDisposable {
   disordered(): readonly string[] {
     const deliveries = this.runs
       .flatMap((run) => run.deliveries)
-      .filter(({ mayBeStale }) => !mayBeStale)
+      .filter((delivery) => !delivery.isLate)
       .sort((a, b) => a.atUs - b.atUs);
     const newest = new Map<string, number>();
     return deliveries.flatMap(({ record }) => {
@@ -97,17 +97,17 @@ export class QueueScene implements AsyncDisposable {
   /** Waits until the worker has begun some more jobs. If the others have finished them all, it appends more. */
   async busy(run: WorkerProcess, jobs = 50): Promise<void> {
     const target = run.look().deliveries.length + jobs;
-    const what = `a worker of ${this.name} to work`;
-    let checkedMs = performance.now();
-    const hasWorked = async (): Promise<boolean> => {
-      if (run.look().deliveries.length >= target) return true;
-      if (performance.now() - checkedMs < REFILL_MS) return false;
-      if (await this.isSettled()) await this.append(jobs * this.runs.length);
-      checkedMs = performance.now();
-      return false;
-    };
-    // It may just begin, on a busy machine.
-    await eventually(hasWorked, { what, timeoutMs: 40_000 });
+    const isBusy = (): boolean => run.look().deliveries.length >= target;
+    for (;;) {
+      const checkMs = performance.now() + REFILL_MS;
+      // It may just begin, on a busy machine.
+      await eventually(() => isBusy() || (performance.now() > checkMs && this.isSettled()), {
+        what: `a worker of ${this.name} to work`,
+        timeoutMs: 40_000,
+      });
+      if (isBusy()) return;
+      await this.append(jobs * this.runs.length);
+    }
   }
 
   /** Waits until each record is settled, and ends the workers. */

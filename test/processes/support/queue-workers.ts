@@ -23,10 +23,10 @@ interface Delivery {
   isAcked: boolean;
   /** The handler threw, or the worker lost the job or was killed before it was confirmed: others may get it. */
   mayRepeat: boolean;
-  /** The worker stalled before it was confirmed: others may have got it, even if a late settlement is accepted. */
-  mayHaveExpired: boolean;
-  /** The first one after a stall. Its lease may have been checked before the stall, so its time proves nothing. */
-  readonly mayBeStale: boolean;
+  /** The start of a stall during which its lease may have expired, even if a late settlement was accepted. */
+  stalledUs?: number;
+  /** The worker stalled between its check of the lease and the handler, so the time proves nothing. */
+  isLate?: boolean;
 }
 
 /** One run of a worker, from its start to its end. */
@@ -38,28 +38,33 @@ export class WorkerProcess extends JournaledProcess {
   failure: string | undefined;
   /** The latest one of each record. */
   readonly #latest = new Map<string, Delivery>();
-  #hasJustStalled = false;
+  readonly #holdUs: number;
 
   constructor(dir: string, name: string, options: WorkerOptions) {
     super('queue-worker.mjs', dir, name, { concurrency: 20, workMs: 0, ...options });
+    this.#holdUs = options.holdMs * 1_000;
   }
 
   protected override note(line: string): void {
     const [kind, what = '', atUs] = line.split(' ');
     if (kind === 'began') {
-      const flags = { isAcked: false, mayRepeat: false, mayHaveExpired: false, mayBeStale: this.#hasJustStalled };
-      const delivery = { record: what, atUs: Number(atUs), ...flags };
-      this.#hasJustStalled = false;
+      const delivery = { record: what, atUs: Number(atUs), isAcked: false, mayRepeat: false };
       this.deliveries.push(delivery);
       this.#latest.set(what, delivery);
     } else if (kind === 'acked') this.#latest.get(what)!.isAcked = true;
     else if (kind === 'ended') this.failure = what || undefined;
-    else if (kind === 'stalled') {
-      this.#hasJustStalled = true;
-      for (const delivery of this.deliveries) if (!delivery.isAcked) delivery.mayHaveExpired = true;
-    } else {
+    else if (kind === 'late') this.#latest.get(what)!.isLate = true;
+    else if (kind === 'stalled') this.#noteStall(Number(what));
+    else {
       this.#latest.get(what)!.mayRepeat = true;
       if (kind === 'lost') this.lost += 1;
+    }
+  }
+
+  /** A handler that returns notes no confirmation, so all jobs that began within one lease count as pending. */
+  #noteStall(fromUs: number): void {
+    for (const delivery of this.deliveries) {
+      if (!delivery.isAcked && delivery.atUs > fromUs - this.#holdUs) delivery.stalledUs ??= fromUs;
     }
   }
 
@@ -83,8 +88,8 @@ export interface Outcome {
   readonly lost: number;
 }
 
-function isExcused({ isAcked, mayRepeat, mayHaveExpired }: Delivery): boolean {
-  return mayHaveExpired || (mayRepeat && !isAcked);
+function mayFollow({ isAcked, mayRepeat, stalledUs }: Delivery, next: Delivery): boolean {
+  return (mayRepeat && !isAcked) || (stalledUs !== undefined && next.atUs > stalledUs);
 }
 
 /**
@@ -105,8 +110,8 @@ export function outcomeOf(
   const repeated: string[] = [];
   let excused = 0;
   for (const [record, times] of deliveries) {
-    const ordered = times.filter(({ mayBeStale }) => !mayBeStale).sort((a, b) => a.atUs - b.atUs);
-    if (ordered.slice(0, -1).every(isExcused)) excused += times.length - 1;
+    const ordered = times.filter(({ isLate }) => !isLate).sort((a, b) => a.atUs - b.atUs);
+    if (ordered.slice(1).every((next, at) => mayFollow(ordered[at]!, next))) excused += times.length - 1;
     else repeated.push(record);
   }
   const dead = new Map<string, number>();

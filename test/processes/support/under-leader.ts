@@ -1,6 +1,12 @@
 import type { Client } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
+/** Transfers the leadership of a partition. It retries, because a stalled node counts as down and is refused. */
+export async function makeLeader({ admin }: Client, topic: string, partition: number, node: string): Promise<void> {
+  const transfer = (): Promise<boolean> => admin.transferLeader(topic, partition, node).then(() => true);
+  await eventually(transfer, { what: `${node} to lead ${topic}` });
+}
+
 /**
  * Runs `scenario` while `node` leads partition 0 of a topic. A stall can start an election, so an attempt during which
  * the term changed is repeated, whether it passed or failed.
