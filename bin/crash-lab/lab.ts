@@ -317,7 +317,7 @@ async function tailOn({ node }: LabNode): Promise<number> {
 async function createTopic(servers: readonly string[], spec: TopicSpec): Promise<void> {
   const client = await connect(servers);
   try {
-    await client.admin.createTopic(spec);
+    await client.admin.ensureTopic(spec);
   } finally {
     await client.close();
   }
