@@ -30,9 +30,7 @@ test('nothing is repeated when all nodes are restarted in turn', { timeout: 120_
   const team = [scene.start({ sessionMs: 10_000 }), scene.start({ sessionMs: 10_000 })];
   await scene.divided(3, 3);
   for (const node of cluster.nodes) {
-    const working = scene.busy(team[0]!);
-    await scene.append(1_000);
-    await working;
+    await scene.feed(team[0]!, 1_000);
     await node.drain();
     await scene.append(1_000);
     node.start();

@@ -32,9 +32,7 @@ test('a consumer that was paused for longer than its session loses its partition
   await scene.feed(paused, 2_000);
   await whilePaused(paused, async () => {
     await eventually(() => other.look().partitions.size === 4, { what: 'the takeover' });
-    const takingOver = scene.busy(other);
-    await scene.append(1_000);
-    await takingOver;
+    await scene.feed(other, 1_000);
   });
   await scene.divided(2, 2);
   expect([paused.isFenced, other.isFenced]).toEqual([true, false]);

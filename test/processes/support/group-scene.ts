@@ -3,6 +3,7 @@ import { type Client, connect, utf8 } from '../../../src/client/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { HANG_MS } from '../../support/real-time.ts';
 import { type ConsumerOptions, ConsumerProcess, type Outcome, outcomeOf } from './group-consumers.ts';
+import { refillUntilBusy } from './refill.ts';
 import type { TestCluster } from './test-cluster.ts';
 import type { TestNode } from './test-node.ts';
 
@@ -33,7 +34,7 @@ export class GroupScene implements AsyncDisposable {
   /** @param name Of the topic, and of the group. */
   static async create(cluster: TestCluster, name: string, partitions: number): Promise<GroupScene> {
     const client = await connect(cluster.servers, { connectTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS });
-    await client.admin.createTopic({ name, partitions });
+    await client.admin.ensureTopic({ name, partitions });
     return new GroupScene(cluster, name, client);
   }
 
@@ -59,27 +60,17 @@ export class GroupScene implements AsyncDisposable {
     });
   }
 
-  /** Waits until the consumer has handled some of the latest records. */
-  async busy(run: ConsumerProcess): Promise<void> {
-    const target = run.look().handled.length + BUSY_RECORDS;
-    await eventually(() => run.look().handled.length >= target, { what: `a consumer of ${this.name} to work` });
-  }
-
-  /**
-   * Appends records, and waits until the consumer has handled some. If its session ends in a stall, the others may
-   * handle all of them, so more are appended whenever none is left.
-   */
+  /** Appends records, and waits until the consumer has handled some. */
   async feed(run: ConsumerProcess, count: number): Promise<void> {
     const target = run.look().handled.length + BUSY_RECORDS;
-    const isBusy = (): boolean => run.look().handled.length >= target;
-    const isDrained = (): boolean =>
-      new Set(this.runs.flatMap((each) => each.look().handled.map(({ record }) => record))).size >=
-      this.appended.length;
-    for (let more = count; ; more = BUSY_RECORDS) {
-      await this.append(more);
-      await eventually(() => isBusy() || isDrained(), { what: `a consumer of ${this.name} to work` });
-      if (isBusy()) return;
-    }
+    const handled = (): string[] => this.runs.flatMap((each) => each.look().handled.map(({ record }) => record));
+    await this.append(count);
+    await refillUntilBusy({
+      what: `a consumer of ${this.name} to work`,
+      isBusy: () => run.look().handled.length >= target,
+      isDrained: () => new Set(handled()).size >= this.appended.length,
+      refill: () => this.append(BUSY_RECORDS * this.runs.length),
+    });
   }
 
   /** Waits until all positions are saved. A consumer whose short session has just ended cannot save when it stops. */

@@ -4,10 +4,8 @@ import { DEAD_LETTER_HEADER, type DeadLetter } from '../../../src/protocol/index
 import { eventually } from '../../support/eventually.ts';
 import { HANG_MS } from '../../support/real-time.ts';
 import { type Fate, type Outcome, outcomeOf, type WorkerOptions, WorkerProcess } from './queue-workers.ts';
+import { refillUntilBusy } from './refill.ts';
 import type { TestCluster } from './test-cluster.ts';
-
-/** How long busy() waits before it checks whether jobs are left. */
-const REFILL_MS = 1_000;
 
 export interface QueueReport extends Outcome {
   /** Errors with which workers ended. */
@@ -43,7 +41,7 @@ export class QueueScene implements AsyncDisposable {
     keys?: number,
   ): Promise<QueueScene> {
     const client = await connect(cluster.servers, { connectTimeoutMs: HANG_MS, requestTimeoutMs: HANG_MS });
-    await client.admin.createTopic({ name, partitions });
+    await client.admin.ensureTopic({ name, partitions });
     const { holdMs = 3_000 } = spec;
     await client.admin.ensureQueue({ topic: name, name, holdMs, backoffMs: [20], maxDeliveries: 6, ...spec });
     return new QueueScene(cluster, name, client, holdMs, keys);
@@ -97,17 +95,12 @@ export class QueueScene implements AsyncDisposable {
   /** Waits until the worker has begun some more jobs. If the others have finished them all, it appends more. */
   async busy(run: WorkerProcess, jobs = 50): Promise<void> {
     const target = run.look().deliveries.length + jobs;
-    const isBusy = (): boolean => run.look().deliveries.length >= target;
-    for (;;) {
-      const checkMs = performance.now() + REFILL_MS;
-      // It may just begin, on a busy machine.
-      await eventually(() => isBusy() || (performance.now() > checkMs && this.isSettled()), {
-        what: `a worker of ${this.name} to work`,
-        timeoutMs: 40_000,
-      });
-      if (isBusy()) return;
-      await this.append(jobs * this.runs.length);
-    }
+    await refillUntilBusy({
+      what: `a worker of ${this.name} to work`,
+      isBusy: () => run.look().deliveries.length >= target,
+      isDrained: () => this.isSettled(),
+      refill: () => this.append(jobs * this.runs.length),
+    });
   }
 
   /** Waits until each record is settled, and ends the workers. */

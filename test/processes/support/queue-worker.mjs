@@ -4,7 +4,7 @@
  *
  *   began PARTITION/OFFSET MICROSECONDS    a handler has a job
  *   late PARTITION/OFFSET                  the process stalled just before that line
- *   acked PARTITION/OFFSET                 the cluster has confirmed the settlement
+ *   acked PARTITION/OFFSET MICROSECONDS    the cluster has confirmed the settlement
  *   threw PARTITION/OFFSET                 the handler throws: the job comes again, or goes to the dead letters
  *   lost PARTITION/OFFSET                  the worker was silent for too long, and another one gets the job
  *   stalled MICROSECONDS                   from then on, it stood still for so long that its leases may have expired
@@ -55,7 +55,7 @@ const worker = client
       if (job.value === 'return') return;
       await job.ack();
       noteStall();
-      note('acked', record);
+      note('acked', record, nowUs());
     },
     { concurrency },
   );

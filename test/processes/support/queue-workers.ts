@@ -25,7 +25,9 @@ interface Delivery {
   mayRepeat: boolean;
   /** The start of a stall during which its lease may have expired, even if a late settlement was accepted. */
   stalledUs?: number;
-  /** The worker stalled between its check of the lease and the handler, so the time proves nothing. */
+  /** One lease after its confirmation. By then, a worker that got it earlier has begun it or lost it. */
+  finalUs?: number;
+  /** The worker may have stalled between its check of the lease and the handler, so the time proves nothing. */
   isLate?: boolean;
 }
 
@@ -51,8 +53,9 @@ export class WorkerProcess extends JournaledProcess {
       const delivery = { record: what, atUs: Number(atUs), isAcked: false, mayRepeat: false };
       this.deliveries.push(delivery);
       this.#latest.set(what, delivery);
-    } else if (kind === 'acked') this.#latest.get(what)!.isAcked = true;
-    else if (kind === 'ended') this.failure = what || undefined;
+    } else if (kind === 'acked') {
+      Object.assign(this.#latest.get(what)!, { isAcked: true, finalUs: Number(atUs) + this.#holdUs });
+    } else if (kind === 'ended') this.failure = what || undefined;
     else if (kind === 'late') this.#latest.get(what)!.isLate = true;
     else if (kind === 'stalled') this.#noteStall(Number(what));
     else {
@@ -88,8 +91,9 @@ export interface Outcome {
   readonly lost: number;
 }
 
-function mayFollow({ isAcked, mayRepeat, stalledUs }: Delivery, next: Delivery): boolean {
-  return (mayRepeat && !isAcked) || (stalledUs !== undefined && next.atUs > stalledUs);
+function mayFollow(earlier: Delivery, { atUs }: Delivery): boolean {
+  const { isAcked, mayRepeat, stalledUs = Infinity, finalUs = Infinity } = earlier;
+  return (mayRepeat && !isAcked) || (stalledUs < atUs && atUs < finalUs);
 }
 
 /**
