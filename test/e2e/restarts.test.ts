@@ -116,7 +116,7 @@ function leaderOf(client: Client, topic: string): Promise<string> {
 
 test('rolling restart: appends continue, and no record is lost, duplicated or moved', async () => {
   const { cluster, client } = await started();
-  await client.admin.createTopic({ name: 't' });
+  await client.admin.ensureTopic({ name: 't' });
   const topic = client.topic('t', utf8);
   const history = new Recorder();
   const tail = tailing(topic, history);
@@ -151,7 +151,7 @@ test('rolling restart: appends continue, and no record is lost, duplicated or mo
 
 test('restart of all nodes: acknowledged records are there, and the same producer and consumer continue', async () => {
   const { cluster, client } = await started();
-  await client.admin.createTopic({ name: 't' });
+  await client.admin.ensureTopic({ name: 't' });
   const topic = client.topic('t', utf8);
   const tail = tailing(topic, new Recorder());
   const producer = topic.producer();
@@ -170,7 +170,7 @@ test('restart of all nodes: acknowledged records are there, and the same produce
 
 test('draining a node: producers and consumers use other nodes, without an error', async () => {
   const { cluster, client } = await started();
-  await client.admin.createTopic({ name: 't' });
+  await client.admin.ensureTopic({ name: 't' });
   const topic = client.topic('t', utf8);
   const history = new Recorder();
   const tail = tailing(topic, history);

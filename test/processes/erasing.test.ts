@@ -59,7 +59,7 @@ async function bytesLeave(): Promise<void> {
   await using cluster = await TestCluster.create({ nodes: 3, flags: [...FLAGS, ...SLOW] });
   const client = await connect(cluster.servers);
   try {
-    await client.admin.createTopic({ name: 'chats', streams: true });
+    await client.admin.ensureTopic({ name: 'chats', streams: true });
     await fill(client);
     // Only a small append goes through the journal.
     await client.topic('chats', utf8).stream('ann').append(SECRET);
@@ -108,7 +108,7 @@ test('a backup has the streams as they are: open, closed, trimmed, deleted and e
 
     // A topic that was switched: what only looks like the end of a stream must do so after the restore, too.
     const old = from.topic('old', utf8);
-    await from.admin.createTopic({ name: 'old' });
+    await from.admin.ensureTopic({ name: 'old' });
     await old.append({ key: 'open', value: 'one' });
     await old.append({ key: 'open', value: '', headers: { 'logdrive.stream': 'close' } });
     expect(await from.admin.ensureTopic({ name: 'old', streams: true })).toMatchObject({

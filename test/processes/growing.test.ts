@@ -23,7 +23,7 @@ test('three nodes become six under load: all get their share, no append fails, a
   await using client = await connect(cluster.servers, { requestTimeoutMs: HANG_MS });
   const { admin } = client;
   const run = (...words: string[]): ReturnType<typeof logdriveOk> => logdriveOk([...words, '-s', cluster.servers]);
-  await admin.createTopic({ name: 'orders', partitions: PARTITIONS });
+  await admin.ensureTopic({ name: 'orders', partitions: PARTITIONS });
   const topic = client.topic('orders', utf8);
   const producer = topic.producer();
   const acked: string[] = [];

@@ -7,7 +7,7 @@ import { TestCluster } from './support/test-cluster.ts';
 test('a node that restarts while a peer is down uses its journal', async () => {
   await using cluster = await TestCluster.create();
   await using client = await connect(cluster.node('n1').address);
-  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureTopic({ name: 'orders' });
   const node = cluster.node('n2');
   await cluster.node('n3').drain();
   await node.drain();

@@ -21,7 +21,7 @@ const PACKING = { LOGDRIVE_WAL__PACK_AFTER_MS: '0' };
 const LINES = Array.from({ length: 3_000 }, (_, n) => `line ${n}: ${'the same words again, '.repeat(12)}`);
 
 async function fill(client: Client, topic: string): Promise<void> {
-  await client.admin.createTopic({ name: topic });
+  await client.admin.ensureTopic({ name: topic });
   for (let at = 0; at < LINES.length; at += 100)
     await client.topic(topic, utf8).appendBatch(LINES.slice(at, at + 100).map((value) => ({ value })));
 }
@@ -119,7 +119,7 @@ test('a stream in packed segments is read, erased, and the rest is packed again'
   const flags = [...SMALL, '--wal-pack-after-ms', '0', '--streams-erase-ms', '1000'];
   await using cluster = await TestCluster.create({ isNear: true, nodes: 1, flags });
   await using client = await connect(cluster.servers);
-  await client.admin.createTopic({ name: 'chats', streams: true });
+  await client.admin.ensureTopic({ name: 'chats', streams: true });
   const stream = (name: string) => client.topic('chats', utf8).stream(name);
   const valuesOf = async (name: string): Promise<unknown[]> => {
     const values: unknown[] = [];

@@ -15,7 +15,7 @@ test.runIf(hasReleased)('a node of 0.3.0 holds back balancing, is removed the ol
     await using other = await connect(cluster.node(node).address, { discover: false });
     return (await other.admin.describeTopic('orders')).partitions.map(({ replicas }) => [...replicas]);
   };
-  await client.admin.createTopic({ name: 'orders', partitions: 4, replicas: 3 });
+  await client.admin.ensureTopic({ name: 'orders', partitions: 4, replicas: 3 });
   const orders = client.topic('orders', utf8);
   for (const partition of [0, 1, 2, 3]) await orders.append({ value: `to ${partition}`, partition });
   const refusal = { code: 'UNSUPPORTED', detail: expect.stringContaining('n3') };

@@ -27,7 +27,7 @@ test.runIf(hasReleased)(
       await eventually(async () => (await recordsOf(topic)).length >= count, { what: `the records of ${topic}` });
       return await recordsOf(topic);
     };
-    for (const name of TOPICS) await client.admin.createTopic({ name });
+    for (const name of TOPICS) await client.admin.ensureTopic({ name });
     for (const name of TOPICS) {
       for (const sender of [client, released]) {
         const topic = sender.topic(name, utf8);

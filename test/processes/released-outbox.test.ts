@@ -21,7 +21,7 @@ async function expectOrders(client: Client, expected: readonly string[]): Promis
 test.runIf(hasReleased)('an upgraded node knows the refs and open transactions of 0.3.0', async () => {
   await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.3.0' } });
   await using client = await connect(cluster.servers);
-  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureTopic({ name: 'orders' });
   expect(await (await prepare(client, 'checkout', 'a')).commit()).toBe('pending');
   const [repeat, open] = [await prepare(client, 'checkout', 'a'), await prepare(client, 'checkout', 'b')];
   await expectOrders(client, ['a']);
@@ -42,7 +42,7 @@ test.runIf(hasReleased)('transactions commit beside a node of 0.3.0, and while a
   await using cluster = await TestCluster.create({ released: { n3: '0.3.0' } });
   await using viaNew = await connect(cluster.node('n1').address, { discover: false });
   await using viaOld = await connect(cluster.node('n3').address, { discover: false });
-  await viaNew.admin.createTopic({ name: 'orders' });
+  await viaNew.admin.ensureTopic({ name: 'orders' });
   const refs: string[] = [];
   // The name of an outbox chooses its leader.
   const commitAll = async (round: string): Promise<void> => {
@@ -63,7 +63,7 @@ test.runIf(hasReleased)('transactions commit beside a node of 0.3.0, and while a
 test.runIf(hasReleased)('a leader of 0.3.0 continues what an upgraded one began, and hands it back', async () => {
   await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.3.0' } });
   await using client = await connect(cluster.servers);
-  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureTopic({ name: 'orders' });
   const node = cluster.node('n1');
   const restart = async (options?: { readonly executable: string }): Promise<void> => {
     await node.drain();

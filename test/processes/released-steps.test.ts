@@ -15,7 +15,7 @@ async function postponed({ admin }: Client): Promise<JobInfo[]> {
 test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and with a worker of 0.3.0', async () => {
   await using cluster = await TestCluster.create({ released: { n3: '0.3.0' } });
   await using client = await connect(cluster.node('n3').address, { discover: false });
-  await client.admin.createTopic({ name: 'orders', partitions: 3 });
+  await client.admin.ensureTopic({ name: 'orders', partitions: 3 });
   await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true });
   const orders = client.topic('orders', utf8);
   for (const [partition, node] of ['n1', 'n2', 'n3'].entries()) {
@@ -46,7 +46,7 @@ test.runIf(hasReleased)('jobs wait and continue through a node of 0.3.0, and wit
 test.runIf(hasReleased)('sleeps and timeouts work on a node of 0.3.0, which refuses a late answer', async () => {
   await using cluster = await TestCluster.create({ nodes: 1, released: { n1: '0.3.0' } });
   await using client = await connect(cluster.node('n1').address);
-  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureTopic({ name: 'orders' });
   await client.admin.ensureQueue({ topic: 'orders', name: 'ship', steps: true });
   const orders = client.topic('orders', utf8);
   await orders.append({ value: 'book' });

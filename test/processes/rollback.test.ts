@@ -22,7 +22,7 @@ test.runIf(hasReleased)('nodes can go back to 0.4.0 until `cluster upgrade`', as
   };
   await untilHeading(/feature level 10, seen by n\d$/);
   await using client = await connect(cluster.servers);
-  await client.admin.createTopic({ name: 'orders' });
+  await client.admin.ensureTopic({ name: 'orders' });
   const orders = client.topic('orders', utf8);
   await orders.append({ value: 'kept' });
 

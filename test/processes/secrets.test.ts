@@ -51,7 +51,7 @@ test('no secret and no record is in a log, a metric, an error or a report', asyn
     eventually(
       async () => {
         const result = await call(method, path, body);
-        return !/"(NOT_LEADER|NO_LEADER|CONNECTION|TIMEOUT)"/.test(result) && result;
+        return !result.includes('"retriable":true') && result;
       },
       { what: `${method} ${path}` },
     );

@@ -19,7 +19,7 @@ test.runIf(hasReleased)(
     await cluster.node('n3').drain();
     await cluster.start();
     await using client = await connect(cluster.node('n3').address, { discover: false });
-    await client.admin.createTopic({ name: 'orders' });
+    await client.admin.ensureTopic({ name: 'orders' });
     const node = cluster.node('n1');
     const { dataDir } = node;
     const values: string[] = [];

@@ -11,7 +11,7 @@ test.runIf(hasReleased).each(['0.2.0', '0.5.0'] as const)('a node of %s answers 
   await using cluster = await TestCluster.create({ nodes: 1, released: { n1: version } });
   await using client = await connect(cluster.nodes[0]!.address);
   const hasJobs = version === '0.5.0';
-  await client.admin.createTopic({ name: 'mails', ...(hasJobs && { streams: true }) });
+  await client.admin.ensureTopic({ name: 'mails', ...(hasJobs && { streams: true }) });
   const mails = client.topic('mails', utf8);
   const acks = await Promise.all([...'abc'].map((value) => mails.append({ value })));
   expect(acks.map(({ offset }) => offset)).toEqual([0, 1, 2]);
@@ -28,7 +28,7 @@ test.runIf(hasReleased)('jobs whose responses are lost survive a change to a lea
   await using cluster = await TestCluster.create({ released: { n3: '0.5.0' } });
   const { address } = cluster.node('n1');
   await using operator = await connect(address);
-  await operator.admin.createTopic({ name: 'mails', streams: true });
+  await operator.admin.ensureTopic({ name: 'mails', streams: true });
   await makeLeader(operator, 'mails', 0, 'n1');
   await using client = await connect(address);
   const mails = client.topic('mails', utf8);

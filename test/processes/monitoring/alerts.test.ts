@@ -68,7 +68,7 @@ describe.skipIf(!HAS_PROMETHEUS)('with Prometheus', { concurrent: true }, () => 
     await using cluster = await TestCluster.create({ nodes, flags: FLAGS });
     await using _scraping = await prometheus.scrape(job, cluster.servers.split(','));
     await using client = await connect(cluster.servers, { requestTimeoutMs: 60_000, connectTimeoutMs: 30_000 });
-    await client.admin.createTopic({ name: 'orders' });
+    await client.admin.ensureTopic({ name: 'orders' });
     await client.topic('orders', utf8).append({ value: 'first' });
     await untilSilent(job, cluster);
     await use({ cluster, client });
@@ -106,7 +106,7 @@ describe.skipIf(!HAS_PROMETHEUS)('with Prometheus', { concurrent: true }, () => 
     const alert = `ALERTS{job="${job}", scaled="yes", alertname="${MIRROR_ALERT}", alertstate="firing"}`;
     await using eu = await Region.start();
     await using us = await Region.start();
-    await eu.admin.createTopic({ name: 'orders' });
+    await eu.admin.ensureTopic({ name: 'orders' });
     let running: Mirror | undefined;
     const server = await serveLag('127.0.0.1:0', () => running?.lags);
     using _server = { [Symbol.dispose]: server.close };

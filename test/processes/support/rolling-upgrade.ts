@@ -95,7 +95,7 @@ export async function runRollingUpgrade(options: RollingUpgradeOptions): Promise
 
 export async function createTopic(servers: string): Promise<void> {
   const client = await today.connect(servers.split(','));
-  await client.admin.createTopic({ name: TOPIC, partitions: PARTITIONS });
+  await client.admin.ensureTopic({ name: TOPIC, partitions: PARTITIONS });
   await client.close();
 }
 

@@ -92,7 +92,7 @@ export const FAULTS: readonly Fault[] = [
     raises: ['LogdriveSchedulesLate', 'LogdriveRelayStopped', 'LogdriveNodeUnreachable'],
     mayRaise: [...NODE_LOSS, 'LogdriveJobsWait', 'LogdriveDeadLetters', 'LogdriveQueueStalled'],
     async cause({ cluster, client }) {
-      await client.admin.createTopic({ name: 'fragile', replicas: 1 });
+      await client.admin.ensureTopic({ name: 'fragile', replicas: 1 });
       await client.admin.ensureQueue({ topic: 'orders', name: 'mails', maxDeliveries: 1, deadLetters: 'fragile' });
       const replica = await cluster.leaderOf('fragile');
       // On a slow machine the first ones are due before the kill.
@@ -110,7 +110,7 @@ export const FAULTS: readonly Fault[] = [
     nodes: 3,
     raises: ['LogdriveElections'],
     mayRaise: [...NODE_LOSS, 'LogdriveNotReady'],
-    cause: ({ client }) => client.admin.createTopic({ name: 'busy', partitions: 12 }),
+    cause: ({ client }) => client.admin.ensureTopic({ name: 'busy', partitions: 12 }),
     async repeat({ cluster }) {
       const leader = await cluster.leaderOf('busy');
       leader.pause();
@@ -164,7 +164,7 @@ export const FAULTS: readonly Fault[] = [
     nodes: 1,
     raises: ['LogdriveLimitNear'],
     async cause({ cluster, client }) {
-      await client.admin.createTopic({ name: 'chats', streams: true });
+      await client.admin.ensureTopic({ name: 'chats', streams: true });
       const chats = client.topic('chats', utf8);
       for (let from = 0; from < 40_000; from += 1_000)
         await chats.appendBatch(Array.from({ length: 1_000 }, (_, at) => ({ key: `${from + at}`, value: '' })));
