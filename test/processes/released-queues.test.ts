@@ -12,7 +12,7 @@ test.runIf(hasReleased)('queues are changed, created again and redriven beside a
   const { admin } = client;
   const orders = client.topic('orders', utf8);
   const lead = (node: string): Promise<void> => makeLeader(client, 'orders', 0, node);
-  await admin.createTopic({ name: 'orders' });
+  await admin.ensureTopic({ name: 'orders' });
   await admin.ensureQueue({ topic: 'orders', name: 'mails' });
   const changed = await admin.setQueue('orders', 'mails', { expiresAfterMs: 3_600_000 });
   expect(changed.expiresAfterMs).toBe(3_600_000);

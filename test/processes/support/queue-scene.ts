@@ -79,9 +79,9 @@ export class QueueScene implements AsyncDisposable {
     const newest = new Map<string, number>();
     return deliveries.flatMap(({ record }) => {
       const [key, offset] = [this.#keyOfRecord.get(record)!, Number(record.split('/')[1])];
-      const isLate = offset < (newest.get(key) ?? 0);
+      const isDisordered = offset < (newest.get(key) ?? 0);
       newest.set(key, Math.max(offset, newest.get(key) ?? 0));
-      return isLate ? [record] : [];
+      return isDisordered ? [record] : [];
     });
   }
 

@@ -91,9 +91,15 @@ export interface Outcome {
   readonly lost: number;
 }
 
-function mayFollow(earlier: Delivery, { atUs }: Delivery): boolean {
-  const { isAcked, mayRepeat, stalledUs = Infinity, finalUs = Infinity } = earlier;
-  return (mayRepeat && !isAcked) || (stalledUs < atUs && atUs < finalUs);
+function mayFollow({ isAcked, mayRepeat, stalledUs = Infinity }: Delivery, next: Delivery): boolean {
+  return (mayRepeat && !isAcked) || next.atUs > stalledUs;
+}
+
+/** @param times The deliveries of one record. */
+function areExcused(times: readonly Delivery[]): boolean {
+  const ordered = times.filter(({ isLate }) => !isLate).sort((a, b) => a.atUs - b.atUs);
+  const finalUs = Math.min(...times.map((delivery) => delivery.finalUs ?? Infinity));
+  return ordered.every((next, at) => next.atUs < finalUs && (at === 0 || mayFollow(ordered[at - 1]!, next)));
 }
 
 /**
@@ -114,8 +120,7 @@ export function outcomeOf(
   const repeated: string[] = [];
   let excused = 0;
   for (const [record, times] of deliveries) {
-    const ordered = times.filter(({ isLate }) => !isLate).sort((a, b) => a.atUs - b.atUs);
-    if (ordered.slice(1).every((next, at) => mayFollow(ordered[at]!, next))) excused += times.length - 1;
+    if (areExcused(times)) excused += times.length - 1;
     else repeated.push(record);
   }
   const dead = new Map<string, number>();

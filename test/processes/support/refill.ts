@@ -2,7 +2,7 @@
 import { eventually } from '../../support/eventually.ts';
 
 /** How long a wait lasts before it checks whether records are left. */
-const REFILL_MS = 1_000;
+const DRAIN_CHECK_MS = 1_000;
 const REFILLS_MAX = 60;
 
 export interface Work {
@@ -14,7 +14,7 @@ export interface Work {
 
 export async function refillUntilBusy({ what, isBusy, isDrained, refill }: Work): Promise<void> {
   for (let refills = 0; ; refills++) {
-    const checkMs = performance.now() + REFILL_MS;
+    const checkMs = performance.now() + DRAIN_CHECK_MS;
     // The process may only be starting, on a busy machine.
     await eventually(() => isBusy() || (performance.now() > checkMs && isDrained()), { what, timeoutMs: 40_000 });
     if (isBusy()) return;
