@@ -52,6 +52,7 @@ import {
   type UserInfo,
   type Verdict,
 } from '../protocol/index.ts';
+import { highestLevelIn } from '../protocol/refusals.ts';
 import { requiringFractions, requiringNewFields, withNewFields } from './connection/new-fields.ts';
 import type { NodePool } from './connection/node-pool.ts';
 import { withOutcome } from './connection/operation.ts';
@@ -888,7 +889,13 @@ export class ClientAdmin implements Admin {
   }
 
   async upgradeCluster(options?: AdminCallOptions): Promise<void> {
-    await withNewFields({ level: FEATURE_LEVEL }, (fields) => this.#run('upgradeCluster', fields, options));
+    try {
+      await withNewFields({ level: FEATURE_LEVEL }, (fields) => this.#run('upgradeCluster', fields, options));
+    } catch (error) {
+      const level = highestLevelIn(error);
+      if (level === undefined) throw error;
+      await this.#run('upgradeCluster', { level }, options);
+    }
   }
 
   async emptyNode(id: string, options?: AdminCallOptions): Promise<void> {

@@ -18,3 +18,9 @@ export function isTooOld({ code, message, details }: LogError): boolean {
   if (details.obstacle !== undefined) return details.obstacle !== 'unreachable';
   return message.includes('upgrade first') || !message.includes('cannot be reached');
 }
+
+/** The highest feature level of a node that has refused an upgrade beyond it. Undefined for any other error. */
+export function highestLevelIn(error: unknown): number | undefined {
+  const level = LogError.is(error) && /^This release supports feature levels up to (\d+)/.exec(error.message)?.[1];
+  return level ? Number(level) : undefined;
+}

@@ -6,7 +6,7 @@
 
 import { createHash } from 'node:crypto';
 import type { BrokerOptions } from '../../src/api/index.ts';
-import { FEATURE_LEVEL } from '../../src/protocol/index.ts';
+import { RELOCATION_LEVEL } from '../../src/protocol/feature-level.ts';
 import { Prng } from '../raft/support/prng.ts';
 import type { SimTopic } from './clients/client-world.ts';
 import { IN_PROCESS, type InProcessKind, LATER_IN_PROCESS } from './clients/in-process.ts';
@@ -194,7 +194,8 @@ export class Plan {
     this.paceMs = Math.max(paceMs, (this.slowDisks?.flushMs ?? 0) / 2);
     this.clusterSeed = random.below(2 ** 31);
     const levelNeeds = this.workloads.map(({ workload }) => workload);
-    this.levels = planLevels(namedStream(seed, 'levels'), nodeIds, levelNeeds, without);
+    const levelStreams = { random: namedStream(seed, 'levels'), recent: namedStream(seed, 'recent-level') };
+    this.levels = planLevels(levelStreams, nodeIds, levelNeeds, without);
     const growth = namedStream(seed, 'single-founder');
     // The other kinds of levels need several founders.
     const mayGrow = this.levels.kinds.every((kind) => kind === 'upgrade') && !without.includes('single-founder');
@@ -223,7 +224,7 @@ export class Plan {
       latencyMs: random.pick([0.3, 1, 5]),
       flushMs: random.pick([0.3, 2, 8]),
     };
-    const mayTrim = this.coordinated.includes('streams') && this.levels.initialLevel === FEATURE_LEVEL;
+    const mayTrim = this.coordinated.includes('streams') && this.levels.initialLevel >= RELOCATION_LEVEL;
     this.trimsDeleted = mayTrim && new Prng(seed * 64 + 52).chance(0.4) && !without.includes('trim-deleted');
     const mayHaveOrdinary = this.workloads.some(({ workload }) => workload.name === 'named-jobs');
     this.#hasOrdinaryRecords =

@@ -1,5 +1,5 @@
 /** What a seed decides about the feature level of its cluster. */
-import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
+import { FEATURE_LEVEL, OPTIONS_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import type { Workload } from '../workloads/workload.ts';
 
@@ -17,8 +17,9 @@ export interface LevelPlan {
   readonly random: Prng;
 }
 
+/** `recent` decides whether a cluster whose workloads need level 12 starts there, or at the newest level. */
 export function planLevels(
-  random: Prng,
+  { random, recent }: Readonly<Record<'random' | 'recent', Prng>>,
   nodeIds: readonly string[],
   workloads: readonly Pick<Workload, 'levelMin' | 'preparedLevel'>[],
   without: readonly string[],
@@ -26,7 +27,9 @@ export function planLevels(
   const [isUpgraded, isHeld, isInterrupted] = LEVEL_KINDS.map((kind) => random.chance(0.35) && !without.includes(kind));
   const [earlier, holder] = [random.pick(EARLIER_LEVELS), random.pick(nodeIds)];
   const needed = workloads.map(({ levelMin = 0, preparedLevel = 0 }) => Math.max(levelMin, isHeld ? preparedLevel : 0));
-  const initialLevel = isUpgraded ? Math.max(earlier, ...needed) : FEATURE_LEVEL;
+  const lowest = Math.max(earlier, ...needed);
+  const mayStartLow = lowest < OPTIONS_LEVEL || (!isHeld && recent.chance(0.5));
+  const initialLevel = isUpgraded && mayStartLow ? lowest : FEATURE_LEVEL;
   const isOn = {
     upgrade: initialLevel < FEATURE_LEVEL,
     'held-level': initialLevel < FEATURE_LEVEL && isHeld,
