@@ -21,7 +21,7 @@ import { expectJob, jobSourceOf } from './job-ids.ts';
 import { jobIdIn } from './job-names.ts';
 import { inTime, jobRecordOf, keyField, placedJob, recordInLetter } from './job-records.ts';
 import { readTimeline } from './job-timeline.ts';
-import { storedOptionsOf } from './leader/named-records.ts';
+import { storedOptionsOf } from './leader/options/named-records.ts';
 import { expectQueue } from './settings.ts';
 
 export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>): Promise<JobDetails> {

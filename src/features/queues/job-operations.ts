@@ -28,7 +28,7 @@ import { canonicalJobId, expectJob } from './job-ids.ts';
 import { findJobsNamed, jobIdIn, jobNameIn } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
 import { ANSWERED_BY_HEADER, recordsIn } from './job-timeline.ts';
-import { checkAgeFilter, hasAgeFilter } from './leader/job-changes.ts';
+import { checkAgeFilter, hasAgeFilter } from './leader/jobs/job-changes.ts';
 import { isPaged, listPage } from './pages/list.ts';
 import { expectQueue } from './settings.ts';
 

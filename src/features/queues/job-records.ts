@@ -19,7 +19,7 @@ import type { QueueContext } from './context.ts';
 import { recordIn } from './dead-letters/index.ts';
 import { withoutCause } from './history/entries.ts';
 import { jobIdAt } from './job-ids.ts';
-import { storedOptionsOf } from './leader/named-records.ts';
+import { storedOptionsOf } from './leader/options/named-records.ts';
 
 const VALUE_BYTES_MAX = 64 * 1024;
 /** Limit for the key of a record, and for the name and the value of each header. */

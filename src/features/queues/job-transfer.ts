@@ -26,7 +26,7 @@ import type { PartitionExportedJob } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { admittedResult, checkProgress } from './history/entries.ts';
 import { keyHashOf } from './key-hash.ts';
-import { hasOptionState } from './leader/option-export.ts';
+import { hasOptionState } from './leader/export/option-export.ts';
 import { CRASHES_MAX, type DeadLetterRef, ERROR_CHARS_MAX, FORGIVEN_MAX, ROW_JOBS_MAX } from './machine/index.ts';
 import { raiseOptionsLevel } from './partition-transfer.ts';
 import { expectQueue } from './settings.ts';

@@ -3,7 +3,7 @@ import type { ExportContext } from '../../../bin/state/feature-state.ts';
 import type { StateItem } from '../../../bin/state/index.ts';
 import { exportQueues } from '../../../bin/state/queue-export.ts';
 import { queuesIn } from '../../../bin/state/queue-items.ts';
-import { exportPage } from '../../../src/features/queues/leader/job-export.ts';
+import { exportPage } from '../../../src/features/queues/leader/export/job-export.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 
 test('the gaps of a blocked key take little room in backups and mirrors, and all return', {

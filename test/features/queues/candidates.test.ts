@@ -1,7 +1,7 @@
 // @module-tag slow
 
 import { expect, test } from 'vitest';
-import { Candidates } from '../../../src/features/queues/leader/candidates.ts';
+import { Candidates } from '../../../src/features/queues/leader/dispatch/candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import { eventually } from '../../support/eventually.ts';
 

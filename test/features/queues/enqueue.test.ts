@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { type Job, Reject, utf8 } from '../../../src/client/index.ts';
-import { Admission } from '../../../src/features/queues/leader/admission.ts';
+import { JobAdmission } from '../../../src/features/queues/leader/options/job-admission.ts';
 import { Partition } from '../../../src/partition/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import {
@@ -291,7 +291,7 @@ test('a list cannot write the history of a job through a name', async () => {
 
 test('a full table refuses only new names of the new form', async () => {
   const { mails, post } = await setUp({ streams: true, listen: true });
-  const spy = vi.spyOn(Admission.prototype, 'namesMax', 'get').mockReturnValue(2);
+  const spy = vi.spyOn(JobAdmission.prototype, 'namesMax', 'get').mockReturnValue(2);
   onTestFinished(() => spy.mockRestore());
   const send = (...names: string[]) => post('/jobs', { jobs: names.map((name) => ({ name, key: 'ann', value })) });
   expect(await send('a', 'b', 'c')).toMatchObject({ code: 'OVERLOADED' });
@@ -423,7 +423,7 @@ describe('an outbox', () => {
   test('appends nothing before the log of the partition says that jobs must be admitted', async () => {
     const { mails, outbox, stored } = await setUp();
     const prepared = await outbox.prepare({ topic: mails, value, afterMs: DAY_MS });
-    const spy = vi.spyOn(Admission.prototype, 'switchOn').mockRejectedValue(new LogError('NOT_LEADER'));
+    const spy = vi.spyOn(JobAdmission.prototype, 'switchOn').mockRejectedValue(new LogError('NOT_LEADER'));
     onTestFinished(() => spy.mockRestore());
     expect([await prepared.commit(), await stored()]).toEqual(['pending', 0]);
     spy.mockRestore();

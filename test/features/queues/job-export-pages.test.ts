@@ -1,6 +1,6 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { exportPage } from '../../../src/features/queues/leader/job-export.ts';
+import { exportPage } from '../../../src/features/queues/leader/export/job-export.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import { RESPONSE_HEADER_BYTES_MAX } from '../../../src/protocol/index.ts';
 

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LeaderRequests } from '../../../src/broker/leader-requests.ts';
-import { changeJobs } from '../../../src/features/queues/leader/job-changes.ts';
+import { changeJobs } from '../../../src/features/queues/leader/jobs/job-changes.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import {
   type JobList,

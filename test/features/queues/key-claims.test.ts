@@ -1,7 +1,7 @@
 /** The claims of a leader whose catalog lacks a growth. redrive-after-growth.test.ts has those of whole clusters. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import { KeyClaims } from '../../../src/features/queues/leader/key-claims.ts';
+import { KeyClaims } from '../../../src/features/queues/leader/keys/key-claims.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/index.ts';
 
 test('a redriven job is claimed from the partitions that the catalog has once it has caught up', async () => {

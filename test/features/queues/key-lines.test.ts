@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { KeyLines } from '../../../src/features/queues/leader/key-lines.ts';
+import { KeyLines } from '../../../src/features/queues/leader/keys/key-lines.ts';
 
 test('a line yields its jobs oldest first, and is not sorted again for each job that joins it', () => {
   const JOBS = 1_009;

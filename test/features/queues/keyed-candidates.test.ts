@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import type { KeyRules } from '../../../src/features/queues/leader/key-rules.ts';
-import { KeyedCandidates, type KeyedParts } from '../../../src/features/queues/leader/keyed-candidates.ts';
+import type { KeyRules } from '../../../src/features/queues/leader/keys/key-rules.ts';
+import { KeyedCandidates, type KeyedParts } from '../../../src/features/queues/leader/keys/keyed-candidates.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import type { WantedRange } from '../../../src/features/queues/machine/types.ts';
 import {

@@ -2,7 +2,7 @@
 /** Work queues that dispatch records by key. */
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ReadScheduler } from '../../../src/api/index.ts';
-import { RangeReader } from '../../../src/features/queues/leader/range-reader.ts';
+import { RangeReader } from '../../../src/features/queues/leader/dispatch/range-reader.ts';
 import { crc32cPortable, encodeRecordBatch, type JobSettlement, MARKER_HEADER } from '../../../src/protocol/index.ts';
 import { takeJobs } from '../../../src/server/http/take.ts';
 import { TakeLatencies } from '../../../src/server/http/take-latencies.ts';

@@ -3,8 +3,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { keyHashOf } from '../../../src/features/queues/key-hash.ts';
-import type { KeyRules } from '../../../src/features/queues/leader/key-rules.ts';
-import { KeyedCandidates, type KeyedParts } from '../../../src/features/queues/leader/keyed-candidates.ts';
+import type { KeyRules } from '../../../src/features/queues/leader/keys/key-rules.ts';
+import { KeyedCandidates, type KeyedParts } from '../../../src/features/queues/leader/keys/keyed-candidates.ts';
 import { QUEUE_LIMITS } from '../../../src/features/queues/leader/limits.ts';
 import { Queue, type WantedRange } from '../../../src/features/queues/machine/index.ts';
 import { crc32cPortable, encodeRecordBatch, patchBatch } from '../../../src/protocol/index.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PoisonJobs } from '../../../src/features/queues/leader/poison-jobs.ts';
+import { PoisonJobs } from '../../../src/features/queues/leader/dispatch/poison-jobs.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 
 const [A, B, C] = ['a', 'b', 'c'];

@@ -1,6 +1,6 @@
 /** Work queues through the operations of the broker, on simulated nodes. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { RangeReader } from '../../../src/features/queues/leader/range-reader.ts';
+import { RangeReader } from '../../../src/features/queues/leader/dispatch/range-reader.ts';
 import { QUEUE_OPEN_MAX, QUEUES_PER_TOPIC_MAX, WORKER_JOBS_MAX } from '../../../src/protocol/index.ts';
 import { append, failure, THREE, valuesOn } from '../../broker/support/clients.ts';
 import { crashAll } from '../../broker/support/endings.ts';

@@ -1,6 +1,6 @@
 /** Records are copied out of the log for the workers. */
 import { expect, test } from 'vitest';
-import { RangeReader } from '../../../src/features/queues/leader/range-reader.ts';
+import { RangeReader } from '../../../src/features/queues/leader/dispatch/range-reader.ts';
 import type { TopicLog } from '../../../src/node/index.ts';
 import { crc32c } from '../../../src/partition/index.ts';
 import { decodeRecords, encodeRecordBatch, patchBatch } from '../../../src/protocol/index.ts';

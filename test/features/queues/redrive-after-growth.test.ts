@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Topics } from '../../../src/broker/topics.ts';
 import { utf8 } from '../../../src/client/index.ts';
-import { Dispatcher } from '../../../src/features/queues/leader/dispatcher.ts';
+import { Dispatcher } from '../../../src/features/queues/leader/dispatch/dispatcher.ts';
 import { PartitionLeader } from '../../../src/features/queues/leader/partition-leader.ts';
 import { QueueLog } from '../../../src/features/queues/leader/queue-log.ts';
 import { LogError } from '../../../src/protocol/index.ts';

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { RoundAdmission } from '../../../src/features/queues/leader/round-admission.ts';
+import { RoundAdmission } from '../../../src/features/queues/leader/options/round-admission.ts';
 import type { AdmittedJob } from '../../../src/features/queues/machine/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { batchOf } from '../../partition/support/entries.ts';

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { REQUEST_MS } from '../../../src/broker/leader-requests.ts';
 import { awaitedIn } from '../../../src/features/queues/intents.ts';
 import { JobsLevel } from '../../../src/features/queues/jobs-level.ts';
-import { AnswerWatcher } from '../../../src/features/queues/leader/answer-watcher.ts';
+import { AnswerWatcher } from '../../../src/features/queues/leader/workers/answer-watcher.ts';
 import { Queue } from '../../../src/features/queues/machine/queue.ts';
 import {
   type JobList,

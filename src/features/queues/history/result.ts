@@ -12,7 +12,7 @@ import { readDeadLetter } from '../dead-letters/index.ts';
 import { expectJob } from '../job-ids.ts';
 import { findJobNamed, jobNamed, jobNameIn } from '../job-names.ts';
 import { inTime } from '../job-records.ts';
-import { cursorOf, endsWait } from '../leader/job-waiters.ts';
+import { cursorOf, endsWait } from '../leader/jobs/job-waiters.ts';
 import { ERROR_CHARS_MAX } from '../machine/index.ts';
 import { expectQueue } from '../settings.ts';
 import { outputOf } from './entries.ts';

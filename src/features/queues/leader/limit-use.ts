@@ -2,7 +2,7 @@
 import { largestOf, reportLimit } from '../../../base/shares.ts';
 import { QUEUES_PER_TOPIC_MAX } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
-import type { Dispatcher } from './dispatcher.ts';
+import type { Dispatcher } from './dispatch/dispatcher.ts';
 import { SHARED_LIMITS } from './limits.ts';
 import type { PartitionLeader } from './partition-leader.ts';
 

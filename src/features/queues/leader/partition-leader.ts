@@ -29,24 +29,24 @@ import {
 } from '../machine/index.ts';
 import { deadIn } from '../pages/intervals.ts';
 import { queueIn } from '../settings.ts';
-import { Admission } from './admission.ts';
 import { adoptLetters } from './adoption.ts';
 import { batchingLog } from './batching-log.ts';
-import { Carrier } from './carrier.ts';
+import { Carrier } from './carrying/carrier.ts';
 import { CatalogCheck } from './catalog-check.ts';
-import { Enqueuer } from './enqueuer.ts';
-import { ExportViews, type QueueView } from './export-views.ts';
-import { applyMarks, changeJobs, hasAgeFilter } from './job-changes.ts';
-import { exportPage, importCommand, importOutcomes } from './job-export.ts';
-import { offsetOfPlace, rankedJobs } from './job-ranks.ts';
-import { stateOf } from './job-state.ts';
-import { endsWait } from './job-waiters.ts';
-import { describe, describeFinished, inspect, type JobsView, jobsOf, type WorkerWait } from './jobs.ts';
-import type { KeyRules } from './key-rules.ts';
-import { importOptionState, withOptionState } from './option-export.ts';
+import { ExportViews, type QueueView } from './export/export-views.ts';
+import { exportPage, importCommand, importOutcomes } from './export/job-export.ts';
+import { importOptionState, withOptionState } from './export/option-export.ts';
+import { applyMarks, changeJobs, hasAgeFilter } from './jobs/job-changes.ts';
+import { offsetOfPlace, rankedJobs } from './jobs/job-ranks.ts';
+import { stateOf } from './jobs/job-state.ts';
+import { endsWait } from './jobs/job-waiters.ts';
+import { describe, describeFinished, inspect, type JobsView, jobsOf, type WorkerWait } from './jobs/jobs.ts';
+import type { KeyRules } from './keys/key-rules.ts';
+import { Enqueuer } from './options/enqueuer.ts';
+import { JobAdmission } from './options/job-admission.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand, levelCommand } from './queue-log.ts';
-import { keepRedrivenNames, replacedWhileDead } from './redriven-names.ts';
+import { keepRedrivenNames, replacedWhileDead } from './stream-names/redriven-names.ts';
 
 /** How long the creation of a queue waits here for its start, before the caller retries. */
 const START_MS = 100;
@@ -56,7 +56,7 @@ export class PartitionLeader implements Leader {
   readonly machine: QueueMachine;
   readonly log: TopicLog;
   readonly carrier: Carrier;
-  readonly admission: Admission;
+  readonly admission: JobAdmission;
   readonly enqueuer: Enqueuer;
   readonly #context: QueueContext;
   readonly #queues = new Map<string, QueueLeader>();
@@ -87,7 +87,7 @@ export class PartitionLeader implements Leader {
     this.log = batchingLog(log, env.timers);
     const restartQueues = (): Promise<unknown> =>
       Promise.all([...this.#queues.keys()].map((name) => this.#restart(name)));
-    this.admission = new Admission(context, { groupId, machine, log: this.log, unbatched: log, restartQueues });
+    this.admission = new JobAdmission(context, { groupId, machine, log: this.log, unbatched: log, restartQueues });
     this.carrier = new Carrier(context, {
       groupId,
       machine,

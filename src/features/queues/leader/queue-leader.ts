@@ -35,22 +35,28 @@ import { isSlowRate, SlotAllocator, type Slots } from '../rate.ts';
 import { SlowSlots } from '../slow-slots.ts';
 import { StallTimer } from '../stalls.ts';
 import { deleteIfUnused } from './across-partitions.ts';
-import { AnswerWatcher } from './answer-watcher.ts';
-import { DelayGuard } from './delay-guard.ts';
-import { type Dispatched, Dispatcher, NOTHING, type Poll } from './dispatcher.ts';
+import { DelayGuard } from './dispatch/delay-guard.ts';
+import { type Dispatched, Dispatcher, NOTHING, type Poll } from './dispatch/dispatcher.ts';
 import { Expiry } from './expiry.ts';
 import { HistoryWriter } from './history-writer.ts';
-import { JobReports } from './job-reports.ts';
-import { hasActiveJobs, type JobTally, type QueueMoment, tallyOf } from './job-state.ts';
-import { JobWaiters } from './job-waiters.ts';
-import type { KeyRules } from './key-rules.ts';
-import { Leases, type Renewal } from './leases.ts';
-import { hasCutNames, withAllNames } from './long-waits.ts';
+import { hasActiveJobs, type JobTally, type QueueMoment, tallyOf } from './jobs/job-state.ts';
+import { JobWaiters } from './jobs/job-waiters.ts';
+import { oldestAgeMs } from './jobs/oldest-job.ts';
+import type { KeyRules } from './keys/key-rules.ts';
 import { Meter } from './meter.ts';
-import { oldestAgeMs } from './oldest-job.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
-import { adjustCommand, notCompleted, SETTLEMENT_LABELS, type SettleCommand, settleCommands } from './settlements.ts';
-import { droppedJobs, revokedJobs, type Worker } from './worker.ts';
+import { AnswerWatcher } from './workers/answer-watcher.ts';
+import { JobReports } from './workers/job-reports.ts';
+import { Leases, type Renewal } from './workers/leases.ts';
+import { hasCutNames, withAllNames } from './workers/long-waits.ts';
+import {
+  adjustCommand,
+  notCompleted,
+  SETTLEMENT_LABELS,
+  type SettleCommand,
+  settleCommands,
+} from './workers/settlements.ts';
+import { droppedJobs, revokedJobs, type Worker } from './workers/worker.ts';
 
 export interface TakeAnswer extends Dispatched {
   /** Whether the worker may prefetch for whole round trips. */

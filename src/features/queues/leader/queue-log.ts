@@ -9,8 +9,8 @@ import { LogError } from '../../../protocol/index.ts';
 import { encodeQueueCommand, type Queue, type QueueCommand, type QueueOutcome, type Queues } from '../machine/index.ts';
 import { isSlowRate } from '../rate.ts';
 import { queueIn } from '../settings.ts';
-import type { Admission } from './admission.ts';
-import type { KeyRules } from './key-rules.ts';
+import type { KeyRules } from './keys/key-rules.ts';
+import type { JobAdmission } from './options/job-admission.ts';
 
 /** The commands that can add to the history. */
 const SETTLING: readonly QueueCommand['kind'][] = ['settle', 'skip', 'drop', 'cancel'];
@@ -23,7 +23,7 @@ export interface QueuePartition {
   /** Undefined if records are dispatched in log order, whatever their keys. */
   readonly rules: KeyRules | undefined;
   readonly machine: Queues;
-  readonly admission: Admission;
+  readonly admission: JobAdmission;
   readonly log: TopicLog;
 }
 

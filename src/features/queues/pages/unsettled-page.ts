@@ -19,7 +19,7 @@ import { readCarried } from '../carried-jobs.ts';
 import type { QueueContext } from '../context.ts';
 import { recordIn } from '../dead-letters/index.ts';
 import { placedJob } from '../job-records.ts';
-import { placeKeyOf } from '../leader/job-ranks.ts';
+import { placeKeyOf } from '../leader/jobs/job-ranks.ts';
 import type { DeadLetterRef } from '../machine/index.ts';
 import { type ListSource, mergedRows, type Place, type Placed } from './merge.ts';
 import { type FoundRecord, invalidCursor, Page, type PageRequest, unlessTransient } from './page.ts';

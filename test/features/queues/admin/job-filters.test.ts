@@ -1,6 +1,6 @@
 /** The filters of dropJobs and redriveQueue in each job state, on simulated nodes. */
 import { afterEach, expect, test } from 'vitest';
-import { changeJobs } from '../../../../src/features/queues/leader/job-changes.ts';
+import { changeJobs } from '../../../../src/features/queues/leader/jobs/job-changes.ts';
 import { Queue } from '../../../../src/features/queues/machine/queue.ts';
 import type { JobInfo, JobList } from '../../../../src/protocol/index.ts';
 import { crashAll } from '../../../broker/support/endings.ts';

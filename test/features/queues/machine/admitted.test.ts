@@ -7,7 +7,7 @@ import {
   exportPages,
   importHeadCommand,
   importPagesCommands,
-} from '../../../../src/features/queues/leader/admitted-export.ts';
+} from '../../../../src/features/queues/leader/export/admitted-export.ts';
 import {
   type AdmittedJob,
   encodeQueueCommand,

@@ -1,6 +1,6 @@
 /** The state machine of work queues. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { dueJobsOf, hasActiveJobs } from '../../../../src/features/queues/leader/job-state.ts';
+import { dueJobsOf, hasActiveJobs } from '../../../../src/features/queues/leader/jobs/job-state.ts';
 import { encodeQueueCommand } from '../../../../src/features/queues/machine/commands.ts';
 import { JobTable } from '../../../../src/features/queues/machine/job-table.ts';
 import { type OffsetRange, offsetsOf } from '../../../../src/features/queues/machine/offset-set.ts';

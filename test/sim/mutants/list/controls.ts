@@ -45,7 +45,7 @@ export const CONTROL_MUTANTS: readonly Mutant[] = [
     mistake: 'A new leader does not know when a key with a slow rate last started a job.',
     edits: [
       {
-        file: `${QUEUES}/leader/keyed-candidates.ts`,
+        file: `${QUEUES}/leader/keys/keyed-candidates.ts`,
         from: 'this.#parts.queue()?.pace.startOf(keyHash)',
         to: 'undefined',
       },

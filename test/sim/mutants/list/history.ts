@@ -71,7 +71,11 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     id: 'drops-not-exported',
     mistake: 'A backup or mirror does not carry which jobs were dropped.',
     edits: [
-      { file: 'src/features/queues/leader/job-export.ts', from: '...(dropped.length > 0 && { dropped }),', to: '' },
+      {
+        file: 'src/features/queues/leader/export/job-export.ts',
+        from: '...(dropped.length > 0 && { dropped }),',
+        to: '',
+      },
     ],
     regions: ['job-history'],
   },
@@ -79,7 +83,11 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     id: 'pending-history-not-exported',
     mistake: 'An export neither waits for pending history nor carries it.',
     edits: [
-      { file: 'src/features/queues/leader/job-export.ts', from: '...(finished.length > 0 && { finished }),', to: '' },
+      {
+        file: 'src/features/queues/leader/export/job-export.ts',
+        from: '...(finished.length > 0 && { finished }),',
+        to: '',
+      },
     ],
     regions: ['job-history'],
   },

@@ -1,7 +1,7 @@
 /** Mistakes in steps, schedules and the administration of queues. An earlier release had each of them. */
 import type { Mutant } from '../mutant.ts';
 
-const JOB_CHANGES = 'src/features/queues/leader/job-changes.ts';
+const JOB_CHANGES = 'src/features/queues/leader/jobs/job-changes.ts';
 const SCHEDULE_STATE = 'src/protocol/schedule/state.ts';
 
 export const JOB_MUTANTS: readonly Mutant[] = [
@@ -93,7 +93,7 @@ export const JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'A job that waits for an answer runs again each hour.',
     edits: [
       {
-        file: 'src/features/queues/leader/settlements.ts',
+        file: 'src/features/queues/leader/workers/settlements.ts',
         from: 'isUntilAnswered === true ? deadlineMs : dueMs',
         to: 'dueMs',
       },

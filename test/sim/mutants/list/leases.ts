@@ -1,7 +1,7 @@
 /** Mistakes in the leases of workers, their budgets, and the rates of their queues. */
 import type { Mutant } from '../mutant.ts';
 
-const LEASES = 'src/features/queues/leader/leases.ts';
+const LEASES = 'src/features/queues/leader/workers/leases.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
 const CLIENT = 'src/client/queue/partition-jobs.ts';
 
@@ -9,7 +9,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     id: 'lease-before-its-record',
     mistake: 'A lease that joins the round of an append also covers the next offset, which has no record yet.',
-    edits: [{ file: 'src/features/queues/leader/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
+    edits: [{ file: 'src/features/queues/leader/dispatch/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
   },
   {
     id: 'deferred-ack-not-stored',

@@ -1,9 +1,9 @@
 /** Mistakes in named and delayed jobs, and in the concurrency of a queue. */
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
-const MARKED = 'src/features/queues/leader/marked-jobs.ts';
-const OCCUPIED = 'src/features/queues/leader/occupied-stream.ts';
-const DISPATCHER = 'src/features/queues/leader/dispatcher.ts';
+const MARKED = 'src/features/queues/leader/stream-names/marked-jobs.ts';
+const OCCUPIED = 'src/features/queues/leader/stream-names/occupied-stream.ts';
+const DISPATCHER = 'src/features/queues/leader/dispatch/dispatcher.ts';
 
 export const NAME_MUTANTS: readonly Mutant[] = [
   {

@@ -2,7 +2,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const QUEUES = 'src/features/queues';
-const KEYED = `${QUEUES}/leader/keyed-candidates.ts`;
+const KEYED = `${QUEUES}/leader/keys/keyed-candidates.ts`;
 
 export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   {
@@ -15,7 +15,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'A redriven job whose record was erased is skipped, although its dead letter has the record.',
     edits: [
       {
-        file: `${QUEUES}/leader/range-reader.ts`,
+        file: `${QUEUES}/leader/dispatch/range-reader.ts`,
         from: 'this.#copies.isOpen(offset)',
         to: 'offset < this.#reads.earliest && this.#copies.isOpen(offset)',
       },
@@ -30,7 +30,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     id: 'job-id-in-headers',
     mistake: 'A redriven job has its id in a header, which its handler forwards to other jobs.',
     edits: [
-      { file: `${QUEUES}/leader/letter-copies.ts`, from: 'key !== ORIGIN_HEADER || !hasOwnId', to: 'true' },
+      { file: `${QUEUES}/leader/dispatch/letter-copies.ts`, from: 'key !== ORIGIN_HEADER || !hasOwnId', to: 'true' },
       { file: 'src/client/queue/client-job.ts', from: 'producerHeaders(record.headers)', to: 'record.headers' },
     ],
   },
@@ -39,7 +39,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
     mistake: 'The order barrier of an added partition is not stored, and blocks all keys.',
     edits: [
       {
-        file: `${QUEUES}/leader/order-barrier.ts`,
+        file: `${QUEUES}/leader/keys/order-barrier.ts`,
         from: 'this.#context.host.catalog.level >= BARRIER_LEVEL',
         to: 'false',
       },
@@ -53,7 +53,7 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'growth-without-cut',
     mistake: 'A key that moves between existing partitions overtakes its older jobs.',
-    edits: [{ file: `${QUEUES}/leader/order-cuts.ts`, from: 'count % partitions.length === 0', to: 'true' }],
+    edits: [{ file: `${QUEUES}/leader/keys/order-cuts.ts`, from: 'count % partitions.length === 0', to: 'true' }],
   },
   {
     id: 'postponed-keys-fill-index',
@@ -63,12 +63,16 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'blocked-key-fills-read-ahead',
     mistake: 'The backlog of one key fills the read-ahead and its reserve.',
-    edits: [{ file: `${QUEUES}/leader/passed-keys.ts`, from: 'sizeOf(key) < this.#share;', to: 'this.#share > 0;' }],
+    edits: [
+      { file: `${QUEUES}/leader/keys/passed-keys.ts`, from: 'sizeOf(key) < this.#share;', to: 'this.#share > 0;' },
+    ],
   },
   {
     id: 'busy-key-fills-open-jobs',
     mistake: 'No key gets the reserve, so the running jobs of one key stop all others.',
-    edits: [{ file: `${QUEUES}/leader/open-shares.ts`, from: '+ key.chosen < this.#share', to: '+ key.chosen < 0' }],
+    edits: [
+      { file: `${QUEUES}/leader/keys/open-shares.ts`, from: '+ key.chosen < this.#share', to: '+ key.chosen < 0' },
+    ],
   },
   {
     id: 'deleted-queue-forgets-letter-topic',
@@ -83,6 +87,8 @@ export const OPEN_JOB_MUTANTS: readonly Mutant[] = [
   {
     id: 'held-job-names-no-blocker',
     mistake: 'A job that a rule of its key holds back claims to wait for a worker.',
-    edits: [{ file: `${QUEUES}/leader/dispatcher.ts`, from: 'this.candidates.blockOf(offset, state) ??', to: '' }],
+    edits: [
+      { file: `${QUEUES}/leader/dispatch/dispatcher.ts`, from: 'this.candidates.blockOf(offset, state) ??', to: '' },
+    ],
   },
 ];

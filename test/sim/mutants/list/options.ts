@@ -36,12 +36,12 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'names-unlimited',
     mistake: 'A full table of names accepts further ones.',
-    edits: [{ file: `${LEADER}/name-check.ts`, from: 'added.size >= room', to: 'false' }],
+    edits: [{ file: `${LEADER}/options/name-check.ts`, from: 'added.size >= room', to: 'false' }],
   },
   {
     id: 'size-limit-carries-nothing',
     mistake: 'A size limit removes waiting jobs, although their copies fit.',
-    edits: [{ file: `${LEADER}/carrier.ts`, from: 'return room >= 0;', to: 'return false;' }],
+    edits: [{ file: `${LEADER}/carrying/carrier.ts`, from: 'return room >= 0;', to: 'return false;' }],
   },
   {
     id: 'replaced-job-kept',
@@ -52,20 +52,26 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     id: 'priority-ends-delay',
     mistake: 'A job with a priority loses its delay.',
     edits: [
-      { file: `${LEADER}/scanned-jobs.ts`, from: 'dueMs > appendTimeMs ?', to: 'dueMs > appendTimeMs && !priority ?' },
+      {
+        file: `${LEADER}/options/scanned-jobs.ts`,
+        from: 'dueMs > appendTimeMs ?',
+        to: 'dueMs > appendTimeMs && !priority ?',
+      },
     ],
   },
   {
     id: 'priorities-reversed',
     mistake: 'Among the jobs with a priority, the lowest starts first.',
-    edits: [{ file: `${LEADER}/priority-lanes.ts`, from: 'b.priority - a.priority', to: 'a.priority - b.priority' }],
+    edits: [
+      { file: `${LEADER}/dispatch/priority-lanes.ts`, from: 'b.priority - a.priority', to: 'a.priority - b.priority' },
+    ],
   },
   {
     id: 'job-policy-ignored',
     mistake: 'A job gets the deliveries and the backoff of its queue instead of its own.',
     edits: [
       {
-        file: `${LEADER}/retry-policy.ts`,
+        file: `${LEADER}/workers/retry-policy.ts`,
         from: 'if (options === undefined) return settings;',
         to: 'return settings;',
       },
@@ -81,7 +87,7 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     mistake: 'In an ordered queue, a delayed or prioritized job starts while its key is busy.',
     edits: [
       {
-        file: `${LEADER}/keyed-candidates.ts`,
+        file: `${LEADER}/keys/keyed-candidates.ts`,
         from: 'if (this.#blockerOfNew(key, offset, this.#parts.queue()!) !== undefined) return false;',
         to: '',
       },
@@ -112,13 +118,17 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'reminder-blocks-key',
     mistake: 'For a new leader, a job that has never been due holds its key.',
-    edits: [{ file: `${LEADER}/inherited-jobs.ts`, from: 'if (grant !== queue?.id) this', to: 'this' }],
+    edits: [{ file: `${LEADER}/keys/inherited-jobs.ts`, from: 'if (grant !== queue?.id) this', to: 'this' }],
   },
   {
     id: 'redriven-job-claims-nothing',
     mistake: 'A redriven job starts while its key is running in an added partition.',
     edits: [
-      { file: `${LEADER}/redriven-jobs.ts`, from: 'this.#parts.claims?.coversRedriven(offset) !== true', to: 'true' },
+      {
+        file: `${LEADER}/keys/redriven-jobs.ts`,
+        from: 'this.#parts.claims?.coversRedriven(offset) !== true',
+        to: 'true',
+      },
     ],
   },
   {
@@ -126,7 +136,7 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     mistake: 'A parcel with one waiting job keeps all later segments.',
     edits: [
       {
-        file: `${LEADER}/carrier.ts`,
+        file: `${LEADER}/carrying/carrier.ts`,
         from: 'await this.#repack(topic, end, (parcel) => this.#neededIn(parcel));',
         to: '',
       },
@@ -142,7 +152,9 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
   {
     id: 'parked-job-forgotten',
     mistake: 'A new leader does not know the jobs that were carried from behind a sleeping job.',
-    edits: [{ file: `${LEADER}/inherited-jobs.ts`, from: 'this.#parts.onParked({ offset, keyHash })', to: 'continue' }],
+    edits: [
+      { file: `${LEADER}/keys/inherited-jobs.ts`, from: 'this.#parts.onParked({ offset, keyHash })', to: 'continue' },
+    ],
   },
   {
     id: 'parcels-not-imported',

@@ -5,9 +5,9 @@ import { LEASE_MUTANTS } from './leases.ts';
 
 const QUEUE = 'src/features/queues/machine/queue.ts';
 const LEADER = 'src/features/queues/leader/queue-leader.ts';
-const WORKER = 'src/features/queues/leader/worker.ts';
-const KEYED = 'src/features/queues/leader/keyed-candidates.ts';
-const INHERITED = 'src/features/queues/leader/inherited-jobs.ts';
+const WORKER = 'src/features/queues/leader/workers/worker.ts';
+const KEYED = 'src/features/queues/leader/keys/keyed-candidates.ts';
+const INHERITED = 'src/features/queues/leader/keys/inherited-jobs.ts';
 const PRIORITIES = 'src/client/queue/prioritized-jobs.ts';
 const SENDER = 'src/broker/delivery.ts';
 

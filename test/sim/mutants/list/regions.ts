@@ -169,7 +169,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     mistake: 'An import leaves out the jobs that live on only in their dead letters.',
     edits: [
       {
-        file: 'src/features/queues/leader/job-export.ts',
+        file: 'src/features/queues/leader/export/job-export.ts',
         from: 'offset >= earliest || copy !== undefined ||',
         to: 'offset >= earliest ||',
       },

@@ -13,7 +13,9 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     id: 'lost-job-prefetched',
     mistake: 'A job that has lost a lease is prefetched, so the death of that worker costs it a delivery.',
     test: 'test/features/queues/prefetching.test.ts',
-    edits: [{ file: 'src/features/queues/leader/dispatcher.ts', from: '(record?.losses ?? 0) === 0 && ', to: '' }],
+    edits: [
+      { file: 'src/features/queues/leader/dispatch/dispatcher.ts', from: '(record?.losses ?? 0) === 0 && ', to: '' },
+    ],
   },
   {
     id: 'prefetching-resumes-early',

@@ -18,7 +18,11 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
     id: 'deadline-ignored-by-leader',
     mistake: 'A job that sleeps stays postponed after its deadline.',
     edits: [
-      { file: 'src/features/queues/leader/settlements.ts', from: '(timeoutMs ?? TIME_MS_MAX)', to: 'TIME_MS_MAX' },
+      {
+        file: 'src/features/queues/leader/workers/settlements.ts',
+        from: '(timeoutMs ?? TIME_MS_MAX)',
+        to: 'TIME_MS_MAX',
+      },
     ],
   },
 ];

@@ -1,0 +1,285 @@
+/**
+ * The due jobs that do not wait in log order, in one lane per priority. A lane is served only if no job of a higher one
+ * may start. Within a lane, keys take turns, and the jobs of a key keep the order in which they became due.
+ *
+ * A job first arrives in its lane, and is filed under its key later, a limited number at a time. While a lane may have
+ * an unfiled job that could start, the next job is unknown, and lower lanes wait.
+ */
+import { type Due, DueQueue } from '../../../../base/due-queue.ts';
+import { Fifo } from '../../../../base/fifo.ts';
+
+export interface LaneParts {
+  /** The hash of the key that the job takes turns under. Jobs without a key, or without key rules, have 0. */
+  keyOf(offset: number): number;
+  /** Whether the other jobs of its key wait until the job is settled. */
+  holdsKey(offset: number): boolean;
+  /** Whether the job still waits in this lane. A job may be in the lanes more than once. */
+  isCurrent(offset: number, priority: number): boolean;
+  /** Whether the rules of its key let the job start. Once they may, wake() must be called. */
+  mayStart(offset: number, keyHash: number): boolean;
+}
+
+/** A job that next() has found. */
+export interface LaneJob {
+  readonly offset: number;
+  readonly priority: number;
+  /** Removes the job, and ends the turn of its key. Nothing may change in between. */
+  take(): void;
+}
+
+/** How many jobs are filed, and how many outdated jobs and blocked keys are passed over, per call of file(). */
+const FILED_AT_ONCE = 2_000;
+const PASSED_AT_ONCE = 5_000;
+/** No more jobs are filed while this many keys wait for their turn in a lane. */
+const TURNS_MAX = 100_000;
+
+/** The filed jobs of one key in one lane. */
+class KeyJobs {
+  readonly keyHash: number;
+  size = 0;
+  /** Whether the key is in the turns of its lane. */
+  isQueued = false;
+  /** The jobs that go first: those that hold the key, and then those that were put back, each in log order. */
+  #front: DueQueue<Due> | undefined;
+  readonly #others = new Fifo<number>();
+
+  constructor(keyHash: number) {
+    this.keyHash = keyHash;
+  }
+
+  get first(): number | undefined {
+    return this.#front?.first?.order ?? this.#others.peek();
+  }
+
+  push(offset: number, holdsKey: boolean, isPutBack: boolean): void {
+    this.size += 1;
+    if (holdsKey || isPutBack) {
+      this.#front ??= new DueQueue();
+      this.#front.push({ dueMs: holdsKey ? 0 : 1, order: offset });
+    } else this.#others.push(offset);
+  }
+
+  shift(): void {
+    this.size -= 1;
+    if (this.#front?.first === undefined) this.#others.shift();
+    else this.#front.pop();
+  }
+}
+
+class Lane {
+  readonly priority: number;
+  /** Jobs that are not due yet. `order` is their offset. */
+  readonly delayed = new DueQueue<Due>();
+  /** Unfiled jobs that have had their turn in vain: they were left out of a response, returned or lost. */
+  readonly putBack = new Fifo<number>();
+  /** The other unfiled jobs. */
+  readonly arrived = new Fifo<number>();
+  readonly byKey = new Map<number, KeyJobs>();
+  filed = 0;
+  /** One extra turn for each job that was put back. They precede the regular turns. */
+  readonly owed = new Fifo<KeyJobs>();
+  /** The keys that may have a job to start, in round-robin order. */
+  readonly turns = new Fifo<KeyJobs>();
+
+  constructor(priority: number) {
+    this.priority = priority;
+  }
+
+  hasUnfiled(nowMs: number): boolean {
+    return this.putBack.length + this.arrived.length > 0 || this.hasBecomeDue(nowMs);
+  }
+
+  hasBecomeDue(nowMs: number): boolean {
+    return (this.delayed.first?.dueMs ?? Number.POSITIVE_INFINITY) <= nowMs;
+  }
+
+  get isFull(): boolean {
+    return this.turns.length >= TURNS_MAX;
+  }
+
+  enqueue(jobs: KeyJobs | undefined): void {
+    if (jobs === undefined || jobs.isQueued || jobs.size === 0) return;
+    jobs.isQueued = true;
+    this.turns.push(jobs);
+  }
+
+  /** The key whose turn it is. */
+  get current(): KeyJobs | undefined {
+    return this.owed.peek() ?? this.turns.peek();
+  }
+
+  /** Ends the current turn. The key gets no further one until it is enqueued again. */
+  endTurn(): void {
+    if (this.owed.shift() === undefined) this.turns.shift()!.isQueued = false;
+  }
+
+  removeFirst(jobs: KeyJobs): void {
+    jobs.shift();
+    this.filed -= 1;
+    if (jobs.size === 0) this.byKey.delete(jobs.keyHash);
+  }
+}
+
+export class PriorityLanes {
+  readonly #parts: LaneParts;
+  /** Highest priority first. */
+  #lanes: readonly Lane[] = [];
+  #passesLeft = PASSED_AT_ONCE;
+  /** The time of the last call of file(). Jobs that became due later are not looked for. */
+  #filedMs = 0;
+
+  constructor(parts: LaneParts) {
+    this.#parts = parts;
+  }
+
+  /** Whether no job was ever added, as in most queues. */
+  get isUnused(): boolean {
+    return this.#lanes.length === 0;
+  }
+
+  /** Adds a job that is due behind the others of its priority. */
+  add(offset: number, priority: number): void {
+    this.#laneOf(priority).arrived.push(offset);
+  }
+
+  addDelayed(offset: number, priority: number, dueMs: number): void {
+    this.#laneOf(priority).delayed.push({ dueMs, order: offset });
+  }
+
+  /** Adds a job that has had its turn in vain, in front of the others of its priority. */
+  putBack(offset: number, priority: number): void {
+    this.#laneOf(priority).putBack.push(offset);
+  }
+
+  /** The earliest due time of a delayed job, or Infinity. */
+  get nextDueMs(): number {
+    return Math.min(...this.#lanes.map(({ delayed }) => delayed.first?.dueMs ?? Number.POSITIVE_INFINITY));
+  }
+
+  /** An estimate of how many jobs could start. @param perKey How many jobs of a key may run at a time. */
+  count(perKey: number): number {
+    let count = 0;
+    for (const { putBack, arrived, byKey, filed, owed, turns } of this.#lanes) {
+      const ofKeys = (owed.length + turns.length) * perKey + (byKey.get(0)?.size ?? 0);
+      count += putBack.length + arrived.length + Math.min(filed, ofKeys);
+    }
+    return count;
+  }
+
+  /** Files some of the due jobs, highest priority first. */
+  file(nowMs: number): void {
+    this.#filedMs = nowMs;
+    this.#passesLeft = PASSED_AT_ONCE;
+    let left = FILED_AT_ONCE;
+    for (const lane of this.#lanes) {
+      for (; left > 0 && lane.putBack.length > 0; left -= 1) lane.owed.push(this.#file(lane, lane.putBack, true));
+      for (; left > 0 && lane.hasBecomeDue(nowMs); left -= 1) {
+        lane.arrived.push(lane.delayed.first!.order);
+        lane.delayed.pop();
+        if (!lane.isFull) this.#file(lane, lane.arrived, false);
+      }
+      for (; left > 0 && lane.arrived.length > 0 && !lane.isFull; left -= 1) this.#file(lane, lane.arrived, false);
+      if (lane.hasUnfiled(nowMs)) return;
+    }
+  }
+
+  /** Whether file() has left work that another call would do. */
+  get isFiling(): boolean {
+    const lane = this.#lanes.find((each) => each.hasUnfiled(this.#filedMs));
+    return lane !== undefined && !lane.isFull;
+  }
+
+  #file(lane: Lane, unfiled: Fifo<number>, isPutBack: boolean): KeyJobs {
+    const offset = unfiled.shift()!;
+    const keyHash = this.#parts.keyOf(offset);
+    const jobs = lane.byKey.get(keyHash) ?? new KeyJobs(keyHash);
+    lane.byKey.set(keyHash, jobs);
+    jobs.push(offset, this.#parts.holdsKey(offset), isPutBack);
+    lane.filed += 1;
+    lane.enqueue(jobs);
+    return jobs;
+  }
+
+  /** Finds the job that is to start next, among those with at least this priority. */
+  next(priorityMin: number): LaneJob | 'unknown' | undefined {
+    for (const lane of this.#lanes) {
+      if (lane.priority < priorityMin) break;
+      if (lane.putBack.length > 0) return 'unknown';
+      for (let jobs = lane.current; jobs !== undefined; jobs = lane.current) {
+        const found = jobs.size === 0 ? undefined : this.#startable(jobs.keyHash, lane.priority);
+        if (found !== undefined) return found === 'unknown' ? found : jobOf(found, lane);
+        if (this.#passesLeft === 0) return 'unknown';
+        this.#passesLeft -= 1;
+        lane.endTurn();
+      }
+      if (lane.hasUnfiled(this.#filedMs)) return 'unknown';
+    }
+    return undefined;
+  }
+
+  /** Gives a key a turn again, because one of its jobs may be able to start. */
+  wake(keyHash: number): void {
+    for (const lane of this.#lanes) lane.enqueue(lane.byKey.get(keyHash));
+  }
+
+  /** The keys that have filed jobs. */
+  *keyHashes(): Generator<number> {
+    for (const { byKey } of this.#lanes) yield* byKey.keys();
+  }
+
+  /** Whether a job of the key with at least this priority may start. If so, other jobs must leave it the key's slot. */
+  claims(keyHash: number, priorityMin: number): boolean {
+    const isClaimed = keyHash !== 0 && this.#startable(keyHash, priorityMin) !== undefined;
+    if (isClaimed) this.wake(keyHash);
+    return isClaimed;
+  }
+
+  /** The first filed job of each lane of a key, highest priority first. Some may be outdated. */
+  firstOf(keyHash: number): readonly number[] {
+    return this.#lanes.flatMap(({ byKey }) => byKey.get(keyHash)?.first ?? []);
+  }
+
+  /** The highest lane in which the first job of a key may start. Outdated jobs are removed on the way. */
+  #startable(keyHash: number, priorityMin: number): Place | 'unknown' | undefined {
+    for (const lane of this.#lanes) {
+      if (lane.priority < priorityMin) break;
+      const jobs = lane.byKey.get(keyHash);
+      if (jobs === undefined) continue;
+      while (jobs.size > 0) {
+        if (this.#passesLeft === 0) return 'unknown';
+        if (this.#parts.isCurrent(jobs.first!, lane.priority)) break;
+        this.#passesLeft -= 1;
+        lane.removeFirst(jobs);
+      }
+      if (jobs.size > 0 && this.#parts.mayStart(jobs.first!, keyHash)) return { lane, jobs };
+    }
+    return undefined;
+  }
+
+  #laneOf(priority: number): Lane {
+    let lane = this.#lanes.find((each) => each.priority === priority);
+    if (lane === undefined) {
+      lane = new Lane(priority);
+      this.#lanes = [...this.#lanes, lane].sort((a, b) => b.priority - a.priority);
+    }
+    return lane;
+  }
+}
+
+interface Place {
+  readonly lane: Lane;
+  readonly jobs: KeyJobs;
+}
+
+/** @param turn The lane in which the key has the turn. It is lower if the key was not woken in time. */
+function jobOf({ lane, jobs }: Place, turn: Lane): LaneJob {
+  return {
+    offset: jobs.first!,
+    priority: lane.priority,
+    take() {
+      lane.removeFirst(jobs);
+      if (lane === turn) lane.endTurn();
+      lane.enqueue(jobs);
+    },
+  };
+}
