@@ -233,7 +233,7 @@ function mergeKindOf(topic: TopicInfo, { record, options }: JobRecord): MergeKin
   const job = { key: record.key, ...options };
   if (!isReleasedForm(topic, job)) return isNameKey(topic, job) ? undefined : 'job-options';
   if (options.name === undefined) return 'plain-jobs';
-  return options.replace === true ? undefined : 'released-names';
+  return options.replace === true ? undefined : 'stream-names';
 }
 
 /**

@@ -321,6 +321,12 @@ describe('layering', () => {
     expect(fromBase).toEqual(new Set(['src/base/byte-fields.ts', 'src/base/chunks.ts']));
   });
 
+  test('the stream names of queues are imported only through their index.ts', () => {
+    const folder = 'src/features/queues/leader/stream-names/';
+    const imports = sources.filter(({ path }) => !path.startsWith(folder)).flatMap((file) => file.imports);
+    expect(new Set(imports.filter((path) => path.startsWith(folder)))).toEqual(new Set([`${folder}index.ts`]));
+  });
+
   test('in the server only the composition root knows storage', () => {
     const others = sources.filter(
       (file) => file.path.startsWith('src/server/') && file.imports.includes('storage/index.ts'),

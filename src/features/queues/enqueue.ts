@@ -54,7 +54,7 @@ export async function enqueue(context: QueueContext, request: AppendRequest, app
   const { name, replace } = jobs[0]!.options;
   const isChecked = forms.includes('options');
   const ifVersion = isChecked || name === undefined || replace === true ? undefined : 'new';
-  // Only the leader knows whether a released name is in the table of names too. This node's catalog may lag.
+  // Only the leader knows whether a stream name is in the table of names too. This node's catalog may lag.
   const jobOrigin = isChecked || name !== undefined ? origin : undefined;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const batch = encodeRecordBatch(records, { nowMs, crc32c, isStored: true });
@@ -98,7 +98,7 @@ function expectShape({ job, isJobList, ifVersion, mirrorEpoch, isAnywhere }: App
   throw new LogError('INVALID', what);
 }
 
-/** @throws LogError INVALID unless no job has a released name, or each needs a new stream of its own. */
+/** @throws LogError INVALID unless no job has a stream name, or each needs a new stream of its own. */
 function expectOneCondition(jobs: readonly NewJob[], forms: readonly JobForm[]): void {
   const released = jobs.filter(({ options }, at) => forms[at] === 'released' && options.name !== undefined);
   const unique = new Set(released.flatMap(({ options }) => (options.replace === true ? [] : options.name)));

@@ -41,7 +41,7 @@ function stallAdmission(): () => void {
   return () => spy.mockRestore();
 }
 
-test('a released name that waits since before the first option collides with the new form', async () => {
+test('a stream name that waits since before the first option collides with the new form', async () => {
   const { mails, runAll } = await setUp();
   const { id } = await mails.enqueue({ name, value: 'old' }, { afterMs: DAY_MS });
   expect(await mails.enqueue({ name, value: 'duplicate', keepNameMs: 1 })).toEqual({ id, isNew: false });
@@ -49,7 +49,7 @@ test('a released name that waits since before the first option collides with the
   expect(await runAll()).toEqual(['new']);
 });
 
-test('deleting a stream frees the released name at once, and no name of the new form', async () => {
+test('deleting a stream frees the stream name at once, and no name of the new form', async () => {
   const { mails, runAll } = await setUp();
   await mails.enqueue({ name: 'other', value: 'kept', keepNameMs: 1, afterMs: DAY_MS });
   await mails.append({ key: 'other', value: 'deleted' });
@@ -86,7 +86,7 @@ test.each([
   expect((await runAll()).toSorted()).toEqual(['new ada', 'new bob', 'old eve', 'plain']);
 });
 
-test('a redrive drops a dead job with a released name after its replacement has completed', async () => {
+test('a redrive drops a dead job with a stream name after its replacement has completed', async () => {
   const { broker, admin, mails } = await setUp();
   const ran: string[] = [];
   mails.queue('send').work(
@@ -260,7 +260,7 @@ test.each([
   expect([isNew, await runAll()]).toEqual([replace, [expected]]);
 });
 
-/** A job with a released name dies, by default before the first option. */
+/** A job with a stream name dies, by default before the first option. */
 async function withDeadJob(isAdmitted = false) {
   const made = await setUp();
   const { broker, admin, mails } = made;

@@ -251,7 +251,7 @@ describe('a topic with streams', () => {
     expect(ran.toSorted()).toEqual(['a', 'b', 'c']);
   });
 
-  test('lets a released name collide with the same name in the new form', async () => {
+  test('lets a stream name collide with the same name in the new form', async () => {
     const { mails } = await setUp({ streams: true });
     const { id } = await mails.enqueue({ name, value, keepNameMs: 0 });
     expect(await mails.enqueue({ name, value })).toEqual({ id, isNew: false });
@@ -301,7 +301,7 @@ test('a full table refuses only new names of the new form', async () => {
   expect(await mails.enqueue([{ name, value }, { value }])).toHaveLength(2);
 });
 
-test('a released name finds the result of a job that has outlived its record', async () => {
+test('a stream name finds the result of a job that has outlived its record', async () => {
   const { broker, admin, mails, work } = await setUp({ streams: true, queue: { history: true } });
   await admin.setRetention('mails', { maxAgeMs: 7 * DAY_MS });
   work(() => 'sent');

@@ -46,7 +46,7 @@ import { Enqueuer } from './options/enqueuer.ts';
 import { JobAdmission } from './options/job-admission.ts';
 import { QueueLeader } from './queue-leader.ts';
 import { configureCommand, levelCommand } from './queue-log.ts';
-import { keepRedrivenNames, replacedWhileDead } from './stream-names/redriven-names.ts';
+import { hasPredecessor, keepRedrivenNames, replacedWhileDead } from './stream-names/index.ts';
 
 /** How long the creation of a queue waits here for its start, before the caller retries. */
 const START_MS = 100;
@@ -87,7 +87,14 @@ export class PartitionLeader implements Leader {
     this.log = batchingLog(log, env.timers);
     const restartQueues = (): Promise<unknown> =>
       Promise.all([...this.#queues.keys()].map((name) => this.#restart(name)));
-    this.admission = new JobAdmission(context, { groupId, machine, log: this.log, unbatched: log, restartQueues });
+    this.admission = new JobAdmission(context, {
+      groupId,
+      machine,
+      log: this.log,
+      unbatched: log,
+      hasPredecessor,
+      restartQueues,
+    });
     this.carrier = new Carrier(context, {
       groupId,
       machine,

@@ -50,7 +50,7 @@ export type AdmissionCommand =
   /** Admits jobs to all queues. The first one switches admission on at the offset `before`, and has no jobs. */
   | ({ readonly kind: 'admit' } & ScannedJobs)
   /**
-   * Admits jobs to a queue that was opened after their first admission. Its redriven jobs with released names get a
+   * Admits jobs to a queue that was opened after their first admission. Its redriven jobs with stream names get a
    * row if they have none. The name is needed too, because queues that version 0.5.0 has opened may share an id.
    */
   | ({ readonly kind: 'readmit'; readonly queueId: number; readonly queueName: string } & ScannedJobs)

@@ -4,7 +4,7 @@
  */
 import { readBatchHeader } from '../../../../protocol/index.ts';
 import type { QueueLog, QueuePartition } from '../queue-log.ts';
-import type { MarkedJobs } from '../stream-names/marked-jobs.ts';
+import type { MarkedJobs } from '../stream-names/index.ts';
 
 /** How long a request waits for the scanner, which continues afterward. */
 const WAIT_MS = 500;

@@ -38,7 +38,7 @@ import { keyedRecordsOf } from '../keys/record-keys.ts';
 import type { Claim } from '../keys/waiting-keys.ts';
 import { limitsOf, type QueueLimits, type SharedLimit } from '../limits.ts';
 import type { QueueLog, QueuePartition } from '../queue-log.ts';
-import { MarkedJobs } from '../stream-names/marked-jobs.ts';
+import { MarkedJobs } from '../stream-names/index.ts';
 import { exhaustionOf, isAtMostOnce, isLastChance, policyOf } from '../workers/retry-policy.ts';
 import type { Worker } from '../workers/worker.ts';
 import { AdmissionGate } from './admission-gate.ts';

@@ -38,8 +38,7 @@ import { jobIdAt } from '../../job-ids.ts';
 import { nameTaken } from '../../job-names.ts';
 import { type Duplicate, encodeQueueCommand, isRedriven } from '../../machine/index.ts';
 import { FenceTimer } from '../../name-fence.ts';
-import { appendUnlessTaken } from '../stream-names/occupied-stream.ts';
-import { restoreRedrivenHolders } from '../stream-names/redriven-names.ts';
+import { appendUnlessTaken, restoreRedrivenHolders } from '../stream-names/index.ts';
 import { withoutLateReplacements } from './late-replacements.ts';
 import { NameCheck } from './name-check.ts';
 import { type NamedRecord, type NamesLeader, namedRecordOf } from './named-records.ts';
@@ -93,7 +92,7 @@ export class Enqueuer {
       options.push(isReleased ? releasedOptionsIn(record) : optionsIn(record, known.name, crc32c));
     }
     // A released replacement passes no check of names, but the scanner must find the job that it replaces.
-    const replacing = isReleased || !admission.isOn ? [] : releasedNamesIn(records);
+    const replacing = isReleased || !admission.isOn ? [] : streamNamesIn(records);
     const restoring = restoreRedrivenHolders(this.#context, this.#leader, replacing);
     if (restoring !== undefined) await withoutEffect(restoring);
     const appended = await this.#appendDecoded(partition, append, records, options);
@@ -375,7 +374,7 @@ export class Enqueuer {
   }
 }
 
-function releasedNamesIn(records: readonly DecodedRecord[]): readonly Uint8Array[] {
+function streamNamesIn(records: readonly DecodedRecord[]): readonly Uint8Array[] {
   return records.flatMap(({ key, headers }) =>
     key !== undefined && jobMarkIn(headers)?.isNamed === true ? [key] : [],
   );

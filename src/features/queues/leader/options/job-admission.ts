@@ -44,7 +44,7 @@ import { ImportedJobs } from '../export/imported-jobs.ts';
 import { limitsOf, QUEUE_LIMITS, reserveOf } from '../limits.ts';
 import { AdmissionSweep } from './admission-sweep.ts';
 import { RoundAdmission } from './round-admission.ts';
-import { hasReleasedNames, jobsIn, jobsInRound, mayHaveOptions } from './scanned-jobs.ts';
+import { hasStreamNames, jobsIn, jobsInRound, mayHaveOptions, type PredecessorSearch } from './scanned-jobs.ts';
 
 export interface JobAdmissionParts {
   readonly groupId: number;
@@ -52,6 +52,7 @@ export interface JobAdmissionParts {
   readonly log: TopicLog;
   /** The same log, whose commands never wait for others. */
   readonly unbatched: TopicLog;
+  readonly hasPredecessor: PredecessorSearch;
   /** Replaces the leaders of all queues, which sort their jobs by priority when they start. */
   restartQueues(): Promise<unknown>;
 }
@@ -257,7 +258,7 @@ export class JobAdmission {
    * @throws LogError NOT_LEADER or NOT_YET
    */
   async keepNames(batches: readonly Uint8Array[], end: number, isUrgent: boolean): Promise<void> {
-    if (!this.isOn && this.#topic?.streams === true && batches.some(hasReleasedNames))
+    if (!this.isOn && this.#topic?.streams === true && batches.some(hasStreamNames))
       await (isUrgent ? this.switchOn() : this.#awaitWarmUp());
     await this.reach(end);
   }
@@ -522,7 +523,7 @@ export class JobAdmission {
     }
     const before = Math.min(end, outcome.nextOffset);
     const scan = { topic, groupId, admitted: this.#state, from, before, markersFrom: log.reads.markersFrom };
-    const jobs = await jobsIn(this.#context, scan, outcome);
+    const jobs = await jobsIn(this.#context, scan, outcome, this.#parts.hasPredecessor);
     const size = this.#jobsPerCommand;
     const parts = Array.from({ length: Math.ceil(jobs.length / size) }, (_, at) =>
       this.#part(jobs.slice(at * size, (at + 1) * size), jobs[(at + 1) * size]?.offset ?? before),

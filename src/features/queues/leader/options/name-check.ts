@@ -5,7 +5,7 @@ import { overloaded } from '../../../../node/index.ts';
 import type { LogError } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
 import { type Duplicate, isRedriven, type NamedJob } from '../../machine/index.ts';
-import { findHolderInStream, indexedReads } from '../stream-names/name-index.ts';
+import { findHolderInStream, indexedReads } from '../stream-names/index.ts';
 import type { NamedRecord, NamesLeader } from './named-records.ts';
 
 type Names = readonly (NamedRecord | undefined)[];

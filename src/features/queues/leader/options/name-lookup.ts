@@ -5,7 +5,7 @@ import { LogError } from '../../../../protocol/index.ts';
 import type { QueueCalls } from '../../calls.ts';
 import type { QueueContext } from '../../context.ts';
 import type { JobName } from '../../job-names.ts';
-import { findInStream } from '../stream-names/name-index.ts';
+import { findInStream } from '../stream-names/index.ts';
 import { type NamesLeader, namedRecordOf, nameIdOf, readJobRecord, storedOptionsOf } from './named-records.ts';
 
 export async function findName(

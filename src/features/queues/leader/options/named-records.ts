@@ -28,7 +28,7 @@ export interface NamesLeader {
   readonly isEnded: boolean;
   /** Cancels the jobs at these ascending offsets in each queue in which they neither run nor have a dead letter. */
   dropIdle(offsets: readonly number[]): Promise<void>;
-  /** Drops a redriven job with a released name in each queue, if a later job in its stream has replaced it. */
+  /** Drops a redriven job with a stream name in each queue, if a later job in its stream has replaced it. */
   dropIfReplaced(offset: number, name: Uint8Array): Promise<void>;
 }
 

@@ -16,7 +16,6 @@ import {
 import type { QueueContext } from '../../context.ts';
 import { keyHashOf, nameHashOf } from '../../key-hash.ts';
 import type { Admitted, AdmittedJob, NameClaim } from '../../machine/index.ts';
-import { indexedReads, jobsNamed } from '../stream-names/name-index.ts';
 
 /** A partition whose admission is on. */
 export interface Source {
@@ -33,6 +32,14 @@ export interface Scan extends Source {
   readonly markersFrom: number;
 }
 
+/** Whether the stream of a record's name has an earlier job. `oldest` caches the searches of one scan. */
+export type PredecessorSearch = (
+  context: QueueContext,
+  scan: Scan,
+  record: DecodedRecord,
+  oldest: Map<string, number>,
+) => Promise<boolean>;
+
 /** How many records are examined between two yields. */
 const RECORDS_AT_ONCE = 1_000;
 const OPTIONS_BYTES = Buffer.from(OPTIONS_HEADER);
@@ -47,7 +54,7 @@ const NO_OPTIONS = {
   isExempt: false,
 } as const;
 
-/** Looks for the name of a header, without decoding the batch. With streams, released names and markers count. */
+/** Looks for the name of a header, without decoding the batch. With streams, stream names and markers count. */
 export function mayHaveOptions(batch: Uint8Array, hasStreams: boolean): boolean {
   const bytes = Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength);
   return bytes.includes(OPTIONS_BYTES) || (hasStreams && STREAM_BYTES.some((header) => bytes.includes(header)));
@@ -58,7 +65,7 @@ export function recordsIfNamed(batch: Uint8Array): readonly DecodedRecord[] {
   return mayHaveOptions(batch, true) ? recordsOfJobs(batch).records : [];
 }
 
-export function hasReleasedNames(batch: Uint8Array): boolean {
+export function hasStreamNames(batch: Uint8Array): boolean {
   return recordsIfNamed(batch).some((record) => releasedOptionsIn(record)?.name !== undefined);
 }
 
@@ -66,6 +73,7 @@ export async function jobsIn(
   context: QueueContext,
   scan: Scan,
   { batches, appendTimes }: { readonly batches: readonly Uint8Array[]; readonly appendTimes: readonly number[] },
+  hasPredecessor: PredecessorSearch,
 ): Promise<readonly AdmittedJob[]> {
   const { topic, from, before, markersFrom } = scan;
   const hasStreams = (topic.streams ?? topic.wasSwitched) === true;
@@ -80,7 +88,7 @@ export async function jobsIn(
       examined += 1;
       if (examined % RECORDS_AT_ONCE === 0) await context.nextTick();
       const isMarker = hasStreams && record.offset >= markersFrom && markerOf(record) !== undefined;
-      const options = optionsIn(record, topic.name, crc32c) ?? releasedName(record, hasStreams);
+      const options = optionsIn(record, topic.name, crc32c) ?? streamName(record, hasStreams);
       const job = isMarker
         ? releaseOf(scan, record, inStreams)
         : options && jobOf(scan, record, options, appendTimes[at]!);
@@ -114,22 +122,22 @@ export function jobsWithRowsIn(scan: Source, records: readonly DecodedRecord[]):
   const { name: topic, streams, wasSwitched } = scan.topic;
   return records
     .flatMap((record) => {
-      const options = optionsIn(record, topic, crc32c) ?? releasedName(record, (streams ?? wasSwitched) === true);
+      const options = optionsIn(record, topic, crc32c) ?? streamName(record, (streams ?? wasSwitched) === true);
       return options === undefined ? [] : [jobOf(scan, record, options, Number.POSITIVE_INFINITY)];
     })
     .filter(({ priority, policy, name }) => priority > 0 || (policy ?? name) !== undefined);
 }
 
-/** The jobs of the records that have a released name. */
-export function releasedJobsIn(scan: Source, records: readonly DecodedRecord[]): readonly AdmittedJob[] {
+/** The jobs of the records that have a stream name. */
+export function jobsWithStreamNamesIn(scan: Source, records: readonly DecodedRecord[]): readonly AdmittedJob[] {
   return records.flatMap((record) => {
-    const options = releasedName(record, true);
+    const options = streamName(record, true);
     return options === undefined ? [] : [jobOf(scan, record, options, 0)];
   });
 }
 
 /** The scanner admits only the name of a job in the released form. MarkedJobs applies its delay. */
-function releasedName(record: DecodedRecord, hasStreams: boolean): StoredOptions | undefined {
+function streamName(record: DecodedRecord, hasStreams: boolean): StoredOptions | undefined {
   const options = hasStreams ? releasedOptionsIn(record) : undefined;
   return options?.name === undefined ? undefined : { ...options, dueMs: 0 };
 }
@@ -178,28 +186,4 @@ function claimOf({ topic, groupId }: Source, offset: number, { replace, isChecke
   if (isChecked !== true || topic.timelines === undefined) return 'unique';
   const { partition } = topic.partitions.find((placed) => placed.groupId === groupId)!;
   return offset < (topic.timelines.at(-1)!.firstOffsets[partition] ?? 0) ? 'succeed' : 'unique';
-}
-
-/**
- * A name that is the key of its record is taken as long as its stream has a job, finished or not.
- * @param oldest The oldest job that this scan has found in each stream. Its offsets ascend, so one search is enough.
- */
-async function hasPredecessor(
-  context: QueueContext,
-  scan: Scan,
-  { offset, key }: DecodedRecord,
-  oldest: Map<string, number>,
-): Promise<boolean> {
-  const { topic, groupId, admitted } = scan;
-  if (topic.streams !== true || key === undefined || offset < admitted.below) return false;
-  const stream = Buffer.from(key).toString('base64');
-  if (!oldest.has(stream)) {
-    let found = Number.POSITIVE_INFINITY;
-    for await (const other of jobsNamed(context, indexedReads(context, groupId), key, {})) {
-      if (!admitted.skipped.has(other)) found = other;
-      if (found < offset) break;
-    }
-    oldest.set(stream, found);
-  }
-  return oldest.get(stream)! < offset;
 }

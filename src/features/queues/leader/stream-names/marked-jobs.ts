@@ -178,7 +178,7 @@ export class MarkedJobs {
   }
 
   /**
-   * Drops a job with a released name now, if admit() would drop it before its lease.
+   * Drops a job with a stream name now, if admit() would drop it before its lease.
    * @throws LogError if its stream cannot be checked now.
    */
   async dropIfReplaced(offset: number, name: Uint8Array): Promise<void> {

@@ -4,6 +4,7 @@ import type { Reads } from '../../../../partition/index.ts';
 import { type DecodedRecord, jobMarkIn, LogError, markerOf } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
 import type { NamedJob, Queues } from '../../machine/index.ts';
+import type { Scan } from '../options/scanned-jobs.ts';
 
 /** How many records of a stream are read between two yields. */
 const RECORDS_AT_ONCE = 200;
@@ -79,4 +80,28 @@ export async function findHolderInStream(
     if (!machine.admitted.skipped.has(offset) || admission.findName(undefined, name) !== undefined) return offset;
   }
   return undefined;
+}
+
+/**
+ * A name that is the key of its record is taken as long as its stream has a job, finished or not.
+ * @param oldest The oldest job that this scan has found in each stream. Its offsets ascend, so one search is enough.
+ */
+export async function hasPredecessor(
+  context: QueueContext,
+  scan: Scan,
+  { offset, key }: DecodedRecord,
+  oldest: Map<string, number>,
+): Promise<boolean> {
+  const { topic, groupId, admitted } = scan;
+  if (topic.streams !== true || key === undefined || offset < admitted.below) return false;
+  const stream = Buffer.from(key).toString('base64');
+  if (!oldest.has(stream)) {
+    let found = Number.POSITIVE_INFINITY;
+    for await (const other of jobsNamed(context, indexedReads(context, groupId), key, {})) {
+      if (!admitted.skipped.has(other)) found = other;
+      if (found < offset) break;
+    }
+    oldest.set(stream, found);
+  }
+  return oldest.get(stream)! < offset;
 }

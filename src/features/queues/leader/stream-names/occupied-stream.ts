@@ -1,5 +1,5 @@
 /**
- * Appends a job with a released name, whose stream may have ordinary records already. Such an append demands a new
+ * Appends a job with a stream name, whose stream may have ordinary records already. Such an append demands a new
  * stream. If the stream exists and has no named job, the append is repeated for the version that was searched.
  *
  * Crash argument: each attempt is one conditional append, and a refusal writes nothing. The refusal names a committed

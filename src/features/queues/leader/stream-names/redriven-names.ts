@@ -1,5 +1,5 @@
 /**
- * Enters the released names of redriven jobs into the table, before their records are carried or another job asks for
+ * Enters the stream names of redriven jobs into the table, before their records are carried or another job asks for
  * such a name. The first scan begins at the first unsettled job, so a job that was dead by then has no row. Neither has
  * one whose record was gone. Such a name is the key of the job, so the queues find it by its key hash.
  *
@@ -14,7 +14,7 @@ import { recordInLetter } from '../../job-records.ts';
 import { keyHashOf } from '../../key-hash.ts';
 import { encodeQueueCommand, type Queues } from '../../machine/index.ts';
 import { type NamesLeader, readJobRecord } from '../options/named-records.ts';
-import { recordsIfNamed, releasedJobsIn } from '../options/scanned-jobs.ts';
+import { jobsWithStreamNamesIn, recordsIfNamed } from '../options/scanned-jobs.ts';
 import { indexedReads, jobsNamed } from './name-index.ts';
 
 /** How many redriven jobs of one key are read, newest first. Only ordinary records make it more than one. */
@@ -73,7 +73,7 @@ async function readLetter(context: QueueContext, machine: Queues, offset: number
 }
 
 /**
- * The dead jobs that a redrive would give their released names, although they are dropped instead of started. Such a
+ * The dead jobs that a redrive would give their stream names, although they are dropped instead of started. Such a
  * job would turn away one that has passed the check of names and waits for its admission, so that neither runs.
  * @param offsets In ascending order.
  */
@@ -125,7 +125,7 @@ async function enter({ host }: QueueContext, leader: NamesLeader, records: reado
   const { secret } = admitted;
   const topic = host.catalog.topicOfGroup(groupId);
   if (secret === undefined || topic === undefined) return;
-  const named = releasedJobsIn({ topic, groupId, admitted }, records);
+  const named = jobsWithStreamNamesIn({ topic, groupId, admitted }, records);
   for (const queue of machine.working) {
     const jobs = named.filter(({ offset }) => queue.find(offset)?.copy !== undefined);
     if (jobs.length === 0) continue;
