@@ -19,6 +19,7 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/outbox.ts': ['ClientOutbox'],
   'src/client/producer/topic-producer.ts': ['TopicProducer'],
   'src/client/queue/ensure.ts': ['ensureDeadLetters', 'ensureQueue'],
+  'src/client/queue/setup-warnings.ts': ['SetupWarnings'],
   'src/client/queue/work-queue.ts': ['ClientQueue'],
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],

@@ -30,6 +30,7 @@ import type { OpenProducer } from './producer/topic-producer.ts';
 import { AwaitedResults } from './queue/awaited-results.ts';
 import { ensureDeadLetters, ensureQueue, type QueueOptions } from './queue/ensure.ts';
 import type { Job } from './queue/job.ts';
+import { SetupWarnings } from './queue/setup-warnings.ts';
 import { ClientQueue, NO_TIME_LIMIT, type PriorityOptions, type WorkQueue } from './queue/work-queue.ts';
 import type { Worker } from './queue/worker.ts';
 import { bytes, type Codec, json } from './records/codec.ts';
@@ -73,6 +74,7 @@ export interface Client extends AsyncDisposable {
    * Returns the work queue with this name, for JSON values and string keys. If it is missing, the call creates it and
    * its topic, with steps, history and bounded retention. Only that needs the permission `manage`.
    * @throws LogError QUEUE_EXISTS or TOPIC_EXISTS if a given setting differs from the existing one, without `update`.
+   * Another stored rate, or a lower stored `concurrency`, only causes a warning.
    */
   queue<V = unknown>(name: string, options?: QueueOptions): Promise<WorkQueue<V, string>>;
   /**
@@ -175,6 +177,7 @@ class PooledClient implements Client {
   #drained: Promise<void> | undefined;
   #drainCalls = 0;
   #isDrainFailureReported = false;
+  #setupWarnings: SetupWarnings | undefined;
   /** The schedules that drain() has stopped, while their handlers may still run. */
   readonly #stopping = new Set<OpenSchedule>();
   /** See Ending. */
@@ -268,7 +271,8 @@ class PooledClient implements Client {
     options: QueueOptions & { readonly codec?: Codec<V, K, In> } = {},
   ): Promise<WorkQueue<V, K, In>> {
     this.#checkOpen();
-    await ensureQueue(this.admin, name, options);
+    this.#setupWarnings ??= new SetupWarnings(this.admin, this.#core.platform);
+    await ensureQueue(this.admin, this.#setupWarnings, name, options);
     const { codec = json() as unknown as Codec<V, K, In> } = options;
     return new ClientQueue(this.#core, this.topic(name, codec), codec, name, NO_TIME_LIMIT, (changes, call) =>
       ensureDeadLetters(this.admin, changes?.deadLetters, { ...options, signal: call?.signal }),

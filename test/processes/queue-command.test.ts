@@ -125,7 +125,7 @@ test('queues are created, listed, described and deleted', async () => {
 });
 
 test.each([
-  ['queue create orders', /missing argument/],
+  ['queue create', /missing argument/],
   ['queue create orders a --from 7', /--from must be earliest or latest/],
   ['queue create orders a --order log', /--order can only be key, not 'log'; none removes it/],
   ['queue create orders a --backoff 1s,soon', /--backoff must be a duration/],

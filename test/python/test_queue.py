@@ -137,6 +137,40 @@ def test_other_settings_are_refused_without_update(client, either, name):
     assert not any(map(settings_of(client, name).get, ["perKey", "maxCrashes"]))
 
 
+@pytest.mark.parametrize(
+    ("stored", "given", "is_kept"),
+    [
+        ({"rate_per_second": 5}, {"rate_per_second": 50}, True),
+        ({"rate_per_key": 5}, {"rate_per_key": None}, True),
+        ({"concurrency": 2}, {"concurrency": 3}, True),
+        ({"concurrency": 3}, {"concurrency": 2}, False),
+        ({}, {"rate_per_second": 50}, False),
+        ({"rate_per_second": 5}, {"rate_per_second": 50, "max_deliveries": 2}, False),
+    ],
+)
+def test_a_stored_rate_or_a_lower_concurrency_stays_with_one_warning(client, name, caplog, stored, given, is_kept):
+    client.queue(name, **stored)
+    before = settings_of(client, name)
+    for _ in range(2):
+        with contextlib.nullcontext() if is_kept else fails_with("QUEUE_EXISTS"):
+            client.queue(name, **given)
+    assert settings_of(client, name) == before
+    assert ["keeps its stored limits" in message for message in caplog.messages] == [True] * is_kept
+    client.queue(name, **given, update=True)
+    assert settings_of(client, name) != before
+
+
+def test_a_queue_without_history_or_retention_causes_one_warning_for_each(client, either, name, caplog):
+    client.ensure_topic(name, retention={"settled": True})
+    client.ensure_queue(name, name)
+    either.queue(name, history=False)
+    for _ in range(2):
+        either.queue(name)
+    retention, history = caplog.messages
+    assert f"no retention on {name}.dead." in retention
+    assert "keeps no results" in history
+
+
 def test_a_dead_letter_topic_that_an_update_adds_has_bounded_retention(client, either, name):
     either.queue(name, dead_letters=False)
     for _ in range(2):

@@ -21,6 +21,7 @@ import type { Admin, QueueChanges, QueueSpec } from '../admin.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
 import { differencesOf, type TopicDifference, type TopicSpec } from '../topic-spec.ts';
 import { type TopicUpdate, topicUpdateOf } from '../topic-update.ts';
+import type { SetupWarnings } from './setup-warnings.ts';
 
 /**
  * The settings of client.queue(). `history` defaults to true, `retries` to `'step'`, and `maxCrashes` to 5. Defaults
@@ -35,7 +36,8 @@ export interface QueueOptions extends Omit<QueueChanges, 'paused'>, Partial<Pick
   readonly keepDeadMs?: number;
   /**
    * Applies the given settings to an existing queue and its topics. An object also allows shorter retention or more
-   * partitions. Without it, a setting that differs is refused. Default: false.
+   * partitions. Without it, a setting that differs is refused, except that another stored rate or a lower stored
+   * `concurrency` stays, with a warning. Default: false.
    */
   readonly update?: boolean | TopicUpdate;
   /** Aborts the call, but not the queue's later work. */
@@ -51,12 +53,17 @@ const DEFAULTS = { history: true, retries: 'step', maxCrashes: 5 } as const;
 const OWN_OPTIONS = ['codec', 'partitions', 'keepFinishedMs', 'keepDeadMs', 'update', 'signal'];
 
 /** @throws LogError QUEUE_EXISTS or TOPIC_EXISTS if a given setting differs from the existing one. */
-export async function ensureQueue(admin: Admin, name: string, options: QueueOptions): Promise<void> {
+export async function ensureQueue(
+  admin: Admin,
+  warnings: SetupWarnings,
+  name: string,
+  options: QueueOptions,
+): Promise<void> {
   const names = [...queueSettingNames().filter((setting) => setting !== 'paused'), ...OWN_OPTIONS];
   checkOptions('queue()', options, Object.fromEntries(names.map((one) => [one, true])) as OptionNames<QueueOptions>);
   const problem = nameProblem('queue', name) ?? topicNameProblem(stepsTopicOf(name));
   if (problem !== undefined) throw new LogError('INVALID', problem);
-  await new QueueSetup(admin, name, options).ensure();
+  await new QueueSetup(admin, warnings, name, options).ensure();
 }
 
 /** Creates the dead-letter topic that a change of settings names. The node would create it without retention. */
@@ -71,13 +78,14 @@ export async function ensureDeadLetters(
 
 class QueueSetup {
   readonly #admin: Admin;
+  readonly #warnings: SetupWarnings;
   readonly #name: string;
   readonly #options: QueueOptions;
   readonly #given: readonly (readonly [QueueSettingName, unknown])[];
   readonly #update: TopicUpdate | undefined;
   readonly #call: Pick<QueueOptions, 'signal'>;
 
-  constructor(admin: Admin, name: string, options: QueueOptions) {
+  constructor(admin: Admin, warnings: SetupWarnings, name: string, options: QueueOptions) {
     const { update = false, signal } = options;
     for (const option of ['keepFinishedMs', 'keepDeadMs'] as const) {
       if (options[option] !== undefined) integer(option, options[option], KEEP_MS_MIN, Number.MAX_SAFE_INTEGER);
@@ -86,6 +94,7 @@ class QueueSetup {
       throw new LogError('INVALID', 'keepDeadMs needs dead letters, and deadLetters is false.');
     }
     this.#admin = admin;
+    this.#warnings = warnings;
     this.#name = name;
     this.#options = options;
     this.#given = queueSettingNames()
@@ -97,9 +106,23 @@ class QueueSetup {
 
   async ensure(): Promise<void> {
     const existing = (await this.#find()) ?? (await this.#create());
-    if (existing === undefined) return;
+    const deadLetters = deadLettersOf(this.#name, this.#options.deadLetters ?? existing?.deadLetters);
+    if (existing !== undefined) await this.#adopt(existing, deadLetters);
+    const hasHistory = this.#options.history ?? (existing === undefined || existing.history === true);
+    if (!hasHistory && this.#options.history === undefined) {
+      const advice = `Run \`logdrive queue set ${this.#name} ${this.#name} --history\`, or pass history: false.`;
+      this.#warnings.warn(this.#name, `has no history, so it keeps no results. ${advice}`);
+    }
+    // Without history, the steps of a job are deleted when it ends.
+    const growing = this.#topics({}, deadLetters)
+      .map(({ name }) => name)
+      .filter((name) => hasHistory || name !== stepsTopicOf(this.#name));
+    await this.#warnings.checkRetention(this.#name, growing, this.#call.signal);
+  }
+
+  /** Applies the given settings to an existing queue and its topics, or refuses them if they differ. */
+  async #adopt(existing: QueueSettings, deadLetters: string | false): Promise<void> {
     const changes = this.#changesOf(existing);
-    const deadLetters = this.#options.deadLetters ?? existing.deadLetters;
     // The node would create a missing topic itself, without the right retention.
     const addsTopic = changes.some(([setting, value]) => (setting === 'deadLetters' || setting === 'history') && value);
     if (addsTopic) await this.#ensureTopics(deadLetters);
@@ -161,19 +184,26 @@ class QueueSetup {
     ];
   }
 
-  /** The given settings that differ from the queue's. @throws LogError QUEUE_EXISTS unless they may be applied. */
+  /** The given settings to apply. @throws LogError QUEUE_EXISTS if one differs, and may be neither applied nor left. */
   #changesOf(queue: QueueSettings): readonly (readonly [QueueSettingName, unknown])[] {
     const changes = this.#given.filter(([setting, value]) => {
       // A caller that may not know the dead-letter topic cannot compare its name.
       if (queue[setting] === HIDDEN_TOPIC && value !== false) return false;
       return textOf(asStored(setting, value)) !== textOf(queue[setting]);
     });
-    const refused = changes.filter(([setting]) => this.#update === undefined || setting === 'from');
-    if (refused.length === 0) return changes;
-    const list = refused.map(([setting, value]) => `${setting} is ${textOf(queue[setting])}, not ${textOf(value)}`);
-    const advice = refused.some(([setting]) => setting === 'from') ? 'from cannot be changed' : 'Pass update: true';
-    const what = `Queue "${this.#name}" exists with other settings: ${list.join('; ')}. ${advice}.`;
-    throw new LogError('QUEUE_EXISTS', what, { details: { topic: this.#name } });
+    const listOf = (some: typeof changes): string =>
+      some.map(([setting, value]) => `${setting} is ${textOf(queue[setting])}, not ${textOf(value)}`).join('; ');
+    const refused = changes.filter(([setting, value]) =>
+      this.#update === undefined ? !isTuned(queue, setting, value) : setting === 'from',
+    );
+    if (refused.length > 0) {
+      const advice = refused.some(([setting]) => setting === 'from') ? 'from cannot be changed' : 'Pass update: true';
+      const what = `Queue "${this.#name}" exists with other settings: ${listOf(refused)}. ${advice}.`;
+      throw new LogError('QUEUE_EXISTS', what, { details: { topic: this.#name } });
+    }
+    if (this.#update !== undefined || changes.length === 0) return changes;
+    this.#warnings.warn(this.#name, `keeps its stored limits: ${listOf(changes)}. Pass update: true to replace them.`);
+    return [];
   }
 
   /** Applies the given settings to an existing topic, or refuses them if they differ. */
@@ -201,6 +231,13 @@ class QueueSetup {
     const what = `Topic "${name}" exists with other settings: ${list.join('; ')}. ${advice}.`;
     throw new LogError('TOPIC_EXISTS', what, { details: { topic: name } });
   }
+}
+
+/** Whether the stored limit is one that an operator may have tuned. That must not keep the application from starting. */
+function isTuned(queue: QueueSettings, setting: QueueSettingName, given: unknown): boolean {
+  if (queue[setting] === undefined || (given !== null && typeof given !== 'number')) return false;
+  if (setting === 'concurrency') return given === null || queue.concurrency! < given;
+  return setting === 'ratePerSecond' || setting === 'ratePerKey';
 }
 
 function asStored(setting: QueueSettingName, value: unknown): unknown {

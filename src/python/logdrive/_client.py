@@ -17,7 +17,7 @@ from ._jobs import Handler
 from ._member import DEFAULT_SESSION_MS, Member
 from ._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
 from ._producers import Producers
-from ._queue_setup import QueueSetup
+from ._queue_setup import QueueSetup, SetupWarnings
 from ._queues import JobRef, OnProgress
 from ._readers import Limits, Reader, Start, partition_reader
 from ._records import Headers, Json, Key, Record
@@ -118,6 +118,7 @@ class Client(ScheduleCalls):
     ) -> None:
         self._transport = Transport(BlockingRuntime(), servers, token, ca, plaintext, request_timeout_ms)
         self._producers = Producers(self._transport)
+        self._setup_warnings = SetupWarnings(self._transport)
         self._topics = Topics(self._transport, self._producers)
 
     def __enter__(self) -> "Client":
@@ -145,7 +146,8 @@ class Client(ScheduleCalls):
         """Return the work queue with this name. If it is missing, create it and its topic, with bounded retention.
 
         Defaults apply only at creation, and only creation needs the permission `manage`. A given setting that differs
-        from the existing one fails with QUEUE_EXISTS or TOPIC_EXISTS, unless `update` applies it.
+        from the existing one fails with QUEUE_EXISTS or TOPIC_EXISTS, unless `update` applies it. Another stored rate,
+        or a lower stored `concurrency`, only causes a warning.
 
         Args:
             name: The name of the queue and of its topic.
@@ -162,7 +164,7 @@ class Client(ScheduleCalls):
         setup = QueueSetup(
             self._transport, name, partitions, *retention, update, lower_retention, add_partitions, settings
         )
-        run(setup.ensure())
+        run(setup.ensure(self._setup_warnings))
         return Queue(self, name, setup)
 
     def ensure_topic(

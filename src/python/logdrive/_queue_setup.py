@@ -3,13 +3,13 @@
 The queue comes last, so a queue that exists proves that the rest was done, and a crash leaves nothing half configured.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from . import _admin
 from ._errors import LogError, check_text, is_unknown_field, milliseconds, needing
 from ._records import Json
-from ._transport import Request, Transport, route
+from ._transport import Request, Transport, logger, route
 
 _DAY_MS = 86_400_000
 _KEEP_MS_MIN = 1_000
@@ -32,6 +32,39 @@ def _queue_fields(settings: Mapping[str, Any]) -> Json:
     removed = _admin.to_fields({name: True for name in _LIMITS if name in settings and settings[name] is None})
     given = {name: list(value) if isinstance(value, (tuple, range)) else value for name, value in settings.items()}
     return _admin.to_fields(given) | dict.fromkeys(removed)
+
+
+class SetupWarnings:
+    """What `Client.queue` accepts in an existing queue, but the application may not expect. Each client warns once."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._warned: set[tuple[str, str]] = set()
+        #: The topics whose retention has been checked.
+        self._checked: set[str] = set()
+
+    def warn(self, queue: str, text: str) -> None:
+        if (queue, text) not in self._warned:
+            self._warned.add((queue, text))
+            logger.warning("Queue %s %s", queue, text)
+
+    async def check_retention(self, queue: str, topics: list[str]) -> None:
+        """Warn if one of the queue's topics has no retention at all."""
+        unbounded = [topic for topic in topics if topic not in self._checked and await self._is_unbounded(topic)]
+        self._checked.update(topics)
+        if unbounded:
+            cause = f"there is no retention on {', '.join(unbounded)}"
+            self.warn(queue, f"keeps its data forever, because {cause}. Set a limit with `logdrive topic retention`.")
+
+    async def _is_unbounded(self, name: str) -> bool:
+        try:
+            topic = await self._transport.send(Request("GET", route("topics", name)))
+        except LogError as error:
+            # Producers and workers need not see every topic of their queue.
+            if error.code in ("TOPIC_NOT_FOUND", "FORBIDDEN"):
+                return False
+            raise
+        return topic.get("compaction") is None and not any(topic["retention"].values())
 
 
 class QueueSetup:
@@ -62,12 +95,21 @@ class QueueSetup:
         self._may_change = {"lower_retention": lower_retention, "add_partitions": add_partitions}
         self._given = _queue_fields(settings)
 
-    async def ensure(self) -> None:
+    async def ensure(self, warnings: SetupWarnings) -> None:
         queue = await self._find() or await self._create()
-        if queue is None:
-            return
-        changes = self._changes(queue)
-        dead_letters = (queue | self._given)["deadLetters"]
+        settings: Json = (queue or _DEFAULTS) | self._given
+        dead_letters = settings.get("deadLetters", f"{self._name}.dead")
+        if queue is not None:
+            await self._adopt(self._changes(queue, warnings), dead_letters)
+        if not settings.get("history") and "history" not in self._given:
+            advice = f"Run `logdrive queue set {self._name} {self._name} --history`, or pass history=False."
+            warnings.warn(self._name, f"has no history, so it keeps no results. {advice}")
+        # Without history, the steps of a job are deleted when it ends.
+        growing = [topic for topic, *_ in self._topics(dead_letters) if settings.get("history") or topic != self._steps]
+        await warnings.check_retention(self._name, growing)
+
+    async def _adopt(self, changes: Json, dead_letters: str | bool) -> None:
+        """Apply the given settings to an existing queue and its topics, or refuse them if they differ."""
         if changes.get("deadLetters") or changes.get("history"):
             # The node would create a missing topic itself, without the right retention.
             await self._ensure_topics(dead_letters)
@@ -145,18 +187,28 @@ class QueueSetup:
             topics.append((dead_letters, "maxAgeMs", self._keep_dead_ms, 30))
         return topics
 
-    def _changes(self, queue: Json) -> Json:
-        """Return the given settings that differ from the queue's, and refuse them unless they may be applied."""
+    def _changes(self, queue: Json, warnings: SetupWarnings) -> Json:
+        """Return the given settings to apply. Refuse one that differs, and may be neither applied nor left."""
         changes = {
             field: value
             for field, value in self._given.items()
             if _stored(field, value) != queue.get(field) and (queue.get(field) != _HIDDEN or value is False)
         }
-        if refused := [field for field in changes if not self._update or field == "from"]:
-            listed = "; ".join(f"{field} is {queue.get(field)!r}, not {changes[field]!r}" for field in refused)
+
+        def listed(fields: Iterable[str]) -> str:
+            return "; ".join(f"{field} is {queue.get(field)!r}, not {changes[field]!r}" for field in fields)
+
+        def is_refused(field: str) -> bool:
+            return field == "from" if self._update else not _is_tuned(field, queue.get(field), changes[field])
+
+        if refused := [*filter(is_refused, changes)]:
             advice = "from_ cannot be changed" if "from" in refused else "Pass update=True"
-            raise LogError("QUEUE_EXISTS", f'Queue "{self._name}" exists with other settings: {listed}. {advice}.')
-        return changes
+            message = f'Queue "{self._name}" exists with other settings: {listed(refused)}. {advice}.'
+            raise LogError("QUEUE_EXISTS", message)
+        if self._update or not changes:
+            return changes
+        warnings.warn(self._name, f"keeps its stored limits: {listed(changes)}. Pass update=True to replace them.")
+        return {}
 
     async def _reconcile(self, name: str, limit: str, keep_ms: int | None) -> None:
         """Apply the given settings to an existing topic, or refuse them if they differ."""
@@ -192,6 +244,15 @@ class QueueSetup:
 
 def _kept(name: str, keep_ms: float | None) -> int | None:
     return None if keep_ms is None else milliseconds(name, keep_ms, _KEEP_MS_MIN)
+
+
+def _is_tuned(field: str, stored: float | None, given: object) -> bool:
+    """Whether an operator may have tuned the stored limit. That must not keep the application from starting."""
+    if stored is None or not (given is None or isinstance(given, (int, float))):
+        return False
+    if field == "concurrency":
+        return given is None or stored < given
+    return field in ("ratePerSecond", "ratePerKey")
 
 
 def _stored(field: str, value: object) -> object:

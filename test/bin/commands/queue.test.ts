@@ -33,6 +33,15 @@ test('create finds a queue by the flags that are given, and set changes them', {
   expect(await resultOf('set', 'orders', 'crm', '--no-paused')).toMatchObject({ perKey: 2, paused: null });
 });
 
+test('create with one argument has the defaults of client.queue()', async () => {
+  const created = await resultOf('create', 'bills', '--rate', '5', '--max-crashes', 'none');
+  expect(created).toMatchObject({ topic: 'bills', name: 'bills', history: true, retries: 'step', ratePerSecond: 5 });
+  await using client = await connect(node.httpUrl!);
+  expect((await client.admin.describeQueue('bills', 'bills')).maxCrashes).toBeUndefined();
+  expect((await client.admin.describeTopic('bills.dead')).retention.maxAgeMs).toBe(30 * 86_400_000);
+  expect((await queue('create', 'letters', '--paused')).stderr).toContain('--paused needs both');
+});
+
 test('rates may be fractions, and completed jobs are counted, paged and cleaned', { tags: 'slow' }, async () => {
   await logdriveOk(['topic', 'create', 'pages', '-s', node.httpUrl!]);
   const created = await resultOf('create', 'pages', 'run', '--history', '--rate', '2.5', '--rate-per-key', '3/10m');

@@ -52,6 +52,13 @@ function watchOperations(failAt = -1): { names: string[]; stop(): void } {
   return { names, stop: () => spy.mockRestore() };
 }
 
+function watchWarnings(): string[] {
+  const lines: string[] = [];
+  const spy = vi.spyOn(process.stderr, 'write').mockImplementation((line) => lines.push(String(line)) > 0);
+  onTestFinished(() => spy.mockRestore());
+  return lines;
+}
+
 describe('creation', () => {
   test('gives a queue JSON values, string keys, steps, results and bounded retention', async () => {
     const { client } = await start();
@@ -162,15 +169,58 @@ test('below feature level 12, the defaults are refused, and a queue without them
 });
 
 describe('what exists', () => {
-  test('keeps its settings, and is found with one request', async () => {
+  test('keeps its settings, and is found with one request once its retention has been checked', async () => {
     const { client } = await start();
     await client.admin.ensureTopic({ name: 'mails' });
     await client.admin.ensureQueue({ topic: 'mails', name: 'mails', perKey: 2 });
     const before = await stateOf(client);
     const operations = watchOperations();
     await client.queue('mails', { perKey: 2, order: 'none' });
-    expect(operations.names).toEqual(['listQueues']);
+    await client.queue('mails');
+    expect(operations.names).toEqual(['listQueues', 'describeTopic', 'describeTopic', 'listQueues']);
     expect(await stateOf(client)).toEqual(before);
+  });
+
+  test.each([
+    [{ ratePerSecond: 5 }, { ratePerSecond: 50 }, true],
+    [{ ratePerSecond: 500 }, { ratePerSecond: 50 }, true],
+    [{ ratePerKey: 5 }, { ratePerKey: null }, true],
+    [{ concurrency: 2 }, { concurrency: 3 }, true],
+    [{ concurrency: 2 }, { concurrency: null }, true],
+    [{ concurrency: 3 }, { concurrency: 2 }, false],
+    [{}, { concurrency: 2 }, false],
+    [{}, { ratePerSecond: 50 }, false],
+    [{ ratePerSecond: 5 }, { ratePerSecond: 50, maxDeliveries: 2 }, false],
+  ])('with %j and a caller that asks for %j, starts with a warning: %s', async (stored, given, isKept) => {
+    const { client } = await start();
+    const warnings = watchWarnings();
+    await client.queue('mails', stored);
+    const before = await stateOf(client);
+    for (let call = 0; call < 2; call++) {
+      if (isKept) await client.queue('mails', given);
+      else await expect(client.queue('mails', given)).rejects.toMatchObject({ code: 'QUEUE_EXISTS' });
+    }
+    expect(await stateOf(client)).toEqual(before);
+    expect(warnings).toEqual(isKept ? [expect.stringContaining('keeps its stored limits')] : []);
+    await client.queue('mails', { ...given, update: true });
+    expect(await stateOf(client)).not.toEqual(before);
+  });
+
+  test('causes one warning if it lacks history, and one for its topics without retention', async () => {
+    const { broker, client } = await start();
+    const warnings = watchWarnings();
+    await client.admin.ensureTopic({ name: 'mails', retention: { settled: true } });
+    await client.admin.ensureQueue({ topic: 'mails', name: 'mails', steps: true });
+    await Promise.all([client.queue('mails'), client.queue('mails')]);
+    expect(warnings.splice(0)).toEqual([
+      expect.stringContaining('keeps no results'),
+      expect.stringContaining('no retention on "mails.dead".'),
+    ]);
+    await client.admin.setRetention('mails.dead', { maxAgeMs: DAY_MS });
+    await broker.client().queue('mails', { history: false });
+    await client.admin.ensureTopic({ name: 'bills' });
+    await client.queue('bills');
+    expect(warnings).toEqual([expect.stringContaining('no retention on "bills".')]);
   });
 
   test('is refused if it differs from a given setting, unless update allows the change', async () => {

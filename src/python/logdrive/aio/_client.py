@@ -14,7 +14,7 @@ from .._jobs import Job
 from .._member import DEFAULT_SESSION_MS, Member
 from .._new_jobs import EncodedJob, NewJob, encode_job, encode_jobs
 from .._producers import Producers
-from .._queue_setup import QueueSetup
+from .._queue_setup import QueueSetup, SetupWarnings
 from .._queues import JobRef, OnProgress
 from .._readers import Limits, Reader, Start, partition_reader
 from .._records import Headers, Json, Key, NewRecord, Record, check_batch
@@ -117,6 +117,7 @@ class Client(ScheduleCalls):
     ) -> None:
         self._transport = Transport(AsyncioRuntime(), servers, token, ca, plaintext, request_timeout_ms)
         self._producers = Producers(self._transport)
+        self._setup_warnings = SetupWarnings(self._transport)
         self._topics = Topics(self._transport, self._producers)
         self._append_slots = AppendSlots(self._topics)
         self._results = Results()
@@ -166,7 +167,7 @@ class Client(ScheduleCalls):
         setup = QueueSetup(
             self._transport, name, partitions, *retention, update, lower_retention, add_partitions, settings
         )
-        await setup.ensure()
+        await setup.ensure(self._setup_warnings)
         return Queue(self, name, setup)
 
     async def ensure_topic(
