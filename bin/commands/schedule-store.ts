@@ -1,4 +1,5 @@
 /** `logdrive schedule store | pause | resume | resume-restored`: schedules that the cluster runs itself. */
+import { parseJson } from '../../src/base/json.ts';
 import type { Client, StoredSchedule } from '../../src/client/index.ts';
 import { LogError, STORED_RECORD_BYTES_MAX } from '../../src/protocol/index.ts';
 import { CLIENT_FLAGS, type Command, type Flags, type Invocation } from '../cli/command.ts';
@@ -7,7 +8,7 @@ import { withClient } from '../cli/open-client.ts';
 import { countOf, renderDocument } from '../cli/render.ts';
 import { parseCount, parseDurationMs, parseHeader } from '../cli/values.ts';
 import { JOB_FLAGS, jobPlanOf } from '../produce/enqueue.ts';
-import { describeSchedule } from './schedule.ts';
+import { describeSchedule, isRefusal } from './schedule.ts';
 
 const RESUMED_AT_ONCE = 100;
 const POLICIES = ['one', 'all', 'none'] as const;
@@ -66,9 +67,33 @@ export const scheduleStore: Command = {
         invocation,
         await client.admin.storeSchedule(invocation.argument('schedule'), options, { topic, ...record }),
       );
+      if (!isJson(record.value) && (await hasOwnQueue(client, topic.name))) {
+        const what = `the value is not JSON, so a worker of client.queue('${topic.name}') rejects its jobs by default`;
+        invocation.terminal.warn(`${what}. Put text in double quotes: --value '"text"'`);
+      }
     });
   },
 };
+
+function isJson(value: Uint8Array): boolean {
+  try {
+    parseJson(value);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Whether the caller can see a queue with the name of its topic, as client.queue() creates it. */
+async function hasOwnQueue({ admin }: Client, topic: string): Promise<boolean> {
+  try {
+    for await (const { name } of admin.listQueues(topic)) if (name === topic) return true;
+  } catch (error) {
+    // The permission for one stream is enough to store a schedule.
+    if (!isRefusal(error, 'TOPIC_NOT_FOUND', 'FORBIDDEN')) throw error;
+  }
+  return false;
+}
 
 async function recordValue(invocation: Invocation): Promise<Uint8Array> {
   const text = invocation.text('value');

@@ -22,6 +22,11 @@ export function momentOf(time: unknown): unknown {
   return typeof time === 'number' ? epochMs(time) : time;
 }
 
+/** The fields of a job in JSON, with its `at` in ms since the epoch. */
+export function withMoment(job: { readonly at?: unknown }): object {
+  return job.at === undefined ? job : { ...job, at: momentOf(job.at) };
+}
+
 const ISO = /^(\d{4})-(\d\d?)(?:-(\d\d?)(?:[T ](\d\d?)(:\d\d(?::\d\d(?:\.\d+)?)?) ?(.+)?)?)?$/i;
 // Zones are also accepted as `date`, Go and PostgreSQL print them: UTC, +0000 UTC, +01.
 const UTC = /^(Z|GMT|(\+0000 )?UTC)$/i;

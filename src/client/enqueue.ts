@@ -1,4 +1,5 @@
 /** The options of a job as callers give them, and the requests that refer to a job by its name. */
+import { momentOf } from '../base/times.ts';
 import {
   checkedJobName,
   checkedJobOptions,
@@ -80,7 +81,8 @@ export function jobOptionsOf(
     if (shared === undefined || shared === own) return own;
     throw new LogError('INVALID', `${name} has one value in the job, and another in the options of enqueue().`);
   };
-  const { name, keepNameMs, at, priority, maxDeliveries, backoffMs } = job;
+  const { name, keepNameMs, priority, maxDeliveries, backoffMs } = job;
+  const at = momentOf(job.at);
   const [afterMs, replace] = [merged('afterMs'), merged('replace')];
   return checkedJobOptions({ key, name, keepNameMs, replace, afterMs, at, priority, maxDeliveries, backoffMs }, nowMs);
 }

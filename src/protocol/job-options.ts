@@ -86,7 +86,7 @@ const HEADER_BYTES_MAX = 8 * JOB_NAME_BYTES_MAX;
 
 /**
  * Checks and normalizes the options among the fields of a job, and ignores its other fields. The result has only the
- * options that have an effect. `at` may be a Date.
+ * options that have an effect.
  * @param nowMs The time from which the limit of `at` counts.
  * @throws LogError INVALID
  */
@@ -106,9 +106,7 @@ export function checkedJobOptions(given: GivenJobOptions, nowMs: number): JobOpt
   }
   const delayMs = afterMs === undefined ? 0 : roundedTime('afterMs', afterMs, JOB_DELAY_MS_MAX);
   if (delayMs > 0) options.afterMs = delayMs;
-  // A Date of another realm fails `instanceof`.
-  const atMs = Object.prototype.toString.call(at) === '[object Date]' ? (at as Date).getTime() : at;
-  const dueMs = at === undefined ? 0 : roundedTime('at', atMs, nowMs + JOB_DELAY_MS_MAX);
+  const dueMs = at === undefined ? 0 : roundedTime('at', at, nowMs + JOB_DELAY_MS_MAX);
   if (dueMs > 0) options.at = dueMs;
   const level = priority === undefined ? 0 : checkedPriority(priority);
   if (level > 0) options.priority = level;

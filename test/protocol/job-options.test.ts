@@ -16,7 +16,7 @@ const [name, key, value] = ['order-7', Buffer.from('ann'), Buffer.from('a')];
 test('times are rounded up, and options without an effect are left out', () => {
   expect(checkedJobOptions({ afterMs: -5, priority: 0, replace: false }, NOW_MS)).toEqual({});
   expect(checkedJobOptions({ afterMs: 0.2 }, NOW_MS)).toEqual({ afterMs: 1 });
-  expect(checkedJobOptions({ at: new Date(5) }, NOW_MS)).toEqual({ at: 5 });
+  expect(checkedJobOptions({ at: 4.2 }, NOW_MS)).toEqual({ at: 5 });
   const explicit = { name, keepNameMs: 0, replace: false };
   expect(checkedJobOptions(explicit, NOW_MS)).toEqual(explicit);
 });
@@ -24,7 +24,7 @@ test('times are rounded up, and options without an effect are left out', () => {
 test.each([
   [{ keepNameMs: 1 }, 'keepNameMs needs the name'],
   [{ afterMs: 1, at: 1 }, 'not both'],
-  [{ at: new Date(Number.NaN) }, 'NaN'],
+  [{ at: Number.NaN }, 'NaN'],
   [{ at: NOW_MS + JOB_DELAY_MS_MAX + 1 }, 'ten years'],
   [{ name: 'ä'.repeat(257) }, 'not 514'],
   [{ name, key: new Uint8Array(0) }, 'The key of a named job'],

@@ -233,7 +233,7 @@ class QueueSetup {
   }
 }
 
-/** Whether the stored limit is one that an operator may have tuned. That must not keep the application from starting. */
+/** Whether an operator may have tuned the stored limit. That must not keep the application from starting. */
 function isTuned(queue: QueueSettings, setting: QueueSettingName, given: unknown): boolean {
   if (queue[setting] === undefined || (given !== null && typeof given !== 'number')) return false;
   if (setting === 'concurrency') return given === null || queue.concurrency! < given;

@@ -11,6 +11,7 @@ import {
   nextDueMs,
   parseExpression,
   redefined,
+  resolvedZone,
   type ScheduleState,
   sharedIdOf,
   type Times,
@@ -34,7 +35,7 @@ const LARGE_COUNT = 999_999_999;
 export async function define(host: RunnerHost, store: ScheduleStore, definition: Definition): Promise<void> {
   const { platform, requests } = host;
   const { name, times, topic } = definition;
-  const { cron } = times;
+  const { cron, timeZone } = times;
   const flaw = cron === undefined ? undefined : parseExpression(cron).flaw;
   const flawed = flaw === undefined ? undefined : cronError(cron!, flaw);
   const isShared = topic !== undefined && ((await requests.run('cluster', {})).featureLevel ?? 0) >= SHARED_ID_LEVEL;
@@ -55,6 +56,10 @@ export async function define(host: RunnerHost, store: ScheduleStore, definition:
     if ((await store.write(last, state)) !== undefined) break;
   }
   if (flawed !== undefined) platform.warn(`logdrive: Schedule "${name}" has a faulty ${flawed.message}`);
+  const zone = resolvedZone(timeZone);
+  if (cron !== undefined && zone !== timeZone) {
+    platform.warn(`logdrive: Schedule "${name}" reads the time zone ${timeZone} as ${zone}. Use a full name instead.`);
+  }
 }
 
 /** The state is one record, which must also hold what a run adds. Errors do not count: the store shortens them. */

@@ -18,6 +18,7 @@ import {
   nextDueMs,
   requested,
   requestedMsOf,
+  resolvedZone,
   runAfter,
   type ScheduleState,
   type ScheduleStatus,
@@ -192,7 +193,7 @@ function infoOf(name: string, state: ScheduleState, nowMs: number): ScheduleInfo
   return {
     name,
     ...(cron === undefined ? { everyMs } : { cron }),
-    timeZone,
+    timeZone: resolvedZone(timeZone),
     missed,
     runs,
     ...(lastMs !== undefined && { lastMs }),

@@ -1,7 +1,7 @@
 /** What a row of the table tells its users. */
 import { type CatalogTopic, isReadOnly } from '../../machines/index.ts';
 import type { StoredSchedule } from '../../protocol/index.ts';
-import { requestedMsOf, runAfter, statusOf } from '../../protocol/schedule/index.ts';
+import { requestedMsOf, resolvedZone, runAfter, statusOf } from '../../protocol/schedule/index.ts';
 import type { Row } from './machine/index.ts';
 
 const REVOKED = 'The tokens of its author were revoked. Store it again to continue its runs.';
@@ -34,7 +34,7 @@ export function describe(row: Row, topic: CatalogTopic | undefined, nowMs: numbe
     topic: definition.topic,
     cron,
     everyMs,
-    timeZone,
+    timeZone: resolvedZone(timeZone),
     missed,
     author: definition.author.name,
     status,

@@ -88,7 +88,9 @@ export class ScheduleLeader implements Leader {
     const current = progress.pausedBy === 'user' ? advanced(progress.state, nowMs) : progress.state;
     const state = { ...redefined(current, { cron, everyMs, timeZone, missed }, nowMs), failure: undefined };
     const hadEnded = progress.finishedMs !== undefined || progress.isRevoked === true;
-    return { ...progress, state, isRevoked: undefined, skipUntilMs: hadEnded ? nowMs : progress.skipUntilMs };
+    const skipUntilMs = hadEnded ? nowMs : progress.skipUntilMs;
+    // A finished schedule gets a new `finishedMs`, so it is not forgotten while an application keeps storing it.
+    return { ...progress, state, isRevoked: undefined, skipUntilMs, finishedMs: undefined };
   }
 
   change({ name, rights, action }: Request<'change-schedule'>): Answer<'change-schedule'> {

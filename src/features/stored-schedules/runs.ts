@@ -49,7 +49,7 @@ export type Outcome =
   /** When permissions have changed, or when the next run is due. */
   | { readonly kind: 'refused'; readonly nextRunMs: number };
 
-/** How long a finished schedule stays listed. Storing it again in that time starts no more runs. */
+/** How long a finished schedule stays listed. Storing it again starts no more runs, and renews this time. */
 export const FINISHED_KEPT_MS: number = 7 * 24 * 3_600_000;
 const APPEND_MS = 5_000;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -124,7 +124,10 @@ export class Runs {
     const { state } = sent.progress;
     try {
       const append = (): Promise<unknown> =>
-        this.#authors.append(payerOf(definition), { ...requestOf(state, target), ...batchOf(job, env.clock.nowMs()) });
+        this.#authors.append(payerOf(definition), {
+          ...requestOf(state, target),
+          ...batchOf(job, dueMs, env.clock.nowMs()),
+        });
       await this.#rows.sliced(append);
     } catch (error) {
       if (!LogError.is(error)) throw error;

@@ -1,5 +1,6 @@
 /** The record of a stored schedule: its checks, and the batch that a run appends. */
 import { recordOfJson, withContent } from '../../base/json.ts';
+import { withMoment } from '../../base/times.ts';
 import type { AppendRequest } from '../../broker/api.ts';
 import type { Context } from '../../broker/feature.ts';
 import { jobRecord, type NewJob } from '../../broker/job-record.ts';
@@ -29,12 +30,14 @@ import { optionsOfRun } from '../../protocol/schedule/index.ts';
 const FIELDS = ['key', 'keyBase64', 'value', 'valueBase64', 'headers', ...JOB_OPTION_NAMES];
 /** Nodes act on these headers, and what they permit depends on the caller. */
 const RESERVED_HEADER = /^logdrive[.-]/;
+/** The due time of the run that appended a record, in ms since the epoch as a decimal number. */
+const DUE_HEADER = 'logdrive-due-ms';
 
 /** @param nowMs The time from which the limit of `at` counts. @throws LogError INVALID */
 export function jobOf(json: unknown, nowMs: number = TIME_MS_MAX): NewJob {
   const fields = objectOf(json, FIELDS, 'the record');
   const record = recordOfJson(withoutJobOptions(fields));
-  return { record, options: checkedJobOptions({ ...fields, key: record.key }, nowMs) };
+  return { record, options: checkedJobOptions({ ...withMoment(fields), key: record.key }, nowMs) };
 }
 
 /** Returns the form in which a record is stored. @throws LogError INVALID, TOO_LARGE */
@@ -56,13 +59,18 @@ export function expectAppendable({ env, options }: Context, topic: CatalogTopic,
   const nowMs = env.clock.nowMs();
   checkRecordSize(job.record, options.recordBytesMax ?? RECORD_BYTES_MAX);
   jobRecord(topic, job, 'list', nowMs);
-  checkBatch({ topic, partition: topic.partitions[0]! }, batchOf(job, nowMs).batch, options);
+  checkBatch({ topic, partition: topic.partitions[0]! }, batchOf(job, nowMs, nowMs).batch, options);
 }
 
 /** A record with options is a list of one job, which counts as appended even if its name is taken. */
-export function batchOf({ record, options }: NewJob, nowMs: number): Pick<AppendRequest, 'batch' | 'isJobList'> {
+export function batchOf(
+  { record, options }: NewJob,
+  dueMs: number,
+  nowMs: number,
+): Pick<AppendRequest, 'batch' | 'isJobList'> {
   const isJobList = Object.keys(options).length > 0;
-  const headers = [...(record.headers ?? []), ...(isJobList ? [enqueueHeaderOf(optionsOfRun(options))] : [])];
+  const due = { key: DUE_HEADER, value: Buffer.from(String(dueMs)) };
+  const headers = [...(record.headers ?? []), due, ...(isJobList ? [enqueueHeaderOf(optionsOfRun(options))] : [])];
   return { batch: encodeRecordBatch([{ ...record, headers }], { nowMs, crc32c }), isJobList };
 }
 

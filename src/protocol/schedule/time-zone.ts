@@ -25,6 +25,20 @@ function formatOf(timeZone: string): Intl.DateTimeFormat {
   }
 }
 
+/**
+ * The zone that an abbreviation stands for, such as Asia/Dhaka for BST. Other names stay as they are, because some
+ * runtimes would replace them with outdated spellings.
+ */
+export function resolvedZone(timeZone: string): string {
+  if (!/^(?!UTC|GMT)[A-Z]{3}$/i.test(timeZone)) return timeZone;
+  try {
+    return formatOf(timeZone).resolvedOptions().timeZone;
+  } catch {
+    // The zone of an interval is never checked, and another runtime may have stored this one.
+    return timeZone;
+  }
+}
+
 /** The offset of a time zone from UTC, at a time in ms since the epoch. @throws LogError INVALID */
 export function offsetAt(timeZone: string, atMs: number): number {
   const seconds = Math.floor(atMs / 1_000) * 1_000;

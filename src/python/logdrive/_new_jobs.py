@@ -16,6 +16,8 @@ _DAY_MS = 86_400_000
 _DELAY_MS_MAX = 3_653 * _DAY_MS
 #: The limit of a backoff, and of a delay on nodes of 0.5.0.
 _SHORT_DELAY_MS_MAX = 90 * _DAY_MS
+#: A node would read an earlier time, which is before March 1973, as seconds.
+_AT_MS_MIN = 10**11
 _DELIVERIES_MAX = 1_000_000
 _BACKOFFS_MAX = 32
 _NAME_BYTES_MAX = 512
@@ -137,7 +139,7 @@ def _delay(job: NewJob) -> Json:
     at_ms = math.ceil(job.at.timestamp() * 1000)
     if at_ms > time.time() * 1000 + _DELAY_MS_MAX:
         raise LogError("INVALID", f"A job is delayed by at most ten years, and at is {job.at.isoformat()}.")
-    return {"at": at_ms} if at_ms > 0 else {}
+    return {"at": at_ms} if at_ms >= _AT_MS_MIN else {}
 
 
 def _retries(job: NewJob) -> Json:

@@ -3,6 +3,7 @@
  * the query. Or it is a JSON list of jobs, each with its own options.
  */
 import { parseJson, recordOfJson } from '../../base/json.ts';
+import { withMoment } from '../../base/times.ts';
 import {
   checkedJobOptions,
   checkNames,
@@ -81,7 +82,7 @@ async function enqueueOne(
   record: NewRecord,
   query: HttpRequest['query'],
 ): Promise<EnqueuedJob> {
-  const job = checkedJobOptions({ ...optionsInQuery(query), key: record.key }, world.env.clock.nowMs());
+  const job = checkedJobOptions({ ...withMoment(optionsInQuery(query)), key: record.key }, world.env.clock.nowMs());
   checkRecord(world, record);
   const partition = (await partitioner(world, target))(routedRecord(record, job));
   try {
@@ -124,7 +125,7 @@ function jobsOfJson(world: AppendDependencies, json: object): readonly ListedJob
       const record = recordOfJson(withoutJobOptions(given));
       checkRecord(world, record);
       expectNoMarker(record);
-      return { index, record, options: checkedJobOptions({ ...(given as Fields), key: record.key }, nowMs) };
+      return { index, record, options: checkedJobOptions({ ...withMoment(given as Fields), key: record.key }, nowMs) };
     }),
   );
 }

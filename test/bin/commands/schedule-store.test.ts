@@ -34,3 +34,14 @@ test('a schedule is stored, listed beside those of clients, run, paused, resumed
     expect((await logdrive(words(line))).code, line).not.toBe(0);
   }
 });
+
+test('store warns of a value that the workers of client.queue() cannot decode', async () => {
+  await using broker = await testBroker({ listen: true });
+  await broker.client().queue('mails');
+  await broker.client().admin.createTopic({ name: 'lines' });
+  const warningOf = async (topic: string, value: string) =>
+    (await logdriveOk(['schedule', 'store', topic, topic, '--every', '1d', '--value', value, '-s', broker.url!]))
+      .stderr;
+  expect(await warningOf('mails', 'hello')).toContain('not JSON');
+  expect([await warningOf('mails', '"hello"'), await warningOf('lines', 'hello')]).toEqual(['', '']);
+});

@@ -25,7 +25,7 @@ test('runs are appended after their client has closed, until maxRuns, and the sc
   await pass(HOUR_MS - MINUTE_MS);
   expect(await read()).toEqual([]);
   for (let hour = 0; hour < 3; hour += 1) await pass(HOUR_MS);
-  const expected = { key: 'ada', value: { to: 'ada' }, headers: [{ key: 'kind' }] };
+  const expected = { key: 'ada', value: { to: 'ada' }, headers: [{ key: 'kind' }, { key: 'logdrive-due-ms' }] };
   expect(await read()).toMatchObject([expected, expected]);
   expect(await admin.describeSchedule('digest')).toMatchObject({
     status: 'finished',
@@ -66,6 +66,40 @@ test.each([
   expect(await values()).toHaveLength(runs);
   await pass(HOUR_MS / 2);
   expect(await values()).toHaveLength(runs + 1);
+});
+
+test('a finished schedule stays finished for as long as it is stored again', async () => {
+  const { admin, pass, values } = await startScene();
+  for (let start = 0; start < 4; start += 1) {
+    await admin.storeSchedule('nudge', { ...HOURLY, maxRuns: 1 }, MAIL);
+    await pass(6 * DAY_MS);
+  }
+  expect(await values()).toHaveLength(1);
+  await pass(DAY_MS);
+  expect(await listOf(admin.listSchedules())).toEqual([]);
+});
+
+test.each([{}, { priority: 1 }])('each run that is caught up has its own due time (options: %j)', async (options) => {
+  const { admin, pass, root } = await startScene();
+  const { nextMs } = await admin.storeSchedule('digest', { ...HOURLY, missed: 'all' }, { ...MAIL, ...options });
+  await pass(3.5 * HOUR_MS);
+  const { records } = await root.topic('mails').read({ from: 'earliest' });
+  const times = records.map(({ headers }) => headers.find(({ key }) => key === 'logdrive-due-ms')!.value);
+  expect(times.map((time) => Number(Buffer.from(time)))).toEqual([0, 1, 2].map((run) => nextMs! + run * HOUR_MS));
+});
+
+test.each([
+  ['BST', 'Asia/Dhaka'],
+  ['Asia/Kolkata', 'Asia/Kolkata'],
+  ['GMT', 'GMT'],
+])('both kinds of schedules show the time zone %s as %s', async (timeZone, shown) => {
+  const { admin, root } = await startScene();
+  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const times = { cron: '@daily', timeZone };
+  expect(await admin.storeSchedule('stored', times, MAIL)).toMatchObject({ timeZone: shown });
+  await root.schedule('own', times, MAIL);
+  expect(await listOf(root.schedules())).toMatchObject([{ timeZone: shown }]);
+  expect(warn.mock.calls).toEqual(timeZone === shown ? [] : [[expect.stringContaining(`${timeZone} as ${shown}`)]]);
 });
 
 test('a pause outlasts a replacement, and its runs are skipped', async () => {

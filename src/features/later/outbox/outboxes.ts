@@ -5,6 +5,7 @@
 
 import { recordOfJson } from '../../../base/json.ts';
 import { reportLimit } from '../../../base/shares.ts';
+import { withMoment } from '../../../base/times.ts';
 import type { Context } from '../../../broker/feature.ts';
 import { findInternalTopic, findListSources } from '../../../broker/find-internal-topic.ts';
 import { allowForms, confirmForms, formOf, type JobForm, jobRecord, type NewJob } from '../../../broker/job-record.ts';
@@ -173,7 +174,7 @@ export class Outboxes implements Handlers<typeof OUTBOX_OPERATIONS> {
     for (const { topic, ...given } of records as readonly Fields[]) {
       if (typeof topic !== 'string') throw new LogError('INVALID', 'each record must name its topic');
       const record = recordOfJson(withoutJobOptions(given));
-      const job = { record, options: checkedJobOptions({ ...given, key: record.key }, env.clock.nowMs()) };
+      const job = { record, options: checkedJobOptions({ ...withMoment(given), key: record.key }, env.clock.nowMs()) };
       checkRecordSize(record, recordBytesMax);
       permissions?.expectVisible(topic);
       const own = jobs.get(topic);
