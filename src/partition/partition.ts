@@ -453,8 +453,8 @@ export class Partition implements Replica {
 
   /**
    * Leader: reports the new records of each round before it is sent. Commands that the watcher proposes synchronously
-   * join the round behind the records, and so cannot commit without them. Rounds that may contain stream markers or
-   * offset gaps are not reported.
+   * join the round behind the records, and so cannot commit without them. If one is refused, so are the later ones.
+   * Rounds that may contain stream markers or offset gaps are not reported.
    * @returns a function that ends the watch.
    */
   watchRounds(watcher: (records: ProposedRecords) => void): () => void {

@@ -174,7 +174,7 @@ export class AppendQueue {
       if (this.#queued.length > 0) {
         const joined = this.#takeQueued();
         queued.push(...joined);
-        this.#propose(joined, end);
+        this.#proposeJoined(joined, end);
       }
       this.#isRoundScheduled = false;
       drive.run();
@@ -204,6 +204,21 @@ export class AppendQueue {
       batches.push(append.batch);
     }
     for (const watcher of this.#watchers) watcher({ first, tail, bytes, batches });
+  }
+
+  /** A command that joins a round may depend on those before it, so the first refusal refuses the rest. */
+  #proposeJoined(joined: readonly QueuedAppend[], from: RoundEnd): void {
+    let end = from;
+    let refusal: AppendOutcome | undefined;
+    for (const append of joined) {
+      const settle = (outcome: AppendOutcome): void => {
+        refusal = outcome;
+        append.settle(outcome);
+      };
+      // Nothing is committed during the round, so an outcome that is known by now is a refusal.
+      if (refusal === undefined) end = this.#propose([{ ...append, settle }], end);
+      else append.settle(refusal);
+    }
   }
 
   #propose(queued: readonly QueuedAppend[], from: RoundEnd): RoundEnd {

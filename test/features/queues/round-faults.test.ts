@@ -1,10 +1,13 @@
 // @module-tag slow
 /** Faults between a shared replication round and the leases or acknowledgments that depend on it. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { Partition } from '../../../src/partition/partition.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { TailCache } from '../../../src/partition/state/tail-cache.ts';
+import { crc32cPortable, encodeRecordBatch, optionsHeaderOf } from '../../../src/protocol/index.ts';
 import { Raft } from '../../../src/raft/raft.ts';
 import { append, THREE } from '../../broker/support/clients.ts';
+import { enqueue, runAll } from './enqueued-jobs.ts';
 import { A, acked, B, changeLeader, leaderOf, take, withQueue, withSlowCommit } from './workers.ts';
 
 afterEach(() => vi.restoreAllMocks());
@@ -49,6 +52,66 @@ describe('a lease in the round of its job', () => {
     expect(read).toHaveBeenCalled();
     const next = await cluster.wait(take(cluster, A, { on, held: values.length > 0 ? taken : [], mayResend }));
     expect([...values, ...next.values]).toEqual(['a']);
+  });
+});
+
+describe('a duplicate name in the round of a lease', () => {
+  /** A worker holds the job of a name, and another one polls. */
+  async function withHolder() {
+    const cluster = await withQueue(0, { holdMs: 60_000 });
+    const on = await leaderOf(cluster);
+    await enqueue(cluster, [['holder', { name: 'taken' }]]);
+    await cluster.wait(take(cluster, B, { on, waitMs: 1_000 }));
+    const poll = take(cluster, 'c'.repeat(32), { on, waitMs: 1_500 }).then(
+      ({ values }) => values,
+      () => [],
+    );
+    await cluster.time.advance(50);
+    // A plain append passes no check of names, so only `admit` finds the duplicate.
+    const records = ['taken', 'free'].map((name) => {
+      const [value, options] = [Buffer.from(name), { name, keepNameMs: 0, replace: false, dueMs: 0, priority: 0 }];
+      return { value, headers: [optionsHeaderOf(options, 'mails', value, crc32cPortable)] };
+    });
+    const batch = encodeRecordBatch(records, { nowMs: 1, crc32c: crc32cPortable });
+    const request = { topic: { name: 'mails' }, partition: 0, batch, producer: undefined, redirect: false };
+    const delivered = async (): Promise<readonly string[]> => {
+      await cluster.wait(cluster.broker(on).append(request));
+      return [...(await cluster.wait(poll)), ...(await runAll(cluster)).flat()];
+    };
+    return delivered;
+  }
+
+  /** Makes the log accept the records of the next round, and refuse its first entry of commands. */
+  function refuseAdmit(): void {
+    const { propose } = Raft.prototype;
+    vi.spyOn(Raft.prototype, 'propose')
+      .mockImplementationOnce(propose)
+      .mockReturnValueOnce({ kind: 'refused', reason: 'uncommitted-full' });
+  }
+
+  test('is not delivered', async () => {
+    expect(await (await withHolder())()).toEqual(['free']);
+  });
+
+  test('is not delivered if the log refuses the commands', async () => {
+    const delivered = await withHolder();
+    refuseAdmit();
+    expect(await delivered()).toEqual(['free']);
+  });
+
+  test('is not delivered if the log refuses a large command, and has room for the lease', async () => {
+    const delivered = await withHolder();
+    const { proposeCommand } = Partition.prototype;
+    // Beyond 1 MiB, `admit` shares no entry with the lease.
+    vi.spyOn(Partition.prototype, 'proposeCommand').mockImplementationOnce(function (
+      this: Partition,
+      admit,
+      isFreeing,
+    ) {
+      return proposeCommand.call(this, Buffer.concat([admit as Uint8Array, new Uint8Array(1024 * 1024)]), isFreeing);
+    });
+    refuseAdmit();
+    expect(await delivered()).toEqual(['free']);
   });
 });
 

@@ -53,7 +53,7 @@ async function withWorker({ settings, streams, handler }: Setup = {}) {
     await topic.append({ key: 'k', value: 'a' });
     await sleep(SOON_MS);
   };
-  return { queue, worker, started, runJob, rounds: recordRounds() };
+  return { topic, queue, worker, started, runJob, rounds: recordRounds() };
 }
 
 describe('an idle worker', () => {
@@ -66,6 +66,22 @@ describe('an idle worker', () => {
     expect(rounds).toEqual(Array(5).fill('batch+control'));
     await sleep(20);
     expect(rounds.slice(5)).toEqual(['control']);
+  });
+
+  test.each([
+    [{ name: 'a' }, ['batch+control', 'control']],
+    [{ name: 'a', replace: true }, ['batch+control', 'control', 'control']],
+    [{ name: 'a', priority: 1 }, ['batch+control', 'control', 'control']],
+    [{ name: 'a', maxDeliveries: 1 }, ['batch+control', 'control', 'control']],
+  ])('runs and acknowledges a job with %j at once, in the rounds %j', async (options, expected) => {
+    const { topic, started, rounds } = await withWorker();
+    await topic.enqueue({ value: 'first', name: 'first' });
+    await sleep(1_000);
+    const { length } = rounds;
+    await topic.enqueue({ value: 'a', ...options });
+    await sleep(2 * SOON_MS);
+    expect(started).toHaveLength(2);
+    expect(rounds.slice(length)).toEqual(expected);
   });
 
   test.each<[string, Setup]>([

@@ -314,7 +314,10 @@ export class QueueLeader {
 
   #mayDefer({ mayDefer, waitMs, settle, isLeaving, recordsMax, ahead = 0 }: TakeRequest): boolean {
     if (mayDefer !== true || waitMs === 0 || isLeaving || recordsMax <= ahead || settle.length === 0) return false;
-    return settle.every(({ how }) => how === 'ack') && this.waiters.isEmpty && this.#dispatcher.mayDeferAcks;
+    if (!settle.every(({ how }) => how === 'ack') || !this.waiters.isEmpty) return false;
+    // Until a named job is settled, a new job of that name is ignored as a duplicate.
+    const hasName = (offset: number): boolean => this.#queue.machine.admitted.table.get(offset)?.name !== undefined;
+    return this.#dispatcher.mayDeferAcks && !offsetsOf(settle).some(hasName);
   }
 
   /** Polls briefly before it proposes the acknowledgments, so that they share the round of the next job. */

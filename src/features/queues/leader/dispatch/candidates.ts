@@ -350,6 +350,11 @@ export class Candidates {
     return ranges;
   }
 
+  /** Undoes takeNew() from an offset on. */
+  rewind(offset: number): void {
+    this.#cursor = Math.min(this.#cursor, offset);
+  }
+
   /** Reports which of the taken records were leased. The others become candidates again. */
   finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
     for (const offset of offsetsOf(ranges)) if (!isDispatched(offset) && !this.putBackInLane(offset)) this.add(offset);

@@ -463,13 +463,11 @@ export class Dispatcher {
   #joinRound(records: ProposedRecords): void {
     const { first, tail, bytes } = records;
     const { admission, name } = this.#queue;
-    if (this.#polls.size === 0 || !this.#isPlainAndEmpty(first)) return;
-    admission.passRound(records);
-    if (admission.belowFor(name) < tail) return;
+    if (this.#polls.size === 0 || !this.#isPlainAndEmpty(first) || !admission.admitRound(records, name)) return;
     for (const [wake, { worker, capacity, settings }] of this.#polls) {
       if (this.candidates.countNew(tail) === 0) break;
       // The read after the lease may fail, and an at-most-once job is never resent to such a worker.
-      // These records have no options.
+      // These records have no retry policy of their own.
       if (worker.request?.mayResend !== true && isAtMostOnce(this.#log.settings ?? settings)) return;
       if (bytes > capacity.bytesMax || this.#allowed() <= 0) return;
       wake(tail);
@@ -561,7 +559,11 @@ export class Dispatcher {
       if (unavailable.length > 0) this.#unavailableMs = this.#context.time.nowMs;
       // A job that has turned out to be gone must not cost a whole interval.
       if (taken.length === 0 && !isInDoubt && slot !== undefined) this.#rate.refund(slot);
-      this.#finishDispatch(worker.id, chosen, taken, [...unavailable, ...unread], slot);
+      // The command that admits these records may have been refused too, so they must pass the gate again.
+      const isRefused = isEarly && isInDoubt;
+      if (isRefused) this.candidates.rewind(chosen[0]!.first);
+      this.#finishDispatch(worker.id, isRefused ? [] : chosen, taken, [...unavailable, ...unread], slot);
+      if (isRefused) this.wake();
     }
   }
 

@@ -294,8 +294,16 @@ export class JobAdmission {
     });
   }
 
-  /** Passes the records of a round that is about to be sent, if none of them has options. */
-  passRound({ first, tail, batches, bytes }: ProposedRecords): void {
+  /** Admits the records of a round that is about to be sent. @returns whether the queue may lease them in it. */
+  admitRound(records: ProposedRecords, queue: string): boolean {
+    this.#passRound(records);
+    if (this.belowFor(queue) >= records.tail) return true;
+    this.#rounds.join(records);
+    return this.#state.lagOf(queue) === undefined && this.#rounds.mayLease(records);
+  }
+
+  /** Passes the records of a round, if none of them has options. */
+  #passRound({ first, tail, batches, bytes }: ProposedRecords): void {
     if (!this.#isStarted || this.below !== first || batches.some((batch) => mayHaveOptions(batch, false))) return;
     this.#passedBelow = tail;
     this.#passedBytes += bytes;

@@ -3,6 +3,9 @@
  *
  * The command follows its records in the log, so it never commits alone. If the round is lost, this leader's term is
  * over. If only the command is refused, that is known before the next round, and the scanner admits the records.
+ *
+ * A lease may follow a command that only claims names: the command skips a duplicate, and the lease then leaves it out.
+ * The lease is never in the log without the command, because a refused command refuses the rest of its round.
  */
 import { onLogError } from '../../../../base/background.ts';
 import type { Logger } from '../../../../base/env.ts';
@@ -24,11 +27,18 @@ export class RoundAdmission {
   readonly #parts: RoundAdmissionParts;
   /** The records below this offset are admitted, or will be by a command that is in flight. */
   #proposedBelow = 0;
+  /** The same, as far as those commands only claim names. */
+  #leasableBelow = 0;
   /** Resolves when the last command is applied or has failed. */
   pending: Promise<void> | undefined;
 
   constructor(parts: RoundAdmissionParts) {
     this.#parts = parts;
+  }
+
+  /** Whether the records of the current round may be leased in it, behind the command that admits them. */
+  mayLease({ tail }: ProposedRecords): boolean {
+    return this.#leasableBelow === tail;
   }
 
   join(records: ProposedRecords): void {
@@ -40,8 +50,10 @@ export class RoundAdmission {
     const jobs = this.#parts.jobsOf(records);
     if (jobs === undefined || (jobs.length === 0 && first === below)) return;
     this.#proposedBelow = tail;
+    if (first === Math.max(below, this.#leasableBelow) && jobs.every(hasOnlyName)) this.#leasableBelow = tail;
     const failed = onLogError((error) => {
       this.#proposedBelow = 0;
+      this.#leasableBelow = 0;
       this.#parts.logger.debug({ err: error }, 'jobs cannot be admitted in their round');
     });
     const pending: Promise<void> = this.#parts
@@ -52,4 +64,8 @@ export class RoundAdmission {
       });
     this.pending = pending;
   }
+}
+
+function hasOnlyName({ claim, dueMs, priority, policy }: AdmittedJob): boolean {
+  return claim === 'unique' && dueMs === 0 && priority === 0 && policy === undefined;
 }
