@@ -8,6 +8,10 @@ export class DueQueue<T extends Due> {
   /** A binary heap. */
   readonly #heap: T[] = [];
 
+  get length(): number {
+    return this.#heap.length;
+  }
+
   /** The next item, without removing it. */
   get first(): T | undefined {
     return this.#heap[0];

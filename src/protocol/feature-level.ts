@@ -95,3 +95,5 @@ export const RELATED_TOPICS_LEVEL = 12;
 export const GROWTH_HISTORY_LEVEL = 12;
 /** The feature level of the command `raise`, from which a redriven job claims its key from other partitions. */
 export const REDRIVE_CLAIMS_LEVEL = 12;
+/** The feature level of the settlement `unlease`, by which a job that is returned unstarted gives up its key. */
+export const UNLEASE_LEVEL = 13;

@@ -377,6 +377,8 @@ export const PARTS = {
     mayDefer: [17, 'flag?'],
     stuck: [18, 'JobRange[]?'], // up to 10 jobs, even lost ones, whose handler runs a minute after it was told to stop
     withholdsResults: [19, 'flag?'], // acknowledged jobs have results that are not in reports
+    // the worker runs one job at a time, so it prefetches none that would overtake a job of a higher priority
+    isSerial: [20, 'flag?', 'serial'],
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],

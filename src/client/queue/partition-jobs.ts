@@ -33,6 +33,8 @@ export interface PartitionEvents {
   /** @param tookMs The round trip. Undefined if the node may have held the request. */
   onAnswer(tookMs: number | undefined): void;
   onJobs(jobs: readonly HeldJob[]): void;
+  /** See Taker.isSerial(). */
+  isSerial(): boolean;
   /** Called after a response, a lost job or a settlement, when the next request may be due. */
   onChange(): void;
   /** Called after a permanent failure, such as a deleted queue or topic. */
@@ -112,6 +114,8 @@ export class PartitionJobs implements JobHolder {
   #lastRequest = 0;
   /** Whether the node may defer the settlements of the last request, until the next one arrives. */
   #mayBeDeferred = false;
+  /** The last request that was sent before a job was returned unstarted. Its jobs would overtake that one. */
+  #outdatedRequest = 0;
   /** Whether the last request for jobs has brought fewer than it asked for. */
   #isCaughtUp = false;
   /** Settled or revoked jobs, by offset, which the response to an older request may deliver again. */
@@ -219,6 +223,7 @@ export class PartitionJobs implements JobHolder {
   /** Settles a job. Resolves when the cluster has acknowledged that. @throws LogError NOT_HELD */
   settle(job: HeldJob, how: HowSettled): Promise<void> {
     const settlement = settlementOf(job, sendable(how, this.#host.platform));
+    if (how.isSurplus === true) this.#outdatedRequest = this.#lastRequest;
     // The application's late result replaces the report that the job was given up.
     if (job.isLost) this.#pending = this.#pending.filter((pending) => pending.job !== job);
     job.settled = new Promise((resolve, reject) => {
@@ -320,7 +325,11 @@ export class PartitionJobs implements JobHolder {
     const isWaiting = waits && pending.length === 0;
     const held = this.#heldBeside(pending);
     // Nodes before 0.5.0 do not count the other requests in flight, and cut free handlers before prefetching.
-    const demand = withinBudget({ recordsMax: slots, ahead }, WORKER_JOBS_MAX - held.length - this.#requested);
+    const budget = WORKER_JOBS_MAX - held.length - this.#requested;
+    const isSerial = this.#events.isSerial();
+    // The responses to concurrent requests may arrive in any order.
+    const mustWait = isSerial && this.reservedSince(Number.NEGATIVE_INFINITY) > 0;
+    const demand = withinBudget({ recordsMax: slots, ahead }, mustWait ? 0 : budget);
     const isLastWork = isIdle && this.#isCaughtUp && pending.length > 0 && held.length + left.length === 0;
     const mayDefer = isLastWork && slots > ahead && pending.every(({ job }) => job.isAutoAcked);
     this.#mayBeDeferred = mayDefer;
@@ -341,6 +350,7 @@ export class PartitionJobs implements JobHolder {
         waitMs: mayDefer ? DEFER_MS : waitMs,
         isLeaving: false,
         mayDefer: mayDefer || undefined,
+        isSerial: isSerial || undefined,
         withholdsResults: pending.some(({ job }) => job.withheld !== undefined) || undefined,
       });
       const isInTime = this.#answered(sentMs, answer.holdMs, isWaiting || mayDefer);
@@ -356,7 +366,7 @@ export class PartitionJobs implements JobHolder {
       this.needsHandler = answer.needsHandler;
       this.#settled(pending, answer.notHeld);
       // The jobs in a late response may belong to another worker by now. Those that are still leased here are resent.
-      if (isInTime) this.#received(answer.jobs);
+      if (isInTime) this.#received(answer.jobs, isSerial && request <= this.#outdatedRequest);
     } catch (caught) {
       this.#failed(asLogError(caught), pending);
     } finally {
@@ -434,6 +444,7 @@ export class PartitionJobs implements JobHolder {
       readonly waitMs: number;
       readonly isLeaving: boolean;
       readonly mayDefer?: boolean | undefined;
+      readonly isSerial?: boolean | undefined;
       readonly withholdsResults?: boolean | undefined;
     },
     timeoutMs?: number,
@@ -489,7 +500,8 @@ export class PartitionJobs implements JobHolder {
     return { notHeld, holdMs, jobs, needsHandler: body.needsHandler === true };
   }
 
-  #received(jobs: readonly HeldJob[]): void {
+  /** @param isOutdated Whether the jobs must be returned. See #outdatedRequest. */
+  #received(jobs: readonly HeldJob[], isOutdated: boolean): void {
     // A job is resent if its first response was still in flight. That response may even arrive after a redelivery.
     const isKnown = ({ record: { offset }, grant }: HeldJob): boolean =>
       grant <= Math.max(this.#held.get(offset)?.grant ?? -1, this.#endedJobs.get(offset)?.grant ?? -1);
@@ -499,7 +511,8 @@ export class PartitionJobs implements JobHolder {
       if (before !== undefined) this.#lose(before);
       this.#held.set(job.record.offset, job);
     }
-    if (fresh.length > 0) this.#events.onJobs(fresh);
+    if (isOutdated) for (const job of fresh) void this.settle(job, { how: 'return', isSurplus: true });
+    else if (fresh.length > 0) this.#events.onJobs(fresh);
   }
 
   #settled(pending: readonly Pending[], notHeld: readonly JobRange[]): void {

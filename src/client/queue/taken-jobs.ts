@@ -3,7 +3,7 @@
  * slots. The others get a long poll, which reserves no slot, or are polled in turn if the worker is short of slots.
  *
  * A job is buffered here only briefly. If it has not started by then, it is returned, so that an idle worker gets it.
- * See lead-time.ts.
+ * See lead-time.ts. A serial worker also returns the jobs behind it, which would otherwise start first.
  */
 import type { Random, TimerHandle } from '../../base/env.ts';
 import { isForQueue, jobIdOf, LogError, type TopicInfo } from '../../protocol/index.ts';
@@ -30,6 +30,8 @@ export interface Taker {
   ahead(leadMs: number): number;
   /** Called when prefetched jobs have waited too long. */
   onLate(): void;
+  /** Whether the application runs one job at a time, so that it can tell their order. */
+  isSerial(): boolean;
 }
 
 /** Connects a queue with the other queues of its worker. See PrioritizedJobs. */
@@ -278,6 +280,7 @@ export class TakenJobs<V, K> {
           this.#hasWorked = true;
           this.#failingSinceMs = undefined;
         },
+        isSerial: () => this.#taker.isSerial(),
         onJobs: (held) => {
           for (const job of held) void this.#receive(jobs, job);
         },
@@ -473,7 +476,11 @@ export class TakenJobs<V, K> {
       this.#lateTimer = undefined;
       const firedMs = clock.monotonicMs();
       const late: ClientJob<V, K>[] = [];
-      for (const job of this.#waiting.splice(0)) (lateMsOf(job) <= firedMs ? late : this.#waiting).push(job);
+      const isSerial = this.#taker.isSerial();
+      for (const job of this.#waiting.splice(0)) {
+        const isLate = lateMsOf(job) <= firedMs || (isSerial && late.some((one) => one.partition === job.partition));
+        (isLate ? late : this.#waiting).push(job);
+      }
       if (late.length > 0) this.#taker.onLate();
       this.#handBack(late);
       this.#schedule();

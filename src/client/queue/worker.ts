@@ -123,6 +123,7 @@ export class JobLoop<V, K> implements OpenSubscription {
       freeSlots,
       ahead: (leadMs) => Math.min(this.#pace.ahead(1, inHand, leadMs), inHand - this.#countInFlight() - freeSlots()),
       onLate: () => this.#pace.pause(),
+      isSerial: () => this.#countInFlight() <= 1,
     });
     host.results.addWorker(ref);
     host.onSubscriptionOpened(this);
@@ -265,6 +266,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
       freeSlots: () => (isTaking() ? this.#concurrency - this.#running : 0),
       ahead: (leadMs) => (isTaking() ? this.#pace.ahead(this.#concurrency, Math.max(2, this.#concurrency), leadMs) : 0),
       onLate: () => this.#pace.pause(),
+      isSerial: () => this.#concurrency === 1,
     };
     this.#jobs =
       refs.length === 1 ? new TakenJobs(host, refs[0]!, taker) : new PrioritizedJobs(host, refs, taker, strict);

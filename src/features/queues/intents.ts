@@ -88,13 +88,17 @@ export function isGivenUp({ how, reason, error }: JobSettlement): boolean {
   return how === 'retry' && reason === LEASE_EXPIRED_REASON && error === undefined;
 }
 
+export function isSurplus(settlement: JobSettlement): boolean {
+  return intentOf(settlement).kind === 'surplus';
+}
+
 /** Whether a settlement has a DelayIntent. */
 export function isDelay(settlement: JobSettlement): settlement is JobSettlement & { readonly delayMs: number } {
   return settlement.how === 'return' && settlement.delayMs !== undefined;
 }
 
 function intentOf(settlement: JobSettlement): Intent {
-  const { how, delayMs, isSurplus, isUntilAnswered = false, timeoutMs } = settlement;
+  const { how, delayMs, isUntilAnswered = false, timeoutMs } = settlement;
   if (how === 'ack') return { kind: 'ack' };
   const reason = settlement.reason && firstChars(settlement.reason, REASON_CHARS_MAX);
   if (how === 'retry') return { kind: 'retry', reason, delayMs, isGivenUp: isGivenUp(settlement) };
@@ -102,7 +106,7 @@ function intentOf(settlement: JobSettlement): Intent {
   if (isDelay(settlement))
     return delayIntentOf({ delayMs: settlement.delayMs, reason, isUntilAnswered, timeoutMs }, settlement.reason);
   if (reason !== undefined) return { kind: 'interrupted', reason };
-  return { kind: isSurplus === true ? 'surplus' : 'handed-back' };
+  return { kind: settlement.isSurplus === true ? 'surplus' : 'handed-back' };
 }
 
 function delayIntentOf(delay: Delay, wholeReason: string | undefined): DelayIntent {

@@ -47,6 +47,7 @@ async function withRequest(): Promise<Setup> {
     if (jobs.mayAsk) void jobs.ask({ slots: 1, ahead: 0, waits: true });
   };
   const jobs: PartitionJobs = new PartitionJobs(host, ref, 'mails', 'ab'.repeat(16), {
+    isSerial: () => false,
     onAnswer: () => undefined,
     onJobs: (given) => received.push(...given),
     onChange: () => world.soon(ask),

@@ -27,7 +27,7 @@ async function workerWith(taker: Pick<Taker, 'freeSlots' | 'ahead'>) {
     settings: { retries: true, requestTimeoutMs: 10_000, backoff: { minDelayMs: 1, maxDelayMs: 1, factor: 1 } },
   } as unknown as StreamHost;
   const ref = { topic: 'orders', queue: 'mails', codec: bytes };
-  const jobs = new TakenJobs(host, ref, { ...taker, onLate: () => undefined });
+  const jobs = new TakenJobs(host, ref, { ...taker, onLate: () => undefined, isSerial: () => false });
   onTopic(topic);
   await world.settle();
   let nextOffset = 0;

@@ -175,6 +175,11 @@ function changedRecordProblem(
     if (grant !== index || grant <= old.grant) return 'has a grant that does not rise';
     return worker === change.worker && deliveries === old.deliveries + 1 ? undefined : 'was given out wrongly';
   }
+  if (change.kind === 'settle' && change.settlement.kind === 'unlease') {
+    const isFirstLease = old.grant === change.grant && old.worker !== undefined && old.deliveries === 1;
+    const isUndone = worker === undefined && deliveries === 0 && grant < old.grant;
+    return isFirstLease && isUndone && isIn(offset, change.ranges) ? undefined : 'was unleased wrongly';
+  }
   if (grant !== old.grant) return 'has a new grant without a take';
   // A carried job keeps the time of its record.
   if (change.kind === 'carry')

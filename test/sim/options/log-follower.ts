@@ -142,7 +142,8 @@ function endOfLease(offset: number, change: QueueChange): MoveKind {
     return change.kind === 'lost' && offsetsOf(change.ahead).includes(offset) ? 'lost-unstarted' : 'lost';
   const { kind } = change.settlement;
   if (kind === 'crash') return 'lost';
-  return kind === 'return' ? 'returned' : kind === 'fail' || kind === 'retry' ? 'failed' : 'postponed';
+  if (kind === 'return' || kind === 'unlease') return 'returned';
+  return kind === 'fail' || kind === 'retry' ? 'failed' : 'postponed';
 }
 
 export function storedOptionsOf(record: LoggedRecord, topic: string): StoredOptions | undefined {

@@ -164,10 +164,11 @@ export class QueueOracle {
       partition.records.set(offset, story);
       const old = openBefore?.get(offset);
       if (change.kind === 'reopen' && old === undefined) this.#reopen(`${group}/${offset}`, story);
-      Object.assign(story, { grant, dueMs });
+      // `unlease` gives a job the grant of one that was never leased.
+      Object.assign(story, { grant: Math.max(grant, old === undefined ? 0 : story.grant), dueMs });
       if (old?.worker === undefined || worker !== undefined) continue;
       if (reason !== undefined) story.end = 'dead';
-      else this.#free(story, grant, change);
+      else this.#free(story, old.grant, change);
     }
     if (change.kind === 'skip') {
       for (const offset of offsetsOf(change.ranges)) {
@@ -201,7 +202,7 @@ export class QueueOracle {
   }
 
   #free(story: Story, grant: number, change: QueueChange): void {
-    const isReturn = change.kind === 'settle' && ['return', 'postpone'].includes(change.settlement.kind);
+    const isReturn = change.kind === 'settle' && ['return', 'unlease', 'postpone'].includes(change.settlement.kind);
     const why = change.kind === 'lose' || change.kind === 'lost' ? 'lost' : isReturn ? 'returned' : 'retried';
     story.freed.set(grant, why);
     this.counts[why] += 1;

@@ -13,6 +13,7 @@ import { FAILED_ATTEMPTS } from './failed-attempts.ts';
 import { GROWING_ORDER } from './growing-order.ts';
 import { HELD_JOBS } from './held-jobs.ts';
 import { HISTORY } from './history.ts';
+import { JOB_ORDER } from './job-order.ts';
 import { LEASES } from './leases.ts';
 import { ON_CALL } from './on-call.ts';
 import { PRIORITIES } from './priorities.ts';
@@ -46,4 +47,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   SLOW_RATES,
   COMPLETED_JOBS,
   DROPPED_TOPICS,
+  JOB_ORDER,
 ];

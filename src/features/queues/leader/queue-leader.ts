@@ -20,7 +20,7 @@ import {
 import { reportedAttempts } from '../attempts/index.ts';
 import type { TakeRequest } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
-import { decodeSettlement, type Intent } from '../intents.ts';
+import { decodeSettlement, type Intent, isSurplus } from '../intents.ts';
 import { answeredIdsAt, jobIdAt } from '../job-ids.ts';
 import {
   countOf,
@@ -254,9 +254,7 @@ export class QueueLeader {
     const deferred = missing.length === 0 && this.#mayDefer(request) ? this.#defer(request, poll) : undefined;
     const settled = deferred?.settled ?? this.#storeAndSettle(settle, settings, worker, request.reports);
     const released = isLeaving ? this.#release(worker, settle) : undefined;
-    const dispatching = isLeaving
-      ? NOTHING
-      : (deferred?.polled ?? this.#dispatcher.dispatch(worker, capacity, settings));
+    const dispatching = isLeaving ? NOTHING : (deferred?.polled ?? this.#dispatchBeside(request, poll, settled));
     const revoked = revokedJobs(this.#log.state, request);
     // They are awaited together because several of them reject when this node loses the leadership.
     const [fenced, first] = await Promise.all([settled, dispatching, released, storing]);
@@ -302,6 +300,18 @@ export class QueueLeader {
       ...(this.#mayLead(settings) && { mayLead: true }),
       ...(worker.needsHandler && { needsHandler: true }),
     };
+  }
+
+  /** The lease shares the round of the request's settlements, unless those free a job that must go first. */
+  #dispatchBeside(request: TakeRequest, poll: Poll, settled: Promise<unknown>): Promise<Dispatched> {
+    const { worker, capacity, settings } = poll;
+    const { settle } = request;
+    const dispatch = (): Promise<Dispatched> =>
+      this.#dispatcher.dispatch(worker, capacity, this.#log.settings ?? settings);
+    if (capacity.recordsMax <= 0 || !(settle.some(isSurplus) || this.#dispatcher.blocksUrgent(settle)))
+      return dispatch();
+    // A later request may have been the worker's last one.
+    return settled.then(() => (worker.request === request ? dispatch() : NOTHING));
   }
 
   /**
@@ -520,7 +530,9 @@ export class QueueLeader {
     const settled = named.flatMap((jobs) => {
       if (jobs.intent.kind === 'surplus') this.#dispatcher.refund(jobs);
       this.#leases.stalled.onSettling(this.#log.state, jobs);
-      const inputs = { state: this.#log.state, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
+      const { state } = this.#log;
+      const { candidates } = this.#dispatcher;
+      const inputs = { state, candidates, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
       const adjust = adjustCommand(jobs, settings);
       const adjusted = adjust === undefined ? [] : [this.#log.propose(adjust).then((): readonly JobRange[] => [])];
       const applied = settleCommands(jobs, inputs, env.random).map((command) =>
@@ -545,12 +557,15 @@ export class QueueLeader {
     if (isAck(settlement)) this.#completed.add(countOf(ranges));
     const nowMs = env.clock.nowMs();
     const delayMs = 'delayMs' in intent ? (intent.delayMs ?? 0) : 0;
+    const refused = new Set(outcome.kind === 'settled' ? offsetsOf(outcome.notHeld) : []);
     for (const offset of isAck(settlement) ? [] : offsetsOf(ranges)) {
       const record = this.#log.state?.find(offset);
       const isFree = record?.grant === grant && record.worker === undefined && record.reason === undefined;
       // Below feature level 7, the state does not store the due time of a postponed job.
       const dueMs = record?.dueMs === 0 && delayMs > 0 ? nowMs + delayMs : (record?.dueMs ?? 0);
-      if (isFree) candidates.add(offset, dueMs > nowMs ? dueMs : 0);
+      const isUnleased = settlement.kind === 'unlease' && record !== undefined && record.grant < grant;
+      if (isUnleased ? !refused.has(offset) : isFree && intent.kind === 'surplus') candidates.addUnstarted(offset);
+      else if (isFree) candidates.add(offset, dueMs > nowMs ? dueMs : 0);
       if (isFree) this.#delays.began(offset, grant, record.dueMs - proposedMs);
       if (settlement.kind === 'wait' || settlement.kind === 'await') this.#answers.began(offset);
       if (isFree && settlement.kind === 'return' && intent.kind === 'awaiting') {
@@ -570,7 +585,7 @@ export class QueueLeader {
     const isRefused = kind === 'wait' && intent.kind === 'step-refused';
     const how = SETTLEMENT_LABELS[kind];
     if (how === 'retry' || how === 'reject' || isRefused) this.stallTimer.noteFailure();
-    else if (kind !== 'return' && kind !== 'postpone') this.stallTimer.noteSuccess();
+    else if (how !== 'return' && kind !== 'postpone') this.stallTimer.noteSuccess();
   }
 
   /** Returns the jobs of a leaving worker that its last request does not settle. */

@@ -179,6 +179,7 @@ const settlement = union<Settlement>((tag) => `settlement ${tag} of a work queue
   await: [8, { dueMs: varint, error: text, worker: text, names: NAMES }],
   complete: [9, { jobs: list(varint, struct<CompletedJob>({ offset: varint, result: text, progress: text })) }],
   crash: [10, {}],
+  unlease: [11, { isDeferred: flag }],
 });
 
 const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {

@@ -210,14 +210,15 @@ export class Queue {
     yield* this.#dead.standings();
   }
 
-  /** Whether the job was enqueued with a delay or a priority, and has never been leased. */
+  /** Whether the job was enqueued with a delay or a priority, and has never started. */
   isDeferred(offset: number): boolean {
     return this.#postponed.get(offset)?.grant === this.id;
   }
 
   /**
-   * Whether the job has a row only so that retention can pass it, and has never been leased. It is due, and an ordered
-   * queue treats it as an undispatched record of its key. The parked jobs of a key precede those records in the log.
+   * Whether the job has never started, and has a row only so that retention can pass it or because a worker has
+   * returned it. It is due, and an ordered queue treats it as an undispatched record of its key. The parked jobs of a
+   * key precede those records in the log.
    */
   isParked(offset: number): boolean {
     return this.#postponed.get(offset)?.grant === PARKED_GRANT;
@@ -391,12 +392,22 @@ export class Queue {
   #settleOne(offset: number, record: OpenRecord, settlement: Settlement): void {
     const next = settled(record, settlement);
     if (next === record) return;
-    if (next !== undefined && ['postpone', 'wait', 'await', 'fail'].includes(settlement.kind))
+    if (next !== undefined && settlement.kind === 'unlease') this.#unlease(offset, next, settlement.isDeferred);
+    else if (next !== undefined && ['postpone', 'wait', 'await', 'fail'].includes(settlement.kind))
       this.#postpone(offset, next, settlement.kind === 'fail');
     else this.set(offset, next);
     if (settlement.kind === 'await') this.#waits.set(offset, settlement.names);
     if ('error' in settlement) this.#notes.set(offset, noteOf(settlement.error, settlement.worker, record));
     if (settlement.kind === 'refuse') this.#notes.set(offset, noteOf(settlement.reason, settlement.worker, record));
+  }
+
+  /** Restores the row that defer() or park() would have given the job. */
+  #unlease(offset: number, record: OpenRecord, isDeferred: boolean): void {
+    const { deliveries, losses, keyHash, copy, standing, readyMs = 0 } = record;
+    this.raiseLevel(READY_TIMES_LEVEL);
+    this.set(offset, undefined);
+    const place = isDeferred ? { grant: this.id, timeMs: readyMs } : { grant: PARKED_GRANT, timeMs: 0, readyMs };
+    this.#postponed.set({ offset, ...place, deliveries, losses, keyHash, copy, standing });
   }
 
   #noteCompleted(offset: number, record: OpenRecord, timeMs: number, output: CompletedJob | undefined): void {
@@ -1047,6 +1058,7 @@ function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undef
     case 'reject':
       return { ...record, worker: undefined, reason: settlement.reason };
     case 'return':
+    case 'unlease':
       if (record.worker === undefined) return record;
       return { ...record, worker: undefined, deliveries: record.deliveries - 1 };
     case 'postpone':

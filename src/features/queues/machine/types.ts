@@ -156,6 +156,11 @@ export type Settlement =
   | { readonly kind: 'reject'; readonly reason: string }
   /** The worker did not start the job, so the delivery is not counted. */
   | { readonly kind: 'return' }
+  /**
+   * Like `return`, for the first lease of a job in an ordered queue. The job gives up its key: it is deferred again, or
+   * else parked. Needs feature level 13.
+   */
+  | { readonly kind: 'unlease'; readonly isDeferred: boolean }
   /** Like `return`, but the job is not dispatched before `dueMs`. */
   | { readonly kind: 'postpone'; readonly dueMs: number }
   /** Like `postpone`, with a note on what the job waits for. */

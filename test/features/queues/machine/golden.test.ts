@@ -229,6 +229,13 @@ const RAISE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'raise', queue, tails: [9, 2] },
 ];
 
+const UNLEASE_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 2, keyHash: 7, after: -1 }] },
+  settle({ kind: 'unlease', isDeferred: false }, 0),
+  settle({ kind: 'unlease', isDeferred: true }, 1),
+];
+
 test.each([
   ['v1', COMMANDS],
   ['v2', NEW_COMMANDS],
@@ -240,6 +247,7 @@ test.each([
   ['v5-admission', ADMISSION_COMMANDS],
   ['v5-carried', CARRY_COMMANDS],
   ['v5-enqueues', ENQUEUE_COMMANDS],
+  ['v5-unlease', UNLEASE_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);

@@ -12,6 +12,16 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: 'src/features/queues/leader/dispatch/dispatcher.ts', from: 'wake(tail);', to: 'wake(tail + 1);' }],
   },
   {
+    id: 'returned-job-loses-its-place',
+    mistake: 'A job that a worker has returned unstarted takes turns with newer jobs, like a retry.',
+    edits: [{ file: LEADER, from: "isFree && intent.kind === 'surplus'", to: 'false' }],
+  },
+  {
+    id: 'bulk-job-prefetched-past-urgent',
+    mistake: 'A worker with one handler prefetches a bulk job while an urgent one waits for its key.',
+    edits: [{ file: CLIENT, from: 'isSerial: isSerial || undefined,', to: '' }],
+  },
+  {
     id: 'deferred-ack-not-stored',
     mistake: 'An acknowledgment that has waited for the next job is confirmed, but never proposed.',
     edits: [{ file: LEADER, from: 'this.#settle(settle, poll.settings,', to: 'this.#settle([], poll.settings,' }],

@@ -26,6 +26,12 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     ],
   },
   {
+    id: 'lease-follows-refused-admit',
+    mistake: 'A lease enters the log although the command that admits its job was refused in the same round.',
+    test: 'test/features/queues/round-faults.test.ts',
+    edits: [{ file: 'src/partition/replication/append-queue.ts', from: 'refusal = outcome;', to: '' }],
+  },
+  {
     id: 'paced-batches-leave-together',
     mistake: 'A producer sends small batches as early as it may, and then none for the rest of the round trip.',
     test: 'test/client/producer/slow-network.test.ts',

@@ -2,7 +2,8 @@
  * The records that a queue could dispatch next: retries that are due, and new records in log order. This is the
  * leader's memory and only a hint, because applying a `take` command checks what is really free.
  *
- * Jobs with a priority above 0 wait in PriorityLanes instead, and precede all others.
+ * Jobs with a priority above 0 wait in PriorityLanes instead, and precede all others. Next come the *unstarted* jobs,
+ * which have had their turn in vain. They keep their place, so that prefetching does not change the order.
  */
 import { type Due, DueQueue } from '../../../../base/due-queue.ts';
 import { Fifo } from '../../../../base/fifo.ts';
@@ -33,6 +34,9 @@ export interface CandidatesParts {
 /** Decides whether a worker gets a job. If not, the caller is responsible for the job. */
 export type IsWanted = (offset: number, record: OpenRecord) => boolean;
 
+/** Where a job of an ordered queue has waited for its key: among the key's records, or in a lane. */
+export type Origin = 'record' | 'deferred';
+
 /** One page of the keys that have unfinished jobs. */
 export interface KeyPage {
   /** Absent while the keys are unknown. */
@@ -56,7 +60,9 @@ export class Candidates {
   readonly #declined = new Fifo<number>();
   /** Retries that were left out of a response. They have not had their turn, so they go first. */
   readonly #leftOut = new Fifo<number>();
-  /** Jobs that a worker has returned or lost. */
+  /** Jobs without a lane that a worker had no handler for, or that did not fit its response. `order` is their offset. */
+  readonly #unstarted = new DueQueue<Due>();
+  /** Jobs that a worker has handed back or lost. */
   readonly #returned = new Fifo<number>();
   /** Jobs whose delay has ended. */
   readonly #due = new Fifo<number>();
@@ -74,6 +80,8 @@ export class Candidates {
   /** Whether the first load may still find a job with a priority. */
   #mayMissUrgent: boolean;
   #isFiling = false;
+  /** The time at which due jobs were last promoted. */
+  #promotedMs = 0;
   /** The time at which the lanes were last filed. */
   #filedMs = 0;
 
@@ -95,6 +103,21 @@ export class Candidates {
   /** Adds a job that needs another delivery, or that was chosen but not leased. */
   add(offset: number, dueMs = 0): void {
     this.#place(offset, dueMs);
+  }
+
+  /** Adds a job that has had its turn without starting, in front of the others of its priority. */
+  addUnstarted(offset: number): void {
+    if (!this.putBackInLane(offset)) this.#unstarted.push({ dueMs: 0, order: offset });
+  }
+
+  /** What a leased job was before, if it can be that again without holding its key. See the settlement `unlease`. */
+  originOf(_offset: number): Origin | undefined {
+    return undefined;
+  }
+
+  /** The highest priority of the jobs that may be waiting for a slot of this job's key, or 0. */
+  priorityBehind(_offset: number): number {
+    return 0;
   }
 
   /** Adds a job that was redriven, or whose delay was ended early. */
@@ -182,15 +205,31 @@ export class Candidates {
     return true;
   }
 
-  /** The job with a priority above 0 that is to start next. While that is unknown, no other job may start. */
+  /** The next job with a priority above 0, or else an unstarted one. While that is unknown, no other job may start. */
   nextUrgent(): LaneJob | 'unknown' | undefined {
-    return this.#mayMissUrgent ? 'unknown' : this.lanes.next(1);
+    return this.#mayMissUrgent ? 'unknown' : (this.lanes.next(1) ?? this.#nextUnstarted());
+  }
+
+  #nextUnstarted(): LaneJob | undefined {
+    const queue = this.#parts.queue();
+    while (queue !== undefined && this.hasKeys && this.#unstarted.first !== undefined) {
+      const offset = this.#unstarted.first.order;
+      const record = queue.find(offset);
+      const isWaiting = record === undefined ? !queue.isDispatched(offset) : isFree(record);
+      const isDue = isWaiting && (record?.dueMs ?? 0) <= this.#promotedMs;
+      if (isDue && !this.isKeyBlocked(offset)) return { offset, priority: 0, take: () => this.#unstarted.pop() };
+      this.#unstarted.pop();
+      if (isDue) this.addDue(offset);
+      else if (isWaiting) this.#place(offset, record!.dueMs);
+    }
+    return undefined;
   }
 
   /** Takes the job that nextUrgent() has just found. @returns whether it is chosen. */
   takeUrgent(job: LaneJob, isWanted: IsWanted): boolean {
     job.take();
-    return isWanted(job.offset, this.#parts.queue()!.find(job.offset)!);
+    const record = this.#parts.queue()!.find(job.offset);
+    return record === undefined || isWanted(job.offset, record);
   }
 
   /** When the next retry is due, in ms since the epoch. */
@@ -235,7 +274,7 @@ export class Candidates {
   }
 
   protected get freeCount(): number {
-    const listed = this.#declined.length + this.#leftOut.length + this.#returned.length;
+    const listed = this.#declined.length + this.#leftOut.length + this.#unstarted.length + this.#returned.length;
     return listed + this.dueCount + this.lanes.count(this.concurrency);
   }
 
@@ -357,7 +396,14 @@ export class Candidates {
 
   /** Reports which of the taken records were leased. The others become candidates again. */
   finishDispatch(ranges: readonly WantedRange[], isDispatched: (offset: number) => boolean): void {
-    for (const offset of offsetsOf(ranges)) if (!isDispatched(offset) && !this.putBackInLane(offset)) this.add(offset);
+    const offsets = offsetsOf(ranges);
+    // If nothing was leased, a record may be unreadable, and must not stay ahead of the others.
+    const isAnyLeased = offsets.some(isDispatched);
+    for (const offset of offsets) {
+      if (isDispatched(offset)) continue;
+      if (isAnyLeased) this.addUnstarted(offset);
+      else if (!this.putBackInLane(offset)) this.add(offset);
+    }
   }
 
   /** To be called before records are settled. @returns a function to call afterward. */
@@ -485,6 +531,7 @@ export class Candidates {
 
   /** Moves the jobs whose delay has ended to the list of due jobs. */
   #promoteDue(nowMs: number): void {
+    this.#promotedMs = nowMs;
     for (let left = JOBS_AT_ONCE; left > 0 && !this.isAtCapacity; left -= 1) {
       const { first } = this.#delayed;
       if (first === undefined || first.dueMs > nowMs) return;

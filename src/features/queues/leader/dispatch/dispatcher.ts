@@ -75,7 +75,7 @@ export interface Poll {
 
 type Chosen = WantedRange & PrioritizedRange;
 
-/** The jobs with a priority above 0 that a dispatch has chosen. */
+/** The unstarted jobs, and those with a priority above 0, that a dispatch has chosen. */
 interface Urgent {
   readonly jobs: readonly Chosen[];
   /** How many jobs the dispatch may have in all. It is `jobs.length` if other urgent jobs must go first. */
@@ -308,6 +308,18 @@ export class Dispatcher {
     return dispatched.finally(() => worker.dispatches.delete(dispatched));
   }
 
+  /** Whether settling these jobs may free a key for a job that outranks all candidates. */
+  blocksUrgent(ranges: readonly OffsetRange[]): boolean {
+    const priority = this.#queue.rules === undefined ? 0 : this.#priorityBehind(offsetsOf(ranges));
+    if (priority === 0) return false;
+    const next = this.candidates.nextUrgent();
+    return typeof next !== 'object' || next.priority < priority;
+  }
+
+  #priorityBehind(offsets: Iterable<number>): number {
+    return Math.max(0, ...Array.from(offsets, (offset) => this.candidates.priorityBehind(offset)));
+  }
+
   /** Whether one of the next jobs for the worker cannot be prefetched. Asking uses no turn. */
   needsHandler(id: string, settings: CatalogQueue): boolean {
     if (this.#log.isEnded) return false;
@@ -515,7 +527,7 @@ export class Dispatcher {
     const isIdle = recordsMax <= 0 || (count === 0 && this.#poisonJobs.isEmpty);
     const max = isIdle ? 0 : Math.min(recordsMax, fairShare, this.#allowed());
     const freeHandlers = Math.max(0, Math.min(max, recordsMax - ahead));
-    const chosen = this.#choose(worker.id, freeHandlers, max, settings, tail);
+    const chosen = this.#choose(worker, freeHandlers, max, settings, tail);
     if (chosen.length === 0) return NOTHING;
     this.#rate.use(countOf(chosen));
     const { slot } = this.#rate;
@@ -611,26 +623,32 @@ export class Dispatcher {
    * Chooses up to `max` jobs, those with a priority first. The worker decides which job starts last, so nothing is
    * prefetched beside a job that may be on its last delivery.
    */
-  #choose(id: string, freeHandlers: number, max: number, settings: CatalogQueue, tail: number): readonly Chosen[] {
+  #choose(worker: Worker, freeHandlers: number, max: number, settings: CatalogQueue, tail: number): readonly Chosen[] {
     if (max <= 0) return [];
     // A prefetched job would occupy a slot of the queue's `concurrency` without running.
     const urgent = this.#takeUrgent(
-      id,
+      worker,
       freeHandlers,
       settings.concurrency === undefined ? max : freeHandlers,
       settings,
     );
     const { length } = urgent.jobs;
-    const others = this.#takeOthers(id, Math.max(0, freeHandlers - length), urgent.max - length, settings, tail);
+    const handlersLeft = Math.max(0, freeHandlers - length);
+    const others = this.#takeOthers(worker.id, handlersLeft, urgent.max - length, settings, tail);
     return length === 0 ? others : [...urgent.jobs, ...others];
   }
 
-  #takeUrgent(id: string, freeHandlers: number, max: number, settings: CatalogQueue): Urgent {
+  /** A serial worker prefetches no job that would overtake an urgent one which waits for a key of that worker. */
+  #takeUrgent({ id, request }: Worker, freeHandlers: number, max: number, settings: CatalogQueue): Urgent {
     const jobs: Chosen[] = [];
+    const isSerial = request?.isSerial === true;
+    let priorityMin = isSerial ? this.#priorityBehind(this.#log.state?.leasedBy(id).keys() ?? []) : 0;
     for (let limit = max, unwanted = 0; jobs.length < limit && unwanted < UNWANTED_MAX; ) {
       const next = this.candidates.nextUrgent();
       if (next === 'unknown') break;
       const hasHandler = jobs.length < freeHandlers;
+      if ((next?.priority ?? 0) < priorityMin) limit = Math.max(jobs.length, freeHandlers);
+      if (jobs.length >= limit) break;
       const suspect = hasHandler ? this.#takeSuspect(id, settings, next?.priority ?? 1) : undefined;
       if (suspect === undefined && next === undefined) return { jobs, max: limit };
       const offset = suspect ?? next!.offset;
@@ -639,6 +657,7 @@ export class Dispatcher {
       if (suspect !== undefined || this.candidates.takeUrgent(next!, this.#isWantedBy(id, settings))) {
         jobs.push({ ...this.#claim(offset), priority: this.#log.state!.priorityOf(offset) });
         if (needsHandler) limit = freeHandlers;
+        if (isSerial) priorityMin = Math.max(priorityMin, this.candidates.priorityBehind(offset));
       } else unwanted += 1;
     }
     return { jobs, max: jobs.length };

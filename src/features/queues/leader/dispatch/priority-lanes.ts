@@ -76,8 +76,8 @@ class Lane {
   readonly arrived = new Fifo<number>();
   readonly byKey = new Map<number, KeyJobs>();
   filed = 0;
-  /** One extra turn for each job that was put back. They precede the regular turns. */
-  readonly owed = new Fifo<KeyJobs>();
+  /** One extra turn for each job that was put back, in log order. They precede the regular turns. */
+  readonly owed = new DueQueue<Due & { readonly jobs: KeyJobs }>();
   /** The keys that may have a job to start, in round-robin order. */
   readonly turns = new Fifo<KeyJobs>();
 
@@ -105,12 +105,13 @@ class Lane {
 
   /** The key whose turn it is. */
   get current(): KeyJobs | undefined {
-    return this.owed.peek() ?? this.turns.peek();
+    return this.owed.first?.jobs ?? this.turns.peek();
   }
 
   /** Ends the current turn. The key gets no further one until it is enqueued again. */
   endTurn(): void {
-    if (this.owed.shift() === undefined) this.turns.shift()!.isQueued = false;
+    if (this.owed.length > 0) this.owed.pop();
+    else this.turns.shift()!.isQueued = false;
   }
 
   removeFirst(jobs: KeyJobs): void {
@@ -172,7 +173,7 @@ export class PriorityLanes {
     this.#passesLeft = PASSED_AT_ONCE;
     let left = FILED_AT_ONCE;
     for (const lane of this.#lanes) {
-      for (; left > 0 && lane.putBack.length > 0; left -= 1) lane.owed.push(this.#file(lane, lane.putBack, true));
+      for (; left > 0 && lane.putBack.length > 0; left -= 1) this.#file(lane, lane.putBack, true);
       for (; left > 0 && lane.hasBecomeDue(nowMs); left -= 1) {
         lane.arrived.push(lane.delayed.first!.order);
         lane.delayed.pop();
@@ -189,7 +190,7 @@ export class PriorityLanes {
     return lane !== undefined && !lane.isFull;
   }
 
-  #file(lane: Lane, unfiled: Fifo<number>, isPutBack: boolean): KeyJobs {
+  #file(lane: Lane, unfiled: Fifo<number>, isPutBack: boolean): void {
     const offset = unfiled.shift()!;
     const keyHash = this.#parts.keyOf(offset);
     const jobs = lane.byKey.get(keyHash) ?? new KeyJobs(keyHash);
@@ -197,7 +198,7 @@ export class PriorityLanes {
     jobs.push(offset, this.#parts.holdsKey(offset), isPutBack);
     lane.filed += 1;
     lane.enqueue(jobs);
-    return jobs;
+    if (isPutBack) lane.owed.push({ dueMs: 0, order: offset, jobs });
   }
 
   /** Finds the job that is to start next, among those with at least this priority. */
@@ -232,6 +233,11 @@ export class PriorityLanes {
     const isClaimed = keyHash !== 0 && this.#startable(keyHash, priorityMin) !== undefined;
     if (isClaimed) this.wake(keyHash);
     return isClaimed;
+  }
+
+  /** The highest priority at which a job of the key may be waiting, or 0. */
+  priorityOf(keyHash: number): number {
+    return this.#lanes.find((lane) => lane.byKey.has(keyHash) || lane.hasUnfiled(this.#filedMs))?.priority ?? 0;
   }
 
   /** The first filed job of each lane of a key, highest priority first. Some may be outdated. */

@@ -52,7 +52,11 @@ export class InheritedJobs {
     const { isOrdered, perKey } = parts.rules;
     this.#parts = parts;
     this.#lines = new KeyLines(
-      (offset) => parts.queue()?.isDecided(offset) === true,
+      (offset) => {
+        const queue = parts.queue();
+        // A job that was returned unstarted has given up its key.
+        return queue !== undefined && (queue.isDecided(offset) || queue.isParked(offset) || queue.isDeferred(offset));
+      },
       (offset) => this.#heldBack.delete(offset),
     );
     this.#isLoading = isOrdered;

@@ -26,7 +26,14 @@ import {
 } from '../../machine/index.ts';
 import { isSlowRate } from '../../rate.ts';
 import { type Block, blockBy } from '../dispatch/blockers.ts';
-import { Candidates, type CandidatesParts, type IsWanted, type KeyPage, type MayTake } from '../dispatch/candidates.ts';
+import {
+  Candidates,
+  type CandidatesParts,
+  type IsWanted,
+  type KeyPage,
+  type MayTake,
+  type Origin,
+} from '../dispatch/candidates.ts';
 import type { LaneJob } from '../dispatch/priority-lanes.ts';
 import { neverDispatched } from '../jobs/job-state.ts';
 import { unsettledPage } from '../jobs/jobs.ts';
@@ -49,6 +56,8 @@ interface KeyState {
   deletedBelow: number;
   /** The key's newest record that this leader has chosen or dispatched, or -1 if none can block the next. */
   last: number;
+  /** What `last` was before its lease, as long as that is its first one. */
+  origin: Origin | undefined;
   /** How many of the key's records are chosen but not leased yet. */
   chosen: number;
   /** How many of the key's jobs were removed while leased, and may still be running. */
@@ -91,10 +100,14 @@ export class KeyedCandidates extends Candidates {
   readonly #keys = new Map<number, KeyState>();
   /** Keys that may have a new record to dispatch, in round-robin order. */
   readonly #ready = new Set<KeyState>();
-  /** Keys whose chosen record was left out of a response. They have not had their turn, so they go first. */
-  readonly #leftOut = new Set<KeyState>();
+  /** Keys whose chosen record was left out of a response, or returned. They have not had their turn, and go first. */
+  #leftOut = new Set<KeyState>();
+  /** Whether those keys must be sorted by their first records, because workers return jobs in any order. */
+  #hasReturned = false;
   /** Keys whose next record would exceed a size limit. Each tick offers some of them again. */
   readonly #overLimit = new Set<KeyState>();
+  /** The open jobs that were returned unstarted. Their next lease replaces the record. */
+  readonly #unstarted = new WeakSet<OpenRecord>();
   /** Keys with a due retry, in round-robin order. */
   readonly #retrying = new Set<KeyState>();
   /** The number of due retries of all keys. */
@@ -385,6 +398,32 @@ export class KeyedCandidates extends Candidates {
     this.#release(this.#keyHashOf(offset));
   }
 
+  override addUnstarted(offset: number): void {
+    const keyHash = this.#keyHashOf(offset);
+    const key = this.#keyState(keyHash);
+    const record = this.#parts.queue()?.open.get(offset);
+    if (record !== undefined) this.#unstarted.add(record);
+    if (key.last === offset && (this.isParkedRecord(offset) || this.#awaitsKey(offset))) key.last = -1;
+    if (this.isParkedRecord(offset)) {
+      key.offsets.splice(key.at, 0, offset);
+      this.#keysByOffset.set(offset, key);
+      this.#indexed += 1;
+      this.#leftOut.add(key);
+      this.#hasReturned = true;
+    } else super.addUnstarted(offset);
+    this.#release(keyHash);
+  }
+
+  override originOf(offset: number): Origin | undefined {
+    const key = this.#keys.get(this.#keyHashOf(offset));
+    return this.#parts.rules.isOrdered && key?.last === offset && key.keyHash !== 0 ? key.origin : undefined;
+  }
+
+  override priorityBehind(offset: number): number {
+    const keyHash = this.#keyHashOf(offset);
+    return keyHash === 0 || this.#parts.rules.perKey === 0 ? 0 : this.lanes.priorityOf(keyHash);
+  }
+
   override addReopened(offset: number): void {
     const job = this.#parts.rules.isOrdered ? this.#startedJob(offset) : undefined;
     // A job that has died in a queue without key rules lacks its key hash. Any other one without it has no key.
@@ -450,12 +489,19 @@ export class KeyedCandidates extends Candidates {
   protected override isKeyBlocked(offset: number): boolean {
     const key = this.#keyState(this.#keyHashOf(offset));
     this.#touched.add(key);
-    return !this.#mayRetry(key);
+    return !this.#mayRetry(key, offset);
   }
 
   /** Whether a retry without a priority may have a slot of the key. */
-  #mayRetry(key: KeyState): boolean {
-    return this.#hasCapacity(key) && !this.#yieldToLanes(key, 1) && !this.#yieldToNew(key);
+  #mayRetry(key: KeyState, offset: number | undefined): boolean {
+    if (!this.#hasCapacity(key) || this.#yieldToLanes(key, 1)) return false;
+    return this.#isUnstarted(offset) || !this.#yieldToNew(key);
+  }
+
+  /** Whether a worker had no handler for the job. It then precedes the new records of its key. */
+  #isUnstarted(offset: number | undefined): boolean {
+    const record = offset === undefined ? undefined : this.#parts.queue()?.open.get(offset);
+    return record !== undefined && this.#unstarted.has(record);
   }
 
   /** Whether the job was enqueued with a delay or a priority, and must take its place in the order of its key. */
@@ -519,7 +565,7 @@ export class KeyedCandidates extends Candidates {
     for (const key of this.#retrying) {
       this.#retrying.delete(key);
       // #release() adds a blocked key again when it has capacity.
-      const offset = this.#mayRetry(key) ? key.retries?.shift() : undefined;
+      const offset = this.#mayRetry(key, key.retries?.peek()) ? key.retries?.shift() : undefined;
       if (offset === undefined) continue;
       this.#retries -= 1;
       this.#touched.add(key);
@@ -552,13 +598,14 @@ export class KeyedCandidates extends Candidates {
         continue;
       }
       if (mayTake?.(offset) === false) {
-        this.#leftOut.add(key);
+        this.#leftOut = new Set([key, ...this.#leftOut]);
         this.#ready.add(key);
         break;
       }
       chosen.push({ first: offset, last: offset, ...this.#claim(key) });
       key.at += 1;
       key.last = offset;
+      key.origin = 'record';
       key.favorsNew = false;
       this.#indexed -= 1;
       this.#choose(offset, key);
@@ -571,6 +618,11 @@ export class KeyedCandidates extends Candidates {
 
   /** The ready keys, round robin. A key that is still ready after its turn goes to the end. */
   *#next(): Generator<KeyState> {
+    if (this.#hasReturned) {
+      const firstOf = ({ offsets, at }: KeyState): number => offsets[at] ?? 0;
+      this.#leftOut = new Set([...this.#leftOut].sort((a, b) => firstOf(a) - firstOf(b)));
+      this.#hasReturned = false;
+    }
     let visits = 0;
     for (const keys of [this.#leftOut, this.#ready]) {
       for (const key of keys) {
@@ -1024,7 +1076,8 @@ export class KeyedCandidates extends Candidates {
   #yieldToRetry(key: KeyState): boolean {
     const { declined } = this;
     const hasRetry = hasRetries(key) || (declined !== undefined && this.#keyHashOf(declined) === key.keyHash);
-    if (key.favorsNew || !hasRetry || this.#freeSlots(key) !== 1) return false;
+    const hasTurn = !key.favorsNew && hasRetry && this.#freeSlots(key) === 1;
+    if (!hasTurn && !this.#isUnstarted(key.retries?.peek())) return false;
     this.#retrying.add(key);
     return true;
   }
@@ -1045,7 +1098,8 @@ export class KeyedCandidates extends Candidates {
 
   #chooseRetry(offset: number): void {
     const key = this.#keyState(this.#keyHashOf(offset));
-    if (this.#awaitsKey(offset)) key.last = offset;
+    key.origin = this.#awaitsKey(offset) ? 'deferred' : undefined;
+    if (key.origin !== undefined) key.last = offset;
     key.favorsNew = true;
     this.#choose(offset, key);
   }
@@ -1107,6 +1161,7 @@ function newKeyState(keyHash: number): KeyState {
     at: 0,
     deletedBelow: 0,
     last: -1,
+    origin: undefined,
     chosen: 0,
     removed: 0,
     retries: undefined,

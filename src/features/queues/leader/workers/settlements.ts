@@ -2,7 +2,7 @@
 import type { Random } from '../../../../base/env.ts';
 import { groupBy } from '../../../../base/group-by.ts';
 import type { CatalogQueue } from '../../../../machines/index.ts';
-import { JOBS_LEVEL, WAITS_LEVEL } from '../../../../protocol/feature-level.ts';
+import { JOBS_LEVEL, UNLEASE_LEVEL, WAITS_LEVEL } from '../../../../protocol/feature-level.ts';
 import { firstChars, TIME_MS_MAX } from '../../../../protocol/index.ts';
 import { type DecodedSettlement, type DelayIntent, namesInNote, type RetryIntent } from '../../intents.ts';
 import {
@@ -14,12 +14,14 @@ import {
   rangesOf,
   type Settlement,
 } from '../../machine/index.ts';
+import type { Candidates } from '../dispatch/candidates.ts';
 import { attemptsOf, isAtMostOnce, policyOf, type RetryPolicy } from './retry-policy.ts';
 
 export type SettleCommand = Extract<QueueCommand, { kind: 'settle' }>;
 
 export interface SettleInputs {
   readonly state: Queue | undefined;
+  readonly candidates: Pick<Candidates, 'originOf'>;
   readonly settings: CatalogQueue;
   /** The worker's name. */
   readonly worker: string;
@@ -41,6 +43,7 @@ export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
   reject: 'reject',
   refuse: 'reject',
   return: 'return',
+  unlease: 'return',
   postpone: 'postpone',
   wait: 'postpone',
   await: 'postpone',
@@ -64,7 +67,7 @@ export function settleCommands(
   random: Random,
 ): readonly SettleCommand[] {
   const { first, last, grant, intent } = jobs;
-  const { state, settings } = inputs;
+  const { state, candidates, settings, level } = inputs;
   const { name: queue, maxCrashes } = settings;
   const command = (settlement: Settlement, ranges: readonly OffsetRange[] = [{ first, last }]) =>
     ({ kind: 'settle', queue, grant, settlement, ranges }) as const;
@@ -82,8 +85,16 @@ export function settleCommands(
     case 'reject':
       return [command(rejection(intent.reason, inputs))];
     case 'handed-back':
-    case 'surplus':
       return [command({ kind: 'return' })];
+    case 'surplus': {
+      const originOf = (offset: number) => (level >= UNLEASE_LEVEL ? candidates.originOf(offset) : undefined);
+      return [...groupBy(offsetsOf([jobs]), originOf)].map(([origin, offsets]) =>
+        command(
+          origin ? { kind: 'unlease', isDeferred: origin === 'deferred' } : { kind: 'return' },
+          rangesOf(offsets),
+        ),
+      );
+    }
     case 'interrupted':
       return unlessFinal(isAtMostOnce, intent.reason, { kind: 'return' });
     case 'step-refused':
