@@ -1,7 +1,7 @@
 /**
- * The records that a queue could dispatch next when it must know their keys. It reads ahead in the log, indexes the
- * records by key, and serves the keys round robin. All of this is the leader's memory: a new leader reads the log again
- * from the first undispatched record, and dispatches what it has found so far.
+ * The records that a queue could dispatch next when it must know their keys. It serves the keys of its
+ * ReadAheadIndex round robin. All of this is the leader's memory: a new leader reads the log again from the first
+ * undispatched record, and dispatches what it has found so far.
  *
  * With ordering, the next record of a key is dispatched when the previous one is settled. With a concurrency limit, it
  * is dispatched while fewer records of its key are leased. Applying a `take` command checks both again.
@@ -14,8 +14,7 @@
  * index, and the next leader indexes the parked jobs before it reads the log.
  */
 import { Fifo } from '../../../../base/fifo.ts';
-import type { TopicLog } from '../../../../node/index.ts';
-import { firstLeftBy, type JobBlocker, markerIn } from '../../../../protocol/index.ts';
+import type { JobBlocker } from '../../../../protocol/index.ts';
 import {
   countOf,
   type OffsetRange,
@@ -37,59 +36,27 @@ import {
 import type { LaneJob } from '../dispatch/priority-lanes.ts';
 import { neverDispatched } from '../jobs/job-state.ts';
 import { unsettledPage } from '../jobs/jobs.ts';
-import { QUEUE_LIMITS, type QueueLimits, reserveOf } from '../limits.ts';
+import { QUEUE_LIMITS, type QueueLimits } from '../limits.ts';
 import { InheritedJobs } from './inherited-jobs.ts';
 import type { Claims } from './key-claims.ts';
 import type { KeyRules } from './key-rules.ts';
-import { OffsetMap } from './offset-map.ts';
+import { type KeyState, newKeyState } from './key-state.ts';
 import { OpenShares } from './open-shares.ts';
-import { type Pass, PassedKeys } from './passed-keys.ts';
-import { KEY_READ_BYTES, keyedRecordsOf } from './record-keys.ts';
+import { ReadAheadIndex, type ReadAheadParts } from './read-ahead-index.ts';
 import { RedrivenJobs } from './redriven-jobs.ts';
 
-interface KeyState {
-  readonly keyHash: number;
-  /** The key's undispatched records in log order, starting at index `at`. */
-  offsets: number[];
-  at: number;
-  /** A marker has deleted the key's records below this offset, including those that were passed over. */
-  deletedBelow: number;
-  /** The key's newest record that this leader has chosen or dispatched, or -1 if none can block the next. */
-  last: number;
-  /** What `last` was before its lease, as long as that is its first one. */
-  origin: Origin | undefined;
-  /** How many of the key's records are chosen but not leased yet. */
-  chosen: number;
-  /** How many of the key's jobs were removed while leased, and may still be running. */
-  removed: number;
-  /** The key's retries that are due. Allocated on first use. */
-  retries: Fifo<number> | undefined;
-  /** The per-key rate allows no dispatch before this time. */
-  throttledUntilMs: number;
-  /** The offset of the job that last used the per-key rate. */
-  throttledBy: number;
-  /** Whether the key's last chosen job was a retry. New jobs and retries take turns at the key's last free slot. */
-  favorsNew: boolean;
-}
-
-export interface KeyedParts extends CandidatesParts {
+export interface KeyedParts extends CandidatesParts, Pick<ReadAheadParts, 'reads' | 'marked'> {
   readonly rules: KeyRules;
-  readonly reads: TopicLog['reads'];
   /** See OrderBarrier. */
   readonly barrier?: { holds(keyHash: number): boolean } | undefined;
   /** See OrderCuts. */
   readonly cuts?: { holds(keyHash: number, offset: number, after?: number): boolean } | undefined;
   readonly claims?: Claims | undefined;
   readonly limits?: QueueLimits;
-  /** See MarkedJobs. */
-  readonly marked?: { readonly isActive: boolean; screen(batches: readonly Uint8Array[]): Promise<boolean> };
 }
 
-/** How many records are indexed, and how many keys visited, between two yields. */
-const RECORDS_AT_ONCE = 2_000;
+/** How many keys are visited between two yields. */
 const KEYS_AT_ONCE = 5_000;
-/** In the index, a key uses as much memory as this many records. */
-const RECORDS_PER_KEY = 32;
 /** The limit for keys with due retries. */
 const RETRYING_MAX = 100_000;
 /** Beyond this number of resting keys, further ones stay in the index. */
@@ -119,19 +86,13 @@ export class KeyedCandidates extends Candidates {
   #isSweeping = false;
   /** Waiting jobs were dropped since the last sweep. Those of blocked keys still count toward the index. */
   #hasDropped = false;
-  /** The key of each undispatched record. */
-  readonly #keysByOffset = new OffsetMap<KeyState>();
   /** Records that are chosen but not leased yet. */
   readonly #chosen = new Map<number, KeyState>();
   /** The jobs that were removed while leased, and may still be running. */
   readonly #removed = new Set<{ readonly offset: number; readonly keyHash: number }>();
   /** How many more were removed before this leader could read their keys. */
   #removedUnknown = 0;
-  /** The number of undispatched records in the index. */
-  #indexed = 0;
   #reading: Promise<void> | undefined;
-  /** Whether the last read was a refill. Refills and reads of new records take turns. */
-  #hasRefilled = false;
   /** Whether the last dispatch leased nothing, so that the oldest record may be unreadable. */
   #mayBeUnreadable = false;
   /** Keys that have used up their rate, in the order in which they may continue. */
@@ -143,13 +104,13 @@ export class KeyedCandidates extends Candidates {
   readonly #behindCuts: number[] = [];
   readonly #inherited: InheritedJobs;
   readonly #redriven: RedrivenJobs;
-  readonly #passed: PassedKeys;
+  readonly #index: ReadAheadIndex;
   readonly #openShares: OpenShares;
 
   constructor(parts: KeyedParts) {
     super(parts);
     this.#parts = parts;
-    const onParked = ({ offset, keyHash }: ParkedJob): void => this.#index(this.#keyState(keyHash), offset);
+    const onParked = ({ offset, keyHash }: ParkedJob): void => this.#index.add(keyHash, offset);
     this.#redriven = new RedrivenJobs({
       queue: parts.queue,
       claims: parts.claims,
@@ -163,14 +124,21 @@ export class KeyedCandidates extends Candidates {
       },
     });
     this.#inherited = new InheritedJobs({ ...parts, onParked, redriven: this.#redriven });
-    // In log order, no key is passed over: the reader stops when the index is full.
-    const passFrom = this.#takesTurns ? this.#limits.indexed : Number.POSITIVE_INFINITY;
-    this.#passed = new PassedKeys(passFrom, () => this.#indexSize);
+    this.#index = new ReadAheadIndex({
+      ...parts,
+      limit: this.#limits.indexed,
+      takesTurns: this.#takesTurns,
+      keys: this.#keys,
+      keyState: (keyHash) => this.#keyState(keyHash),
+      isParked: (offset) => this.isParkedRecord(offset),
+      onIndexed: (key) => this.#ready.add(key),
+      onDeleted: (key) => this.#touched.add(key),
+    });
     this.#openShares = new OpenShares(this.#limits.open);
   }
 
   override readAhead(): Promise<void> | undefined {
-    if (this.#reading === undefined && !this.isEnded && this.#needsRead) {
+    if (this.#reading === undefined && !this.isEnded && (this.#inherited.isLoading || this.#index.needsRead)) {
       this.#reading = this.#read().then((isRead) => {
         this.#reading = undefined;
         // After a failed read, the next request tries again.
@@ -178,6 +146,12 @@ export class KeyedCandidates extends Candidates {
       });
     }
     return this.#hasNew ? undefined : this.#reading;
+  }
+
+  /** @returns whether there may be more. */
+  async #read(): Promise<boolean> {
+    if (this.#inherited.isLoading && !(await this.#inherited.load())) return false;
+    return await this.#index.read();
   }
 
   get #limits(): QueueLimits {
@@ -188,31 +162,9 @@ export class KeyedCandidates extends Candidates {
     return this.#parts.rules.isInLogOrder !== true;
   }
 
-  get #indexSize(): number {
-    return this.#indexed + this.#keys.size * RECORDS_PER_KEY;
-  }
-
-  get #isIndexFull(): boolean {
-    return this.#indexSize >= this.#limits.indexed;
-  }
-
-  /** Whether the index has room for further keys, if only in its reserve. */
-  get #hasRoomForKeys(): boolean {
-    const { indexed } = this.#limits;
-    return this.#indexSize < indexed + (this.#takesTurns ? reserveOf(indexed) : 0);
-  }
-
-  get #mayAdvance(): boolean {
-    return this.#hasRoomForKeys && this.#from() < this.#parts.reads.tail;
-  }
-
-  get #needsRead(): boolean {
-    return this.#inherited.isLoading || this.#mayAdvance || this.#passed.refillFrom() !== undefined;
-  }
-
   override get readAheadUsed(): number {
     // In log order, no job waits longer because the index is full.
-    return this.#takesTurns ? this.#indexSize / this.#limits.indexed : 0;
+    return this.#takesTurns ? this.#index.used : 0;
   }
 
   override isOpenFull(limit: number): boolean {
@@ -221,15 +173,15 @@ export class KeyedCandidates extends Candidates {
   }
 
   override get blockedReason(): string | undefined {
-    if (this.#hasRoomForKeys || this.#hasNew || this.#from() >= this.#parts.reads.tail) return undefined;
-    return `${this.#indexed} jobs of ${this.#keys.size} blocked keys fill the read-ahead: later jobs wait for them`;
+    if (!this.#index.isStuck || this.#hasNew) return undefined;
+    return `${this.#index.records} jobs of ${this.#keys.size} blocked keys fill the read-ahead: later jobs wait for them`;
   }
 
   override blockOf(offset: number, queue: Queue): Block | undefined {
     if (this.#chosen.has(offset) || this.#inherited.isLoading) return undefined;
     if (this.#awaitsKey(offset)) return this.#blockOfDeferred(offset, queue);
     if (!this.#isNew(offset)) return this.#blockOfRetry(offset);
-    const key = this.#keysByOffset.get(offset);
+    const key = this.#index.keyOf(offset);
     if (key === undefined) return this.#isBeyondIndex(offset) ? { blockedBy: 'read-ahead' } : undefined;
     const block = key.keyHash === 0 ? undefined : this.#blockOfNew(key, offset, queue);
     return block ?? blockBy(this.#exceededSize(key, queue));
@@ -249,7 +201,7 @@ export class KeyedCandidates extends Candidates {
     if (queue === undefined || !this.#parts.rules.isOrdered) return [];
     const jobs: ParkedJob[] = [];
     for (const { offset } of neverDispatched(queue, 0, before)) {
-      const key = this.#chosen.has(offset) ? undefined : this.#keysByOffset.get(offset);
+      const key = this.#chosen.has(offset) ? undefined : this.#index.keyOf(offset);
       if (key === undefined || jobs.length === max || !this.#awaitsPostponed(key, offset, queue)) break;
       jobs.push({ offset, keyHash: key.keyHash });
     }
@@ -272,15 +224,16 @@ export class KeyedCandidates extends Candidates {
 
   /** Whether a record that is missing in the index stays so until other jobs have run. */
   #isBeyondIndex(offset: number): boolean {
-    if (offset >= this.#passed.end) return this.blockedReason !== undefined;
-    return this.#passed.size > 0 && this.#passed.refillFrom() === undefined;
+    const { passed } = this.#index;
+    if (offset >= passed.end) return this.blockedReason !== undefined;
+    return passed.size > 0 && passed.refillFrom() === undefined;
   }
 
   #blockOfNew(key: KeyState, offset: number, queue: Queue): Block | undefined {
     const blocker = this.#blockerOfNew(key, offset, queue);
     if (blocker === 'added-partition' || !this.#parts.rules.isOrdered) return blockBy(blocker);
     const front = this.#jobInFront(key, queue) ?? this.#redrivenBefore(key, offset);
-    const behind = front ?? this.#firstDeferred(key) ?? this.#firstOf(key, queue) ?? offset;
+    const behind = front ?? this.#firstDeferred(key) ?? this.#index.firstOf(key, queue) ?? offset;
     return behind === offset ? blockBy(blocker) : { blockedBy: 'order', behind };
   }
 
@@ -328,7 +281,7 @@ export class KeyedCandidates extends Candidates {
     const queue = this.#parts.queue();
     this.readAhead();
     const end = Math.min(before, reads.tail);
-    if (queue === undefined || !rules.isOrdered || this.#inherited.isLoading || this.#from() < end) return {};
+    if (queue === undefined || !rules.isOrdered || this.#inherited.isLoading || this.#index.end < end) return {};
     if (this.holdsAll) return {};
     let hasDeferred: true | undefined;
     const hasOptions = this.#parts.hasOptions?.() === true;
@@ -340,10 +293,10 @@ export class KeyedCandidates extends Candidates {
     const keyHashes = new Set([...this.#removed].filter(({ offset }) => offset < end).map(({ keyHash }) => keyHash));
     for (const offset of offsets) {
       const record = queue.find(offset);
-      if (record === undefined) keyHashes.add(this.#keysByOffset.get(offset)?.keyHash ?? 0);
+      if (record === undefined) keyHashes.add(this.#index.keyOf(offset)?.keyHash ?? 0);
       else if (record.reason === undefined) keyHashes.add(this.#keyHashOf(offset));
     }
-    for (const keyHash of this.#passed.keyHashesBelow(end)) keyHashes.add(keyHash);
+    for (const keyHash of this.#index.passed.keyHashesBelow(end)) keyHashes.add(keyHash);
     // These jobs may have been redriven since their page was read.
     for (const [offset, keyHash] of from > 0 ? (claims?.unanswered ?? []) : []) {
       if (offset < from) keyHashes.add(keyHash);
@@ -368,7 +321,7 @@ export class KeyedCandidates extends Candidates {
 
   /** An estimate, because some ready keys may have no records left. */
   get #hasNew(): boolean {
-    return this.#indexed > 0 && this.#ready.size > 0 && !this.#inherited.isLoading;
+    return this.#index.records > 0 && this.#ready.size > 0 && !this.#inherited.isLoading;
   }
 
   override get nextDueMs(): number | undefined {
@@ -383,7 +336,7 @@ export class KeyedCandidates extends Candidates {
 
   override count(_tail: number, nowMs: number): number {
     this.#unthrottle(nowMs);
-    const ready = this.#hasNew ? Math.min(this.#indexed, this.#ready.size * this.concurrency) : 0;
+    const ready = this.#hasNew ? Math.min(this.#index.records, this.#ready.size * this.concurrency) : 0;
     return this.countDue(nowMs) + ready;
   }
 
@@ -405,9 +358,7 @@ export class KeyedCandidates extends Candidates {
     if (record !== undefined) this.#unstarted.add(record);
     if (key.last === offset && (this.isParkedRecord(offset) || this.#awaitsKey(offset))) key.last = -1;
     if (this.isParkedRecord(offset)) {
-      key.offsets.splice(key.at, 0, offset);
-      this.#keysByOffset.set(offset, key);
-      this.#indexed += 1;
+      this.#index.putBack(key, offset);
       this.#leftOut.add(key);
       this.#hasReturned = true;
     } else super.addUnstarted(offset);
@@ -590,7 +541,7 @@ export class KeyedCandidates extends Candidates {
     if (queue === undefined || max <= 0 || this.lanes.isFiling || this.#inherited.isLoading) return [];
     const chosen: WantedRange[] = [];
     for (const key of this.#takesTurns || this.#mayBeUnreadable ? this.#next() : this.#inLogOrder(queue)) {
-      const offset = this.#firstOf(key, queue);
+      const offset = this.#index.firstOf(key, queue);
       if (offset === undefined || !this.#mayDispatch(key, queue) || this.#yieldToRetry(key)) continue;
       if (this.#yieldToLanes(key, 0) || this.#awaitsClaim(key)) continue;
       if (this.#exceededSize(key, queue) !== undefined) {
@@ -603,14 +554,13 @@ export class KeyedCandidates extends Candidates {
         break;
       }
       chosen.push({ first: offset, last: offset, ...this.#claim(key) });
-      key.at += 1;
+      this.#index.takeFirst(key);
       key.last = offset;
       key.origin = 'record';
       key.favorsNew = false;
-      this.#indexed -= 1;
       this.#choose(offset, key);
       this.#ready.add(key);
-      this.#passed.noteShrunk(key);
+      this.#index.passed.noteShrunk(key);
       if (chosen.length === max) break;
     }
     return chosen;
@@ -639,10 +589,10 @@ export class KeyedCandidates extends Candidates {
   /** The key of each record that is not chosen yet, oldest record first. */
   *#inLogOrder(queue: Queue): Generator<KeyState> {
     let misses = 0;
-    for (const [offset, key] of this.#keysByOffset.entries()) {
+    for (const [offset, key] of this.#index.entries()) {
       if (this.#chosen.has(offset)) continue;
       this.#touched.add(key);
-      if (this.#firstOf(key, queue) === offset) {
+      if (this.#index.firstOf(key, queue) === offset) {
         this.#ready.delete(key);
         yield key;
       } else misses += 1;
@@ -671,7 +621,7 @@ export class KeyedCandidates extends Candidates {
       // Until now, a leased job has counted twice toward the limit of its key.
       this.lanes.wake(key.keyHash);
       const isNew = this.#isNew(offset);
-      if (!isNew) this.#keysByOffset.delete(offset);
+      if (!isNew) this.#index.forget(offset);
       // The job before it was settled.
       if (key.last === offset && this.#awaitsKey(offset)) key.last = -1;
       if (isLeased(offset)) continue;
@@ -684,9 +634,8 @@ export class KeyedCandidates extends Candidates {
     }
     // Records are put back in reverse, which restores their order.
     for (const { first: offset, after, key } of unleased.toReversed()) {
-      key.offsets.splice(key.at, 0, offset);
+      this.#index.putBack(key, offset);
       key.last = after;
-      this.#indexed += 1;
       this.#ready.add(key);
     }
   }
@@ -780,7 +729,7 @@ export class KeyedCandidates extends Candidates {
     const touched = [...this.#touched];
     this.#touched.clear();
     for (const key of touched) this.#recheck(key, queue);
-    this.#isSweepDue ||= mayBeUnblocked || (this.#hasDropped && this.#isIndexFull);
+    this.#isSweepDue ||= mayBeUnblocked || (this.#hasDropped && this.#index.isFull);
     if (this.#isSweepDue && !this.#isSweeping) void this.#sweep();
     this.#openShares.tick();
     this.#offerOverLimit();
@@ -831,8 +780,8 @@ export class KeyedCandidates extends Candidates {
     this.#resumeInherited(key.keyHash);
     this.lanes.wake(key.keyHash);
     // This also removes dropped and trimmed records from the index, which must not wait until the key has capacity.
-    const hasNew = this.#firstOf(key, queue) !== undefined;
-    this.#passed.noteShrunk(key);
+    const hasNew = this.#index.firstOf(key, queue) !== undefined;
+    this.#index.passed.noteShrunk(key);
     // #release() schedules another check when the key has capacity again.
     if (!this.#hasCapacity(key)) {
       if (!hasNew && this.#mayRest(key, queue)) this.#rest(key);
@@ -840,7 +789,7 @@ export class KeyedCandidates extends Candidates {
     }
     const mayDispatch = this.#mayDispatch(key, queue);
     if ((mayDispatch && !this.#overLimit.has(key)) || hasRetries(key)) this.#markReady(key);
-    const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && !hasNew && !this.#passed.has(key);
+    const isIdle = key.chosen + key.removed === 0 && !hasRetries(key) && !hasNew && !this.#index.passed.has(key);
     if (!isIdle) return;
     if (!mayDispatch && key.last >= 0 && !queue.isDecided(key.last)) {
       if (!queue.postponed.has(key.last)) return;
@@ -860,7 +809,9 @@ export class KeyedCandidates extends Candidates {
   #mayRest(key: KeyState, queue: Queue): boolean {
     if (!isSlowRate(this.#parts.rules.ratePerKey) || key.throttledUntilMs === 0) return false;
     if (key.chosen + key.removed + queue.leasedOfKey(key.keyHash) > 0 || hasRetries(key)) return false;
-    return this.#resting.size < RESTING_MAX && !this.#passed.has(key) && (key.last < 0 || queue.isDecided(key.last));
+    return (
+      this.#resting.size < RESTING_MAX && !this.#index.passed.has(key) && (key.last < 0 || queue.isDecided(key.last))
+    );
   }
 
   #rest(key: KeyState): void {
@@ -881,87 +832,6 @@ export class KeyedCandidates extends Candidates {
     this.#throttled.splice(firstThrottledAfter(this.#throttled, throttledUntilMs), 0, key);
     this.#resting.set(keyHash, key);
     return key;
-  }
-
-  #from(offset = this.#passed.end): number {
-    return Math.max(offset, this.#parts.queue()?.next ?? 0, this.#parts.reads.earliest);
-  }
-
-  /** @returns whether there may be more. */
-  async #read(): Promise<boolean> {
-    if (this.#inherited.isLoading && !(await this.#inherited.load())) return false;
-    const refillFrom = this.#hasRefilled && this.#mayAdvance ? undefined : this.#passed.refillFrom();
-    this.#hasRefilled = refillFrom !== undefined;
-    if (refillFrom === undefined) return await this.#readFrom(this.#from(), this.#passed.advance());
-    const pass = this.#passed.refill(refillFrom);
-    const from = this.#parts.queue()?.ahead.nextOutside(this.#from(refillFrom)) ?? this.#passed.end;
-    if (from < this.#passed.end) return await this.#readFrom(from, pass);
-    pass.finish(from);
-    return true;
-  }
-
-  async #readFrom(from: number, pass: Pass): Promise<boolean> {
-    const outcome = await this.#parts.reads.read(from, KEY_READ_BYTES);
-    if (outcome.kind !== 'batches') return outcome.kind === 'trimmed';
-    const { marked } = this.#parts;
-    if (marked?.isActive === true && !(await marked.screen(outcome.batches))) return false;
-    const nonJobs: OffsetRange[] = [];
-    let next = from;
-    // Offsets without a record have been erased.
-    const advanceTo = (offset: number): void => {
-      if (offset > next) nonJobs.push({ first: next, last: offset - 1 });
-      next = Math.max(next, offset + 1);
-    };
-    for (const batch of outcome.batches) await this.#indexBatch(batch, from, pass, nonJobs, advanceTo);
-    advanceTo(outcome.nextOffset);
-    pass.finish(outcome.nextOffset);
-    this.#parts.found(nonJobs);
-    return true;
-  }
-
-  async #indexBatch(
-    batch: Uint8Array,
-    from: number,
-    pass: Pass,
-    nonJobs: OffsetRange[],
-    advanceTo: (offset: number) => void,
-  ): Promise<void> {
-    await this.#parts.nextTick();
-    for (const [at, { offset, keyHash, headers }] of keyedRecordsOf(batch).entries()) {
-      if (at % RECORDS_AT_ONCE === RECORDS_AT_ONCE - 1) await this.#parts.nextTick();
-      advanceTo(offset);
-      if (offset < from || this.#parts.queue()?.isDispatched(offset) !== false) continue;
-      const known = this.#keys.get(keyHash);
-      const marker = offset >= this.#parts.reads.markersFrom ? markerIn(headers) : undefined;
-      if (marker !== undefined && known !== undefined) {
-        this.#deleteBelow(known, marker === 'delete' ? offset : Math.min(offset, firstLeftBy({ headers })), nonJobs);
-      }
-      // A marker behind passed records stays undispatched, so that the next leader finds it too.
-      if (!pass.takes(known, offset)) continue;
-      if (marker === undefined && offset >= (known?.deletedBelow ?? 0)) this.#index(this.#keyState(keyHash), offset);
-      else nonJobs.push({ first: offset, last: offset });
-    }
-  }
-
-  /** Applies a marker to the key's records. */
-  #deleteBelow(key: KeyState, end: number, nonJobs: OffsetRange[]): void {
-    this.#touched.add(key);
-    key.deletedBelow = Math.max(key.deletedBelow, end);
-    const waiting = key.offsets.slice(key.at);
-    key.offsets = waiting.filter((offset) => offset >= end);
-    key.at = 0;
-    this.#indexed -= waiting.length - key.offsets.length;
-    for (const offset of waiting.filter((other) => other < end)) {
-      nonJobs.push({ first: offset, last: offset });
-      this.#keysByOffset.delete(offset);
-    }
-  }
-
-  #index(key: KeyState, offset: number): void {
-    key.offsets.push(offset);
-    this.#keysByOffset.set(offset, key);
-    this.#indexed += 1;
-    this.#ready.add(key);
   }
 
   #keyState(keyHash: number): KeyState {
@@ -986,22 +856,6 @@ export class KeyedCandidates extends Candidates {
 
   #claim({ keyHash, last }: KeyState): Pick<WantedRange, 'keyHash' | 'after'> {
     return { keyHash, after: keyHash !== 0 && this.#parts.rules.isOrdered ? last : -1 };
-  }
-
-  /** The key's first undispatched record. */
-  #firstOf(key: KeyState, queue: Queue): number | undefined {
-    while (key.at < key.offsets.length && queue.isDispatched(key.offsets[key.at]!)) {
-      if (this.isParkedRecord(key.offsets[key.at]!)) break;
-      this.#keysByOffset.delete(key.offsets[key.at]!);
-      key.at += 1;
-      this.#indexed -= 1;
-    }
-    // Compacting only occasionally keeps the cost amortized.
-    if (key.at > 32 && key.at * 2 > key.offsets.length) {
-      key.offsets = key.offsets.slice(key.at);
-      key.at = 0;
-    }
-    return key.offsets[key.at];
   }
 
   #mayDispatch(key: KeyState, queue: Queue): boolean {
@@ -1063,7 +917,7 @@ export class KeyedCandidates extends Candidates {
   #yieldToNew(key: KeyState): boolean {
     const queue = this.#parts.queue();
     if (!key.favorsNew || queue === undefined || this.#freeSlots(key) !== 1) return false;
-    const offset = this.#firstOf(key, queue);
+    const offset = this.#index.firstOf(key, queue);
     if (offset === undefined || !this.#mayDispatch(key, queue)) return false;
     if (this.#exceededSize(key, queue) !== undefined) return false;
     this.#ready.add(key);
@@ -1152,23 +1006,6 @@ export class KeyedCandidates extends Candidates {
     if (hasRetries(key)) this.#retrying.add(key);
     if (key.at < key.offsets.length) this.#ready.add(key);
   }
-}
-
-function newKeyState(keyHash: number): KeyState {
-  return {
-    keyHash,
-    offsets: [],
-    at: 0,
-    deletedBelow: 0,
-    last: -1,
-    origin: undefined,
-    chosen: 0,
-    removed: 0,
-    retries: undefined,
-    throttledUntilMs: 0,
-    throttledBy: -1,
-    favorsNew: false,
-  };
 }
 
 function firstThrottledAfter(keys: readonly KeyState[], timeMs: number): number {
