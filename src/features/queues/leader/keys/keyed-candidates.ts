@@ -708,6 +708,7 @@ export class KeyedCandidates extends Candidates {
       this.#inherited.noteKey(offset, keyHash);
       return false;
     }
+    key.origin = undefined;
     keyless.chosen -= 1;
     this.#chosen.delete(offset);
     this.#choose(offset, key);
