@@ -17,11 +17,6 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: LEADER, from: "isFree && intent.kind === 'surplus'", to: 'false' }],
   },
   {
-    id: 'bulk-job-prefetched-past-urgent',
-    mistake: 'A worker with one handler prefetches a bulk job while an urgent one waits for its key.',
-    edits: [{ file: CLIENT, from: 'isSerial: isSerial || undefined,', to: '' }],
-  },
-  {
     id: 'deferred-ack-not-stored',
     mistake: 'An acknowledgment that has waited for the next job is confirmed, but never proposed.',
     edits: [{ file: LEADER, from: 'this.#settle(settle, poll.settings,', to: 'this.#settle([], poll.settings,' }],

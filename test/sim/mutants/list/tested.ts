@@ -26,6 +26,12 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     ],
   },
   {
+    id: 'bulk-job-prefetched-past-urgent',
+    mistake: 'A worker with one handler prefetches a bulk job while an urgent one waits for its key.',
+    test: 'test/client/queue/order.test.ts',
+    edits: [{ file: 'src/client/queue/partition-jobs.ts', from: 'isSerial: isSerial || undefined,', to: '' }],
+  },
+  {
     id: 'lease-follows-refused-admit',
     mistake: 'A lease enters the log although the command that admits its job was refused in the same round.',
     test: 'test/features/queues/round-faults.test.ts',

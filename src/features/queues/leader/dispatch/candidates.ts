@@ -60,7 +60,7 @@ export class Candidates {
   readonly #declined = new Fifo<number>();
   /** Retries that were left out of a response. They have not had their turn, so they go first. */
   readonly #leftOut = new Fifo<number>();
-  /** Jobs without a lane that a worker had no handler for, or that did not fit its response. `order` is their offset. */
+  /** Jobs without a lane that found no handler, or did not fit into a response. `order` is their offset. */
   readonly #unstarted = new DueQueue<Due>();
   /** Jobs that a worker has handed back or lost. */
   readonly #returned = new Fifo<number>();
