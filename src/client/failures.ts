@@ -36,20 +36,32 @@ export class Failures {
     this.#hub.emit(failure);
   }
 
+  /** Writes a warning that may apply to many jobs at once. */
+  warn(what: string): void {
+    const line = escapeControls(`logdrive: ${what}`);
+    if (this.#admit(line)) this.#platform.warn(line);
+  }
+
   #write(failure: Failure): void {
     const error = captureError(failure.error);
     const line = escapeControls(`logdrive: ${whatFailed(failure)}: ${summarizeError(error)}`);
+    if (!this.#admit(line)) return;
+    const where = failure.kind === 'job-failed' ? ` (job ${failure.job}, delivery ${failure.deliveries})` : '';
+    // The indentation keeps a message with line breaks from passing for a log line of its own.
+    const stack = escapeForTerminal(formatError(error)).replaceAll(/^/gm, '  ');
+    this.#platform.warn(`${line}${where}\n${stack}`);
+  }
+
+  /** Counts the line against the limits. Returns false if it must be suppressed. */
+  #admit(line: string): boolean {
     const nowMs = this.#platform.clock.monotonicMs();
     for (const [written, atMs] of this.#written) {
       if (nowMs - atMs < REPEAT_MS) break;
       this.#written.delete(written);
     }
-    if (this.#written.has(line) || this.#written.size >= LINES_MAX) return;
+    if (this.#written.has(line) || this.#written.size >= LINES_MAX) return false;
     this.#written.set(line, nowMs);
-    const where = failure.kind === 'job-failed' ? ` (job ${failure.job}, delivery ${failure.deliveries})` : '';
-    // The indentation keeps a message with line breaks from passing for a log line of its own.
-    const stack = escapeForTerminal(formatError(error)).replaceAll(/^/gm, '  ');
-    this.#platform.warn(`${line}${where}\n${stack}`);
+    return true;
   }
 }
 

@@ -28,7 +28,7 @@ interface Call {
 }
 
 interface HandledJob {
-  readonly signal: AbortSignal;
+  readonly internalSignal: AbortSignal;
 }
 
 /** A call ends after one or two of these periods without progress. Docker allows 10 s for a stop. */
@@ -102,7 +102,8 @@ export class AwaitedResults {
    */
   hasInterrupted(job: HandledJob, thrown: unknown): boolean {
     if (this.#givenUp.size === 0) return false;
-    const own = [...this.#givenUp.values()].filter(({ caller, signal }) => caller === job || signal === job.signal);
+    const isOwn = ({ caller, signal }: Call): boolean => caller === job || signal === job.internalSignal;
+    const own = [...this.#givenUp.values()].filter(isOwn);
     let error = thrown;
     for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth++, error = error.cause) {
       const call = this.#givenUp.get(error);

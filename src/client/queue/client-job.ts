@@ -92,6 +92,10 @@ export class HeldJob {
     return this.#controller.signal;
   }
 
+  get abortedFor(): LogError | undefined {
+    return this.#abortedFor;
+  }
+
   encodeResult(): void {
     if (this.withheld !== undefined) this.result = encodeOutput(this.withheld, RESULT_BYTES_MAX);
     this.withheld = undefined;
@@ -156,6 +160,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   #hasHandler = false;
   /** Whether the job stays with its worker after a timeout, until its handler and steps have ended. */
   #isKept = false;
+  #hasReadSignal = false;
   /** Called when the cluster has acknowledged the completion. With it, the acknowledgment of a canceled job fails. */
   onCompleted: ((result: unknown) => void) | undefined;
 
@@ -198,12 +203,48 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get signal(): AbortSignal {
+    this.#hasReadSignal = true;
     return this.#held.signal;
   }
 
+  /** The signal for the client's own use. Reading it does not suggest that the application stops for it. */
+  get internalSignal(): AbortSignal {
+    return this.#held.signal;
+  }
+
+  /** The abort for which the application may have stopped. Work that returns after it counts as throwing it. */
+  get #stopReason(): LogError | undefined {
+    return this.#hasReadSignal ? this.#held.abortedFor : undefined;
+  }
+
+  /** The outcome of a handler that counts: a failure, if it has returned but may have stopped for the signal. */
+  countedOutcome(outcome: Outcome): Outcome {
+    const error = this.#stopReason;
+    if (outcome.kind !== 'done' || error === undefined || this.#isDecided) return outcome;
+    if (!this.isLost) this.#warnOfDiscarded('a handler', error);
+    return { kind: 'failed', error };
+  }
+
+  async #runUnlessStopped<T>(name: string, run: () => T | Promise<T>): Promise<T> {
+    // A step that began now would have its effect, and then lose its result.
+    if (this.#stopReason !== undefined) throw this.#stopReason;
+    const result = await run();
+    if (this.#stopReason === undefined) return result;
+    this.#warnOfDiscarded(`step ${JSON.stringify(name)}`, this.#stopReason);
+    throw this.#stopReason;
+  }
+
+  #warnOfDiscarded(work: string, { code }: LogError): void {
+    this.#origin.host.failures.warn(
+      `The result of ${work} of queue "${this.queue}" is discarded, because it returned after job.signal had aborted ` +
+        `with ${code}, and may be unfinished.`,
+    );
+  }
+
   step<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
+    const guarded = (key: string): Promise<T> => this.#runUnlessStopped(name, () => run(key));
     return this.#ownAttempt.step(() =>
-      this.#ownSteps.run(name, run).catch((error: unknown) => {
+      this.#ownSteps.run(name, guarded).catch((error: unknown) => {
         this.#postponement ??= postponementAfter(error);
         throw error;
       }),
@@ -252,7 +293,7 @@ export class ClientJob<V, K> implements Job<V, K> {
 
   /** A job does not wait for an answer while the step that asks for it may be unfinished. */
   #endUnfinished(): Promise<void> | undefined {
-    if (this.signal.aborted) return this.interrupt();
+    if (this.internalSignal.aborted) return this.interrupt();
     const error = new LogError('TIMEOUT', `The steps took longer than ${LOOP_STEPS_MS} ms.`);
     this.abort(error);
     return this.end({ kind: 'failed', error });
@@ -410,8 +451,8 @@ export class ClientJob<V, K> implements Job<V, K> {
       if (!this.#isKept) finish();
     };
     if (attempt.isIdle) finish();
-    else if (this.signal.aborted) giveUp();
-    else onAbort(this.signal, giveUp);
+    else if (this.internalSignal.aborted) giveUp();
+    else onAbort(this.internalSignal, giveUp);
   }
 
   get queue(): string {

@@ -41,7 +41,10 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   readonly deliveries: number;
   /** The `maxDeliveries` that the job was enqueued with. Without one, the queue's setting applies. */
   readonly maxDeliveries?: number | undefined;
-  /** Aborted when the lease is lost. Another worker then gets the job soon. */
+  /**
+   * Aborts when the job times out, is canceled, or is about to go to another worker. Once you have read this field, a
+   * handler or step that returns after the abort counts as throwing its reason.
+   */
   readonly signal: AbortSignal;
   /**
    * Runs a part of the work and stores its result. A later attempt, on any worker, gets that result without running the

@@ -426,7 +426,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   }
 
   /** The one place where the attempt of a handler ends. */
-  #endAttempt(job: ClientJob<V, K>, begunMs: number, outcome: Outcome): void {
+  #endAttempt(job: ClientJob<V, K>, begunMs: number, ended: Outcome): void {
+    const outcome = job.countedOutcome(ended);
     // A job that was interrupted, or is another worker's by now, has not failed.
     const isInterrupted =
       (outcome.kind === 'failed' && (this.#jobs.isStopped || job.isLost)) ||

@@ -44,7 +44,10 @@ export interface ScheduledRun {
   readonly dueMs: number;
   /** A fencing token that increases with each run and attempt, so that storage can refuse late writes. */
   readonly token: number;
-  /** Aborted when another process may take over the run, after `timeoutMs`, and when the client closes. */
+  /**
+   * Aborts when another process may take over the run, after `timeoutMs`, and when the client closes. Once you have
+   * read this field, a handler that returns after the abort counts as throwing its reason.
+   */
   readonly signal: AbortSignal;
 }
 
@@ -256,13 +259,12 @@ export class Runner {
     // On Node.js 24, AbortSignal.any() without a listener may report a later reason than the first.
     const attempt = new AbortController();
     for (const source of [interrupted, timeout.signal]) onAbort(source, () => attempt.abort(source.reason));
-    const { signal } = attempt;
     const timers = [this.#watch(stored, dueMs, timeout), this.#heartbeat(stored, dueMs)];
     try {
       // After the timeout the handler is not awaited: it may never return.
       await new Promise<void>((resolve, reject) => {
         onAbort(timeout.signal, () => reject(timeout.signal.reason));
-        const result = (async () => await handler({ dueMs, token: lock.token, signal }))();
+        const result = callHandler(handler, { dueMs, token: lock.token, signal: attempt.signal });
         this.#handler = result.then(() => resolve(), reject);
       }).finally(() => {
         this.#handler = undefined;
@@ -343,6 +345,22 @@ export class Runner {
     if (this.#aborted.signal.aborted) return;
     this.#host.failures.report({ kind: 'schedule-failed', schedule: this.#task.name, error });
   }
+}
+
+/** A handler that has read its signal, and returns after the abort, may be unfinished. It fails with the reason. */
+function callHandler(handler: ScheduleHandler, { dueMs, token, signal }: ScheduledRun): Promise<void> {
+  let hasReadSignal = false;
+  const run: ScheduledRun = {
+    dueMs,
+    token,
+    get signal(): AbortSignal {
+      hasReadSignal = true;
+      return signal;
+    },
+  };
+  return new Promise((resolve) => resolve(handler(run))).then(() => {
+    if (hasReadSignal) signal.throwIfAborted();
+  });
 }
 
 function messageOf(thrown: unknown): string {

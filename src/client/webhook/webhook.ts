@@ -99,7 +99,7 @@ export function webhookIn(world: WebhookWorld, options: WebhookOptions): (job: A
     const late = new AbortController();
     const timer = timers.after(timeoutMs, () => late.abort(new Error(`it took longer than ${timeoutMs} ms`)));
     try {
-      const answer = await sender.post({ url, headers, body, signal: AbortSignal.any([job.signal, late.signal]) });
+      const answer = await sender.post({ url, headers, body, signal: AbortSignal.any([signalOf(job), late.signal]) });
       // The receiver may still work, so the rest of its answer has the same time limit.
       void answer.ended.then(() => timer.cancel());
       return answer;
@@ -115,14 +115,15 @@ export function webhookIn(world: WebhookWorld, options: WebhookOptions): (job: A
   return async (job) => {
     const content = contentOf(job);
     const breaker = breakers.of(url);
-    const leave = await breaker.enter(job.signal);
+    const signal = signalOf(job);
+    const leave = await breaker.enter(signal);
     if (stopOnGone && breaker.isGone) {
       leave?.(undefined);
       throw new Reject(gone);
     }
     if (leave === undefined) {
-      job.signal.throwIfAborted();
-      return await job.postpone({ afterMs: await breaker.sendAway(job.id, job.signal) });
+      signal.throwIfAborted();
+      return await job.postpone({ afterMs: await breaker.sendAway(job.id, signal) });
     }
     let answer: Answer | undefined;
     let afterMs: number | undefined;
@@ -131,7 +132,7 @@ export function webhookIn(world: WebhookWorld, options: WebhookOptions): (job: A
       afterMs = retryAfterMs(answer.headers['retry-after'], clock.nowMs());
     } finally {
       breaker.isGone ||= stopOnGone && answer?.status === GONE;
-      leave(answer === undefined && job.signal.aborted ? undefined : isSuccess(answer), afterMs);
+      leave(answer === undefined && signal.aborted ? undefined : isSuccess(answer), afterMs);
     }
     if (isSuccess(answer)) return;
     if (stopOnGone && breaker.isGone) throw new Reject(gone);
@@ -140,6 +141,11 @@ export function webhookIn(world: WebhookWorld, options: WebhookOptions): (job: A
     if (afterMs !== undefined) await job.retry({ afterMs: Math.max(afterMs, backoffMs(job.deliveries)), reason });
     throw new Error(reason);
   };
+}
+
+/** A webhook throws when it stops, so it need not count as a reader of `signal`. A test's job has only that field. */
+function signalOf(job: AnyJob & { readonly internalSignal?: AbortSignal }): AbortSignal {
+  return job.internalSignal ?? job.signal;
 }
 
 function isSuccess(answer: Answer | undefined): boolean {

@@ -74,15 +74,21 @@ describe('docs/work-queues.md', () => {
     await worker.drain();
   });
 
+  test('shows a handler that stops for its signal', async () => {
+    const queue = await broker.client().queue('batches');
+    await queue.enqueue({ value: { mails: [{ id: 7 }, { id: 8 }] } });
+    await example(2, { queue }, [7, 8]);
+  });
+
   test('shows how to reject a job', async () => {
-    await example(2, { Reject }, [0, 1, 2, 4, 5]);
+    await example(3, { Reject }, [0, 1, 2, 4, 5]);
     const letters = broker.client().topic('orders.dead', utf8);
     await eventually(async () => (await letters.tail()).offset === 1, { what: 'the dead letter' });
   });
 
   test('shows a queue that repeats only crashed jobs', async () => {
     const client = broker.client();
-    await runExample(EXAMPLES[3]!.code, { client });
+    await runExample(EXAMPLES[4]!.code, { client });
     expect(await client.admin.describeQueue('exports', 'exports')).toMatchObject({ maxDeliveries: 1, maxCrashes: 3 });
   });
 
@@ -92,7 +98,7 @@ describe('docs/work-queues.md', () => {
       const { partitions } = await broker.client().admin.describeQueue('orders', 'mails');
       return partitions.every(({ held, lag }) => held + lag === 0);
     };
-    const running = example(4, { signal: end.signal, isBusy: () => false }, []);
+    const running = example(5, { signal: end.signal, isBusy: () => false }, []);
     await eventually(acked, { what: 'the end of all jobs' });
     end.abort();
     await running;
@@ -104,7 +110,7 @@ describe('docs/work-queues.md', () => {
     await client.admin.ensureQueue({ topic: 'single', name: 'mails' });
     const single = client.topic('single', json<Order>());
     await single.append({ value: { id: 0 } });
-    await runExample(EXAMPLES[5]!.code, { orders: single, order: { id: 1 } });
+    await runExample(EXAMPLES[6]!.code, { orders: single, order: { id: 1 } });
     single.queue('mails').work(({ value }) => void handled.push(value.id), { concurrency: 1 });
     await eventually(() => handled.length === 2, { what: 'both jobs' });
     expect(handled).toEqual([1, 0]);
@@ -114,7 +120,7 @@ describe('docs/work-queues.md', () => {
     const client = broker.client();
     for (const [id, name] of ['urgent', 'bulk'].entries()) await (await client.queue(name)).enqueue({ value: { id } });
     const handler = ({ value }: { readonly value: Order }): void => void handled.push(value.id);
-    await example(6, { client, handler }, [0, 1]);
+    await example(7, { client, handler }, [0, 1]);
   });
 
   test('shows how to have the effect of a record once', async () => {
@@ -126,7 +132,7 @@ describe('docs/work-queues.md', () => {
       return true;
     };
     const database = { transaction: (work: () => void) => work(), insert, insertIfAbsent };
-    await example(7, { database }, []);
+    await example(8, { database }, []);
     await eventually(() => tables.mails!.length === 6, { what: 'all mails' });
   });
 
@@ -141,11 +147,11 @@ describe('docs/work-queues.md', () => {
     };
     const webhook = (options: WebhookOptions) =>
       webhookIn({ ...nodePlatform, network, breakers: new Breakers(nodePlatform) }, options);
-    await example(8, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
+    await example(9, { webhook, secret: `whsec_${Buffer.alloc(24).toString('base64')}` }, []);
     await eventually(() => dialled.has('crm.example'), { what: 'a request' });
   });
 
   test('has no other examples', () => {
-    expect(EXAMPLES).toHaveLength(9);
+    expect(EXAMPLES).toHaveLength(10);
   });
 });

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { json, utf8 } from '../../../src/client/index.ts';
 import { webhook } from '../../../src/client/webhook/index.ts';
@@ -15,6 +16,7 @@ const server = createServer(async (request, response) => {
   let body = '';
   for await (const chunk of request.setEncoding('utf8')) body += chunk;
   requests.push(`${request.headers['webhook-id']} ${body}`);
+  if (request.url === '/silent') return;
   // Each record is refused once.
   const isFirst = requests.filter((line) => line.endsWith(` ${body}`)).length === 1;
   response.writeHead(isFirst ? 503 : 200).end();
@@ -48,6 +50,22 @@ test('a webhook sends each record of a queue until the receiver has it', async (
   const { partitions } = await client.admin.describeQueue('orders', 'crm');
   expect(partitions).toMatchObject([{ held: 0, waiting: 0, leaving: 0, lag: 0 }]);
   await client.close();
+});
+
+test.each([
+  { path: 'silent', state: 'waiting', title: 'that a drain interrupts is sent again' },
+  { path: 'quick', state: 'completed', title: 'does not count as a reader of the signal' },
+])('a webhook $title', async ({ path, state }) => {
+  const [client, queue] = [broker.client(), await broker.client().queue(path)];
+  const { id } = await queue.enqueue({ value: path });
+  // The receiver accepts a body that it has seen before.
+  const seen = requests.push(`earlier "${path}"`);
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/${path}`;
+  const send = webhook({ url, secrets: [`whsec_${Buffer.alloc(24).toString('base64')}`], allow: ['127.0.0.1'] });
+  (await client.queue(path)).work((job) => send(job).then(() => sleep(400)));
+  await eventually(() => requests.length > seen, { what: 'the request' });
+  await client.drain({ timeoutMs: 100 });
+  expect(await queue.getJob(id)).toMatchObject({ state });
 });
 
 test('events of two clusters have different ids, also if the client is older than its cluster', async () => {
