@@ -6,7 +6,7 @@
 // The declarations need AsyncDisposable, which the ES2022 library lacks.
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { TimerHandle } from '../base/env.ts';
-import { LogError, type NodeInfo, SCHEDULES_TOPIC } from '../protocol/index.ts';
+import { type LogError, type NodeInfo, SCHEDULES_TOPIC } from '../protocol/index.ts';
 import { type Admin, ClientAdmin } from './admin.ts';
 import { type ClientEvent, EventHub } from './connection/events.ts';
 import { NodePool } from './connection/node-pool.ts';
@@ -18,7 +18,7 @@ import { Requests } from './connection/requests.ts';
 import { serverUrls } from './connection/server-url.ts';
 import { TopicDirectory } from './connection/topic-directory.ts';
 import type { OpenSubscription } from './consumer/topic-subscription.ts';
-import { LAST_REQUESTS_MS, LAST_WORK_MS } from './ending.ts';
+import { DrainLimits, type DrainOptions, drainOptionsOf } from './ending.ts';
 import { Failures } from './failures.ts';
 import { acquireLock, type Lock, type LockOptions, type OpenLock } from './lock.ts';
 import { ClientOutbox, type Outbox, type OutboxHost, type OutboxOptions } from './outbox.ts';
@@ -118,17 +118,12 @@ export interface Client extends AsyncDisposable {
   /**
    * Shuts down gracefully. It stops workers, job loops, group consumers and locks, then flushes producers and append()
    * calls, and closes the client. Unstarted work goes to other processes immediately, and running work may finish.
-   * If a loop or handler awaits the call, it resolves without that work, and the client closes after it.
+   * It waits for that work, so do not await it inside a handler or loop.
    * @throws the first failure of a producer, or TIMEOUT if the shutdown takes longer than `timeoutMs`.
    */
   drain(options?: DrainOptions): Promise<void>;
   /** Closes the client immediately. Unacknowledged records fail with CLOSED, with the outcome `none` or `unknown`. */
   close(): Promise<void>;
-}
-
-export interface DrainOptions {
-  /** How long running work may take. Then its signal aborts, and other processes take it over. Default: no limit. */
-  readonly timeoutMs?: number;
 }
 
 /** One or more node addresses. */
@@ -180,16 +175,14 @@ class PooledClient implements Client {
   #setupWarnings: SetupWarnings | undefined;
   /** The schedules that drain() has stopped, while their handlers may still run. */
   readonly #stopping = new Set<OpenSchedule>();
-  /** See Ending. */
-  readonly #stop = new AbortController();
-  readonly #over = new AbortController();
-  readonly #limits: TimerHandle[] = [];
+  readonly #limits: DrainLimits;
   #resultsWatch: TimerHandle | undefined;
   /** Set when drain() has exceeded its time limit. */
   #late: LogError | undefined;
 
   constructor(platform: Platform, seeds: readonly string[], settings: Settings, signal: AbortSignal | undefined) {
     const hub = this.#hub;
+    this.#limits = new DrainLimits(platform.timers, 'client');
     const pool = new NodePool(platform, settings, seeds, {
       onConnected: ({ url, welcome }) => hub.emit({ kind: 'connected', node: welcome.nodeId, url }),
       onLeaving: ({ url, welcome }, reason) => hub.emit({ kind: 'goaway', node: welcome.nodeId, url, reason }),
@@ -321,8 +314,7 @@ class PooledClient implements Client {
   }
 
   drain(argument?: DrainOptions): Promise<void> {
-    // When drain() is used as a listener, it gets the name of a signal, an exit code, an event or an error.
-    const options = argument && Object.prototype.toString.call(argument) === '[object Object]' ? argument : {};
+    const options = drainOptionsOf(argument);
     checkOptions('drain()', options, { timeoutMs: true });
     const { timeoutMs } = options;
     if (timeoutMs !== undefined) this.#limit(number('timeoutMs', timeoutMs, 0, Number.MAX_SAFE_INTEGER));
@@ -336,8 +328,10 @@ class PooledClient implements Client {
     // The application may handle the failure of only one call, and the others must not end the process.
     if (++this.#drainCalls === 2) ended.catch(report);
     return this.#core.shutdowns.wait({
+      name: 'drain()',
       ended,
       work: () => this.#workInFlight(),
+      waitsFor: () => this.#waitsFor(),
       flush: async () => {
         ended.catch(report);
         await this.#flush();
@@ -348,13 +342,18 @@ class PooledClient implements Client {
 
   /** A drain() with a time limit waits for that limit, even if the work awaits it. */
   #workInFlight(): readonly Work[] {
-    if (this.#limits.length > 0) return [];
+    if (this.#limits.hasLimit()) return [];
     const consumers = [...this.#subscriptions].filter((subscription) => subscription.drain !== undefined);
     return [...consumers, ...this.#stopping].flatMap((each): readonly Work[] => {
       const work = each.workInFlight?.() ?? [];
       // Without work, it is still leaving its group or queue.
       return work.length > 0 ? work : ['other'];
     });
+  }
+
+  #waitsFor(): string {
+    const work = [...this.#subscriptions, ...this.#stopping].flatMap((each) => each.waitsFor?.() ?? []);
+    return work.length > 0 ? work.join(', and ') : 'its appends, locks and outboxes';
   }
 
   /** Saves the positions and appends of finished work, and leaves the client open for the rest. */
@@ -366,21 +365,16 @@ class PooledClient implements Client {
 
   /** Sets a time limit for the drain, even if an earlier drain() call started it. */
   #limit(timeoutMs: number): void {
-    const { after } = this.#core.platform.timers;
     if (this.#phase === 'closed') return;
-    this.#limits.push(
-      after(timeoutMs, () => this.#stop.abort(closedError('client'))),
-      after(timeoutMs + LAST_WORK_MS, () => this.#over.abort()),
-      after(timeoutMs + LAST_WORK_MS + LAST_REQUESTS_MS, () => {
-        this.#late ??= new LogError('TIMEOUT', `drain() did not finish within ${timeoutMs} ms.`);
-        this.#end(this.#late);
-      }),
-    );
+    this.#limits.add(timeoutMs, (late) => {
+      this.#late ??= late;
+      this.#end(this.#late);
+    });
   }
 
   async #drain(): Promise<void> {
     const { locks } = this.#core;
-    const ending = { stop: this.#stop.signal, over: this.#over.signal, hasLimit: () => this.#limits.length > 0 };
+    const ending = this.#limits;
     // If a release fails, the lock becomes free when its session expires.
     const release = (some: readonly OpenLock[]) => Promise.allSettled(some.map((lock) => lock.drain()));
     // Consumers drain first: their handlers may still append, and need the locks that they hold or wait for.
@@ -389,7 +383,7 @@ class PooledClient implements Client {
     const schedules = [...this.#schedules];
     for (const schedule of schedules) this.#stopping.add(schedule);
     const schedulesEnded = Promise.all(schedules.map((each) => each.end().then(() => this.#stopping.delete(each))));
-    const isOver = new Promise<void>((resolve) => onAbort(this.#over.signal, resolve));
+    const isOver = new Promise<void>((resolve) => onAbort(ending.over, resolve));
     onAbort(ending.stop, () => {
       void release([...locks].filter(({ isOwned }) => !isOwned));
       for (const schedule of schedules) schedule.abort();
@@ -424,7 +418,7 @@ class PooledClient implements Client {
     this.#phase = 'closed';
     this.#cause = cause;
     this.#offSignal?.();
-    for (const timer of this.#limits) timer.cancel();
+    this.#limits.cancel();
     this.#resultsWatch?.cancel();
     // Producers close before connections, so that each record fails with its outcome, and nothing is sent again.
     for (const schedule of [...this.#schedules]) schedule.abort();

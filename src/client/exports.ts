@@ -83,7 +83,7 @@ export type {
   UserInfo,
   UserSpec,
 } from './admin.ts';
-export { type Client, type ClientState, connectWith, createClient, type DrainOptions } from './client.ts';
+export { type Client, type ClientState, connectWith, createClient } from './client.ts';
 export type { ClientEvent } from './connection/events.ts';
 export type { ConnectOptions, ReconnectOptions } from './connection/options.ts';
 export type { Platform } from './connection/platform.ts';
@@ -99,6 +99,7 @@ export type {
   SubscribeOptions,
   Subscription,
 } from './consumer/subscription.ts';
+export type { DrainOptions } from './ending.ts';
 export type { Enqueued, EnqueueOptions, JobName, NewJob, NewJobOptions } from './enqueue.ts';
 export { PartlyEnqueued } from './job-list.ts';
 export type { Later, LaterOptions } from './later.ts';

@@ -3,22 +3,32 @@
  * neither could ever end. The call then resolves as soon as all other work has ended, and the shutdown completes after
  * the caller's record or job. A call that the work does not await, or has only started, waits for everything.
  */
+import { shown } from '../protocol/index.ts';
 import { canSeeAwaiters, currentAwaiters, LoopSite, nameHandler, type RunningHandler } from './awaiters.ts';
 import type { Platform } from './connection/platform.ts';
-import { warnIfSlow } from './slow-callback.ts';
+import { DrainLimits, type DrainOptions, drainOptionsOf, type Ending } from './ending.ts';
 
 /** A loop with a record or job in flight, a running handler, or anything that ends by itself. */
 export type Work = LoopSite | RunningHandler | 'other';
 
 export interface Shutdown {
+  /** The method that the application has called. */
+  readonly name: string;
   /** Settles when the shutdown is complete. */
   readonly ended: Promise<void>;
   /** What it waits for now. */
   work(): readonly Work[];
+  /** Describes that for the application. */
+  readonly waitsFor: () => string;
   /** Makes the finished work durable before a call resolves early, because the process may exit then. */
   flush?(): Promise<void>;
   /** Whether a failure may be an unhandled rejection of this call. Default: never. */
   mustBeHandled?(): boolean;
+}
+
+interface LimitedShutdown extends Omit<Shutdown, 'name'> {
+  /** Applies time limits to the work in flight. */
+  limit(ending: Ending): void;
 }
 
 interface Call {
@@ -34,28 +44,61 @@ interface Call {
 
 /** The interval of checks: other work ends, and a caller may await the call only later. */
 const CHECK_MS = 50;
+/** After this time, a call says what it waits for. */
+const NOTICE_MS = 10_000;
 
 export class ShutdownWaits {
   readonly #platform: Pick<Platform, 'timers' | 'warn' | 'omitsStacks'>;
   readonly #calls = new Set<Call>();
+  /** The shutdowns that have said what they wait for. */
+  readonly #noticed = new WeakSet<Promise<void>>();
 
   constructor(platform: Pick<Platform, 'timers' | 'warn' | 'omitsStacks'>) {
     this.#platform = platform;
   }
 
+  /** Serves the drain() of a worker or subscription. With a time limit, it waits even for work that awaits it. */
+  drain(subject: string, argument: DrainOptions | undefined, shutdown: LimitedShutdown): Promise<void> {
+    const { timeoutMs = Number.POSITIVE_INFINITY } = drainOptionsOf(argument);
+    const isValid = typeof timeoutMs === 'number' && timeoutMs >= 0;
+    // Released programs may pass any value, so an invalid one must not fail their shutdown.
+    if (!isValid) this.#platform.warn(`logdrive: drain() ignores timeoutMs ${shown(timeoutMs)}: pass milliseconds.`);
+    if (!isValid || timeoutMs === Number.POSITIVE_INFINITY) return this.wait({ ...shutdown, name: 'drain()' });
+    const limits = new DrainLimits(this.#platform.timers, subject);
+    shutdown.limit(limits);
+    const ended = new Promise<void>((resolve, reject) => {
+      limits.add(timeoutMs, reject);
+      shutdown.ended.then(resolve, reject);
+    }).finally(() => limits.cancel());
+    return this.wait({ name: 'drain()', ended, work: () => [], waitsFor: shutdown.waitsFor });
+  }
+
   /** Returns the promise for the application. Nothing else may wait for it, or its awaiters would be hidden. */
   wait(shutdown: Shutdown): Promise<void> {
     const work = shutdown.work();
-    if (this.#platform.omitsStacks === true || work.length === 0) return shutdown.ended;
     const loops = new Set(work.filter((each) => each instanceof LoopSite && each.isDistinct));
     const call: Call = { ended: shutdown.ended, loops, own: [], peers: new Set() };
-    const what = 'the work in flight. In this runtime, a loop or handler must not await its own shutdown';
-    const watched = canSeeAwaiters() ? this.#watch(shutdown, call) : warnIfSlow(this.#platform, what, shutdown.ended);
-    const result: Promise<void> = watched.catch((error: unknown) => {
-      if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
-      throw error;
+    const mayBeOwn = this.#platform.omitsStacks !== true && work.length > 0 && canSeeAwaiters();
+    const notice = this.#platform.timers.every(NOTICE_MS, () => {
+      notice.cancel();
+      this.#notify(shutdown);
     });
+    const result: Promise<void> = (mayBeOwn ? this.#watch(shutdown, call) : shutdown.ended).then(
+      () => notice.cancel(),
+      (error: unknown) => {
+        notice.cancel();
+        if (shutdown.mustBeHandled?.() !== true) result.catch(() => undefined);
+        throw error;
+      },
+    );
     return result;
+  }
+
+  #notify({ name, ended, waitsFor }: Shutdown): void {
+    if (this.#noticed.has(ended)) return;
+    this.#noticed.add(ended);
+    const rule = 'If a handler or loop awaits this call, remove that await: the call waits for running work.';
+    this.#platform.warn(`logdrive: ${name} has waited ${NOTICE_MS / 1_000} s for ${waitsFor()}. ${rule}`);
   }
 
   async #watch(shutdown: Shutdown, call: Call): Promise<void> {

@@ -190,6 +190,13 @@ describe('the example under', () => {
     await answering;
   });
 
+  under('Shutting down from a loop or handler', async () => {
+    const queue = await client.queue('mails');
+    const { id } = await queue.enqueue({ value: 'ann' });
+    await example('Shutting down from a loop or handler', { queue, sendMail: () => undefined, isBusy: () => true });
+    expect(await queue.getJob(id)).toMatchObject({ state: 'completed' });
+  });
+
   under('Traces', async () => {
     const bill = ({ id }: Order): void => void handled.push(id);
     await example('Traces', { bill, continueTrace }, () => handled.length === 6);

@@ -24,7 +24,7 @@ import { checkOptions, integer } from '../connection/options.ts';
 import type { WantedLevel } from '../connection/read-level.ts';
 import { asLogError } from '../connection/requests.ts';
 import { type SavedPosition, type StartAt, savedPosition, wireStartAt } from '../connection/start-at.ts';
-import { type Ending, isEnding } from '../ending.ts';
+import { type DrainOptions, type Ending, isEnding } from '../ending.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
@@ -164,7 +164,8 @@ export class ConsumerSubscription<V, K>
   readonly #earlySeeks = new EarlySeeks();
   /** Whether the subscription is draining, and delivers no more records. */
   #isDraining = false;
-  #ending: Ending | undefined;
+  /** The time limits of the client's drain() and of the subscription's own. */
+  readonly #endings: Ending[] = [];
   readonly #offEnding: (() => void)[] = [];
   /** The shutdown, once it has begun. The loops wait for it, so that positions are saved before they end. */
   #end: Promise<void> | undefined;
@@ -396,7 +397,7 @@ export class ConsumerSubscription<V, K>
     for (const { reader } of owned) reader.stop();
     this.onChange();
     const isHandled = (one: OwnedPartition): boolean =>
-      (one.isReady && !one.hasRecordInFlight) || one.isLost || this.#ending?.over.aborted === true;
+      (one.isReady && !one.hasRecordInFlight) || one.isLost || this.#endings.some(({ over }) => over.aborted);
     await this.waitFor(() => this.isClosed || owned.every(isHandled));
     await this.#callOnLost(owned);
     await this.flush();
@@ -426,19 +427,33 @@ export class ConsumerSubscription<V, K>
 
   // Shutdown.
 
-  drain(ending?: Ending): Promise<void> {
-    if (!isEnding(ending)) {
-      const shutdown = { ended: this.#finish(), work: () => this.workInFlight(), flush: () => this.flush() };
-      return this.#host.shutdowns.wait(shutdown);
+  drain(argument?: Ending | DrainOptions): Promise<void> {
+    if (isEnding(argument)) {
+      this.#limit(argument);
+      return this.#finish();
     }
-    this.#ending = ending;
+    return this.#host.shutdowns.drain('subscription', argument, {
+      ended: this.#finish(),
+      work: () => this.workInFlight(),
+      waitsFor: () => this.waitsFor(),
+      flush: () => this.flush(),
+      limit: (ending) => this.#limit(ending),
+    });
+  }
+
+  waitsFor(): string {
+    const what = this.workInFlight().length > 0 ? 'the current record' : 'the callbacks and the last requests';
+    return `${what} of group "${this.#options.group}"`;
+  }
+
+  #limit(ending: Ending): void {
+    this.#endings.push(ending);
     const stop = (): void => this.#abort(asLogError(ending.stop.reason));
     if (ending.stop.aborted) stop();
     this.#offEnding.push(
       onAbort(ending.stop, stop),
       onAbort(ending.over, () => this.onChange()),
     );
-    return this.#finish();
   }
 
   workInFlight(): readonly Work[] {

@@ -4,6 +4,7 @@ import { REVOKE_MS_DEFAULT, SESSION_MS_DEFAULT } from '../../protocol/index.ts';
 import type { OptionNames } from '../connection/options.ts';
 import type { ReadLevel } from '../connection/read-level.ts';
 import type { Cursor, SavedPosition, StartAt } from '../connection/start-at.ts';
+import type { DrainOptions } from '../ending.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { EndAt } from './partition-reader.ts';
@@ -175,8 +176,9 @@ export interface GroupSubscription<V, K = Uint8Array> extends Subscription<V, K>
    */
   save(position?: SavedPosition): Promise<void>;
   /**
-   * Stops delivering, waits until the records in flight are handled, saves the positions and leaves the group. If the
-   * loop itself awaits the call, it resolves without the current record, and the consumer leaves when the loop ends.
+   * Stops delivering, waits until the records in flight are handled, saves the positions and leaves the group. Do not
+   * await it inside the loop.
+   * @throws LogError TIMEOUT if the cluster does not respond within `timeoutMs`.
    */
-  drain(): Promise<void>;
+  drain(options?: DrainOptions): Promise<void>;
 }

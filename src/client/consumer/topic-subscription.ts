@@ -48,6 +48,8 @@ export interface OpenSubscription {
   drain?(ending: Ending): Promise<void>;
   /** The work for which drain() waits. */
   workInFlight?(): readonly Work[];
+  /** Describes what drain() waits for. */
+  waitsFor?(): string;
   /** Saves the progress of the work that has ended. */
   flush?(): Promise<void>;
 }

@@ -102,7 +102,8 @@ export class TakenJobs<V, K> {
   #busyUntilMs = Number.NEGATIVE_INFINITY;
   #failingSinceMs: number | undefined;
   #failure: LogError | undefined;
-  #ending: Ending | undefined;
+  /** The time limits of the client's drain() and of the worker's own. */
+  readonly #endings: Ending[] = [];
   readonly #offEnding: (() => void)[] = [];
   #isOver = false;
 
@@ -212,7 +213,7 @@ export class TakenJobs<V, K> {
 
   /** Applies the time limits of a shutdown. Work that exceeds them is interrupted. */
   limit(ending: Ending): void {
-    this.#ending = ending;
+    this.#endings.push(ending);
     const stop = (): void => {
       for (const partition of this.#partitions) partition.abort(asLogError(ending.stop.reason));
     };
@@ -223,12 +224,12 @@ export class TakenJobs<V, K> {
 
   /** Whether the work in flight was interrupted. */
   get isStopped(): boolean {
-    return this.#ending?.stop.aborted === true;
+    return this.#endings.some(({ stop }) => stop.aborted);
   }
 
   /** Whether the shutdown has run out of time, so that jobs that are still running go to other workers. */
   get isTimeOver(): boolean {
-    return this.#ending?.over.aborted === true;
+    return this.#endings.some(({ over }) => over.aborted);
   }
 
   /** Like end(), and also returns the jobs that the application has not settled. */

@@ -12,9 +12,9 @@ import { closedError } from '../connection/operation.ts';
 import { integer } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { OpenSubscription } from '../consumer/topic-subscription.ts';
-import { type Ending, isEnding, LAST_WORK_MS } from '../ending.ts';
+import { type DrainOptions, type Ending, isEnding, LAST_WORK_MS } from '../ending.ts';
 import type { Failure } from '../failures.ts';
-import type { Work } from '../shutdown-waits.ts';
+import type { Shutdown, Work } from '../shutdown-waits.ts';
 import { warnIfSlow } from '../slow-callback.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { continueTrace } from '../trace.ts';
@@ -29,15 +29,16 @@ import { type QueueRef, TakenJobs, type Taker } from './taken-jobs.ts';
 /** A running worker, as returned by work(). */
 export interface Worker extends AsyncDisposable {
   /**
-   * Stops taking jobs, waits until the running handlers have ended, and returns the jobs that have not started. It does
-   * not wait for a handler that awaits it.
+   * Stops taking jobs, waits until the running handlers have ended, and returns the jobs that have not started. Do not
+   * await it inside a handler.
+   * @throws LogError TIMEOUT if the cluster does not respond within `timeoutMs`.
    */
-  drain(): Promise<void>;
+  drain(options?: DrainOptions): Promise<void>;
   /** Settles when the worker has ended. Rejects when it failed, for example because the queue was deleted. */
   readonly closed: Promise<void>;
   /**
    * Starts no more jobs until resume(), and returns the prefetched ones. Running handlers continue. Resolves when they
-   * have ended, except one that awaits this call, or when the worker is resumed.
+   * have ended, or when the worker is resumed. Do not await it inside a handler.
    */
   pause(): Promise<void>;
   /** Ends a pause. */
@@ -174,8 +175,11 @@ export class JobLoop<V, K> implements OpenSubscription {
       // After an error in the loop, nobody awaits this promise.
       this.#ended.catch(() => undefined);
     }
-    if (ending === undefined || ending.hasLimit() || this.#isLeft) return this.#ended;
-    return warnIfSlow(this.#host.platform, 'the unsettled jobs of a loop over jobs()', this.#ended);
+    return this.#ended;
+  }
+
+  waitsFor(): string {
+    return describeJobs(this.#countInFlight(), 'unsettled', [this.#jobs.ref]);
   }
 
   workInFlight(): readonly Work[] {
@@ -252,6 +256,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   /** The settlements of ended handlers that the cluster has not confirmed. */
   #settling = 0;
   #isPaused = false;
+  /** Shared by the calls of pause() until the worker is resumed. */
+  #paused: Promise<void> | undefined;
   #isDraining = false;
   #failure: LogError | undefined;
 
@@ -279,10 +285,16 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     else if (signal) this.#offSignal = onAbort(signal, () => this.#end());
   }
 
-  drain(ending?: Ending): Promise<void> {
-    if (isEnding(ending)) this.#jobs.limit(ending);
+  drain(argument?: Ending | DrainOptions): Promise<void> {
+    if (isEnding(argument)) this.#jobs.limit(argument);
     this.#end();
-    return isEnding(ending) ? this.closed : this.#afterWork(this.closed);
+    if (isEnding(argument)) return this.closed;
+    const limit = (ending: Ending): void => this.#jobs.limit(ending);
+    return this.#host.shutdowns.drain('worker', argument, { ...this.#shutdownUntil(this.closed), limit });
+  }
+
+  waitsFor(): string {
+    return describeJobs(this.#running, 'running', this.#refs);
   }
 
   workInFlight(): readonly Work[] {
@@ -290,8 +302,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     return hasOthers ? [...this.#handlers, 'other'] : [...this.#handlers];
   }
 
-  #afterWork(ended: Promise<void>): Promise<void> {
-    return this.#host.shutdowns.wait({ ended, work: () => this.workInFlight() });
+  #shutdownUntil(ended: Promise<void>): Omit<Shutdown, 'name'> {
+    return { ended, work: () => this.workInFlight(), waitsFor: () => this.waitsFor() };
   }
 
   get isPaused(): boolean {
@@ -300,7 +312,8 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
 
   pause(): Promise<void> {
     this.#setPaused(true);
-    return this.#afterWork(this.#jobs.until(() => this.#running === 0 || !this.#isPaused));
+    this.#paused ??= this.#jobs.until(() => this.#running === 0 || !this.#isPaused);
+    return this.#host.shutdowns.wait({ ...this.#shutdownUntil(this.#paused), name: 'pause()' });
   }
 
   resume(): void {
@@ -310,6 +323,7 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
   #setPaused(isPaused: boolean): void {
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
+    this.#paused = undefined;
     this.#jobs.setPaused(isPaused);
   }
 
@@ -470,6 +484,11 @@ export class HandlerWorker<V, K> implements Worker, OpenSubscription {
     // The job is redelivered if it was lost, or if the application has closed the client.
     if (this.#isDraining && error.code !== 'NOT_HELD' && error.code !== 'CLOSED') this.#failure ??= error;
   };
+}
+
+function describeJobs(count: number, state: string, refs: readonly { readonly queue: string }[]): string {
+  const what = count === 0 ? 'the cluster to confirm the last jobs' : `${count} ${state} job${count === 1 ? '' : 's'}`;
+  return `${what} of ${refs.map(({ queue }) => `queue "${queue}"`).join(' or ')}`;
 }
 
 function failureOf(job: Job<unknown, unknown>, error: Error): Failure {

@@ -61,7 +61,7 @@ export interface ScheduleOptions {
 /** This process's participation in a schedule. */
 export interface Schedule extends AsyncDisposable {
   readonly name: string;
-  /** Stops starting runs in this process. Resolves when its handler has ended, unless that awaits the call. */
+  /** Stops starting runs in this process. Resolves when its handler has ended, so do not await it there. */
   stop(): Promise<void>;
 }
 
@@ -85,6 +85,7 @@ export interface OpenSchedule extends Schedule {
   /** Like stop(), but it always waits for the handler. */
   end(): Promise<void>;
   workInFlight(): readonly Work[];
+  waitsFor(): string;
   /** Stops the schedule and aborts its handler, because the client closes. */
   abort(): void;
 }
@@ -217,12 +218,13 @@ function start(host: ScheduleHost, name: string, runner: Runner): Schedule {
     return ended;
   };
   const workInFlight = (): readonly Work[] => [runner.handler ?? 'other'];
-  const stop = (): Promise<void> => host.shutdowns.wait({ ended: end(), work: workInFlight });
+  const waitsFor = (): string => `the run of schedule "${name}"`;
+  const stop = (): Promise<void> => host.shutdowns.wait({ name: 'stop()', ended: end(), work: workInFlight, waitsFor });
   const abort = (): void => {
     void end();
     runner.abort();
   };
-  const schedule: OpenSchedule = { name, stop, end, workInFlight, abort, [Symbol.asyncDispose]: stop };
+  const schedule: OpenSchedule = { name, stop, end, workInFlight, waitsFor, abort, [Symbol.asyncDispose]: stop };
   host.onScheduleOpened(schedule);
   watcher.add(name, runner);
   return schedule;

@@ -39,12 +39,14 @@ const STOPS: Record<string, Parts> = {
 
 interface Running {
   readonly client: Client;
-  readonly worker?: Worker | undefined;
+  /** The worker or subscription. */
+  readonly worker?: Pick<Worker, 'drain'> | undefined;
   readonly cancel?: () => Promise<unknown>;
 }
 
 const CAUSES = {
   'client.drain()': ({ client }: Running) => client.drain({ timeoutMs: TIMEOUT_MS }),
+  'its own drain()': ({ worker }: Running) => worker!.drain({ timeoutMs: TIMEOUT_MS }),
   'client.close()': ({ client }: Running) => client.close(),
   'an expired lease': () => block(2 * LEASE_MS),
   timeoutMs: () => undefined,
@@ -97,7 +99,7 @@ const JOB_KINDS: Record<string, (job: Mail, parts: Parts) => Promise<unknown>> =
 
 describe.each(Object.entries(JOB_KINDS))('%s', (kind, handle) => {
   const isLoop = kind.endsWith('loop');
-  const causes = (Object.keys(CAUSES) as Cause[]).filter((cause) => !isLoop || cause !== 'timeoutMs');
+  const causes = (Object.keys(CAUSES) as Cause[]).filter((cause) => !isLoop || !['timeoutMs', 'its own drain()'].includes(cause));
 
   describe.each(causes)('after %s', (cause) => {
     test.each(Object.keys(STOPS))('is not done if it %s', async (stop) => {
@@ -143,21 +145,22 @@ describe.each(['client.drain()', 'client.close()', 'an expired lease', 'timeoutM
   });
 });
 
-describe.each(['client.drain()', 'client.close()', 'an expired lease'] as const)('after %s', (cause) => {
+describe.each(['client.drain()', 'its own drain()', 'client.close()', 'an expired lease'] as const)('after %s', (cause) => {
   test.each(Object.keys(STOPS))('the record of a group is repeated if its loop %s', async (stop) => {
     const { client, other } = await scene();
     const { parts, begun } = watched(STOPS[stop]!);
     let deliveries = 0;
-    const consume = async (own: Client): Promise<void> => {
-      const records = own.topic('mails').subscribe({ group: 'audit', sessionMs: LEASE_MS, saveMs: 50 });
+    const join = (own: Client) => own.topic('mails').subscribe({ group: 'audit', sessionMs: LEASE_MS, saveMs: 50 });
+    const consume = async (records: ReturnType<typeof join>): Promise<void> => {
       for await (const { partition } of records) {
         if (++deliveries === 1) await parts({ signal: records.signalOf(partition) }).catch(() => undefined);
       }
     };
-    void consume(client);
+    const worker = join(client);
+    void consume(worker);
     await begun;
-    await CAUSES[cause]({ client });
-    void consume(other);
+    await CAUSES[cause]({ client, worker });
+    void consume(join(other));
     await eventually(() => deliveries === 2, { what: 'the second delivery' });
   });
 });

@@ -258,19 +258,3 @@ test('many handlers that await worker.drain() continue together', async () => {
   const worker = queue.work(handler, { concurrency: 100 });
   expect(await secondsOf(() => worker.closed)).toBe(1);
 });
-
-test('an engine without call sites waits for the handler, and warns after a minute', async () => {
-  const { queue } = await scene('a');
-  using warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-  let isRunning = false;
-  const worker = queue.work(() => {
-    isRunning = true;
-    return sleep(61_000);
-  });
-  await eventually(() => isRunning, { what: 'the handler' });
-  vi.stubGlobal('Error', function OtherError() {});
-  const drained = worker.drain();
-  vi.unstubAllGlobals();
-  expect(await secondsOf(() => drained)).toBeGreaterThanOrEqual(60);
-  expect(warn.mock.calls.join()).toContain('must not await its own shutdown');
-});
