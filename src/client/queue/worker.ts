@@ -106,8 +106,6 @@ export class JobLoop<V, K> implements OpenSubscription {
   #current: ClientJob<V, K> | undefined;
   /** An iteration has ended with its job unsettled, so the application also works on jobs outside the loop's body. */
   #settlesLater = false;
-  /** The longest time that a job was in flight, if the application settles jobs later. */
-  #longestMs = 0;
   /** The monotonic time of the last sign of work during a drain. */
   #busyMs: number | undefined;
   #isLeft = false;
@@ -220,9 +218,9 @@ export class JobLoop<V, K> implements OpenSubscription {
     if (!isIdle || this.#busyMs === undefined) this.#busyMs = nowMs;
     if (!isIdle) return false;
     const idleMs = nowMs - this.#busyMs;
-    if (this.#settlesLater) return idleMs >= BACKGROUND_MS && nowMs - job.receivedMs >= 2 * this.#longestMs;
     // A loop that was left after it awaited the drain has already had the longer wait.
-    return idleMs >= (this.#isLeft && this.#site.awaitsShutdown ? LAST_WORK_MS : BACKGROUND_MS);
+    if (this.#isLeft && this.#site.awaitsShutdown) return idleMs >= LAST_WORK_MS;
+    return idleMs >= Math.max(BACKGROUND_MS, this.#settlesLater ? HOLDS_AFTER_LOOP * this.#jobs.holdMs : 0);
   }
 
   #endGrace(): void {
@@ -231,12 +229,7 @@ export class JobLoop<V, K> implements OpenSubscription {
   }
 
   #countInFlight(): number {
-    for (const job of this.#inFlight) {
-      if (!job.isSettled && !job.isLost) continue;
-      this.#inFlight.delete(job);
-      if (!this.#settlesLater) continue;
-      this.#longestMs = Math.max(this.#longestMs, this.#host.platform.clock.monotonicMs() - job.receivedMs);
-    }
+    for (const job of this.#inFlight) if (job.isSettled || job.isLost) this.#inFlight.delete(job);
     return this.#inFlight.size;
   }
 }

@@ -64,7 +64,7 @@ describe('a loop that awaits client.drain()', () => {
   test('waits for its jobs in the background, including the current one', async () => {
     const { client, queue, counts } = await scene('ab');
     for await (const job of queue.jobs()) {
-      void sleep(job.value === 'a' ? 10_000 : 19_000).then(() => job.ack());
+      void sleep(job.value === 'a' ? 1_000 : 60_000).then(() => job.ack());
       if (job.value === 'a') continue;
       await client.drain();
       expect(await counts()).toEqual({ held: 0, waiting: 0 });
@@ -106,6 +106,16 @@ describe('client.drain() waits for long jobs in the background', () => {
     for await (const job of queue.jobs({ signal: stop.signal })) {
       start(job);
       if (job.value === 'b') stop.abort();
+    }
+    await client.drain();
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
+  });
+
+  test('after a break', async () => {
+    const { client, queue, counts } = await scene('ab');
+    for await (const job of queue.jobs()) {
+      start(job);
+      if (job.value === 'b') break;
     }
     await client.drain();
     expect(await counts()).toEqual({ held: 0, waiting: 0 });
@@ -168,13 +178,13 @@ describe('after a loop was left with its job, client.drain()', () => {
     expect([await secondsOf(() => client.drain()), await counts()]).toEqual([17, { held: 0, waiting: 1 }]);
   });
 
-  test('waits eight seconds after the last job in the background', async () => {
+  test('waits three times holdMs if the loop has run a job in the background', async () => {
     const { client, queue, counts } = await scene('ab');
     for await (const job of queue.jobs()) {
       if (job.value === 'b') break;
       void sleep(1_500).then(() => job.ack());
     }
-    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([9, { held: 0, waiting: 1 }]);
+    expect([await secondsOf(() => client.drain()), await counts()]).toEqual([90, { held: 0, waiting: 1 }]);
   });
 });
 
