@@ -1,12 +1,18 @@
 /**
- * The calls of seek() before a consumer has joined. They apply once to each partition of its first assignment, even if
- * another consumer must release that partition first. They never apply to a later assignment: by then the group has
- * moved on, and a stale seek would skip or repeat records.
+ * The calls of seek() before a consumer has joined. They apply once to each partition of its first assignment. One that
+ * another consumer must release first is only rewound, because moving ahead would skip that consumer's backlog. They
+ * never apply to a later assignment: by then the group has moved on, and a stale seek would skip or repeat records.
  */
-import type { StartAt } from '../../protocol/index.ts';
+import type { AssignedPartition, StartAt } from '../../protocol/index.ts';
+
+interface Seek {
+  readonly start: StartAt;
+  readonly partition: number | undefined;
+  isUsed: boolean;
+}
 
 export class EarlySeeks {
-  readonly #seeks: { readonly start: StartAt; readonly partition: number | undefined; isUsed: boolean }[] = [];
+  readonly #seeks: Seek[] = [];
   /** The partitions to which no seek applies anymore. */
   readonly #settled = new Set<number>();
   /** The partitions that are still to come. Undefined until the assignment is known. */
@@ -17,17 +23,26 @@ export class EarlySeeks {
     const isEarly = this.#awaited === undefined && this.#settled.size === 0;
     if (isEarly) this.#seeks.push({ start, partition, isUsed: false });
     else if (partition === undefined) this.#seeks.length = 0;
-    else this.take(partition);
+    else for (const seek of this.#settle(partition)) seek.isUsed = true;
     return isEarly;
   }
 
   /** Returns the start of a partition that the consumer has gained, if a seek applies. */
-  take(partition: number): StartAt | undefined {
-    if (this.#settled.has(partition) || this.#awaited?.includes(partition) === false) return undefined;
-    this.#settled.add(partition);
-    const seeks = this.#seeks.filter((seek) => (seek.partition ?? partition) === partition);
+  take({ partition, position }: AssignedPartition): StartAt | undefined {
+    const seeks = this.#settle(partition);
+    const start = seeks.at(-1)?.start;
+    const isHandedOver = this.#awaited !== undefined;
+    const isRewind = start?.kind === 'earliest' || (start?.kind === 'offset' && start.offset <= (position?.next ?? 0));
+    if (isHandedOver && !isRewind) return undefined;
     for (const seek of seeks) seek.isUsed = true;
-    return seeks.at(-1)?.start;
+    return start;
+  }
+
+  /** Returns the seeks for a partition, only once. */
+  #settle(partition: number): readonly Seek[] {
+    if (this.#settled.has(partition) || this.#awaited?.includes(partition) === false) return [];
+    this.#settled.add(partition);
+    return this.#seeks.filter((seek) => (seek.partition ?? partition) === partition);
   }
 
   /** Keeps the seeks only for these partitions. Returns whether a seek has ended without an effect. */

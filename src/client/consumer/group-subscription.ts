@@ -306,7 +306,7 @@ export class ConsumerSubscription<V, K>
     for (const owned of gained) {
       this.#topicId = owned.row.topicId;
       this.#owned.set(owned.partition, owned);
-      const start = this.#earlySeeks.take(owned.partition);
+      const start = this.#earlySeeks.take(owned.row);
       if (start !== undefined) this.#seek(start, owned.partition);
     }
     try {

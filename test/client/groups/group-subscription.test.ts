@@ -299,6 +299,23 @@ describe('a consumer', () => {
     expect(second.seen).toHaveLength(records!);
   });
 
+  test.each(['latest', { offset: 3 }, { last: 1 }] as const)(
+    'such a seek() to %j skips no backlog that another consumer hands over',
+    async (start) => {
+      const topic = await topicWith(2, 20);
+      const stalled = connect()
+        .topic(topic)
+        .subscribe({ group: `${topic}-group` });
+      await stalled.started();
+      const second = consume(topic);
+      second.subscription.seek(start);
+      await eventually(() => second.subscription.position.size === 1, { what: 'the partition has moved' });
+      await second.subscription.caughtUp();
+      const [records] = second.subscription.tail.values();
+      await eventually(() => second.seen.length === records, { what: 'its whole backlog' });
+    },
+  );
+
   test.each([true, false])('a later seek() cancels such a seek(); for one partition: %s', async (isForOne) => {
     const topic = await topicWith(2, 20);
     let leaving: { readonly partition: number | undefined; release(): void } | undefined;
