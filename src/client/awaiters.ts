@@ -14,6 +14,8 @@ interface Frame {
   getColumnNumber(): number | null;
   getEnclosingLineNumber?(): number | null;
   getEnclosingColumnNumber?(): number | null;
+  /** Not null for the frame of a combinator, such as Promise.all(). */
+  getPromiseIndex(): number | null;
   isAsync(): boolean;
 }
 
@@ -27,6 +29,7 @@ type Position = readonly [line: number, column: number];
 export type Awaiters = ReadonlyMap<string, Position>;
 
 const FRAMES_MAX = 100;
+const HANDLER_PREFIX = 'logdrive handler ';
 
 /** How many loops of each function have ended, in all clients. */
 const endedLoops = new Map<string, number>();
@@ -111,22 +114,33 @@ export function nameHandler(handler: RunningHandler): string {
   let name = handlerNames.get(handler);
   if (name === undefined) {
     namedHandlers += 1;
-    name = `logdrive handler ${namedHandlers}`;
+    name = HANDLER_PREFIX + namedHandlers;
     handlerNames.set(handler, name);
     void { [name]: async (): Promise<unknown> => await handler }[name]!();
   }
   return name;
 }
 
-/** The functions and named handlers that await the caller, which must have resumed from an `await`. */
-export function currentAwaiters(): Awaiters {
-  const frames = captureFrames().filter((frame) => frame.isAsync());
+/**
+ * The functions and named handlers that await the caller, which must have resumed from an `await`. Those behind a
+ * Promise.any() do not depend on it, and are left out.
+ * @param only Ends the search at the first function that is not among these.
+ */
+export function currentAwaiters(only?: ReadonlySet<string>): Awaiters {
+  const isEnd = (frame: Frame): boolean => {
+    const name = frame.getFunctionName() ?? '';
+    if (frame.getPromiseIndex() !== null) return name === 'any';
+    return only?.has(functionOf(frame)) === false && !name.startsWith(HANDLER_PREFIX);
+  };
+  const all = captureFrames().filter((frame) => frame.isAsync());
+  const frames = all.some(isEnd) ? all.slice(0, all.findIndex(isEnd)) : all;
   const namesOf = (frame: Frame): readonly string[] => [functionOf(frame), frame.getFunctionName() ?? ''];
   return new Map(frames.flatMap((frame) => namesOf(frame).map((name) => [name, positionOf(frame)] as const)));
 }
 
-export function canSeeAwaiters(): boolean {
-  return captureFrames().length > 0;
+/** The functions on the call stack. There are none in an engine that reports no awaiters. */
+export function currentCallers(): ReadonlySet<string> {
+  return new Set(captureFrames().flatMap((frame) => (frame.isAsync() ? [] : functionOf(frame))));
 }
 
 function count(counts: Map<string, number>, key: string, change: number): void {

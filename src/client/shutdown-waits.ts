@@ -2,11 +2,23 @@
  * The pending calls of drain(), and of others that wait for the work in flight. If that work itself awaits such a call,
  * neither could ever end. The call then resolves as soon as all other work has ended, and the shutdown completes after
  * the caller's record or job. A call that the work does not await, or has only started, waits for everything.
+ *
+ * So does a call that the work races against something else. V8 hides a Promise.race() between two async functions,
+ * however. Work that was already suspended when the call was made may be in such a race, so the call waits NOTICE_MS
+ * for it, and only then counts as its own.
  */
 import { shown } from '../protocol/index.ts';
-import { canSeeAwaiters, currentAwaiters, LoopSite, nameHandler, type RunningHandler } from './awaiters.ts';
+import {
+  type Awaiters,
+  currentAwaiters,
+  currentCallers,
+  LoopSite,
+  nameHandler,
+  type RunningHandler,
+} from './awaiters.ts';
 import type { Platform } from './connection/platform.ts';
 import { DrainLimits, type DrainOptions, drainOptionsOf, type Ending } from './ending.ts';
+import { watchForRace } from './queue/races.ts';
 
 /** A loop with a record or job in flight, a running handler, or anything that ends by itself. */
 export type Work = LoopSite | RunningHandler | 'other';
@@ -36,6 +48,10 @@ interface Call {
   readonly ended: Promise<void>;
   /** The loops that could be told from concurrent ones when the call was made. */
   readonly loops: ReadonlySet<Work>;
+  /** The functions that made the call. Undefined once it has waited long enough for other awaiters to count. */
+  callers: ReadonlySet<string> | undefined;
+  /** Whether the application has passed the call to a race. */
+  isRaced: boolean;
   /** The work that awaits the call. Concurrent loops of one function look alike, so only one of them does. */
   own: readonly Work[];
   /** The work that was deadlocked together with the call's own, and may have continued since. */
@@ -77,10 +93,12 @@ export class ShutdownWaits {
   wait(shutdown: Shutdown): Promise<void> {
     const work = shutdown.work();
     const loops = new Set(work.filter((each) => each instanceof LoopSite && each.isDistinct));
-    const call: Call = { ended: shutdown.ended, loops, own: [], peers: new Set() };
-    const mayBeOwn = this.#platform.omitsStacks !== true && work.length > 0 && canSeeAwaiters();
+    const callers = this.#platform.omitsStacks === true ? new Set<string>() : currentCallers();
+    const call: Call = { ended: shutdown.ended, loops, callers, isRaced: false, own: [], peers: new Set() };
+    const mayBeOwn = work.length > 0 && callers.size > 0;
     const notice = this.#platform.timers.every(NOTICE_MS, () => {
       notice.cancel();
+      call.callers = undefined;
       this.#notify(shutdown);
     });
     const result: Promise<void> = (mayBeOwn ? this.#watch(shutdown, call) : shutdown.ended).then(
@@ -91,7 +109,10 @@ export class ShutdownWaits {
         throw error;
       },
     );
-    return result;
+    if (!mayBeOwn) return result;
+    return watchForRace(result, () => {
+      call.isRaced = true;
+    });
   }
 
   #notify({ name, ended, waitsFor }: Shutdown): void {
@@ -129,7 +150,7 @@ export class ShutdownWaits {
   /** Whether some of the work awaits this call, and all the rest awaits other calls. */
   #isDeadlocked(call: Call, work: readonly Work[]): boolean {
     for (const each of work) if (each !== 'other' && !(each instanceof LoopSite)) nameHandler(each);
-    const awaiters = currentAwaiters();
+    const awaiters: Awaiters = call.isRaced ? new Map() : currentAwaiters(call.callers);
     call.own = work.filter((each) => {
       if (each instanceof LoopSite) return call.loops.has(each) && each.isAmong(awaiters);
       return each !== 'other' && awaiters.has(nameHandler(each));

@@ -27,7 +27,7 @@ interface Race {
 /** The stack frame of a built-in combinator, in V8 or JavaScriptCore. */
 const COMBINATOR_FRAME = /\b(all|any|race)(?: \((?:<anonymous>|native)|@\[native code\])/;
 /** Enough stack frames to reach the caller of then(). */
-const FRAMES = 7;
+const FRAMES = 8;
 /** Enough stack frames for a whole chain of async functions. */
 const ASYNC_FRAMES = 200;
 
@@ -55,15 +55,10 @@ export class WaitGroup {
 
   /** Records each combinator that the promise of a wait, or one derived from it by then(), takes part in. */
   watch<T>(promise: Promise<T>, wait: Races): Promise<T> {
-    const then = (onValue?: (value: T) => unknown, onError?: (error: unknown) => unknown): Promise<unknown> => {
-      if (isBuiltIn(onValue)) {
-        wait.add(onValue);
-        if (!this.#hasYielded) this.#membersOf(onValue, onError)?.add(wait);
-      }
-      return this.watch(Promise.prototype.then.call(promise, onValue, onError), wait);
-    };
-    // An own `then` property would turn off the fast paths of V8 for all promises of the process.
-    return Object.setPrototypeOf(promise, Object.assign(Object.create(Promise.prototype), { then }));
+    return watchThen(promise, (resolve, reject) => {
+      wait.add(resolve);
+      if (!this.#hasYielded) this.#membersOf(resolve, reject)?.add(wait);
+    });
   }
 
   #membersOf(resolve: unknown, reject: unknown): Members | undefined {
@@ -134,6 +129,23 @@ export class WaitGroup {
   #isAllOver(waits: Members): boolean {
     return [...waits].every((wait) => this.#over.has(wait));
   }
+}
+
+/** Calls `onRace` if the promise, or one derived from it by then(), is passed to Promise.race() or Promise.any(). */
+export function watchForRace<T>(promise: Promise<T>, onRace: () => void): Promise<T> {
+  return watchThen(promise, () => {
+    if ((callingCombinator() ?? 'all') !== 'all') onRace();
+  });
+}
+
+/** Reports the calls of then() that built-in functions make on the promise, or on one derived from it. */
+function watchThen<T>(promise: Promise<T>, onCall: (resolve: unknown, reject: unknown) => void): Promise<T> {
+  const then = (onValue?: (value: T) => unknown, onError?: (error: unknown) => unknown): Promise<unknown> => {
+    if (isBuiltIn(onValue)) onCall(onValue, onError);
+    return watchThen(Promise.prototype.then.call(promise, onValue, onError), onCall);
+  };
+  // An own `then` property would turn off the fast paths of V8 for all promises of the process.
+  return Object.setPrototypeOf(promise, Object.assign(Object.create(Promise.prototype), { then }));
 }
 
 /** Only the stack tells a race from an all() if it has a single wait among its members. */

@@ -123,6 +123,17 @@ describe('a drain waits for a record in the background', () => {
   });
 });
 
+test('a loop that races its work against the shutdown finishes that work', async () => {
+  const { subscription } = await scene();
+  const shutdown = (async () => {
+    await sleep(SLOW_MS / 2);
+    await subscription.drain();
+  })();
+  const winners: unknown[] = [];
+  for await (const _ of subscription) winners.push(await Promise.race([sleep(SLOW_MS, 'work'), shutdown]));
+  expect(winners).toEqual(['work']);
+});
+
 test('a loop may await the drain later', async () => {
   const { subscription, group } = await scene();
   for await (const _ of subscription) {

@@ -210,6 +210,37 @@ describe.each(Object.entries(CALLS))('%s', (_, call) => {
     expect([ended[0], await counts()]).toEqual(['c', { held: 0, waiting: 0 }]);
   });
 
+  test('may be made by a function that a handler awaits, and the job completes once', async () => {
+    const { client, queue, counts } = await scene('a');
+    const shutDown = async (): Promise<void> => {
+      await sleep(10);
+      await call(worker, client);
+    };
+    const worker: Worker = queue.work(async () => void (await shutDown()));
+    await sleep(11_000);
+    expect(await counts()).toEqual({ held: 0, waiting: 0 });
+  });
+
+  test.each([
+    { race: 'race', through: 'a function', workMs: 9_000 },
+    { race: 'race', through: 'nothing', workMs: 20_000 },
+    { race: 'any', through: 'a function', workMs: 20_000 },
+    { race: 'any', through: 'nothing', workMs: 20_000 },
+  ] as const)('in a $race() through $through, waits for the work of the handler', async ({ race, through, workMs }) => {
+    const { client, queue } = await scene('a');
+    const shutDown = async (): Promise<void> => {
+      await sleep(100);
+      await call(worker, client);
+    };
+    let winner: unknown = 'nobody';
+    const worker: Worker = queue.work(async () => {
+      const members = [sleep(workMs, 'work'), through === 'nothing' ? call(worker, client) : shutDown()];
+      winner = await (race === 'any' ? Promise.any(members) : Promise.race(members));
+    });
+    await sleep(workMs + 1_000);
+    expect(winner).toBe('work');
+  });
+
   test('may be the first call of a handler', async () => {
     const { client, queue, counts } = await scene('a');
     const worker: Worker = queue.work(() => call(worker, client));
