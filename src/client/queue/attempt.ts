@@ -3,7 +3,7 @@
  * worker until they have ended, and it decides how the attempt ends.
  */
 import { LogError, type WaitEvent, waitingReasonOf } from '../../protocol/index.ts';
-import type { Platform } from '../connection/platform.ts';
+import type { Failures } from '../failures.ts';
 import { type Races, WaitGroup } from './races.ts';
 import type { WaitResult } from './waits.ts';
 
@@ -37,12 +37,12 @@ interface Miss extends Wait {
 
 /** How deep a thrown value is searched for the error of a waitFor(). */
 const CAUSES_MAX = 8;
-const HIDDEN_RACE =
-  'If it has Promise.all() inside Promise.race(), pass a waitFor() or sleep() directly to that race, and call step() ' +
-  'right after the race, not inside it. Other nested races are not supported.';
+const WAIT_RULES =
+  'Do not catch the error of a wait. Pass waits directly to Promise.race(), not through async functions or steps. For ' +
+  'several answers and a deadline, use Promise.all() of waits with timeoutMs.';
 
 export class Attempt {
-  readonly #platform: Pick<Platform, 'warn'>;
+  readonly #failures: Pick<Failures, 'warn'>;
   /** Calls of step(), waitFor() and sleep() that have not ended. */
   readonly #running = new Set<Promise<unknown>>();
   readonly #lookups = new Set<Promise<unknown>>();
@@ -56,8 +56,8 @@ export class Attempt {
   #group: WaitGroup | undefined;
   #hasRefusedStep = false;
 
-  constructor(platform: Pick<Platform, 'warn'>) {
-    this.#platform = platform;
+  constructor(failures: Pick<Failures, 'warn'>) {
+    this.#failures = failures;
   }
 
   /** The group of a wait that begins now. */
@@ -124,10 +124,9 @@ export class Attempt {
     const isLoserThrown = this.#misses.some(
       (miss) => thrown.includes(miss.error) && miss.group.hasLostNestedRace(miss.races),
     );
-    if (isLoserThrown || (hasContinued && open.some(({ group }) => group.mayHideRace))) {
-      this.#platform.warn(
-        `logdrive: A job still ${reasonOf(needsAll ? this.#misses : open)}, although its handler went on. ${HIDDEN_RACE}`,
-      );
+    if (isLoserThrown || hasContinued) {
+      const reason = reasonOf(needsAll ? this.#misses : open);
+      this.#failures.warn(`A job still ${reason}, although its handler went on. ${WAIT_RULES}`);
     }
     return () => {
       const misses = needsAll ? this.#misses : [...open, ...this.#openMisses];

@@ -305,7 +305,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 
   get #ownAttempt(): Attempt {
-    this.#attempt ??= new Attempt(this.#origin.host.platform);
+    this.#attempt ??= new Attempt(this.#origin.host.failures);
     return this.#attempt;
   }
 

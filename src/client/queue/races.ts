@@ -116,12 +116,6 @@ export class WaitGroup {
     });
   }
 
-  /** Whether an invisible race may be decided: a wait is over that is not part of an unfinished all(). */
-  get mayHideRace(): boolean {
-    const unfinished = [...this.#alls.values()].filter((all) => !this.#isAllOver(all));
-    return [...this.#over].some((wait) => wait.size > 0 && !unfinished.some((all) => all.has(wait)));
-  }
-
   #isAnyOver(waits: Members): boolean {
     return [...waits].some((wait) => this.#over.has(wait));
   }

@@ -78,6 +78,10 @@ test.each([[['ann', 'bob']], [['canceled']]])(
 );
 
 test.each<[string, Flow]>([
+  [
+    'of async functions',
+    (job) => Promise.race(['ann', 'canceled'].map(async (name) => ({ name, by: await job.waitFor(name) }))),
+  ],
   ['without a wait of its own', (job) => Promise.race([both(job), Promise.all([deadline(job)])])],
   [
     'whose winner runs a step',
@@ -86,7 +90,18 @@ test.each<[string, Flow]>([
 ])('a race %s keeps waiting, and a warning names the combination', async (_, flow) => {
   const { reaches, warn } = await scene(flow, ['ann', 'bob']);
   await reaches('postponed');
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('Promise.all() inside Promise.race()')]]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('Pass waits directly to Promise.race()')]]);
+});
+
+test('all() of waits with timeoutMs ends at the deadline without a warning', async () => {
+  const { broker, results, reaches, warn } = await scene(
+    (job) => Promise.all(['ann', 'bob'].map((name) => job.waitFor(name, { timeoutMs: DAY_MS }))),
+    ['ann'],
+  );
+  await reaches('postponed');
+  await broker.advance(2 * DAY_MS);
+  await reaches('completed');
+  expect([results, warn.mock.calls]).toEqual([[['ann', undefined]], []]);
 });
 
 const raceAndBob: Flow = (job) => Promise.all([Promise.race([job.waitFor('ann'), deadline(job)]), job.waitFor('bob')]);
