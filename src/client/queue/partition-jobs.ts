@@ -58,6 +58,8 @@ interface Pending {
   /** Absent for a job that the worker has given up, because nobody waits for that. */
   readonly resolve?: () => void;
   readonly reject?: (error: LogError) => void;
+  /** Whether the lease had expired when the application settled the job. */
+  readonly isLate?: boolean;
 }
 
 /** A request in flight. */
@@ -228,7 +230,7 @@ export class PartitionJobs implements JobHolder {
     if (job.isLost) this.#pending = this.#pending.filter((pending) => pending.job !== job);
     job.settled = new Promise((resolve, reject) => {
       if (this.#end !== undefined) reject(job.isLost ? new LogError('NOT_HELD') : this.#end);
-      else this.#pending.push({ job, settlement, resolve, reject });
+      else this.#pending.push({ job, settlement, resolve, reject, isLate: this.#isExpired });
     });
     // The application need not await this, because a job that could not be settled is redelivered.
     job.settled.catch(() => undefined);
@@ -517,8 +519,9 @@ export class PartitionJobs implements JobHolder {
 
   #settled(pending: readonly Pending[], notHeld: readonly JobRange[]): void {
     const isLost = (job: HeldJob): boolean => notHeld.some((range) => isIn(job, range));
-    for (const { job, resolve, reject } of pending) {
+    for (const { job, resolve, reject, isLate } of pending) {
       this.#ended(job);
+      if (isLate && job.isBegun && isLost(job)) this.#warnOfExpiry();
       if (isLost(job)) reject?.(new LogError('NOT_HELD'));
       else resolve?.();
     }
@@ -549,9 +552,21 @@ export class PartitionJobs implements JobHolder {
 
   giveUp(job: HeldJob): void {
     if (job.isLost) return;
+    if (job.isBegun && this.#isExpired) this.#warnOfExpiry();
     if (job.isBegun) this.#pending.push({ job, settlement: settlementOf(job, GIVEN_UP) });
     else this.#held.delete(job.record.offset);
     this.#lose(job);
+  }
+
+  get #isExpired(): boolean {
+    return this.#session.untilMs <= this.#host.platform.clock.monotonicMs();
+  }
+
+  #warnOfExpiry(): void {
+    this.#host.failures.warn(
+      `A running job of queue "${this.#queue}" has lost its lease, so it may run again. The event loop was blocked, or the ` +
+        `cluster was unreachable, for about holdMs (${this.#holdMs} ms). Raise holdMs, or move blocking work to a thread.`,
+    );
   }
 
   #lose(job: HeldJob, why: LogError = new LogError('NOT_HELD')): void {

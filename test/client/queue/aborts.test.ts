@@ -235,3 +235,26 @@ test('a handler that stops for its timeout uses a delivery', async () => {
   await expect(queue.result(id)).rejects.toMatchObject({ code: 'JOB_FAILED' });
   expect(await queue.getJob(id)).toMatchObject({ state: 'dead', deliveries: 2 });
 });
+
+test.each(['returns', 'awaits'])('a handler that blocks for too long and then %s is told of holdMs', async (next) => {
+  const { queue, id, warnings } = await scene();
+  queue.work(async ({ deliveries }) => {
+    if (deliveries > 1) return;
+    block(2 * LEASE_MS);
+    if (next === 'awaits') await sleep(PART_MS);
+  });
+  await queue.result(id);
+  // A late result counts as long as the cluster has not taken the job back.
+  const { deliveries } = await queue.getJob(id);
+  expect(warnings().includes('holdMs (1000 ms)')).toBe(deliveries > 1);
+});
+
+test('a canceled job causes no warning', async () => {
+  const { queue, id, warnings } = await scene();
+  const { parts, begun } = watched(STOPS['leaves its loop']!);
+  const worker = queue.work(parts, { onCompleted: () => undefined });
+  await begun;
+  await queue.dropJobs({ job: id });
+  await worker.drain();
+  expect(warnings()).toBe('');
+});

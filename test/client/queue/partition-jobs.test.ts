@@ -38,6 +38,7 @@ async function withRequest(): Promise<Setup> {
   const host = {
     platform: world.platform,
     requests: { send },
+    failures: world.platform,
     directory: { known: () => undefined },
     settings: { retries: true, requestTimeoutMs: 10_000, backoff: { minDelayMs: 1, maxDelayMs: 1, factor: 1 } },
   } as unknown as SubscriptionHost;
