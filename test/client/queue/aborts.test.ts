@@ -1,9 +1,10 @@
 /** The rule for aborts, as a table: each cause of an abort, each way to stop, each kind of work. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client, Job, Worker, WorkQueue } from '../../../src/client/index.ts';
-import { testBroker } from '../../../src/testing/index.ts';
+import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+import { listOf } from '../../support/copies.ts';
 import { eventually } from '../../support/eventually.ts';
 import { block } from '../../support/virtual/block.ts';
 
@@ -12,6 +13,8 @@ type Mail = Job<unknown, string>;
 type Parts = (context: { readonly signal: AbortSignal }) => Promise<number>;
 
 const PARTS = 20;
+/** The result of any later attempt. */
+const RERUN = -1;
 const PART_MS = 100;
 const LEASE_MS = 1_000;
 const TIMEOUT_MS = 500;
@@ -54,18 +57,28 @@ const CAUSES = {
 } as const;
 type Cause = keyof typeof CAUSES;
 
+let broker: TestBroker;
+let scenes = 0;
+
+beforeAll(async () => {
+  broker = await testBroker();
+});
+afterAll(() => broker.stop());
+
+/** A queue with one job. Its name also serves for a group or a schedule. */
 async function scene(settings = {}) {
-  const broker = await testBroker();
+  scenes += 1;
+  const name = `mails-${scenes}`;
+  const [client, other] = [broker.client(), broker.client()];
   const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   onTestFinished(async () => {
-    await broker.stop();
+    await Promise.all([client.close(), other.close()]);
     warn.mockRestore();
   });
-  const [client, other] = [broker.client(), broker.client()];
-  const queue = await other.queue('mails', { holdMs: LEASE_MS, backoffMs: [10], ...settings });
+  const queue = await other.queue(name, { holdMs: LEASE_MS, backoffMs: [10], ...settings });
   const { id } = await queue.enqueue({ value: 'ann' });
-  const warnings = (): string => warn.mock.calls.join('\n');
-  return { client, other, queue, own: await client.queue('mails'), id, warnings };
+  const warnings = (): string => warn.mock.calls.filter(([line]) => String(line).includes(`"${name}"`)).join('\n');
+  return { name, client, other, queue, own: await client.queue(name), id, warnings };
 }
 
 async function stateOf(queue: WorkQueue<unknown, string>, id: string) {
@@ -99,7 +112,9 @@ const JOB_KINDS: Record<string, (job: Mail, parts: Parts) => Promise<unknown>> =
 
 describe.each(Object.entries(JOB_KINDS))('%s', (kind, handle) => {
   const isLoop = kind.endsWith('loop');
-  const causes = (Object.keys(CAUSES) as Cause[]).filter((cause) => !isLoop || !['timeoutMs', 'its own drain()'].includes(cause));
+  const causes = (Object.keys(CAUSES) as Cause[]).filter(
+    (cause) => !isLoop || !['timeoutMs', 'its own drain()'].includes(cause),
+  );
 
   describe.each(causes)('after %s', (cause) => {
     test.each(Object.keys(STOPS))('is not done if it %s', async (stop) => {
@@ -108,7 +123,7 @@ describe.each(Object.entries(JOB_KINDS))('%s', (kind, handle) => {
       const options = { concurrency: 1, ...(cause === 'timeoutMs' && { timeoutMs: TIMEOUT_MS }) };
       const attempts: Promise<unknown>[] = [];
       const attempt = (job: Mail): Promise<unknown> => {
-        attempts.push(handle(job, attempts.length === 0 ? parts : async () => PARTS));
+        attempts.push(handle(job, attempts.length === 0 ? parts : async () => RERUN));
         return attempts.at(-1)!;
       };
       const worker = isLoop ? undefined : own.work(attempt, options);
@@ -116,8 +131,8 @@ describe.each(Object.entries(JOB_KINDS))('%s', (kind, handle) => {
       await begun;
       await CAUSES[cause]({ client, worker, cancel: () => queue.dropJobs({ job: id }) });
       await Promise.allSettled(attempts);
-      queue.work((job) => handle(job, async () => PARTS));
-      if (cause !== 'a cancellation') expect(await queue.result(id)).toBe(PARTS);
+      queue.work((job) => handle(job, async () => RERUN));
+      if (cause !== 'a cancellation') expect(await queue.result(id)).toBe(RERUN);
       else {
         await sleep(LEASE_MS);
         expect(await stateOf(queue, id)).toEqual({ state: 'dropped', steps: [] });
@@ -128,7 +143,7 @@ describe.each(Object.entries(JOB_KINDS))('%s', (kind, handle) => {
 
 describe.each(['client.drain()', 'client.close()', 'an expired lease', 'timeoutMs'] as const)('after %s', (cause) => {
   test.each(Object.keys(STOPS))('the run of a schedule is repeated if it %s', async (stop) => {
-    const { client, other } = await scene();
+    const { name, client, other } = await scene();
     const { parts, begun } = watched(STOPS[stop]!);
     const times = { everyMs: 3_600_000, sessionMs: LEASE_MS };
     const done: Promise<number>[] = [];
@@ -136,34 +151,37 @@ describe.each(['client.drain()', 'client.close()', 'an expired lease', 'timeoutM
       done.push(done.length === 0 ? parts(context) : Promise.resolve(PARTS));
       return done.at(-1)!;
     };
-    await client.schedule('report', { ...times, ...(cause === 'timeoutMs' && { timeoutMs: TIMEOUT_MS }) }, run);
-    await client.runSchedule('report');
+    await client.schedule(name, { ...times, ...(cause === 'timeoutMs' && { timeoutMs: TIMEOUT_MS }) }, run);
+    await client.runSchedule(name);
     await begun;
     await CAUSES[cause]({ client });
-    await other.schedule('report', times, run);
+    await other.schedule(name, times, run);
     await eventually(() => done.length === 2, { what: 'the second attempt' });
   });
 });
 
-describe.each(['client.drain()', 'its own drain()', 'client.close()', 'an expired lease'] as const)('after %s', (cause) => {
-  test.each(Object.keys(STOPS))('the record of a group is repeated if its loop %s', async (stop) => {
-    const { client, other } = await scene();
-    const { parts, begun } = watched(STOPS[stop]!);
-    let deliveries = 0;
-    const join = (own: Client) => own.topic('mails').subscribe({ group: 'audit', sessionMs: LEASE_MS, saveMs: 50 });
-    const consume = async (records: ReturnType<typeof join>): Promise<void> => {
-      for await (const { partition } of records) {
-        if (++deliveries === 1) await parts({ signal: records.signalOf(partition) }).catch(() => undefined);
-      }
-    };
-    const worker = join(client);
-    void consume(worker);
-    await begun;
-    await CAUSES[cause]({ client, worker });
-    void consume(join(other));
-    await eventually(() => deliveries === 2, { what: 'the second delivery' });
-  });
-});
+describe.each(['client.drain()', 'its own drain()', 'client.close()', 'an expired lease'] as const)(
+  'after %s',
+  (cause) => {
+    test.each(Object.keys(STOPS))('the record of a group is repeated if its loop %s', async (stop) => {
+      const { name, client, other } = await scene();
+      const { parts, begun } = watched(STOPS[stop]!);
+      let deliveries = 0;
+      const join = (own: Client) => own.topic(name).subscribe({ group: name, sessionMs: LEASE_MS, saveMs: 50 });
+      const consume = async (records: ReturnType<typeof join>): Promise<void> => {
+        for await (const { partition } of records) {
+          if (++deliveries === 1) await parts({ signal: records.signalOf(partition) }).catch(() => undefined);
+        }
+      };
+      const worker = join(client);
+      void consume(worker);
+      await begun;
+      await CAUSES[cause]({ client, worker });
+      void consume(join(other));
+      await eventually(() => deliveries === 2, { what: 'the second delivery' });
+    });
+  },
+);
 
 describe('work that ends just after the time limit of a drain', () => {
   const LATE_MS = TIMEOUT_MS + PART_MS;
@@ -211,7 +229,7 @@ describe('work that ends just after the time limit of a drain', () => {
 
   test('is dead if it may start only once', async () => {
     const job = await drained(STOPS['leaves its loop']!, { maxDeliveries: 1, maxCrashes: null });
-    expect(job).toMatchObject({ state: 'dead', warnings: expect.stringContaining('a handler of queue "mails"') });
+    expect(job).toMatchObject({ state: 'dead', warnings: expect.stringContaining('result of a handler') });
   });
 
   test('waits if it has one delivery, but may survive a crash', async () => {
@@ -219,13 +237,13 @@ describe('work that ends just after the time limit of a drain', () => {
   });
 
   test('counts for a schedule that has never read the signal', async () => {
-    const { client, other } = await scene();
+    const { name, client, other } = await scene();
     const { parts, begun } = watched(() => sleep(LATE_MS, PARTS));
-    await client.schedule('report', { everyMs: 3_600_000 }, parts);
-    await client.runSchedule('report');
+    await client.schedule(name, { everyMs: 3_600_000 }, parts);
+    await client.runSchedule(name);
     await begun;
     await client.drain({ timeoutMs: TIMEOUT_MS });
-    for await (const { runs } of other.schedules()) expect(runs).toBe(1);
+    expect(await listOf(other.schedules())).toContainEqual(expect.objectContaining({ name, runs: 1 }));
   });
 });
 

@@ -59,7 +59,7 @@ test.each([
   const [client, queue] = [broker.client(), await broker.client().queue(path)];
   const { id } = await queue.enqueue({ value: path });
   // The receiver accepts a body that it has seen before.
-  const seen = requests.push(`earlier "${path}"`);
+  const seen = requests.push(`earlier ${path}`);
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/${path}`;
   const send = webhook({ url, secrets: [`whsec_${Buffer.alloc(24).toString('base64')}`], allow: ['127.0.0.1'] });
   (await client.queue(path)).work((job) => send(job).then(() => sleep(400)));
