@@ -404,6 +404,9 @@ export const PARTS = {
     mayLead: [10, 'flag?'], // the worker may prefetch for two round trips: retries are prefetched, and no rate applies
     needsHandler: [11, 'flag?'], // a waiting job cannot be prefetched, so the worker must let a handler become free
     prefetched: [12, 'u32?'], // how many of the last jobs are prefetched, and use no delivery if the worker dies
+    marksLast: [13, 'flag?'], // sent with jobs by a leader that fills the next two fields
+    lastAttempts: [14, 'JobRange[]?'], // the taken jobs that become dead if this delivery fails
+    lastAttemptsOfStep: [15, 'JobRange[]?'], // those that do so only if it has stored no new step
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {

@@ -60,6 +60,10 @@ export class HeldJob {
   hasNewStep = false;
   /** Whether the previous delivery ended with a lost lease. */
   isStalled = false;
+  /** Whether the job becomes dead if this delivery fails. Undefined if the leader is too old to say. */
+  isLastOfJob: boolean | undefined;
+  /** Whether it does so only if this delivery has stored no new step. */
+  isLastOfStep = false;
   /** Whether the leader has sent the job as prefetched. Any other one may use a delivery if the worker dies. */
   isPrefetched = false;
   /** Whether a handler occupies a slot of a worker for this job. */
@@ -195,6 +199,11 @@ export class ClientJob<V, K> implements Job<V, K> {
 
   get maxDeliveries(): number | undefined {
     return optionsIn(this.#held.record, this.topic, this.#origin.host.platform.crc32c)?.maxDeliveries;
+  }
+
+  get isLastAttempt(): boolean | undefined {
+    const { isLastOfJob, isLastOfStep, hasNewStep } = this.#held;
+    return isLastOfStep ? !hasNewStep : isLastOfJob;
   }
 
   /** The value as it is stored, before the codec decoded it. Webhooks send it. */

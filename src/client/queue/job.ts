@@ -42,6 +42,11 @@ export interface Job<V, K = Uint8Array> extends LogRecord<V, K> {
   /** The `maxDeliveries` that the job was enqueued with. Without one, the queue's setting applies. */
   readonly maxDeliveries?: number | undefined;
   /**
+   * Whether the job becomes dead if this attempt fails now. It turns false when a new step restarts the count of
+   * attempts. Undefined if a node is older than 0.7.0.
+   */
+  readonly isLastAttempt?: boolean | undefined;
+  /**
    * Aborts when the job times out, is canceled, or is about to go to another worker. Once you have read this field, a
    * handler or step that returns after the abort counts as throwing its reason.
    */

@@ -494,7 +494,10 @@ export class PartitionJobs implements JobHolder {
         if (range === undefined) continue;
         const { grant, deliveries } = range;
         const job = new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem });
-        job.isStalled = stalled?.some((one) => isIn(job, one)) === true;
+        const isAmong = (ranges: readonly JobRange[] = []): boolean => ranges.some((one) => isIn(job, one));
+        job.isStalled = isAmong(stalled);
+        job.isLastOfJob = body.marksLast && isAmong(body.lastAttempts);
+        job.isLastOfStep = isAmong(body.lastAttemptsOfStep);
         job.isPrefetched = jobs.length >= starting;
         jobs.push(job);
       }

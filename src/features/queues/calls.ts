@@ -332,6 +332,9 @@ const ROWS = {
       mayLead: 'flag?',
       needsHandler: 'flag?',
       prefetched: 'count?',
+      marksLast: 'flag?',
+      lastAttempts: 'jobRange[]?',
+      lastAttemptsOfStep: 'jobRange[]?',
       nowMs: 'count?', // the leader's time, if jobs were taken; absent before 0.6.0
     },
     isRepeatable: false,

@@ -740,6 +740,23 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       body: { kind: 'taken', taken: [], notHeld: [], holdMs: 1_000, topicId: 7, prefetched: 2 },
     },
   },
+  {
+    name: 'taken with last attempts',
+    message: {
+      kind: 'response',
+      requestId: 31,
+      body: {
+        kind: 'taken',
+        taken: [],
+        notHeld: [],
+        holdMs: 1_000,
+        topicId: 7,
+        marksLast: true,
+        lastAttempts: [{ first: 3, last: 4, grant: 12 }],
+        lastAttemptsOfStep: [{ first: 5, last: 5, grant: 12 }],
+      },
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

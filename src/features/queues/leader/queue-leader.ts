@@ -47,6 +47,7 @@ import { Meter } from './meter.ts';
 import { QueueLog, type QueuePartition } from './queue-log.ts';
 import { AnswerWatcher } from './workers/answer-watcher.ts';
 import { JobReports } from './workers/job-reports.ts';
+import { type LastAttempts, lastAttemptsAmong } from './workers/last-attempts.ts';
 import { Leases, type Renewal } from './workers/leases.ts';
 import { hasCutNames, withAllNames } from './workers/long-waits.ts';
 import {
@@ -58,7 +59,7 @@ import {
 } from './workers/settlements.ts';
 import { droppedJobs, revokedJobs, type Worker } from './workers/worker.ts';
 
-export interface TakeAnswer extends Dispatched {
+export interface TakeAnswer extends Dispatched, LastAttempts {
   /** Whether the worker may prefetch for whole round trips. */
   readonly mayLead?: boolean | undefined;
   /** Whether the worker must stop prefetching, because a job waits for a free handler. */
@@ -296,6 +297,7 @@ export class QueueLeader {
       holdMs,
       ...(this.#log.hasHistory && { hasHistory: true }),
       ...(stalled && { stalled }),
+      ...lastAttemptsAmong(taken, this.#log.state, this.#log.settings ?? settings),
       ...(dispatched.prefetched !== undefined && { prefetched: dispatched.prefetched }),
       ...(this.#mayLead(settings) && { mayLead: true }),
       ...(worker.needsHandler && { needsHandler: true }),

@@ -45,17 +45,19 @@ export const WORKERS: Scenarios = {
       await queue.add('mail', 'bad', { attempts: 2 });
       side
         .work(queue, (job) => (job.data === 'bad' ? Promise.reject(new Error('no stamps')) : 'sent'))
-        .on('failed', (job: Job, error: Error) => app.run([error.message, job.attemptsMade, job.opts.attempts]))
+        .on('failed', (job: Job, error: Error) =>
+          app.run([error.message, job.attemptsMade, job.attemptsMade >= job.opts.attempts!]),
+        )
         .on('completed', async (job: Job, result: unknown) => app.run([result, await job.getState()]));
       await app.starts(2);
       await queue.add('mail', 'good');
       return { events: await app.starts(3) };
     },
     async logdrive(side, app) {
-      const queue = await side.queue();
-      await queue.enqueue({ value: 'bad', maxDeliveries: 2, backoffMs: [1] });
+      const queue = await side.queue({ maxDeliveries: 2, backoffMs: [1] });
+      await queue.enqueue({ value: 'bad' });
       queue.work((job) => (job.value === 'bad' ? Promise.reject(new Error('no stamps')) : 'sent'), {
-        onFailed: (job, error) => app.run([(error as Error).message, job.deliveries, job.maxDeliveries]),
+        onFailed: (job, error) => app.run([(error as Error).message, job.deliveries, job.isLastAttempt]),
         onCompleted: async (job, result) => app.run([result, (await queue.getJob(job.id)).state]),
       });
       await app.starts(2);
@@ -64,8 +66,8 @@ export const WORKERS: Scenarios = {
     },
     same: {
       events: [
-        ['no stamps', 1, 2],
-        ['no stamps', 2, 2],
+        ['no stamps', 1, false],
+        ['no stamps', 2, true],
         ['sent', 'completed'],
       ],
     },
