@@ -130,6 +130,24 @@ test.for(Object.entries(RUNTIMES))(
   },
 );
 
+test.for(Object.entries(RUNTIMES))('all() in race() ends at its deadline on %s', async ([runtime, flags], context) => {
+  skipWithout(context, runtime);
+  const { port } = await startBroker();
+  const source = `import { connect } from 'logdrive/client';
+    const client = await connect('127.0.0.1:${port}');
+    const queue = await client.queue('refunds');
+    const { id } = await queue.enqueue({ value: 7 });
+    queue.work(async (job) => {
+      await Promise.race([Promise.all([job.waitFor('boss'), job.waitFor('finance')]), job.sleep('deadline', 0)]);
+      await job.step('decide', () => true);
+      return await job.step('mail', () => 'too late');
+    });
+    console.log(await queue.result(id));
+    await client.drain();`;
+  writeFileSync(join(plain, 'race.mjs'), source);
+  expect(await run(plain, [runtime, ...flags, 'race.mjs'])).toBe('too late');
+});
+
 test.for(Object.keys(RUNTIMES).filter((name) => name.startsWith('node')))(
   'a node runs on %s',
   async (node, context) => {

@@ -24,8 +24,8 @@ interface Race {
   isPassed: boolean;
 }
 
-/** The stack frame of a built-in combinator, in V8 or JavaScriptCore. */
-const COMBINATOR_FRAME = /\b(all|any|race)(?: \((?:<anonymous>|native)|@\[native code\])/;
+/** The stack frame of a built-in combinator, in V8, Bun or Safari. */
+const COMBINATOR_FRAME = /\b(all|any|race)(?: \((?:<anonymous>|native|unknown)|@\[native code\])/;
 /** Enough stack frames to reach the caller of then(). */
 const FRAMES = 8;
 /** Enough stack frames for a whole chain of async functions. */
