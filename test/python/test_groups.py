@@ -1,8 +1,10 @@
 """Consumer groups."""
 
 import contextlib
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import pytest
 
@@ -113,6 +115,29 @@ def test_a_new_group_can_start_at_the_tail(client):
         eventually(lambda: any(row["next"] == 1 for row in partitions_of(client, topic)))
         client.append(topic, "new")
         eventually(lambda: seen)
+    assert seen == ["new"]
+
+
+def test_a_partition_that_moves_before_the_loop_reads_it_keeps_its_start(client):
+    topic = create_topic(client, partitions=2)
+    client.append(topic, "old", partition=1)
+    is_busy, seen, fetch = threading.Event(), [], _member.Member._fetch
+
+    async def fetch_late(member, claim, *arguments):
+        assert claim.partition == 0 or is_busy.wait(DEADLINE)
+        await fetch(member, claim, *arguments)
+
+    def stall(record):
+        is_busy.set()
+        eventually(lambda: seen)
+
+    with mock.patch.object(_member.Member, "_fetch", fetch_late), consuming(client, topic, stall, start="latest"):
+        eventually(lambda: any(row["next"] == 0 for row in partitions_of(client, topic)))
+        client.append(topic, "slow", partition=0)
+        eventually(lambda: any(row["partition"] == 1 and row["next"] == 1 for row in partitions_of(client, topic)))
+        client.append(topic, "new", partition=1)
+        with consuming(client, topic, lambda record: seen.append(record.value), start="latest"):
+            eventually(lambda: seen)
     assert seen == ["new"]
 
 

@@ -51,6 +51,30 @@ def test_a_pool_ends_with_its_worker(node, client, tmp_path, method, number):
         assert worker.communicate(timeout=DEADLINE)[0] == ""
 
 
+def test_a_signal_also_stops_the_workers_of_other_threads_and_waits_for_their_jobs(node, client):
+    topic = create_queue(client, holdMs=600_000)
+    client.append_batch(topic, ["running", "next"])
+    source = f"""
+        import signal
+        def handle(job):
+            print(job.value)
+            os.kill(os.getpid(), signal.SIGTERM)
+            # The client is closed below, unless the main thread waits for this job.
+            print(closed.wait(2))
+        def start_other(job):
+            options = dict(concurrency=1)
+            threading.Thread(target=client.work, args=(topic, "jobs", handle), kwargs=options).start()
+        closed, main_topic = threading.Event(), {create_queue(client, holdMs=600_000)!r}
+        with client:
+            client.append(main_topic, 1)
+            client.work(main_topic, "jobs", start_other)
+        closed.set()
+    """
+    assert run_script(node, topic, source) == ["running", "False"]
+    assert [job["offset"] for job in jobs_in(client, topic, "waiting")] == [1]
+    assert jobs_in(client, topic, "running") == []
+
+
 def test_a_handler_that_cannot_be_pickled_is_refused_before_a_job_is_taken(node, client):
     topic = create_queue(client, maxDeliveries=1)
     client.append(topic, 1)

@@ -442,7 +442,8 @@ class Client(ScheduleCalls):
         """Run `handler(job)` for the jobs of a work queue, until SIGINT, SIGTERM or `stop`.
 
         A job is done when its handler returns, and is retried when the handler raises. The first signal lets running
-        jobs finish; the second exits the process at once. Signals are handled only if this runs in the main thread.
+        jobs finish; the second exits the process at once. Signals are handled only while a worker runs in the main
+        thread. They then also stop the workers of other threads, and the main thread's call waits for those.
 
         Args:
             topic: The topic of the queue.
@@ -455,7 +456,7 @@ class Client(ScheduleCalls):
             executor: Runs the handlers instead of a thread pool. Pass a `ProcessPoolExecutor` if they hold the GIL for
                 long: that would keep this loop from renewing leases.
             partition: Take only the jobs of this partition. Required if the topic has more than 64.
-            stop: Setting this event has the effect of the first signal.
+            stop: Setting this event stops this worker as the first signal does.
             control: Pauses, resumes or resizes the worker.
             on_completed: Called with a job and its result, once the cluster has acknowledged the completion.
             on_stalled: Called with a job that has come back because its previous worker lost the lease.

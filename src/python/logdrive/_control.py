@@ -67,6 +67,10 @@ class Listeners:
         """Whether the worker must wait before it takes more jobs, or the pending calls would grow without a limit."""
         return self._queued - self._called >= JOBS_MAX
 
+    @property
+    def is_idle(self) -> bool:
+        return self._queued == self._called
+
     def report(self, name: str, job: Job, *arguments: object) -> None:
         if self._functions[name] is None:
             return

@@ -254,7 +254,12 @@ class Member:
         if token := page.get("token"):
             _, _, offset, term = map(int, token.split("."))
             claim.learn_term(offset + 1, term)
-        self._inbox.put(_Page(claim, deque(pager.records_of(page)), page["nextOffset"]))
+        records = deque(pager.records_of(page))
+        with self._lock:
+            # The loop may be busy until the partition moves. Its next owner must not begin at a later "latest".
+            if self._start == "latest" and claim.position is None and not claim.is_revoked:
+                claim.position = records[0].offset if records else page["nextOffset"]
+        self._inbox.put(_Page(claim, records, page["nextOffset"]))
         await claim.demand.get()
         return bool(page["nextOffset"] < page["tail"])
 

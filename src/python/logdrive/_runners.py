@@ -29,12 +29,13 @@ _LEASE_CHECK_INTERVAL = 0.1
 
 @contextlib.contextmanager
 def watching_leases(worker: Worker) -> Iterator[None]:
-    """Check the leases in another thread, because a request may block that of the worker."""
+    """Check the leases and the shutdown in another thread, because a request may block that of the worker."""
     ended = threading.Event()
 
     def watch() -> None:
         while not ended.wait(_LEASE_CHECK_INTERVAL):
             worker.flag_overdue_leases()
+            worker.report_slow_stop()
 
     watcher = threading.Thread(target=watch, name="logdrive-leases", daemon=True)
     watcher.start()

@@ -35,7 +35,11 @@ _LEASE_FRACTION = 0.9
 #: A handler is reported as stuck if it still runs this many seconds after its job has timed out or was lost.
 _STUCK_TIME = 60.0
 _STUCK_MAX = 10
+#: A worker that has been stopping for this many seconds says what it waits for.
+_SLOW_STOP_TIME = 10.0
+_NAMED_JOBS_MAX = 3
 _LEASE_EXPIRED = {"how": "retry", "afterMs": 0, "reason": "lease expired"}
+_BLOCKING_HINT = "A handler must not hold the GIL, or block the event loop, for as long as the queue's hold_ms."
 
 Report = Callable[[Job, Json], None]
 
@@ -106,6 +110,8 @@ class Worker:
         #: How many jobs the request in flight may bring. If it is canceled, they are requested again, to be returned.
         self._requested = 0
         self._next_warning = 0.0
+        #: When a shutdown counts as slow. None before it begins, and infinite once it has been reported.
+        self._slow_stop_at: float | None = None
 
     async def run(self) -> None:
         """Work until told to stop, then settle the jobs that are running. A second call continues a canceled one."""
@@ -139,7 +145,7 @@ class Worker:
         now = time.monotonic()
         for lease, running in list(self._running.items()):
             if running.lease_end <= now and is_active(running.job):
-                logger.warning("The lease of job %s of %s could not be renewed.", running.job.id, self._topic)
+                self._warn_of_overdue_lease(running.job)
                 self._lost.add(running.job)
                 self._give_up(lease, dict(_LEASE_EXPIRED))
 
@@ -151,6 +157,25 @@ class Worker:
             if is_overdue != running.job.lost.is_overdue:
                 running.was_overdue = True
                 running.job.lost.set_overdue(is_overdue)
+
+    def report_slow_stop(self) -> None:
+        """Say once what a long shutdown waits for. Another thread may call this while a request is in flight."""
+        if not self._is_stopping():
+            return
+        now = time.monotonic()
+        self._slow_stop_at = self._slow_stop_at or now + _SLOW_STOP_TIME
+        if now >= self._slow_stop_at:
+            self._slow_stop_at = math.inf
+            message = "The worker of %s has been stopping for %g s, and still waits for %s."
+            logger.warning(message, self._topic, _SLOW_STOP_TIME, self._awaited())
+
+    def _awaited(self) -> str:
+        if jobs := [running.job.id for running in self._running.copy().values()]:
+            others = f" and {len(jobs) - _NAMED_JOBS_MAX} more" if len(jobs) > _NAMED_JOBS_MAX else ""
+            return f"the handlers of its jobs: {', '.join(jobs[:_NAMED_JOBS_MAX])}{others}"
+        if self._takes.settlements or self._requested or self._listeners.is_idle:
+            return "a response of the cluster"
+        return "a call of on_completed, on_stalled or on_lost"
 
     @property
     def _free_slots(self) -> int:
@@ -169,6 +194,7 @@ class Worker:
         stuck_since = time.monotonic() - _STUCK_TIME
         stuck = [_lease_of(job) for job, since in self._interrupted.items() if since <= stuck_since]
         self._takes.stuck = stuck[:_STUCK_MAX]
+        completed = {lease for lease, settlement in self._takes.settlements.items() if "how" not in settlement}
         response = await self._takes.send(
             {lease: progress_of(running.job) for lease, running in self._running.items()},
             room,
@@ -184,6 +210,9 @@ class Worker:
         lease_end = self._takes.confirmed_at + _LEASE_FRACTION * response["holdMs"] / 1000
         not_held = {Lease(fields["partition"], fields["offset"], fields["grant"]) for fields in response["notHeld"]}
         self._report_settled(not_held)
+        for partition, offset, _ in not_held & completed:
+            message = "The job at %s/%d/%d has finished after its cancellation or its lease, and may run again. %s"
+            logger.warning(message, self._topic, partition, offset, _BLOCKING_HINT)
         for lease in not_held:
             if lost := self._running.pop(lease, None):
                 logger.warning("Job %s of %s was canceled or went to another worker.", lost.job.id, self._topic)
@@ -258,7 +287,7 @@ class Worker:
                 self._warn_of_omission(job, settlement.pop(OMISSION_CAUSE))
             running = self._running.pop(lease := _lease_of(job), None)
             if running and running.was_overdue and job.lost.was_seen and running.timeout is None:
-                logger.warning("The lease of job %s of %s could not be renewed.", job.id, self._topic)
+                self._warn_of_overdue_lease(job)
                 self._takes.settlements[lease] = dict(_LEASE_EXPIRED)
                 self._listeners.report("on_lost", job)
             elif running:
@@ -275,6 +304,9 @@ class Worker:
             linger_end = linger_end or time.monotonic() + _LINGER
             timeout = max(0, linger_end - time.monotonic()) if self._running else 0
         return linger_end is not None
+
+    def _warn_of_overdue_lease(self, job: Job) -> None:
+        logger.warning("The lease of job %s of %s could not be renewed. %s", job.id, self._topic, _BLOCKING_HINT)
 
     def _warn_of_omission(self, job: Job, cause: str) -> None:
         if self._reporting.has_history and time.monotonic() >= self._next_warning:

@@ -64,6 +64,9 @@ class TaskRunner:
         if isinstance(error, KeyboardInterrupt):
             raise error
         was_canceled = job.lost.is_set() or self._sentinel.cancelled()
+        if was_canceled and error is None:
+            message = "The result of job %s of %s is discarded, because its handler returned after it was canceled."
+            logger.warning(message, job.id, job.topic)
         is_interrupted = was_canceled and (error is None or isinstance(error, asyncio.CancelledError))
         self._report(job, _INTERRUPTED if is_interrupted else settle(job, result, error))
 
@@ -92,6 +95,7 @@ class Supervisor:
             while not self._working.task.done():
                 await self._working.wait(_CHECK_INTERVAL)
                 self._worker.enforce_deadlines(self._runner.is_active)
+                self._worker.report_slow_stop()
         except asyncio.CancelledError:
             await self._working.wait()
             raise
