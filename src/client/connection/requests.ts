@@ -103,9 +103,13 @@ export class Requests {
   }
 
   /** Sends one long poll for a job's result. Calls beyond a node's limit take turns, without a time limit. */
-  async pollResult(fields: FieldsOf<'jobResult'>, signal: AbortSignal | undefined): Promise<ResultOf<'jobResult'>> {
+  async pollResult(
+    fields: FieldsOf<'jobResult'>,
+    prefer: NodePreference,
+    signal: AbortSignal | undefined,
+  ): Promise<ResultOf<'jobResult'>> {
     const operation = this.#pool.begin(signal, Number.POSITIVE_INFINITY);
-    const options = { signal, extraMs: fields.waitMs ?? 0 };
+    const options = { prefer, signal, extraMs: fields.waitMs ?? 0 };
     try {
       return await this.#resultSlots.run(operation, () => this.run('jobResult', fields, options));
     } finally {

@@ -49,6 +49,6 @@ function decoded<V>({ partition, offset }: ListedJob, record: JobRecord, { topic
   return codec.decodeValue(bytes, { topic, partition, offset, timestamp: record.timestampMs, headers });
 }
 
-function bytesOf({ encoding }: JobRecord, text: string): Uint8Array {
+export function bytesOf({ encoding }: Pick<JobRecord, 'encoding'>, text: string): Uint8Array {
   return encoding === 'utf8' ? ENCODER.encode(text) : Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
 }

@@ -1,8 +1,9 @@
 /** Waits for the result of a job, with long polls that survive elections and lost connections. */
 import { sleep } from '../../base/sleep.ts';
-import { type FieldsOf, isFinishedState, type JobStatus, LogError } from '../../protocol/index.ts';
+import { type FieldsOf, isFinishedState, type JobStatus, LogError, partitionOfKey } from '../../protocol/index.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import type { StreamHost } from '../stream/stream.ts';
+import { bytesOf } from './job-value.ts';
 
 export interface ResultOptions<Progress = unknown> {
   /** Called with each new value of `job.progress()`. It may skip values. If it throws, result() rejects. */
@@ -42,12 +43,25 @@ async function poll(
   const backoff = new Backoff(platform.random, settings.backoff);
   for (;;) {
     try {
-      return await requests.pollResult(fields, signal);
+      // Any other node forwards the call and its answer. That is cheaper than opening a connection, though.
+      return await requests.pollResult(fields, { preferred: leaderOf(host, fields) }, signal);
     } catch (error) {
       if (!LogError.is(error) || !error.retriable || !settings.retries || signal?.aborted === true) throw error;
       await sleep(platform.timers, retryDelayMs(backoff, error, settings), signal);
     }
   }
+}
+
+/** The node that leads the job's partition, as far as the client knows. */
+function leaderOf(
+  { directory }: StreamHost,
+  { topic, job, name, key, keyBase64 }: FieldsOf<'jobResult'>,
+): string | undefined {
+  const partitions = directory.known(topic)?.partitions;
+  if (partitions === undefined) return undefined;
+  if (job !== undefined) return partitions[Number(job.split('-')[1])]?.leader;
+  const routingKey = bytesOf({ encoding: keyBase64 === undefined ? 'utf8' : 'base64' }, keyBase64 ?? key ?? name!);
+  return partitions[partitionOfKey(routingKey, partitions.length)]?.leader;
 }
 
 function resultIn({ job, state, result, resultOmitted, error: reason }: JobStatus, topic: string): unknown {

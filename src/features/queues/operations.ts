@@ -29,7 +29,7 @@ import {
 import type { QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { resultDespiteCrowd } from './history/crowded-result.ts';
-import { countCompleted } from './history/finished-jobs.ts';
+import { countCompleted, flushHistory } from './history/finished-jobs.ts';
 import { removeCompleted } from './history/removal.ts';
 import { ensureStepsTopic } from './history/steps-topic.ts';
 import { getJob } from './job-details.ts';
@@ -106,6 +106,9 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
     const { routes, topics } = this.#context;
     const read = routes.topic({ name: topic });
     expectQueue(read, queue);
+    // The history outlasts its queue, but the pending rows do not.
+    await flushHistory(this.#context, read, queue);
+    expectTopicId(routes.topic({ name: topic }), read.id);
     const outcome = await topics.change({ kind: 'delete-queue', topic, name: queue });
     if (outcome === 'not-found') expectTopicId(routes.topic({ name: topic }), read.id);
     return { topic, queue };

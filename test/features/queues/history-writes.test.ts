@@ -1,8 +1,10 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Connection } from '../../../src/client/connection/connection.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
+import { listOf } from '../../support/copies.ts';
 
 test('a busy queue writes its history in few batches, and serves results meanwhile', async () => {
   await using broker = await testBroker();
@@ -21,5 +23,69 @@ test('a busy queue writes its history in few batches, and serves results meanwhi
   await sleep(1_000);
   const { batches, tail } = await client.topic('mails.steps').readBatches();
   expect(tail).toBe(1_250);
-  expect(batches.length).toBeLessThanOrEqual(3 + busyMs / 200);
+  expect(batches.length).toBeLessThanOrEqual(3 + busyMs / 1_000);
+});
+
+async function mailer(nodes: 1 | 3 = 1) {
+  const broker = await testBroker({ nodes });
+  onTestFinished(() => broker.stop());
+  const client = broker.client();
+  const queue = await client.queue<string>('mails', { partitions: nodes });
+  const worker = queue.work(({ value }) => value);
+  const run = async (): Promise<string> => {
+    const { id } = await queue.enqueue({ value: 'hello' });
+    await queue.result(id);
+    return id;
+  };
+  const written = async (): Promise<number> => (await client.topic('mails.steps').readBatches()).batches.length;
+  return { broker, client, queue, worker, run, written };
+}
+
+test('lone jobs share one write of their history each second', async () => {
+  const { run, written } = await mailer();
+  for (let left = 8; left > 0; left -= 1) await Promise.all([run(), sleep(100)]);
+  expect(await written()).toBe(0);
+  await sleep(300);
+  expect(await written()).toBe(1);
+});
+
+test.each([{}, { values: true }])('a list with %o has the jobs that have just ended, without a delay', async (how) => {
+  const { queue, run } = await mailer();
+  const id = await run();
+  const startMs = Date.now();
+  expect(await listOf(queue.listJobs({ state: 'finished', ...how }))).toMatchObject([{ job: id }]);
+  expect(Date.now() - startMs).toBeLessThan(50);
+});
+
+test('the history of a job that has just ended outlasts its queue', async () => {
+  const { client, worker, run, written } = await mailer();
+  await run();
+  await worker.drain();
+  await client.admin.deleteQueue('mails', 'mails');
+  expect(await written()).toBe(1);
+});
+
+test('result() asks the leader of the job, by id and by name', async () => {
+  const { broker } = await mailer(3);
+  await broker.idle();
+  const client = broker.client();
+  const queue = await client.queue<string>('mails');
+  const jobs = [...'abcdef'].map((name, at) => ({ name, ...(at % 2 === 0 && { key: `key ${at}` }) }));
+  const enqueued = await queue.enqueue(jobs.map((job) => ({ ...job, value: 'hello' })));
+  // The client connects to each leader meanwhile.
+  await sleep(100);
+  const { partitions } = await client.admin.describeTopic('mails');
+  const request = vi.spyOn(Connection.prototype, 'request');
+  onTestFinished(() => request.mockRestore());
+  const leaders = new Set<string | undefined>();
+  for (const [at, { id }] of enqueued.entries()) {
+    const { leader } = partitions[Number(id.split('-')[1])]!;
+    leaders.add(leader);
+    for (const job of [id, jobs[at]!]) {
+      await queue.result(job);
+      const last = request.mock.calls.findLastIndex(([body]) => body.kind === 'operation' && body.name === 'jobResult');
+      expect((request.mock.contexts[last] as Connection).welcome.nodeId).toBe(leader);
+    }
+  }
+  expect(leaders.size).toBeGreaterThan(1);
 });

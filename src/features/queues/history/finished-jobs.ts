@@ -123,6 +123,13 @@ interface FoundJobs {
   readonly jobs: readonly FinishedJob[];
 }
 
+/** Has the pending history of a queue written, if it has any. Partitions that do not answer are left out. */
+export async function flushHistory(context: QueueContext, topic: CatalogTopic, queue: string): Promise<void> {
+  const { host, topics } = context;
+  const hasHistory = expectQueue(topic, queue).history === true && host.catalog.topic(stepsTopicOf(topic.name));
+  if (hasHistory && topics.mayUseLevel(PAGES_LEVEL)) await new FinishedJobs(context, topic, queue).flush(true);
+}
+
 /**
  * Counts the completed jobs in the history of a queue.
  * @returns undefined if that is not possible now, with `isPartial`.

@@ -14,7 +14,7 @@ import type { QueueContext } from '../context.ts';
 import { inspectJobs } from '../job-details.ts';
 import { findJob, type JobPosition, jobIdAt } from '../job-ids.ts';
 import { type JobOfPartition, summaryOf, withKeys } from '../job-records.ts';
-import { expectHistory } from './finished-jobs.ts';
+import { expectHistory, flushHistory } from './finished-jobs.ts';
 import { findEarlierJob, type QueuePlace, withHistory } from './read.ts';
 
 /** How many pages of streams one request searches. The topic also has steps, answers and other queues. */
@@ -29,6 +29,7 @@ export async function listFinished(
   max: number,
 ): Promise<JobList<ListedJob>> {
   expectHistory(topic, queue);
+  if (after === undefined) await flushHistory(context, topic, queue);
   const prefix = historyStreamOf(queue, '');
   const positions: JobPosition[] = [];
   let page: StreamList = { streams: [], next: after };

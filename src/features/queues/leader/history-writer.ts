@@ -7,7 +7,7 @@
  */
 import { onLogError } from '../../../base/background.ts';
 import type { TimerHandle } from '../../../base/env.ts';
-import { sleep } from '../../../base/sleep.ts';
+import { wait } from '../../../base/waits.ts';
 import { historyStreamOf, type LogError, stepsTopicOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { encodeEntry, fittingResult } from '../history/entries.ts';
@@ -28,11 +28,11 @@ interface Write {
   readonly before: number;
 }
 
-/** How long rows are collected for one write. Results do not wait for this, but lists and exports do, in flush(). */
-const LINGER_MS = 50;
-/** A write costs two replication rounds, so a queue that has just filled one with this many jobs collects longer. */
-const BUSY_RECORDS = 50;
-const BUSY_LINGER_MS = 200;
+/**
+ * How long rows are collected for one write, which costs two replication rounds. A write begins earlier if it is half
+ * full, or if a list or an export waits for it in flush(). Results never wait for a write.
+ */
+const LINGER_MS = 1_000;
 const RETRY_MS = 500;
 const RECORDS_MAX = 2_000;
 const BYTES_MAX = 1024 * 1024;
@@ -44,12 +44,15 @@ export class HistoryWriter {
   readonly #queue: QueuePartition;
   readonly #log: QueueLog;
   readonly #events: WriterEvents;
-  /** Set from the time that a write is scheduled until it has ended. */
+  /** The callers of flush(), which wait for the end of the next write. */
+  readonly #waiters = new Set<() => void>();
+  /** Ends the collection of rows, or the pause after a failure. */
   #timer: TimerHandle | undefined;
+  /** The rows below this sequence number are written without delay. */
+  #dueBelow = 0;
+  #isWriting = false;
   #write: Write | undefined;
   #failure: LogError | undefined;
-  /** The monotonic time before which no write begins. */
-  #nextWriteMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: QueueContext, queue: QueuePartition, log: QueueLog, events: WriterEvents) {
     this.#context = context;
@@ -65,30 +68,43 @@ export class HistoryWriter {
     return this.#failure === undefined ? what : `${what} (${this.#failure.code})`;
   }
 
-  /** Schedules a write if there are pending rows. */
-  schedule(delayMs: number = LINGER_MS): void {
-    if (this.#timer !== undefined || this.#log.isEnded || !this.#log.state?.outcomes.pending.length) return;
-    const { clock, timers } = this.#context.env;
-    this.#timer = timers.after(Math.max(delayMs, this.#nextWriteMs - clock.monotonicMs()), () => void this.#run());
+  /** Starts or schedules a write if there are pending rows. */
+  schedule(): void {
+    const outcomes = this.#log.state?.outcomes;
+    if (this.#isWriting || this.#log.isEnded || outcomes === undefined || outcomes.pending.length === 0) return;
+    const isHalfFull = 2 * outcomes.pending.length >= RECORDS_MAX || 2 * outcomes.pendingBytes >= BYTES_MAX;
+    if (this.#failure === undefined && (isHalfFull || outcomes.recorded < this.#dueBelow)) return void this.#run();
+    const delayMs = this.#failure === undefined ? LINGER_MS : RETRY_MS;
+    this.#timer ??= this.#context.env.timers.after(delayMs, () => void this.#run());
   }
 
   end(): void {
     this.#timer?.cancel();
+    for (const wake of this.#waiters) wake();
   }
 
-  /** Waits briefly for the rows that are pending now. @returns whether they have been recorded. */
+  /** Writes the rows that are pending now, and waits briefly for that. @returns whether they have been recorded. */
   async flush(outcomes: Outcomes): Promise<boolean> {
     const { clock, timers } = this.#context.env;
     const [before, untilMs] = [outcomes.recorded + outcomes.pending.length, clock.monotonicMs() + FLUSH_MS];
+    this.#dueBelow = Math.max(this.#dueBelow, before);
+    this.schedule();
     while (outcomes.recorded < before) {
-      if (this.#failure !== undefined || this.#log.isEnded || clock.monotonicMs() >= untilMs) return false;
-      await sleep(timers, LINGER_MS);
+      const leftMs = Math.ceil(untilMs - clock.monotonicMs());
+      if (this.#failure !== undefined || this.#log.isEnded || leftMs <= 0) return false;
+      await wait(timers, leftMs, (wake) => {
+        this.#waiters.add(wake);
+        return () => this.#waiters.delete(wake);
+      });
     }
     return true;
   }
 
   async #run(): Promise<void> {
-    const delayMs = await this.#writeNext().catch(
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#isWriting = true;
+    await this.#writeNext().catch(
       onLogError((error) => {
         const { topic, name: queue } = this.#queue;
         const level = error.retriable || error.code === this.#failure?.code ? 'debug' : 'warn';
@@ -97,30 +113,29 @@ export class HistoryWriter {
           'the history of jobs cannot be written; retrying',
         );
         this.#failure = error;
-        return RETRY_MS;
       }),
     );
-    this.#timer = undefined;
-    this.schedule(delayMs);
+    this.#isWriting = false;
+    for (const wake of this.#waiters) wake();
+    this.schedule();
   }
 
-  /** @returns the delay before the next write. */
-  async #writeNext(): Promise<number> {
+  async #writeNext(): Promise<void> {
     const { topic, name: queue } = this.#queue;
     const outcomes = this.#log.state?.outcomes;
-    if (outcomes === undefined) return LINGER_MS;
-    if (this.#write === undefined || this.#write.before <= outcomes.recorded) this.#write = this.#nextWrite(outcomes);
+    if (outcomes === undefined) return;
+    if (this.#write === undefined || this.#write.before <= outcomes.recorded) {
+      // The rows that do not fit into this write follow it at once.
+      this.#dueBelow = outcomes.recorded + outcomes.pending.length;
+      this.#write = this.#nextWrite(outcomes);
+    }
     const { records, before } = this.#write;
-    const hasMore = before < outcomes.recorded + outcomes.pending.length;
-    const isBusy = !hasMore && records.size >= BUSY_RECORDS;
     await appendToStreams(this.#context, stepsTopicOf(topic), records, (appended) => {
       for (const record of appended) records.delete(record);
     });
     await this.#log.propose({ kind: 'recorded', queue, before });
     this.#failure = undefined;
     this.#events.onRecorded();
-    if (isBusy) this.#nextWriteMs = this.#context.env.clock.monotonicMs() + BUSY_LINGER_MS;
-    return hasMore ? 0 : LINGER_MS;
   }
 
   #nextWrite({ pending, recorded }: Outcomes): Write {

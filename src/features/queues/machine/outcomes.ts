@@ -62,6 +62,11 @@ export class Outcomes {
     return this.#pending;
   }
 
+  /** The size of the results, progress values and errors in the pending rows. */
+  get pendingBytes(): number {
+    return this.#pendingBytes;
+  }
+
   /** How many rows have been removed, which is also the sequence number of the first pending one. */
   get recorded(): number {
     return this.#recorded;
