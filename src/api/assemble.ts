@@ -301,7 +301,7 @@ export class Broker {
       release: async (partition, before) => {
         const { streams, queues } = this.features;
         const needed = await streams.reclaimer.firstNeeded(partition, before);
-        return needed < before ? needed : await queues.letters.release(partition, before);
+        return needed < before ? needed : await queues.release(partition, before);
       },
     });
     this.#compaction = CompactionDriver.of(options, removal, host, gossip);

@@ -198,7 +198,7 @@ const schema = group({
       14 * 24 * 3_600_000,
       60_000,
       3_650 * 24 * 3_600_000,
-      'How long the errors of failed jobs are kept.',
+      'How long the errors of failed jobs are kept, or longer while their job is.',
     ),
     retentionBytes: integer(1 * GiB, 1 * MiB, 1024 * GiB, 'Disk space for these errors. The oldest go first.'),
   }),

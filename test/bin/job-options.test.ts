@@ -92,7 +92,40 @@ async function fill(eu: TestBroker, source: Client): Promise<(us: TestBroker, ta
   };
 }
 
+/** Leaves a dead and a completed job whose records are trimmed. @returns a check of the copy. */
+async function fillEnded(eu: TestBroker, source: Client): Promise<(us: TestBroker, target: Client) => Promise<void>> {
+  const queue = await source.queue<string>('mails', { maxDeliveries: 1 });
+  const handler = ({ value }: { value: string }): unknown =>
+    value === 'dead' ? Promise.reject(new Error('no')) : 'sent';
+  const worker = queue.work(handler, { onFailed: () => undefined });
+  await queue.enqueue({ name: 'dead', value: 'dead' });
+  await queue.enqueue({ name: 'done', value: 'done', afterMs: 9 * DAY_MS });
+  for (let day = 0; day < 12; day += 1) {
+    await eu.idle();
+    await setTimeout(1_100);
+    await eu.advance(DAY_MS);
+  }
+  await worker.drain();
+  expect(await earliestOf(source)).toBe(2);
+  return async (us, target) => {
+    const copy = await target.queue('mails');
+    await setTimeout(2_000);
+    await us.advance(DAY_MS);
+    expect(await copy.getJob({ name: 'dead' })).toMatchObject({ state: 'dead', value: 'dead', attempts: [{}] });
+    expect(await copy.getJob({ name: 'done' })).toMatchObject({ state: 'completed', value: 'done', result: 'sent' });
+  };
+}
+
 describe('a backup', () => {
+  test('keeps the names and records of jobs that have ended', async () => {
+    await using scene = await Scene.start();
+    const check = await fillEnded(scene.eu, scene.source);
+    await scene.us.advance(12 * DAY_MS);
+    await scene.save();
+    await scene.restore();
+    await check(scene.us, scene.target);
+  });
+
   test('keeps options, names and carried jobs, and raises the level of its target', async () => {
     foundClustersAt(11);
     await using scene = await Scene.start();
@@ -452,6 +485,16 @@ describe('a backup', () => {
 });
 
 describe('a mirror', () => {
+  test('keeps the names and records of jobs that have ended', async () => {
+    await using eu = await Region.start();
+    await using us = await Region.start();
+    const check = await fillEnded(eu.broker, eu.client);
+    await us.broker.advance(12 * DAY_MS);
+    await copy(eu, us, ['mails', 'mails.steps', 'mails.dead']);
+    await us.promote();
+    await check(us.broker, us.client);
+  });
+
   test('raises the level of its target, and a promotion keeps options, names and carried jobs', async () => {
     foundClustersAt(11);
     await using eu = await Region.start();

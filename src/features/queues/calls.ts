@@ -164,7 +164,7 @@ const ROWS = {
   'live-streams': {
     method: 'take',
     form: 'liveAmong',
-    fields: { groupId: 'count', liveAmong: 'text[]' },
+    fields: { groupId: 'count', liveAmong: 'text[]', sinceMs: 'count?' },
     answer: { live: 'text[]' },
     isRepeatable: true,
   },

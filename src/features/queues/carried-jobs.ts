@@ -15,7 +15,7 @@ export interface CarriedPage {
   readonly next?: number | undefined;
 }
 
-/** Reads the records of the unfinished carried jobs that a query selects. */
+/** Reads the records of the carried jobs that a query selects, as far as they are still kept. */
 export async function readCarried(
   { env, host, ask }: QueueContext,
   topic: CatalogTopic,
@@ -31,6 +31,28 @@ export async function readCarried(
     env.clock.monotonicMs() + REQUEST_MS,
   );
   return { records: splitBatches(bytes).flatMap((batch) => [...(recordsOf(batch)?.values() ?? [])]), next: head.next };
+}
+
+/** Reads the carried records of a list from one partition, several with each request. */
+export class CarriedReader {
+  readonly #read: (offsets: readonly number[]) => Promise<CarriedPage>;
+  #answered = new Map<number, DecodedRecord | undefined>();
+
+  constructor(context: QueueContext, topic: CatalogTopic, partition: number) {
+    this.#read = (offsets) => readCarried(context, topic, partition, { offsets });
+  }
+
+  /** @param upcoming The offsets of the list from this one on. */
+  async take(offset: number, upcoming: () => readonly number[]): Promise<DecodedRecord | undefined> {
+    if (!this.#answered.has(offset)) {
+      const offsets = upcoming();
+      const { records, next } = await this.#read(offsets);
+      const answered = next === undefined ? offsets : offsets.slice(0, offsets.indexOf(next));
+      this.#answered = new Map(answered.map((each) => [each, undefined]));
+      for (const record of records) this.#answered.set(record.offset, record);
+    }
+    return this.#answered.get(offset);
+  }
 }
 
 /** The query for the jobs of a key below an offset, newest first. */

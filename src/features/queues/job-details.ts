@@ -51,7 +51,7 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   const { waitsFor, ...job } = (await readPart('history', withHistory(context, place, inspected))) ?? inspected;
   const reading = context.deadLetters.readRecord({ group: topic.partitions[partition]!.groupId, offset });
   const inParcel = async (): Promise<DecodedRecord | undefined> =>
-    isFinishedState(job.state)
+    isFinishedState(job.state) && job.outcome === undefined
       ? undefined
       : (await readCarried(context, topic, partition, { offsets: [offset] })).records[0];
   const readingAny = reading.then(async (found) => found ?? (await inParcel()) ?? recordInLetter(context, job));
@@ -60,7 +60,7 @@ export async function getJob(context: QueueContext, fields: FieldsOf<'getJob'>):
   const record = needsRecord ? await readingAny : await readPart('record', readingAny);
   if (record === undefined && needsRecord) throw notFound('it is settled, and its record is gone');
   if (record !== undefined && !isJobOf(topic, queue, record)) throw notFound('its record is not a job of this queue');
-  // A history is meant to outlive its record.
+  // A history may outlive its record.
   if (record === undefined && job.outcome === undefined && !missing.some(({ part }) => part === 'record'))
     missing.push({ part: 'record', reason: 'is gone or malformed' });
 

@@ -51,6 +51,7 @@ import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
 import { ANSWERED_BY_HEADER } from './job-timeline.ts';
 import { JobsLevel } from './jobs-level.ts';
+import { KeptAttempts } from './kept-attempts.ts';
 import { admissionPage, parcelPage, storeAdmission, storeParcel } from './leader/export/partition-export.ts';
 import { growthVersionOf, storeCuts } from './leader/keys/order-cuts.ts';
 import { LimitUse } from './leader/limit-use.ts';
@@ -94,10 +95,10 @@ export class Queues implements Feature {
   readonly operations: OperationHandlers;
   readonly calls: CallServer;
   readonly topicMachine: TopicMachine;
-  readonly letters: LetterRetention;
   readonly #context: QueueContext;
   /** The partitions that this node leads, by Raft group. */
   readonly #leaders: LocalLeaders<PartitionLeader, QueueCalls>;
+  readonly #letters: LetterRetention;
   readonly #operations: QueueOperations;
   readonly #pruner: DeadJobPruner;
   readonly #eviction: HistoryEviction;
@@ -114,7 +115,7 @@ export class Queues implements Feature {
       'find-finished': (leader, request) => this.#finished.answer(leader.log, request),
       'count-completed': (leader, request) => this.#finished.countCompleted(leader.log, request),
       'count-dead': (leader, request) => leader.countDead(request),
-      'live-streams': async (leader, { liveAmong }) => ({ live: await liveStreamsAmong(context, leader, liveAmong) }),
+      'live-streams': async (leader, request) => ({ live: await liveStreamsAmong(context, leader, request) }),
       'flush-history': (leader, { queue }) => leader.flushHistory(queue),
       'inspect-jobs': async (leader, request) => {
         const { jobs = [] } = await leader.inspectJobs(request);
@@ -180,11 +181,12 @@ export class Queues implements Feature {
         return this.#leaders.begin(groupId, leader);
       },
     };
-    this.letters = new LetterRetention(this.#context);
-    streams.addHolder(this.letters);
+    this.#letters = new LetterRetention(this.#context);
+    streams.addHolder(this.#letters);
     const jobStreams = new JobStreams(this.#context);
     streams.addHolder(jobStreams);
     streams.reclaimer.addOwner(jobStreams);
+    streams.reclaimer.addOwner(new KeptAttempts(this.#context));
     streams.addHolder(new UnfinishedStreams(this.#context, (groupId) => this.#leaders.get(groupId)?.machine));
   }
 
@@ -214,6 +216,12 @@ export class Queues implements Feature {
   /** See MaintenanceParts.beforeSizeTrim(). */
   beforeSizeTrim(groupId: number, before: number): Promise<void> | undefined {
     return this.#leaders.get(groupId)?.carrier.beforeSizeTrim(before);
+  }
+
+  /** See MaintenanceParts.release(). */
+  async release(partition: Partition, before: number): Promise<number> {
+    const needed = await this.#letters.release(partition, before);
+    return needed < before ? needed : ((await this.#leaders.get(partition.groupId)?.carrier.release(before)) ?? before);
   }
 
   async afterTrim(groupId: number, before: number): Promise<void> {

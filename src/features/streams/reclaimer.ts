@@ -17,6 +17,8 @@ import { type LiveRecord, liveRecords } from './live-records.ts';
 import { ReclaimPass, type ReclaimPolicy, type StreamDeletions, type StreamRole } from './reclaim-pass.ts';
 
 export interface StreamOwner {
+  /** Leaves segments alone until they reach `maxAgeMs`, because a relocation restarts the age of a stream. */
+  readonly waitsForMaxAge?: boolean;
   /** Whether the feature keeps its streams in this topic. */
   areIn(topic: string): boolean;
   /** Omits the streams that have no role. @throws LogError if the roles cannot be determined now. */
@@ -170,7 +172,8 @@ export class Reclaimer {
   /** The sealed segments with readable records that are old enough. */
   #oldSegments(partition: Partition, topic: CatalogTopic): readonly SegmentView[] {
     const { earliest, tail } = partition.reads;
-    const beforeMs = this.#context.removalClock.nowMs() - ageMsOf(topic);
+    const maxAgeMs = this.#ownerOf(topic)?.waitsForMaxAge === true ? topic.retention.maxAgeMs : undefined;
+    const beforeMs = this.#context.removalClock.nowMs() - (maxAgeMs ?? ageMsOf(topic));
     return this.#segmentsOf(partition).filter(
       ({ isSealed, nextOffset, lastAppendTimeMs }) =>
         isSealed && earliest < nextOffset && nextOffset <= tail && lastAppendTimeMs < beforeMs,

@@ -19,8 +19,8 @@ type Wanted = Partial<StoredOptions>;
 const HOUR_MS = 3_600_000;
 const RULES = [[{}], [{ perKey: 1_000 }]] as const;
 
-async function setUp(settings = {}, limits = {}) {
-  foundClustersAt(12);
+async function setUp(settings = {}, limits = {}, level = 12) {
+  foundClustersAt(level);
   const ticks = vi.spyOn(PartitionLeader.prototype, 'tick');
   onTestFinished(() => void vi.restoreAllMocks());
   const queueLimits = new Map([['mails', limits]]);
@@ -223,5 +223,23 @@ describe('the table of names', () => {
       await cluster.wait(take(cluster, A, { settle: acked([{ ...taken[0]!, first: offset, last: offset }]), max: 0 }));
     await cluster.time.advance(2_000);
     expect(rowsOf(await leader()).map(({ offset }) => offset)).toEqual([0, 1, 2, 4]);
+  });
+
+  test('gives up the names of completed jobs before those of dead ones, from feature level 13', async () => {
+    const { cluster, leader } = await setUp({}, { names: 3 }, 13);
+    const finish = async (name: string, how: 'ack' | 'reject'): Promise<readonly number[]> => {
+      await add(cluster, [{ name }]);
+      const { taken } = await cluster.wait(take(cluster, A, { waitMs: 1_000 }));
+      const settle = acked(taken).map((one) => ({ ...one, how }));
+      await cluster.wait(take(cluster, A, { settle, max: 0 }));
+      await cluster.time.advance(2_000);
+      return rowsOf(await leader()).flatMap(({ offset, stage }) => (stage === 'dead' ? [] : offset));
+    };
+    await finish('a', 'reject');
+    await finish('b', 'ack');
+    await finish('c', 'ack');
+    expect(await finish('d', 'reject')).toEqual([0, 2, 3]);
+    expect(await finish('e', 'reject')).toEqual([0, 3, 4]);
+    expect(await finish('f', 'reject')).toEqual([3, 4, 5]);
   });
 });

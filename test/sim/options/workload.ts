@@ -205,8 +205,15 @@ class Errands implements WorkloadRun {
     const { retention } = this.#scenario;
     if (retention === undefined) return undefined;
     const segmentBytes = options.segmentBytes! + BATCH_BYTES_MAX;
+    const { queues = [] } = view().catalog.topic(TOPIC)!;
+    // A queue with history also keeps the records of its dead jobs, unless a size limit applies.
+    const isDead = ({ state, previous, queue }: Run): boolean =>
+      state === 'settled' &&
+      previous === 'rejected' &&
+      queues.some(({ name, history, deadLetters }) => name === queue.name && history && deadLetters !== false);
+    const isKept = (run: Run): boolean => isUnfinished(run) || (retention.maxBytes === undefined && isDead(run));
     for (const [partition, group] of this.#follower.groups) {
-      const unfinished = this.#oracle.jobs.filter((job) => job.partition === partition && job.runs.some(isUnfinished));
+      const unfinished = this.#oracle.jobs.filter((job) => job.partition === partition && job.runs.some(isKept));
       const replicas = [...view().groups.get(group)!.replicas.values()];
       // A replica that was restored from a snapshot may have applied no entry.
       const logStart = Math.max(...replicas.map(({ appliedLogStart }) => appliedLogStart));

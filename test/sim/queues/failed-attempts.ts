@@ -18,6 +18,8 @@ const SETTINGS = { holdMs: SESSION_MS, maxDeliveries: 3, backoffMs: [50] };
 export const FAILED_ATTEMPTS: Workload = {
   name: 'failed-attempts',
   chance: 0.04,
+  // This overrides the short retention of `kept-jobs`.
+  options: () => ({ attemptsRetention: { maxAgeMs: 14 * 86_400_000, maxBytes: 1024 ** 3 } }),
   create: (context) => ({ run: (it) => failJobs(it, context) }),
 };
 

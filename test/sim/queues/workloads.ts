@@ -14,6 +14,7 @@ import { GROWING_ORDER } from './growing-order.ts';
 import { HELD_JOBS } from './held-jobs.ts';
 import { HISTORY } from './history.ts';
 import { JOB_ORDER } from './job-order.ts';
+import { KEPT_JOBS } from './kept-jobs.ts';
 import { LEASES } from './leases.ts';
 import { ON_CALL } from './on-call.ts';
 import { PRIORITIES } from './priorities.ts';
@@ -30,6 +31,7 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   QUEUE_SETTINGS,
   DROP_JOBS,
   QUEUE_EXPIRY,
+  KEPT_JOBS,
   FAILED_ATTEMPTS,
   REDRIVES,
   GROWING_ORDER,

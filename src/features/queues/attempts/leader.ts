@@ -11,7 +11,7 @@ import { attemptIn, distinct, type StoredAttempt } from './records.ts';
 type LeaderContext = Pick<Context, 'host' | 'levels'> & { nextTick(): Promise<void> };
 
 /** How many records of a stream are searched for the attempts of its jobs, from the newest one back. */
-const SEARCHED_MAX = 2_000;
+export const SEARCHED_MAX = 2_000;
 const RECORDS_PER_TICK = 50;
 
 export function serveAttemptCalls(context: LeaderContext): CallServer {
@@ -62,10 +62,14 @@ async function readAttempts(
 }
 
 /** The offsets of the newest `max` records of a stream, in ascending order. */
-async function newestOffsets(reads: Partition['reads'], name: Uint8Array, max: number): Promise<readonly number[]> {
+export async function newestOffsets(
+  reads: Partition['reads'],
+  name: Uint8Array,
+  max: number,
+): Promise<readonly number[]> {
   let newest: readonly number[] = [];
   for (;;) {
-    const after = newest.at(-1) ?? reads.earliest - 1;
+    const after = newest.at(-1) ?? reads.earliestOf(name) - 1;
     const page = await reads.offsetsOf(name, after, max);
     if (page === undefined) throw notIndexed();
     if ('kind' in page) throw unreadable(after + 1, page.kind);

@@ -46,6 +46,17 @@ export function topicIdIn(stream: string): number {
   return Number.parseInt(stream, 10);
 }
 
+/** The inverse of addressOf(): the queue and the offsets of the jobs that share a stream. */
+export function jobsIn(stream: string): {
+  readonly queue: string;
+  readonly partition: number;
+  readonly offsets: readonly number[];
+} {
+  const [, queue = '', partition, group] = stream.split('/');
+  const offsets = Array.from({ length: JOBS_PER_STREAM }, (_, at) => Number(group) * JOBS_PER_STREAM + at);
+  return { queue, partition: Number(partition), offsets };
+}
+
 export function recordOf({ stream, job }: JobAddress, attempt: StoredAttempt): NewRecord {
   const headers = [{ key: JOB_HEADER, value: Buffer.from(job) }];
   return { key: Buffer.from(stream), value: Buffer.from(JSON.stringify(attempt)), headers };

@@ -15,7 +15,8 @@ import { inspectJobs } from '../job-details.ts';
 import { findJob, type JobPosition, jobIdAt } from '../job-ids.ts';
 import { type JobOfPartition, summaryOf, withKeys } from '../job-records.ts';
 import { expectHistory, flushHistory } from './finished-jobs.ts';
-import { findEarlierJob, type QueuePlace, withHistory } from './read.ts';
+import { findEarlierJob, withHistory } from './read.ts';
+import type { QueuePlace } from './steps-topic.ts';
 
 /** How many pages of streams one request searches. The topic also has steps, answers and other queues. */
 const PAGES_MAX = 20;

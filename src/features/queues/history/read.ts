@@ -2,7 +2,6 @@
  * Reads the history of jobs, on any node. The queue's leader is asked first and the steps topic second. A pending row
  * is removed only after its record was committed, so a reader cannot miss both.
  */
-import type { CatalogTopic } from '../../../machines/index.ts';
 import { historyStreamOf, isFinishedState, stepsTopicOf } from '../../../protocol/index.ts';
 import type { InspectedJob } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
@@ -10,12 +9,7 @@ import { jobIdAt } from '../job-ids.ts';
 import { recordsIn } from '../job-timeline.ts';
 import { queueIn } from '../settings.ts';
 import { decodeEntry, describes, type HistoryEntry, stateAfter } from './entries.ts';
-
-export interface QueuePlace {
-  readonly topic: CatalogTopic;
-  readonly queue: string;
-  readonly partition: number;
-}
+import type { QueuePlace } from './steps-topic.ts';
 
 /** How many records of a job's stream are read. It has one for each time that the job ended or a write was repeated. */
 const RECORDS_MAX = 1_000;

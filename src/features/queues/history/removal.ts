@@ -5,7 +5,7 @@
  * interrupted removal thus leaves the job listed, and a repeat finds the rest. Nothing is deleted before the queue has
  * dropped its pending row of the job, from which a new leader would write the history again.
  */
-import { asUnknown, REQUEST_MS } from '../../../broker/leader-requests.ts';
+import { asUnknown } from '../../../broker/leader-requests.ts';
 import { expectJobsChangeable } from '../../../broker/mirrored-topic.ts';
 import type { CatalogPartition, CatalogTopic } from '../../../machines/index.ts';
 import {
@@ -17,7 +17,6 @@ import {
   NUMBER_MAX,
   partitionOfKey,
   type ResultOf,
-  STREAM_NAME_BYTES_MAX,
   stepsStreamOf,
 } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
@@ -27,7 +26,7 @@ import { readAwaitedNames } from '../job-timeline.ts';
 import { expectPagesLevel, firstRows } from '../pages/merge.ts';
 import { jobKeyOf } from './finished-index.ts';
 import { expectHistory, type FinishedJob, FinishedJobs } from './finished-jobs.ts';
-import { deleteStreams } from './steps-topic.ts';
+import { deleteStreams, liveStreams } from './steps-topic.ts';
 
 /** How many jobs are removed in one round. */
 const JOBS_AT_ONCE = 1_000;
@@ -151,18 +150,8 @@ class Removal {
   }
 
   /** A marker for a stream that does not exist would take a row of the stream index. */
-  async #existing(streams: readonly string[]): Promise<readonly string[]> {
-    const { env, ask } = this.#context;
-    const byGroup = new Map<number, string[]>();
-    for (const stream of streams.filter((name) => Buffer.byteLength(name) <= STREAM_NAME_BYTES_MAX)) {
-      const { groupId } = this.#partitionOf(stream);
-      if (byGroup.get(groupId)?.push(stream) === undefined) byGroup.set(groupId, [stream]);
-    }
-    const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;
-    const asked = [...byGroup].map(async ([groupId, liveAmong]) => {
-      return (await ask(groupId, 'live-streams', { groupId, liveAmong }, deadlineMs)).head.live;
-    });
-    return (await Promise.all(asked)).flat();
+  #existing(streams: readonly string[]): Promise<readonly string[]> {
+    return liveStreams(this.#context, this.#finished.steps, streams);
   }
 
   #partitionOf(stream: string): CatalogPartition {

@@ -1,22 +1,35 @@
 /** The steps topic as the store of a queue's history. */
 import type { Caller } from '../../../broker/api.ts';
-import { expectLeading } from '../../../broker/leader-requests.ts';
+import { expectLeading, REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { notIndexed, withoutStreams } from '../../../broker/produce.ts';
-import type { CatalogTopic } from '../../../machines/index.ts';
+import { unreadable } from '../../../broker/stored-records.ts';
+import type { CallOf } from '../../../cluster/index.ts';
+import type { Catalog, CatalogTopic } from '../../../machines/index.ts';
 import type { TopicLog } from '../../../node/index.ts';
 import { crc32c } from '../../../partition/index.ts';
 import { HISTORY_LEVEL } from '../../../protocol/feature-level.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   encodeRecordBatch,
+  historyStreamOf,
   LogError,
   type NewRecord,
   partitionOfKey,
   recordBytes,
+  STREAM_NAME_BYTES_MAX,
   stepsTopicOf,
 } from '../../../protocol/index.ts';
+import type { QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { deleteMarkerOf } from '../delete-marker.ts';
+import { jobIdAt } from '../job-ids.ts';
+import { queueIn } from '../settings.ts';
+
+export interface QueuePlace {
+  readonly topic: CatalogTopic;
+  readonly queue: string;
+  readonly partition: number;
+}
 
 export type StreamRecord = NewRecord & { readonly key: Uint8Array };
 
@@ -26,6 +39,13 @@ const CALLER: Omit<Caller, 'inflightBytes'> = { name: 'history', address: '', pr
 /** @throws LogError UNSUPPORTED while a node is too old. */
 export async function raiseHistoryLevel({ host, topics }: QueueContext): Promise<void> {
   if (host.catalog.level < HISTORY_LEVEL) await topics.change({ kind: 'raise-level', level: HISTORY_LEVEL });
+}
+
+/** How long the queues of a topic keep their history. 0 if they have none, and Infinity if time does not end it. */
+export function historyMsOf(catalog: Catalog, { name, queues = [] }: CatalogTopic): number {
+  const steps = catalog.topic(stepsTopicOf(name));
+  if (steps?.streams !== true || !queues.some(({ history }) => history)) return 0;
+  return Math.min(steps.retention.streamIdleMs ?? Infinity, steps.retention.maxAgeMs ?? Infinity);
 }
 
 /** Creates the steps topic unless it exists. @throws LogError INVALID if it has no streams. */
@@ -90,19 +110,56 @@ export function deleteStreams(
   return appendToStreams(context, name, streams.map(deleteMarkerOf), onDeleted);
 }
 
-/** Selects the streams that exist in a partition that this node leads. An uncommitted deletion does not count. */
+/**
+ * Selects the streams that exist in a steps topic, on any node.
+ * @param sinceMs Leaves out those that were last written before this time. Needs feature level 13.
+ */
+export async function liveStreams(
+  { env, ask }: QueueContext,
+  { partitions }: CatalogTopic,
+  streams: readonly string[],
+  sinceMs?: number,
+): Promise<readonly string[]> {
+  const byGroup = new Map<number, string[]>();
+  for (const stream of streams.filter((name) => Buffer.byteLength(name) <= STREAM_NAME_BYTES_MAX)) {
+    const { groupId } = partitions[partitionOfKey(Buffer.from(stream), partitions.length)]!;
+    if (byGroup.get(groupId)?.push(stream) === undefined) byGroup.set(groupId, [stream]);
+  }
+  const deadlineMs = env.clock.monotonicMs() + REQUEST_MS;
+  const asked = [...byGroup].map(async ([groupId, liveAmong]) => {
+    return (await ask(groupId, 'live-streams', { groupId, liveAmong, sinceMs }, deadlineMs)).head.live;
+  });
+  return (await Promise.all(asked)).flat();
+}
+
+/** Answers liveStreams() for a partition that this node leads. An uncommitted deletion does not count. */
 export async function liveStreamsAmong(
   { host }: Pick<QueueContext, 'host'>,
   { groupId, log }: { readonly groupId: number; readonly log: TopicLog },
-  streams: readonly string[],
+  { liveAmong, sinceMs }: CallOf<'live-streams', QueueCalls>,
 ): Promise<readonly string[]> {
   await expectLeading(log);
   const reads = host.get(groupId)?.reads;
   if (reads?.hasStreams !== true) throw notIndexed();
-  return streams.filter((stream) => {
+  const since = sinceMs === undefined ? ({ kind: 'offset', offset: 0 } as const) : await reads.offsetOfTime(sinceMs);
+  if (since.kind !== 'offset') throw unreadable(reads.earliest, since.kind);
+  return liveAmong.filter((stream) => {
     const row = reads.streamRow(Buffer.from(stream));
-    return row !== undefined && (!row.isDeleted || row.last >= reads.tail);
+    return row !== undefined && row.last >= since.offset && (!row.isDeleted || row.last >= reads.tail);
   });
+}
+
+/** Selects the jobs of a queue's partition whose history is in the steps topic. @param sinceMs See liveStreams(). */
+export async function withStoredHistory(
+  context: QueueContext,
+  { topic, queue, partition }: QueuePlace,
+  offsets: readonly number[],
+  sinceMs?: number,
+): Promise<readonly number[]> {
+  const steps = context.host.catalog.topic(stepsTopicOf(topic.name));
+  if (steps?.streams !== true || queueIn(topic, queue)?.history !== true) return [];
+  const jobs = new Map(offsets.map((offset) => [historyStreamOf(queue, jobIdAt(topic, partition, offset)), offset]));
+  return (await liveStreams(context, steps, [...jobs.keys()], sinceMs)).map((stream) => jobs.get(stream)!);
 }
 
 /** Leaves out the streams that an operator has closed, which would otherwise stop the queue. */

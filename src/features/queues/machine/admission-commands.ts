@@ -54,7 +54,9 @@ export type AdmissionCommand =
    * row if they have none. The name is needed too, because queues that version 0.5.0 has opened may share an id.
    */
   | ({ readonly kind: 'readmit'; readonly queueId: number; readonly queueName: string } & ScannedJobs)
-  /** Brings the stages of rows up to date, and ends free names early to make room. */
+  /** From now on, a free name stays until a `review` evicts it. Needs feature level 13. */
+  | { readonly kind: 'keep-names' }
+  /** Brings the stages of rows up to date, and ends the free names in `evicted`. */
   | { readonly kind: 'review'; readonly offsets: readonly number[]; readonly evicted: readonly number[] }
   /** Empties the tables for an import. No row is reviewed and no job is leased until `end-import`. */
   | { readonly kind: 'reset-admitted'; readonly secret: NameHash; readonly before: number; readonly logStart: number }

@@ -11,11 +11,10 @@
  */
 import type { ByteReader, ByteWriter } from '../../../base/byte-fields.ts';
 import type { Chunked } from '../../../base/chunks.ts';
-import { flag } from '../../../machines/index.ts';
 import type { AdmissionCommand, AdmittedJob, AdmittedPage, ScannedJobs } from './admission-commands.ts';
 import { isRedriven, isTaken, isUnfinished, type QueueSet, reviewed, withoutName } from './job-stages.ts';
 import { type OffsetRange, OffsetSet, rangesOf } from './offset-set.ts';
-import { holdsName, isSameName, NAME_HASH, type NameHash, type OptionRow } from './option-rows.ts';
+import { holdsName, isFreeName, isSameName, NAME_HASH, type NameHash, type OptionRow } from './option-rows.ts';
 import { type DispatchOptions, OptionTable } from './option-table.ts';
 import type { Queue } from './queue.ts';
 import type { DeferredJob } from './types.ts';
@@ -35,6 +34,8 @@ export interface NamedJob {
   readonly isTaken: boolean;
   /** See OptionRow. */
   readonly isNameKey?: true | undefined;
+  /** The name has been free for over a day, and is kept only for lookups. */
+  readonly isLapsed?: true | undefined;
 }
 
 /** The offsets in [from, before) that a queue has yet to admit. */
@@ -47,12 +48,20 @@ export interface Lag {
 const REVIEWED_MAX = 4_000;
 /** Bounds `skipped` to 16 MB on a topic without retention. A later queue runs the jobs that it has forgotten. */
 const SKIPPED_RUNS_MAX = 1_000_000;
+/** The bits of a snapshot's flags. */
+const [IS_IMPORTED, KEEPS_NAMES] = [1, 2];
 const ALL: OffsetRange = { first: 0, last: Number.POSITIVE_INFINITY };
 
 export class Admitted {
   /** The leader's observer. It is not part of the state. */
   observer: AdmissionObserver | undefined;
-  readonly #state: { readonly queues: QueueSet; table: OptionTable; skipped: OffsetSet; logStart: number };
+  readonly #state: {
+    readonly queues: QueueSet;
+    table: OptionTable;
+    skipped: OffsetSet;
+    logStart: number;
+    keepsNames: boolean;
+  };
   #secret: NameHash | undefined;
   #below = 0;
   #isImported = false;
@@ -62,7 +71,7 @@ export class Admitted {
   #stale: OffsetRange | undefined;
 
   constructor(queues: QueueSet) {
-    this.#state = { queues, table: new OptionTable(), skipped: new OffsetSet(), logStart: 0 };
+    this.#state = { queues, table: new OptionTable(), skipped: new OffsetSet(), logStart: 0, keepsNames: false };
   }
 
   /** The key of the name hashes. Undefined until admission is switched on. */
@@ -82,6 +91,11 @@ export class Admitted {
   /** Whether an import has begun and not ended, so that the rows and the queues may disagree. */
   get isImported(): boolean {
     return this.#isImported;
+  }
+
+  /** See StageInputs. */
+  get keepsNames(): boolean {
+    return this.#state.keepsNames;
   }
 
   get table(): Pick<OptionTable, 'size' | 'counts' | 'get' | 'rowsIn' | 'firstEnding'> {
@@ -108,8 +122,10 @@ export class Admitted {
   find(name: NameHash, nowMs: number): NamedJob | undefined {
     const holder = this.#state.table.holderOf(name);
     if (holder === undefined) return undefined;
-    const { offset, isNameKey } = holder;
-    return { offset, isTaken: isTaken(this.#state, holder, nowMs), isNameKey: isNameKey || undefined };
+    const { offset, isNameKey, untilMs } = holder;
+    const isInUse = isTaken(this.#state, holder, nowMs);
+    const isLapsed = this.keepsNames && !isInUse && isFreeName(holder.stage) && untilMs <= nowMs;
+    return { offset, isTaken: isInUse, isNameKey: isNameKey || undefined, isLapsed: isLapsed || undefined };
   }
 
   lagOf(queue: string): Lag | undefined {
@@ -136,6 +152,10 @@ export class Admitted {
         break;
       case 'readmit':
         if (isSameName(this.#secret, command.secret)) this.#readmit(command, nowMs);
+        break;
+      case 'keep-names':
+        this.#state.keepsNames = this.isOn;
+        this.#markStale(ALL);
         break;
       case 'review':
         if (!this.#isImported) this.#sweep(command.offsets, command.evicted, nowMs);
@@ -343,7 +363,7 @@ export class Admitted {
     const { table } = this.#state;
     for (const offset of [...offsets, ...evicted]) this.#review(table.get(offset), nowMs);
     for (const row of evicted.map((offset) => table.get(offset))) {
-      if (row?.stage === 'free') this.#store(row.offset, withoutName(this.#state, row));
+      if (row !== undefined && isFreeName(row.stage)) this.#store(row.offset, withoutName(this.#state, row));
     }
   }
 
@@ -414,12 +434,12 @@ export class Admitted {
   freeze(): ((writer: ByteWriter) => Chunked<void>) | undefined {
     const [secret, below, isImported] = [this.#secret, this.#below, this.#isImported];
     if (secret === undefined) return undefined;
-    const { logStart } = this.#state;
+    const { logStart, keepsNames } = this.#state;
     const [encodeTable, skipped] = [this.#state.table.freeze(), this.#state.skipped.copy()];
     const lags = [...this.#lags];
     return function* encode(writer) {
       NAME_HASH.write(writer, secret);
-      flag.write(writer, isImported);
+      writer.u8((isImported ? IS_IMPORTED : 0) | (keepsNames ? KEEPS_NAMES : 0));
       for (const number of [below, logStart, lags.length]) writer.varint(number);
       for (const [queue, { from, before }] of lags) {
         writer.text(queue);
@@ -433,7 +453,9 @@ export class Admitted {
   /** Fills an empty instance. */
   *decode(reader: ByteReader): Chunked<void> {
     this.#secret = NAME_HASH.read(reader);
-    this.#isImported = flag.read(reader);
+    const flags = reader.u8();
+    this.#isImported = (flags & IS_IMPORTED) !== 0;
+    this.#state.keepsNames = (flags & KEEPS_NAMES) !== 0;
     this.#below = reader.varint();
     this.#state.logStart = reader.varint();
     for (let left = reader.varint(); left > 0; left -= 1)

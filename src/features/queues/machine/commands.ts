@@ -227,6 +227,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   'import-admitted': [94, { rows: OPTION_ROWS, skipped: RANGES }],
   recover: [95, { secret: NAME_HASH, namesMax: varint, jobs: scanned.jobs, disputed: list(varint, varint) }],
   'end-import': [96, { secret: NAME_HASH }],
+  'keep-names': [97, {}],
   configure: [25, { queue: text, hasHistory: flag, catalogIndex: varint }],
   drop: [26, { queue: text, ranges: RANGES }],
   cancel: [110, { queue: text, ranges: RANGES, by: text }],

@@ -1,10 +1,10 @@
 /** The rules by which a row of the OptionTable follows its job through the queues of the partition. See STAGES. */
 import type { OffsetSet } from './offset-set.ts';
-import type { OptionRow, Stage } from './option-rows.ts';
+import { isFreeName, type OptionRow, type Stage } from './option-rows.ts';
 import type { OptionTable } from './option-table.ts';
 import type { Queue } from './queue.ts';
 
-/** How long a free name finds its latest job. */
+/** How long a free name finds its latest job, at least. */
 export const FREE_NAME_MS: number = 24 * 3_600_000;
 
 export interface QueueSet {
@@ -20,6 +20,8 @@ export interface StageInputs {
   /** The duplicates and replaced jobs, which no queue starts. */
   readonly skipped: OffsetSet;
   readonly logStart: number;
+  /** Whether free names stay until the leader evicts them. */
+  readonly keepsNames: boolean;
 }
 
 /** Whether a queue has yet to run the job. Without a queue, an unfinished job stays so while its record exists. */
@@ -51,17 +53,24 @@ export function reviewed(inputs: StageInputs, row: OptionRow, nowMs: number): Op
   }
   if (stage === 'unfinished' || stage === 'dead') return withoutName(inputs, row);
   const freeFromMs = stage === 'taken' ? nowMs + keepNameMs : stage === 'kept' ? untilMs : untilMs - FREE_NAME_MS;
-  if (stage !== 'free' && nowMs < freeFromMs) return inStage(row, 'kept', freeFromMs);
-  return nowMs < freeFromMs + FREE_NAME_MS ? inStage(row, 'free', freeFromMs + FREE_NAME_MS) : withoutName(inputs, row);
+  if (!isFreeName(stage) && nowMs < freeFromMs) return inStage(row, 'kept', freeFromMs);
+  const endMs = freeFromMs + FREE_NAME_MS;
+  if (!inputs.keepsNames) return nowMs < endMs ? inStage(row, 'free', endMs) : withoutName(inputs, row);
+  if (isDead(inputs.queues, row.offset)) return inStage(row, 'free-dead', endMs);
+  // The history of a dead job begins when it is dropped.
+  return inStage(row, 'free', stage === 'free-dead' ? Math.max(endMs, Math.floor(nowMs)) : endMs);
 }
 
 /** The row of a job that holds no name. A dead job keeps its options for a redrive. */
 export function withoutName(inputs: StageInputs, row: OptionRow): OptionRow | undefined {
   if (isUnfinished(inputs, row)) return inStage(row, 'unfinished');
-  for (const queue of inputs.queues.all()) {
-    if (queue.dead.has(row.offset) || queue.open.get(row.offset)?.reason !== undefined) return inStage(row, 'dead');
-  }
-  return undefined;
+  return isDead(inputs.queues, row.offset) ? inStage(row, 'dead') : undefined;
+}
+
+function isDead(queues: QueueSet, offset: number): boolean {
+  for (const { dead, open } of queues.all())
+    if (dead.has(offset) || open.get(offset)?.reason !== undefined) return true;
+  return false;
 }
 
 function inStage(row: OptionRow, stage: Stage, untilMs = 0): OptionRow {

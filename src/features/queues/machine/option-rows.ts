@@ -15,8 +15,9 @@ export type NameHash = readonly [number, number, number, number];
 /**
  * A job that holds no name is `unfinished` or `dead`. The holder of a name is `taken` while it is unfinished, then
  * `kept` for its `keepNameMs`, and then `free`: the name still finds it, but the next job may have the name.
+ * After the command `keep-names`, the free name of a dead job is `free-dead` instead.
  */
-export const STAGES = ['unfinished', 'dead', 'taken', 'kept', 'free'] as const;
+export const STAGES = ['unfinished', 'dead', 'taken', 'kept', 'free', 'free-dead'] as const;
 export type Stage = (typeof STAGES)[number];
 
 export interface OptionRow {
@@ -29,12 +30,16 @@ export interface OptionRow {
   readonly isNameKey: boolean;
   readonly keepNameMs: number;
   readonly stage: Stage;
-  /** The end of the stage `kept` or `free`, in ms since the epoch. Otherwise 0. */
+  /** The end of the stage `kept`, or of a free name's first day, in ms since the epoch. Otherwise 0. */
   readonly untilMs: number;
 }
 
 export function holdsName(stage: Stage): boolean {
   return stage !== 'unfinished' && stage !== 'dead';
+}
+
+export function isFreeName(stage: Stage): boolean {
+  return stage === 'free' || stage === 'free-dead';
 }
 
 export function isSameName(a: NameHash | undefined, b: NameHash): boolean {

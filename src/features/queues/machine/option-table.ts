@@ -21,7 +21,7 @@ export interface DispatchOptions extends RetryPolicy {
   readonly priority: number;
 }
 
-type EndingStage = 'kept' | 'free';
+type EndingStage = Exclude<Stage, 'unfinished' | 'dead' | 'taken'>;
 /** The earliest `untilMs` of the rows of a chunk, in each stage that has one. */
 type Ends = Readonly<Record<EndingStage, number>>;
 type OptionChunk = Chunk<Ends>;
@@ -42,7 +42,7 @@ export class OptionTable {
   #chunks = new RowChunks<Ends>();
   #policies = new RetryPolicies();
   readonly #holders = new NameHolders();
-  readonly #counts: Record<Stage, number> = { unfinished: 0, dead: 0, taken: 0, kept: 0, free: 0 };
+  readonly #counts: Record<Stage, number> = { unfinished: 0, dead: 0, taken: 0, kept: 0, free: 0, 'free-dead': 0 };
 
   get size(): number {
     return this.#chunks.size;
@@ -111,17 +111,20 @@ export class OptionTable {
   /**
    * The offsets of the rows whose stage ends first, and not after `byMs`. It returns at most `max`, and fewer if they
    * are spread over many chunks.
+   * @param before Leaves out the rows from this offset on.
    */
-  firstEnding(stage: EndingStage, byMs: number, max: number): number[] {
+  firstEnding(stage: EndingStage, byMs: number, max: number, before: number = Infinity): number[] {
     if (this.#counts[stage] === 0) return [];
     const endOf = (chunk: OptionChunk): number => (chunk.cache ?? cacheEnds(chunk))[stage];
     const isDue = (endMs: number): boolean => endMs <= byMs && endMs < Infinity;
-    const chunks = this.#chunks.all.filter((chunk) => isDue(endOf(chunk))).sort((a, b) => endOf(a) - endOf(b));
+    const chunks = this.#chunks.all
+      .filter((chunk) => chunk.columns[OFFSET]!.at(0) < before && isDue(endOf(chunk)))
+      .sort((a, b) => endOf(a) - endOf(b));
     const unread = chunks[CHUNKS_AT_ONCE];
     const lastMs = unread === undefined ? byMs : endOf(unread);
     const found: (readonly [untilMs: number, offset: number])[] = [];
     for (const { columns, rows } of chunks.slice(0, CHUNKS_AT_ONCE)) {
-      for (let position = 0; position < rows; position += 1) {
+      for (let position = 0; position < rows && columns[OFFSET]!.at(position) < before; position += 1) {
         const untilMs = columns[UNTIL]!.at(position);
         if (untilMs <= lastMs && stageOf(columns[PACKED]!.at(position)) === stage)
           found.push([untilMs, columns[OFFSET]!.at(position)]);
@@ -182,12 +185,12 @@ function stageOf(packed: number): Stage {
 
 function cacheEnds(chunk: OptionChunk): Ends {
   const { columns } = chunk;
-  const ends = { kept: Infinity, free: Infinity };
+  const ends = { kept: Infinity, free: Infinity, 'free-dead': Infinity };
   const rows = columns[UNTIL]!.isOnly(0) ? 0 : chunk.rows;
   for (let position = 0; position < rows; position += 1) {
     const untilMs = columns[UNTIL]!.at(position);
     const stage = untilMs === 0 ? undefined : stageOf(columns[PACKED]!.at(position));
-    if (stage === 'kept' || stage === 'free') ends[stage] = Math.min(ends[stage], untilMs);
+    if (stage === 'kept' || stage === 'free' || stage === 'free-dead') ends[stage] = Math.min(ends[stage], untilMs);
   }
   chunk.cache = ends;
   return ends;

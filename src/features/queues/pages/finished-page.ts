@@ -1,6 +1,7 @@
 /** Lists the jobs in the history of a queue by the time at which they ended, on any node. */
-import type { JobList, ListedJob, MissingPartition } from '../../../protocol/index.ts';
+import type { DecodedRecord, JobList, ListedJob, MissingPartition } from '../../../protocol/index.ts';
 import { LogError } from '../../../protocol/index.ts';
+import { CarriedReader } from '../carried-jobs.ts';
 import type { QueueContext } from '../context.ts';
 import { decodeEntry, type HistoryState } from '../history/entries.ts';
 import { type FinishedJob, FinishedJobs } from '../history/finished-jobs.ts';
@@ -38,6 +39,11 @@ export async function finishedPage(
     records[job.partition]!.expect(job.offset);
     histories[job.stepsPartition]!.expect(job.stepsOffset);
   }
+  const carried = topic.partitions.map(({ partition }) => new CarriedReader(context, topic, partition));
+  const carriedOf = (job: FinishedJob): Promise<DecodedRecord | undefined> =>
+    carried[job.partition]!.take(job.offset, () =>
+      jobs.slice(jobs.indexOf(job)).flatMap(({ partition, offset }) => (partition === job.partition ? offset : [])),
+    );
   const page = new Page(context, request);
   let passed = 0;
   for (const job of jobs.slice(0, max)) {
@@ -53,7 +59,7 @@ export async function finishedPage(
       ]);
     }
     // Without a history, the job has been removed meanwhile.
-    const record = LogError.is(stored) ? stored : stored?.record;
+    const record = LogError.is(stored) ? stored : (stored?.record ?? (await carriedOf(job).catch(unlessTransient)));
     if (history !== undefined && !page.add(listed(request, job, history), record)) break;
     passed += 1;
   }

@@ -15,7 +15,7 @@ import {
   NUMBER_MAX,
 } from '../../../protocol/index.ts';
 import type { PartitionJob, QueueCalls, UnsettledQuery } from '../calls.ts';
-import { readCarried } from '../carried-jobs.ts';
+import { CarriedReader } from '../carried-jobs.ts';
 import type { QueueContext } from '../context.ts';
 import { recordIn } from '../dead-letters/index.ts';
 import { placedJob } from '../job-records.ts';
@@ -79,8 +79,7 @@ class PartitionJobs implements ListSource<Row> {
   readonly #log: RecordReader;
   /** The readers of dead letters, by Raft group. */
   readonly #letters = new Map<number, RecordReader>();
-  /** What the leader has said about the offsets that it was last asked for. */
-  #carried = new Map<number, DecodedRecord | undefined>();
+  readonly #carried: CarriedReader;
   #timeMs = 0;
 
   constructor(context: QueueContext, request: PageRequest, selection: Selection, bound: number) {
@@ -91,6 +90,7 @@ class PartitionJobs implements ListSource<Row> {
     this.#selection = selection;
     this.#plan = { isDescending: isNewest, readers: topic.partitions.length };
     this.#log = new RecordReader(context, topic.id, selection.placed.partition, this.#plan);
+    this.#carried = new CarriedReader(context, topic, selection.placed.partition);
   }
 
   async count(place: Place): Promise<{ readonly total: number; readonly below: number }> {
@@ -145,20 +145,8 @@ class PartitionJobs implements ListSource<Row> {
     const stored = await this.#log.take(offset);
     // A job that has outlived its segment is older than all others. An erased one stays beside its neighbor.
     this.#timeMs = stored?.appendTimeMs ?? (offset < this.#log.earliest ? 0 : this.#timeMs);
-    return stored?.record ?? (await this.#carriedRecord(jobs, at)) ?? (await this.#recordInLetter(jobs, at));
-  }
-
-  async #carriedRecord(jobs: readonly PartitionJob[], at: number): Promise<DecodedRecord | undefined> {
-    const { offset } = jobs[at]!;
-    if (!this.#carried.has(offset)) {
-      const offsets = jobs.slice(at).map((job) => job.offset);
-      const { partition } = this.#selection.placed;
-      const { records, next } = await readCarried(this.#context, this.#request.topic, partition, { offsets });
-      const answered = next === undefined ? offsets : offsets.slice(0, offsets.indexOf(next));
-      this.#carried = new Map(answered.map((each) => [each, undefined]));
-      for (const record of records) this.#carried.set(record.offset, record);
-    }
-    return this.#carried.get(offset);
+    const upcoming = (): readonly number[] => jobs.slice(at).map((job) => job.offset);
+    return stored?.record ?? (await this.#carried.take(offset, upcoming)) ?? (await this.#recordInLetter(jobs, at));
   }
 
   async #recordInLetter(jobs: readonly PartitionJob[], at: number): Promise<DecodedRecord | undefined> {

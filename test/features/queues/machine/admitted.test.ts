@@ -159,6 +159,33 @@ describe('a name', () => {
     expect([log.find('x'), log.rows]).toEqual([undefined, []]);
   });
 
+  test('stays after `keep-names` until it is evicted, but is free and lapses as before', () => {
+    const log = new Log('a');
+    log.apply({ kind: 'keep-names' });
+    log.admit({ name: 'x', keepNameMs: 500 }, { name: 'y' });
+    log.complete('a', 0);
+    log.kill('a', 1);
+    log.restart();
+    log.sweep(499);
+    expect([log.find('x')?.isTaken, log.find('y')?.isTaken]).toEqual([true, false]);
+    log.sweep(1);
+    expect([log.find('x'), log.machine.admitted.taken]).toEqual([{ offset: 0, isTaken: false }, 0]);
+    log.sweep(FREE_NAME_MS);
+    log.restart();
+    expect(log.rows.map(({ stage }) => stage)).toEqual(['free', 'free-dead']);
+    expect([log.find('x')?.isLapsed, log.find('y')?.isLapsed]).toEqual([true, true]);
+    log.apply({ kind: 'review', offsets: [], evicted: [0, 1] });
+    expect(log.rows).toMatchObject([{ offset: 1, stage: 'dead' }]);
+  });
+
+  test('of a dead job is exported in a stage that every target knows', () => {
+    const log = new Log('a');
+    log.apply({ kind: 'keep-names' });
+    log.kill('a', log.admit({ name: 'x' }));
+    const pages = exportPages(log.machine.admitted, 0).pages.map(({ bytes }) => bytes);
+    expect([...importPagesCommands(pages, 1)]).toMatchObject([{ rows: [{ offset: 0, stage: 'free' }] }]);
+  });
+
   test('is unique per key, wherever the key ends and the name begins', () => {
     const keys = [undefined, Buffer.from(''), Buffer.from('a'), Buffer.from('ab')];
     const hashes = keys.map((key) => nameHashOf(secret, key, 'abc'.slice(key?.length ?? 0)).join());

@@ -184,6 +184,22 @@ const ADMISSION_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue: 'other', next: 5 },
 ];
 
+/** The commands of feature level 13. */
+const KEPT_NAME_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'admit', secret, before: 0, namesMax: 0, jobs: [] },
+  { kind: 'keep-names' },
+  {
+    kind: 'admit',
+    secret,
+    before: 1,
+    namesMax: 99,
+    jobs: [{ ...job, dueMs: 0, priority: 0, keepNameMs: 0, claim: 'unique' }],
+  },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 0, keyHash: 0, after: -1 }] },
+  { kind: 'settle', queue, grant: 5, settlement: { kind: 'reject', reason: 'no' }, ranges: [{ first: 0, last: 0 }] },
+];
+
 const ENQUEUE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue, next: 5 },
   { kind: 'fence-names', epoch: 2 },
@@ -245,6 +261,7 @@ test.each([
   ['v5-pace', PACE_COMMANDS],
   ['v5-raise', RAISE_COMMANDS],
   ['v5-admission', ADMISSION_COMMANDS],
+  ['v5-kept-names', KEPT_NAME_COMMANDS],
   ['v5-carried', CARRY_COMMANDS],
   ['v5-enqueues', ENQUEUE_COMMANDS],
   ['v5-unlease', UNLEASE_COMMANDS],

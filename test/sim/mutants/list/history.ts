@@ -91,4 +91,27 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     ],
     regions: ['job-history'],
   },
+  {
+    id: 'kept-name-expires',
+    mistake: 'A free name is forgotten after a day, although its job is kept.',
+    edits: [
+      { file: 'src/features/queues/machine/job-stages.ts', from: 'if (!inputs.keepsNames)', to: 'if (nowMs > 0)' },
+    ],
+  },
+  {
+    id: 'kept-record-expires',
+    mistake: 'The parcel of a finished job is freed while the job has a history.',
+    edits: [
+      {
+        file: 'src/features/queues/leader/carrying/ended-jobs.ts',
+        from: 'partition }, others, sinceMs)',
+        to: 'partition }, [], sinceMs)',
+      },
+    ],
+  },
+  {
+    id: 'kept-attempts-expire',
+    mistake: 'The attempts of a dead job are removed by age.',
+    edits: [{ file: 'src/features/queues/kept-attempts.ts', from: "set(stream, 'needed')", to: 'get(stream)' }],
+  },
 ];

@@ -137,8 +137,8 @@ export const OPTION_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${LEADER}/carrying/carrier.ts`,
-        from: 'await this.#repack(topic, end, (parcel) => this.#neededIn(parcel));',
-        to: '',
+        from: 'const parcels = this.#parcelsBelow(end);',
+        to: 'const parcels = isReadOnly(topic) ? this.#parcelsBelow(end) : [];',
       },
     ],
   },

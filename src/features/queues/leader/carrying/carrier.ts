@@ -3,12 +3,14 @@
  * their records into a parcel at the end of the same log. A parcel has no offsets, so subscribers see nothing. When
  * retention reaches a parcel, its unfinished jobs are packed again, so a job of ten years pins nothing either.
  * The jobs that an ordered queue holds behind a postponed one are first *parked*, and then count as postponed here.
+ * Some jobs are carried after their end too, when retention reaches them. See ended-jobs.ts.
  *
  * Why a crash loses no job:
  *   - The copies and the command `carry` are one entry. It also frees the parcels that it replaces.
  *   - A trim spares the jobs that are carried when it is applied, and retention proposes one only after that.
  *   - Each replica keeps its segments from the first parcel on (Queues.keepIndex), wherever it has sealed them.
  *   - A job that finishes during the copying leaves only an unused record.
+ *   - A trim by age follows the copies of ended jobs in the log, and the next leader looks for them again.
  *
  * Why no deleted record comes back: the log start passes no parcel (Queues.keepFrom). So the stream index has every
  * marker that follows one, and the next parcel leaves out what they delete.
@@ -27,7 +29,15 @@ import type { QueueContext } from '../../context.ts';
 import { encodeQueueCommand, type Parcel, type Queues } from '../../machine/index.ts';
 import { keyedRecordsOf } from '../keys/record-keys.ts';
 import { limitsOf } from '../limits.ts';
-import { bytesOf, PARCEL_JOBS, ParcelWriter, type ParcelWriterParts, type Piece } from './parcel-writer.ts';
+import { keepMsOf, keptAmong } from './ended-jobs.ts';
+import {
+  bytesOf,
+  type JobSelector,
+  PARCEL_JOBS,
+  ParcelWriter,
+  type ParcelWriterParts,
+  type Piece,
+} from './parcel-writer.ts';
 
 export interface CarrierParts extends Pick<ParcelWriterParts, 'admit' | 'dropErased'> {
   readonly groupId: number;
@@ -52,6 +62,10 @@ const RECONSIDER_MS = 60_000;
 const SIZE_SHARE = 1 / 2;
 /** A size limit asks once a second. After this many failures in a row, it removes the jobs that it cannot carry. */
 const SIZE_FAILURES_MAX = 30;
+/** A job that has ended within this fraction of `maxAgeMs` after its segment is not worth a copy. */
+const SLACK_SHARE = 1 / 100;
+/** Retention trims after this many offsets were checked for ended jobs, or at the end of their segment. */
+const RELEASED_MAX = 1_000_000;
 /** The records of an imported parcel. Each offset of a malformed batch counts, and such a batch is exported whole. */
 const IMPORTED_RECORDS_MAX = PARCEL_JOBS + BATCH_RECORDS_MAX;
 /** The limits of one answer of read(). It has at least one record. */
@@ -69,6 +83,8 @@ export class Carrier {
   readonly #rounds: Background;
   #dueMs = 0;
   #declined: { readonly gain: number; readonly untilMs: number } | undefined;
+  /** The monotonic time until which the first parcel is assumed to have an ended job that needs it. */
+  #keptUntilMs = 0;
   #sizeFailures = 0;
   #isEnded = false;
 
@@ -122,6 +138,47 @@ export class Carrier {
     });
   }
 
+  /** Carries the ended jobs that retention by age is about to remove. See MaintenanceParts.release(). */
+  async release(before: number): Promise<number> {
+    const { machine, log } = this.#parts;
+    const topic = this.#topic;
+    const keepMs = topic === undefined ? 0 : keepMsOf(this.#context, topic) * (1 - SLACK_SHARE);
+    if (topic === undefined || keepMs === 0) return before;
+    const { earliest } = log.reads;
+    const last = this.#segments.find(({ nextOffset }) => nextOffset >= earliest + RELEASED_MAX);
+    const end = Math.min(before, last?.nextOffset ?? before);
+    await this.#unlessImpossible(topic, async () => {
+      for (let from = earliest; from < end; from += PARCEL_JOBS) {
+        const offsets = Array.from({ length: Math.min(PARCEL_JOBS, end - from) }, (_, at) => from + at);
+        const kept = await this.#keptAmong(topic, offsets, keepMs);
+        const uncarried = (): readonly number[] => kept.filter((offset) => !machine.carried.has(offset));
+        await this.#changes.run(() => this.#writer.write(this.#writer.recordsAt(uncarried())));
+        await this.#context.nextTick();
+      }
+    });
+    return end;
+  }
+
+  /** Neither damage nor a full disk may stop retention for ended jobs. @returns whether the work is done. */
+  async #unlessImpossible(topic: CatalogTopic, work: () => Promise<void>): Promise<boolean> {
+    try {
+      await work();
+      return true;
+    } catch (error) {
+      if (!LogError.is(error) || (error.code !== 'STORAGE_FULL' && error.code !== 'STORAGE_CORRUPT')) throw error;
+      this.#context.env.logger.warn({ err: error, topic: topic.name }, 'the records of ended jobs cannot be carried');
+      return false;
+    }
+  }
+
+  #keptAmong(
+    topic: CatalogTopic,
+    offsets: readonly number[],
+    keepMs: number = keepMsOf(this.#context, topic),
+  ): Promise<readonly number[]> {
+    return keptAmong(this.#context, { ...this.#parts, topic }, offsets, keepMs);
+  }
+
   /** An explicit trim removes the jobs below its offset, carried or not. */
   async afterTrim(before: number): Promise<void> {
     const topic = this.#topic;
@@ -140,14 +197,19 @@ export class Carrier {
     await expectLeading(log);
     const ofKey = (keyHash: number, before: number): readonly number[] =>
       machine.carried.offsetsOfKey(keyHash).filter((offset) => offset < before);
+    const topic = this.#topic;
+    const offsets = 'offsets' in query ? query.offsets : ofKey(query.keyHash, query.before).toReversed();
+    const carried = offsets.filter((offset) => machine.carried.has(offset));
     const batches: Uint8Array[] = [];
     let bytes = 0;
-    for (const offset of 'offsets' in query ? query.offsets : ofKey(query.keyHash, query.before).toReversed()) {
-      if (batches.length === READ_RECORDS_MAX || bytes >= READ_BYTES_MAX) return { batches, next: offset };
-      const batch = machine.isUnsettled(offset) ? await this.#records.batchAt(offset) : undefined;
-      const visible = batch === undefined ? [] : await this.#writer.withoutRemoved([batch], log.reads.tail);
-      batches.push(...visible);
-      bytes += bytesOf(visible);
+    for (let at = 0; at < carried.length && topic !== undefined; at += READ_RECORDS_MAX) {
+      for (const offset of await this.#keptAmong(topic, carried.slice(at, at + READ_RECORDS_MAX))) {
+        if (batches.length === READ_RECORDS_MAX || bytes >= READ_BYTES_MAX) return { batches, next: offset };
+        const batch = await this.#records.batchAt(offset);
+        const visible = batch === undefined ? [] : await this.#writer.withoutRemoved([batch], log.reads.tail);
+        batches.push(...visible);
+        bytes += bytesOf(visible);
+      }
     }
     return { batches };
   }
@@ -226,18 +288,44 @@ export class Carrier {
     // A backup reads the parcels after the jobs, and needs those of the jobs that finish in between.
     if (topic === undefined || isRetentionHeld(topic, this.#context.removalClock.nowMs())) return;
     // The jobs of a copy are unknown until they are imported, so its parcels are only moved.
-    if (isReadOnly(topic)) return await this.#repack(topic, log.reads.earliest, ({ offsets }) => [...offsets]);
-    for (const parcel of machine.carried.parcels) {
-      if (parcel.offsets.some((offset) => this.#isNeeded(parcel, offset))) break;
-      await this.#uncarry(parcel);
-    }
+    if (isReadOnly(topic))
+      return await this.#repack(topic, log.reads.earliest, () => ({ offsets }) => [...offsets]);
+    await this.#freeFirst(topic);
     if (this.#isHeldBack(topic)) {
       await applyDelays();
       const expired = this.#segmentsBelow(this.#expiredBelow(topic, Number.POSITIVE_INFINITY));
       await park(expired.findLast((segment) => this.#isOld(topic, segment))?.nextOffset ?? 0);
     }
     const end = await this.#carryBelow(topic, this.#expiredBelow(topic, machine.firstActive));
-    await this.#repack(topic, end, (parcel) => this.#neededIn(parcel));
+    const withEnded = (): Promise<void> => this.#repack(topic, end, (parcels) => this.#keptIn(topic, parcels));
+    if (keepMsOf(this.#context, topic) > 0 && (await this.#unlessImpossible(topic, withEnded))) return;
+    await this.#repack(topic, end, () => (parcel) => this.#neededIn(parcel));
+  }
+
+  /** Frees the oldest parcels, as far as no job needs them. */
+  async #freeFirst(topic: CatalogTopic): Promise<void> {
+    const { clock } = this.#context.env;
+    if (clock.monotonicMs() < this.#keptUntilMs) return;
+    for (const parcel of this.#parts.machine.carried.parcels) {
+      if (parcel.offsets.some((offset) => this.#isNeeded(parcel, offset))) return;
+      if ((await this.#keptIn(topic, [parcel]))(parcel).length > 0) {
+        this.#keptUntilMs = clock.monotonicMs() + Math.min(RECONSIDER_MS, keepMsOf(this.#context, topic) * SLACK_SHARE);
+        return;
+      }
+      await this.#uncarry(parcel);
+    }
+  }
+
+  /** Like #neededIn() for these parcels, and with the ended jobs that keep their records. */
+  async #keptIn(topic: CatalogTopic, parcels: readonly Parcel[]): Promise<JobSelector> {
+    const { carried } = this.#parts.machine;
+    const kept = new Map<number, readonly number[]>();
+    for (const { id, offsets } of parcels) {
+      await this.#context.nextTick();
+      const own = [...offsets].filter((offset) => carried.parcelOf(offset)?.id === id);
+      kept.set(id, await this.#keptAmong(topic, own));
+    }
+    return ({ id }) => kept.get(id)!;
   }
 
   #isNeeded(parcel: Parcel, offset: number): boolean {
@@ -290,15 +378,21 @@ export class Carrier {
   }
 
   /** Moves the parcels below `end`, if that pays or they have kept expired records for long. */
-  async #repack(topic: CatalogTopic, end: number, needed: (parcel: Parcel) => readonly number[]): Promise<void> {
+  async #repack(
+    topic: CatalogTopic,
+    end: number,
+    select: (parcels: readonly Parcel[]) => JobSelector | Promise<JobSelector>,
+  ): Promise<void> {
     const { env, removalClock } = this.#context;
     const parcels = this.#parcelsBelow(end);
     if (parcels.length === 0) return;
     const { position, timeMs } = parcels[0]!;
     const keepsRecords = Math.max(position, this.#parts.log.reads.earliest) < end;
-    if (!keepsRecords || timeMs + limitsOf(this.#context, topic.name).repackAfterMs > removalClock.nowMs()) {
-      const gain = this.#segmentsBelow(end).reduce((sum, { bytes }) => sum + bytes, 0);
-      if (this.#declined?.gain === gain && env.clock.monotonicMs() < this.#declined.untilMs) return;
+    const mustPay = !keepsRecords || timeMs + limitsOf(this.#context, topic.name).repackAfterMs > removalClock.nowMs();
+    const gain = this.#segmentsBelow(end).reduce((sum, { bytes }) => sum + bytes, 0);
+    if (mustPay && this.#declined?.gain === gain && env.clock.monotonicMs() < this.#declined.untilMs) return;
+    const needed = await select(parcels);
+    if (mustPay) {
       const cost = await this.#bytesOf(parcels, needed);
       this.#declined = { gain, untilMs: env.clock.monotonicMs() + RECONSIDER_MS };
       if (gain < GAIN_MIN * cost) return;
@@ -308,7 +402,7 @@ export class Carrier {
   }
 
   /** Estimates what the needed jobs of some parcels would take in new ones. */
-  async #bytesOf(parcels: readonly Parcel[], needed: (parcel: Parcel) => readonly number[]): Promise<number> {
+  async #bytesOf(parcels: readonly Parcel[], needed: JobSelector): Promise<number> {
     let bytes = 0;
     for (const parcel of parcels) {
       await this.#context.nextTick();

@@ -25,6 +25,9 @@ export interface Piece {
   readonly replaces?: number | undefined;
 }
 
+/** Chooses the jobs of a parcel that go into the next one. */
+export type JobSelector = (parcel: Parcel) => readonly number[];
+
 export interface ParcelWriterParts {
   readonly records: CarriedRecords;
   /** @throws LogError NOT_LEADER once the term has ended. */
@@ -45,10 +48,18 @@ export class ParcelWriter {
   }
 
   /**
-   * Reads the records at ascending offsets from the log. A piece has records of only one batch.
+   * Like recordsAt(), for jobs that wait. Their names enter the state first.
    * @param isUrgent Whether a size limit is waiting. See JobAdmission.keepNames().
    */
   async *fromLog(offsets: readonly number[], isUrgent = false): AsyncGenerator<Piece> {
+    for await (const piece of this.recordsAt(offsets)) {
+      if (piece.appendTimeMs !== undefined) await this.#parts.admit(piece.batches, piece.offsets.at(-1)! + 1, isUrgent);
+      yield piece;
+    }
+  }
+
+  /** Reads the records at ascending offsets from the log. A piece has records of only one batch. */
+  async *recordsAt(offsets: readonly number[]): AsyncGenerator<Piece> {
     let at = 0;
     const takeBelow = (end: number): readonly number[] => {
       const first = at;
@@ -70,17 +81,15 @@ export class ParcelWriter {
         const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
         const inside = takeBelow(baseOffset + lastOffsetDelta + 1);
         if (inside.length === 0) continue;
-        for (const piece of piecesOf(new Batches([batch]), inside)) {
-          await this.#parts.admit(piece.batches, piece.offsets.at(-1)! + 1, isUrgent);
+        for (const piece of piecesOf(new Batches([batch]), inside))
           yield { ...piece, appendTimeMs: outcome.appendTimes[number] };
-        }
       }
       yield { offsets: takeBelow(outcome.nextOffset), batches: [] };
     }
   }
 
   /** Reads the records of the jobs that `needed` chooses from each parcel. */
-  async *fromParcels(parcels: readonly Parcel[], needed: (parcel: Parcel) => readonly number[]): AsyncGenerator<Piece> {
+  async *fromParcels(parcels: readonly Parcel[], needed: JobSelector): AsyncGenerator<Piece> {
     for (const parcel of parcels) {
       await this.#context.nextTick();
       const offsets = needed(parcel);

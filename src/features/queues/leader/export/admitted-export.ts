@@ -51,7 +51,10 @@ export function exportPages({ table, skipped }: Admitted, from: number): Admitte
     const first = offset - (offset % SPAN);
     if (pages.length === PAGES_MAX || items >= ITEMS_MAX) return { pages, next: first };
     next = first + SPAN;
-    const rows = table.rowsIn(first, next - 1, SPAN);
+    // A target below feature level 13 lacks the stage `free-dead`, and any other derives it again.
+    const rows = table
+      .rowsIn(first, next - 1, SPAN)
+      .map((row) => (row.stage === 'free-dead' ? { ...row, stage: 'free' as const } : row));
     const runs = [];
     for (
       let run = skipped.runs(first, 1)[0];
@@ -104,7 +107,8 @@ function decoded<Kind extends Exported['kind']>(bytes: Uint8Array, kind: Kind): 
 }
 
 /** The state adds durations to times, and no replica could encode a sum beyond the safe integers. */
-function isWithinLimits({ offset, policy, keepNameMs, untilMs }: AdmittedPage['rows'][number]): boolean {
+function isWithinLimits({ offset, policy, keepNameMs, stage, untilMs }: AdmittedPage['rows'][number]): boolean {
+  if (stage === 'free-dead') return false;
   try {
     if (policy !== undefined) checkedJobOptions(policy, 0);
   } catch (error) {

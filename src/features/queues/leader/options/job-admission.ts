@@ -115,6 +115,8 @@ export class JobAdmission {
     this.#sweep = new AdmissionSweep(context, parts.machine, {
       propose: (command) => this.#propose(command),
       namesMax: () => this.namesMax,
+      topic: () => this.#topic,
+      logStart: () => parts.log.reads.earliest,
       isEnded: () => this.#isEnded,
     });
     this.#rounds = new RoundAdmission({
@@ -186,8 +188,14 @@ export class JobAdmission {
     return this.#importProblem === undefined ? what : `${what} (${this.#importProblem})`;
   }
 
-  /** The latest admitted job of a name. A name that is the key of its record is looked up without a key. */
+  /** Like findLatest(), for decisions about a name, which a job that ended long ago must not affect. */
   findName(key: Uint8Array | undefined, name: string): NamedJob | undefined {
+    const job = this.findLatest(key, name);
+    return job?.isLapsed === true ? undefined : job;
+  }
+
+  /** The latest admitted job of a name. A name that is the key of its record is looked up without a key. */
+  findLatest(key: Uint8Array | undefined, name: string): NamedJob | undefined {
     const { secret } = this.#state;
     if (secret === undefined || !this.isOn) return undefined;
     return this.#state.find(nameHashOf(secret, key, name), this.#context.env.clock.nowMs());

@@ -19,7 +19,7 @@ export async function findName(
   await expectLeading(log);
   await admission.reach(log.reads.tail);
   // The stream forgets a carried job. In the table, a redriven job takes the name back from a later one that has ended.
-  const holder = admission.findName(job.key, name);
+  const holder = admission.findLatest(job.key, name);
   const mayBeInStream = isInTableOnly !== true && (holder === undefined || holder.isNameKey === true);
   const inStream = mayBeInStream ? await findInStream(context, leader, name) : undefined;
   const offset = holder === undefined ? inStream : Math.max(holder.offset, inStream ?? 0);

@@ -1,0 +1,47 @@
+/**
+ * Decides which jobs need their records after they have ended. From feature level 13, on a topic that has history and
+ * no other limit than `maxAgeMs`, that age counts from the end of a job: its record is carried while it is dead, and
+ * then while its history is younger than the limit. The steps topic knows that, so the partition stores nothing more.
+ */
+import type { CatalogTopic } from '../../../../machines/index.ts';
+import { KEPT_JOBS_LEVEL } from '../../../../protocol/feature-level.ts';
+import type { QueueContext } from '../../context.ts';
+import { historyMsOf, withStoredHistory } from '../../history/steps-topic.ts';
+import type { Queues } from '../../machine/index.ts';
+
+/** How long the record of a finished job is kept. 0 if it is needed only until the job is settled. */
+export function keepMsOf({ host: { catalog } }: QueueContext, topic: CatalogTopic): number {
+  const { maxAgeMs = 0, maxBytes, maxRecords, settled } = topic.retention;
+  const hasOtherLimit = (maxBytes ?? maxRecords) !== undefined || settled === true;
+  return catalog.level < KEPT_JOBS_LEVEL || hasOtherLimit || historyMsOf(catalog, topic) === 0 ? 0 : maxAgeMs;
+}
+
+/**
+ * Selects the jobs that are unsettled or dead, or have finished within `keepMs`. The state is read first and the steps
+ * topic second, so a job that moves on meanwhile is not missed.
+ * @throws LogError if the steps topic cannot be asked.
+ */
+export async function keptAmong(
+  context: QueueContext,
+  { topic, groupId, machine }: { readonly topic: CatalogTopic; readonly groupId: number; readonly machine: Queues },
+  offsets: readonly number[],
+  keepMs: number,
+): Promise<readonly number[]> {
+  const kept = new Set(offsets.filter((offset) => machine.isUnsettled(offset)));
+  const queues = keepMs === 0 ? [] : machine.working;
+  const [lowest, highest] = [Math.min(...offsets), Math.max(...offsets)];
+  for (const { dead, outcomes } of queues.filter((queue) => queue.outcomes.hasHistory)) {
+    const pending = outcomes.pending.filter(({ first, last }) => first <= highest && last >= lowest);
+    for (const offset of offsets) {
+      if (dead.has(offset) || pending.some(({ first, last }) => first <= offset && offset <= last)) kept.add(offset);
+    }
+  }
+  const { partition } = topic.partitions.find((placed) => placed.groupId === groupId)!;
+  const sinceMs = Math.max(0, Math.floor(context.removalClock.nowMs() - keepMs));
+  for (const { name: queue } of queues) {
+    const others = offsets.filter((offset) => !kept.has(offset));
+    for (const offset of await withStoredHistory(context, { topic, queue, partition }, others, sinceMs))
+      kept.add(offset);
+  }
+  return offsets.filter((offset) => kept.has(offset));
+}
