@@ -201,6 +201,34 @@ def test_an_old_node_refuses_the_defaults_but_serves_an_existing_queue(last_node
         assert results == [2]
 
 
+@pytest.mark.parametrize("retries", ["job", "step"])
+def test_a_handler_can_tell_its_last_attempt(either, name, retries):
+    queue = either.queue(name, max_deliveries=2, backoff_ms=[1], hold_ms=600_000, retries=retries)
+    queue.enqueue_batch([NewJob("queue's limit"), NewJob("own limit", max_deliveries=3)])
+    seen = {"queue's limit": [], "own limit": []}
+
+    def fail(job):
+        seen[job.value].append(job.is_last_attempt)
+        raise logdrive.Retry
+
+    with working(queue, fail):
+        eventually(lambda: queue.counts()["dead"] == 2)
+    assert seen == {"queue's limit": [False, True], "own limit": [False, False, True]}
+
+
+def test_a_node_that_refuses_to_mark_last_attempts_still_names_its_jobs(client, name, monkeypatch):
+    queue, send = client.queue(name), client._transport.send
+
+    async def send_to_old_node(request):
+        if "lastAttempt" in request.path:
+            raise logdrive.LogError("INVALID", 'unknown parameter "lastAttempt"; known are names, stalled')
+        return await send(request)
+
+    monkeypatch.setattr(client._transport, "send", send_to_old_node)
+    with working(queue, lambda job: [job.name, job.is_last_attempt]):
+        assert queue.result(queue.enqueue(1, name="sync").id) == ["sync", None]
+
+
 def test_a_name_is_free_after_its_job_also_with_streams(client, either, name):
     client.ensure_topic(name, streams=True)
     queue = either.queue(name)

@@ -105,12 +105,24 @@ class Job(Record):
         event_id: As `id`, and no other job of any cluster has it. None if the node is older than 0.4.0.
         name: The name that the job was enqueued with, or None.
         deliveries: The number of this delivery, from 1.
+        is_last_attempt: Whether the job becomes dead if this attempt fails. None if a node is older than 0.7.0.
         grant: A fencing token that grows with each delivery.
         lost: Set when the job timed out, was canceled, or may have gone to another worker. A handler that notices it
             should return, and its result is ignored. It is never set in another process.
     """
 
-    __slots__ = ("_progress", "_reporting", "_result", "deliveries", "event_id", "grant", "id", "lost", "name")
+    __slots__ = (
+        "_progress",
+        "_reporting",
+        "_result",
+        "deliveries",
+        "event_id",
+        "grant",
+        "id",
+        "is_last_attempt",
+        "lost",
+        "name",
+    )
     partition: int
 
     def __init__(self, topic: str, fields: Json, reporting: Reporting | None = None) -> None:
@@ -119,6 +131,7 @@ class Job(Record):
         self.event_id: str | None = fields.get("eventId")
         self.name: str | None = fields.get("name")
         self.deliveries: int = fields["deliveries"]
+        self.is_last_attempt: bool | None = fields.get("isLastAttempt")
         self.grant: int = fields["grant"]
         self.lost = Lost()
         # In another process, the queue's setting is unknown. The worker discards a result that is not needed.

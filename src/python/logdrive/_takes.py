@@ -26,8 +26,9 @@ _LOWERED_TIME = 10.0
 _PATIENCE_FRACTION = 0.3
 #: Nodes of 0.4.0 wait for leaderless partitions regardless of the lease.
 _OLD_NODE_PATIENCE = 2.5
-#: A node that cannot name jobs is asked again after this many seconds, because it may have been upgraded.
-_NAMELESS_TIME = 5.0
+#: A node that refuses a parameter is asked again after this many seconds, because it may have been upgraded.
+_REFUSAL_TIME = 5.0
+_LAST_ATTEMPT = "&lastAttempt=true"
 
 
 class Lease(NamedTuple):
@@ -54,6 +55,8 @@ class Takes:
         #: Nodes before 0.6.0 refuse `names`, `stalled`, `stuck`, `strict` and `resultWithheld`. They are then left
         #: out until this time.
         self._nameless_until = 0.0
+        #: The same for `lastAttempt`, which nodes before 0.7.0 refuse.
+        self._unmarked_until = 0.0
         name = f"{socket.gethostname()}:{os.getpid()}/{secrets.token_hex(8)}"
         self._identity = {"worker": name} | ({} if partition is None else {"partition": partition})
         #: Sent back to the node, because a recreated topic reuses the offsets and grants of this worker's jobs.
@@ -96,7 +99,7 @@ class Takes:
             if self._is_node_current:
                 self._sequence += 1
                 body |= {"partial": not is_last, "resend": True, "sequence": self._sequence}
-            path = self._path if time.monotonic() < self._nameless_until else f"{self._path}?names=true&stalled=true"
+            path = self._path + self._query()
             if self.stuck and path != self._path:
                 body["stuck"] = [lease._asdict() for lease in self.stuck]
             request = Request("POST", path, body, idempotent=True, wait_ms=wait_ms, is_canceled=is_canceled)
@@ -108,7 +111,10 @@ class Takes:
                 # After a lost response, a refusal is the error's cause.
                 refusal = error.__cause__ if isinstance(error.__cause__, LogError) else error
                 if path != self._path and is_unknown_field(refusal, "names"):
-                    self._nameless_until = time.monotonic() + _NAMELESS_TIME
+                    self._nameless_until = time.monotonic() + _REFUSAL_TIME
+                    continue
+                if path.endswith(_LAST_ATTEMPT) and is_unknown_field(refusal, "lastAttempt"):
+                    self._unmarked_until = time.monotonic() + _REFUSAL_TIME
                     continue
                 if not refusal.retriable and self._adapt(refusal.code, settle, progress):
                     continue
@@ -135,6 +141,12 @@ class Takes:
             if lease.partition not in self.unavailable:
                 del self.settlements[lease]
         return response
+
+    def _query(self) -> str:
+        now = time.monotonic()
+        if now < self._nameless_until:
+            return ""
+        return "?names=true&stalled=true" + ("" if now < self._unmarked_until else _LAST_ATTEMPT)
 
     def _adapt(self, code: str, settle: Mapping[Lease, Json], progress: Mapping[Lease, Json]) -> bool:
         """Make the next request avoid a refusal, and tell whether that is possible."""

@@ -108,6 +108,7 @@ interface TakeFields {
 interface TakenJob extends JobRef {
   readonly deliveries: number;
   readonly stalled?: true;
+  readonly isLastAttempt?: boolean;
 }
 
 type ShownJob = TakenJob & ShownRecord & { readonly id: string; readonly eventId: string; readonly name?: string };
@@ -120,7 +121,8 @@ export async function takeJobs(
     queue,
     showsNames = false,
     showsStalled = false,
-  }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNames' | 'showsStalled'>>,
+    showsLast = false,
+  }: Pick<QueueNames, 'topic' | 'queue'> & Partial<Pick<QueueNames, 'showsNames' | 'showsStalled' | 'showsLast'>>,
   body: unknown,
   signal: AbortSignal,
 ): Promise<string> {
@@ -137,7 +139,7 @@ export async function takeJobs(
   }
   // Each request starts at a random partition, so that all are served while there is work everywhere.
   const first = Math.floor(env.random.next() * all.length);
-  const names = { clusterId, topic, topicId, queue, showsNames, showsStalled };
+  const names = { clusterId, topic, topicId, queue, showsNames, showsStalled, showsLast };
   const holdMs = queues?.find(({ name }) => name === queue)?.holdMs ?? Number.POSITIVE_INFINITY;
   const taking = new Taking(dependencies, names, fields, [...all.slice(first), ...all.slice(0, first)], holdMs);
   await taking.settle();
@@ -157,6 +159,8 @@ interface QueueNames {
   readonly showsNames: boolean;
   /** Whether the answer marks the jobs that have come back after a lost lease. */
   readonly showsStalled: boolean;
+  /** Whether the answer tells of each job if this is its last attempt. */
+  readonly showsLast: boolean;
   readonly clusterId: string;
   readonly topicId: number;
   readonly queue: string;
@@ -391,9 +395,9 @@ class Taking {
     const withholdsResults = this.#unsettled.some((job) => isHere(job) && job.isResultWithheld === true);
     this.#unsettled = this.#unsettled.filter((job) => !isHere(job));
     const stuck = this.#stuck.filter(isHere).map(rangeOf);
-    const { topicId, queue, showsStalled } = this.#names;
+    const { topicId, queue, showsStalled, showsLast } = this.#names;
     const startMs = this.#env.clock.monotonicMs();
-    const { taken, notHeld, holdMs, batches, timelines, hasHistory, stalled } = await this.#broker.take({
+    const { taken, notHeld, holdMs, batches, timelines, hasHistory, stalled, ...marks } = await this.#broker.take({
       topic: { id: topicId },
       partition,
       queue,
@@ -416,11 +420,20 @@ class Taking {
     this.#holdMs = Math.min(holdMs, this.#holdMs ?? holdMs);
     for (const job of jobsIn(partition, notHeld)) this.#notHeld.set(deliveryOf(job), job);
     const marked = new Set(showsStalled && stalled ? jobsIn(partition, stalled).map(deliveryOf) : []);
+    // An HTTP worker stores no steps, so none restarts its count of attempts.
+    const { marksLast, lastAttempts = [], lastAttemptsOfStep = [] } = marks;
+    const lastRanges = [...lastAttempts, ...lastAttemptsOfStep];
+    const last = showsLast && marksLast && new Set(jobsIn(partition, lastRanges).map(deliveryOf));
     for (const { deliveries, ...range } of taken) {
       for (const job of jobsIn(partition, [range])) {
         if (this.#returned.has(deliveryOf(job))) continue;
         this.#held.set(keyOf(job), job);
-        this.#taken.set(keyOf(job), { ...job, deliveries, ...(marked.has(deliveryOf(job)) && { stalled: true }) });
+        this.#taken.set(keyOf(job), {
+          ...job,
+          deliveries,
+          ...(marked.has(deliveryOf(job)) && { stalled: true }),
+          ...(last && { isLastAttempt: last.has(deliveryOf(job)) }),
+        });
       }
     }
     for (const batch of batches) {

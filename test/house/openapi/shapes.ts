@@ -224,6 +224,8 @@ interface TakenJob extends JobLease, Content {
   name?: string;
   /** Present with `?stalled=true`, if the previous delivery ended with a lost lease. */
   stalled?: boolean;
+  /** Present with `?lastAttempt=true`: whether the job becomes dead if this delivery fails. */
+  isLastAttempt?: boolean;
   deliveries: number;
   timestamp: number;
 }
