@@ -59,6 +59,8 @@ def test_a_signal_also_stops_the_workers_of_other_threads_and_waits_for_their_jo
         def handle(job):
             print(job.value)
             os.kill(os.getpid(), signal.SIGTERM)
+            while not logdrive._signals._workers.is_stopping:
+                closed.wait(0.01)
             # The client is closed below, unless the main thread waits for this job.
             print(closed.wait(2))
         def start_other(job):

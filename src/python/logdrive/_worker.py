@@ -110,7 +110,7 @@ class Worker:
         #: How many jobs the request in flight may bring. If it is canceled, they are requested again, to be returned.
         self._requested = 0
         self._next_warning = 0.0
-        #: When a shutdown counts as slow. None before it begins, and infinite once it has been reported.
+        #: When a shutdown counts as slow. None before it begins, and infinite once it is reported or over.
         self._slow_stop_at: float | None = None
 
     async def run(self) -> None:
@@ -126,6 +126,8 @@ class Worker:
             reporting = self._listeners.close()
         if reporting is not None:
             await reporting.join()
+        # After a signal, the main thread goes on to wait for other workers, which report for themselves.
+        self._slow_stop_at = math.inf
         if self._runner_failure is not None:
             raise self._runner_failure
 
