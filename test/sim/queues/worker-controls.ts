@@ -5,6 +5,7 @@
  * - A handler starts only within the concurrency of the moment. One that has timed out still counts.
  * - A job does not start while an earlier handler holds its lease, even after a timeout. In a calm cluster, that lease
  *   lasts as long as the handler.
+ * - A job is completed only after a handler has done all its parts, however handlers stop for their signal.
  * - `onCompleted` follows the applied acknowledgment, and every job ends.
  */
 import type { ClientJob } from '../../../src/client/queue/client-job.ts';
@@ -29,6 +30,9 @@ const CONCURRENCY_MAX = 4;
 /** The values of jobs. The first attempt of an overrunning job outlasts its time limit and two leases. */
 const [CLIP, OVERRUNNING] = ['clip', 'overrunning'];
 const OVERRUN_MS = 2.5 * SESSION_MS;
+const PARTS = 3;
+/** What a handler does about its signal between two parts. */
+const STOPS = ['ignores', 'ignores', 'breaks', 'throws'] as const;
 
 export const WORKER_CONTROLS: Workload = {
   name: 'worker-controls',
@@ -55,13 +59,20 @@ class Transcoders implements WorkloadRun {
   readonly #leases: LeaseOracle;
   readonly #completed = new Set<number>();
   readonly #owed = new Set<number>();
+  /** The jobs of which one handler has done all parts. */
+  readonly #whole = new Set<number>();
   /** The overrunning jobs whose handlers are at work. */
   readonly #overrunning = new Set<number>();
 
   constructor(context: WorkloadContext) {
     this.#context = context;
     this.#leases = new LeaseOracle(false, context.fail);
-    this.invariants = [watchCompletions(QUEUE, (offset) => this.#completed.add(offset))];
+    const onCompleted = (offset: number): void => {
+      if (!this.#whole.has(offset))
+        throw new Violation(`job ${offset} of ${TOPIC} is completed with parts left undone`);
+      this.#completed.add(offset);
+    };
+    this.invariants = [watchCompletions(QUEUE, onCompleted)];
   }
 
   readonly prepare = async (it: SimClient): Promise<void> => {
@@ -165,14 +176,35 @@ class Transcoders implements WorkloadRun {
     it.running += 1;
     // The worker may have chosen its next jobs already.
     if (random.chance(0.2)) this.#control(it, worker);
-    if (value === OVERRUNNING && job.deliveries === 1) {
-      this.#overrunning.add(offset);
-      await own.sleep(OVERRUN_MS);
-      this.#overrunning.delete(offset);
-    } else await own.sleep(random.below(random.pick(world.isOver ? [2, 100] : [2, 2, 100, 2 * SESSION_MS])));
-    if (job.signal.aborted) own.count('job kept after an abort');
-    it.running -= 1;
-    isOver = true;
+    // A deployment.
+    if (!world.isHealed && random.chance(0.03))
+      random
+        .pick([worker, own.sdk])
+        .drain({ timeoutMs: random.below(50) })
+        .catch(none);
+    try {
+      if (value === OVERRUNNING && job.deliveries === 1) {
+        this.#overrunning.add(offset);
+        await own.sleep(OVERRUN_MS);
+        this.#overrunning.delete(offset);
+      } else await this.#doParts(own, job);
+      if ((job as ClientJob<string, string>).internalSignal.aborted) own.count('job kept after an abort');
+    } finally {
+      it.running -= 1;
+      isOver = true;
+    }
+  }
+
+  async #doParts(own: SimClient, job: Job<string, string>): Promise<void> {
+    const { random, world } = own;
+    const stop = random.pick(STOPS);
+    const workMs = random.below(random.pick(world.isOver ? [2, 100] : [2, 2, 100, 2 * SESSION_MS]));
+    for (let part = 0; part < PARTS; part += 1) {
+      if (stop === 'throws') job.signal.throwIfAborted();
+      if (stop === 'breaks' && job.signal.aborted) return own.count('job left after an abort');
+      await own.sleep(workMs / PARTS);
+    }
+    this.#whole.add(job.offset);
   }
 
   #report({ name }: SimClient, text: string): void {

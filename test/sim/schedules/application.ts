@@ -92,6 +92,7 @@ export class Application implements Work {
     const hasFailed = handlers.hopeless.has(run.dueMs) || run.signal.aborted || (mayFail && random.chance(0.2));
     handlers.ended(run, !hasFailed);
     it.count(hasFailed ? 'scheduled run failed' : 'scheduled run done');
-    if (hasFailed) throw new Error('the report has failed');
+    // A handler may also stop for its signal by returning.
+    if (hasFailed && !(run.signal.aborted && random.chance(0.5))) throw new Error('the report has failed');
   }
 }

@@ -137,6 +137,8 @@ export class OrderWorker implements Work {
       attempt.running += 1;
       await it.sleep(random.below(random.chance(0.03) ? 2 * SESSION_MS : random.pick([5, 5, 200])));
       attempt.running -= 1;
+      // The oracle does not learn of this result, so step() must never return it.
+      if (attempt.job.signal.aborted && random.chance(0.7)) return 'half done';
       if (!world.isOver && random.chance(failureChance)) throw new Error(`${name} has failed`);
       const make = random.pick(this.#results);
       this.#oracle.stepReturns(attempt, name, make(run));

@@ -36,6 +36,18 @@ export const CONTROL_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'stopped-handler-completes',
+    mistake: 'A handler that returns because its signal has aborted completes its job.',
+    edits: [{ file: WORKER, from: 'job.countedOutcome(ended)', to: 'ended' }],
+  },
+  {
+    id: 'stopped-step-stored',
+    mistake: 'A step that returns because its signal has aborted is stored.',
+    edits: [
+      { file: 'src/client/queue/client-job.ts', from: 'if (this.#stopReason === undefined) return', to: 'return' },
+    ],
+  },
+  {
     id: 'slow-slot-forgotten',
     mistake: 'A new leader starts a job at once, although the interval of a slow rate has not passed.',
     edits: [{ file: `${QUEUES}/slow-slots.ts`, from: 'storedMs === 0 ?', to: 'true ?' }],
