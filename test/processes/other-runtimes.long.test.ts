@@ -236,6 +236,38 @@ test("the tutorial's NestJS module provides a client, and drains it", async () =
   expect(await orders()).toEqual(['book']);
 });
 
+test("the tutorial's NestJS worker stops before the pool of an imported module closes", async () => {
+  const { port } = await startBroker();
+  const main = `import { setTimeout as sleep } from 'node:timers/promises';
+    import { Module } from '@nestjs/common';
+    import { NestFactory } from '@nestjs/core';
+    import { LogdriveModule } from './logdrive.mjs';
+    import { OrderWorker } from './worker.mjs';
+    let onStart;
+    const started = new Promise((resolve) => (onStart = resolve));
+    const pool = {
+      insert: () => (onStart(), sleep(200).then(() => console.log('inserted'))),
+      onModuleDestroy: () => console.log('pool closed'),
+    };
+    @Module({ providers: [{ provide: 'DATABASE', useValue: pool }], exports: ['DATABASE'] })
+    class DatabaseModule {}
+    @Module({ imports: [LogdriveModule, DatabaseModule], providers: [OrderWorker] })
+    class AppModule {}
+    const app = await NestFactory.createApplicationContext(AppModule, { logger: false });
+    await (await app.get('LOGDRIVE').queue('invoices')).enqueue({ value: 'book' });
+    await started;
+    await app.close();`;
+  const tsconfigRaw = { compilerOptions: { experimentalDecorators: true } };
+  const compiled = (source: string): string => transformSync(source, { loader: 'ts', tsconfigRaw }).code;
+  const files = {
+    'logdrive.mjs': compiled(exampleOf('tutorial', 'NestJS').replace('4437', port)),
+    'worker.mjs': compiled(exampleOf('tutorial', 'A worker in NestJS').replace("'orders'", "'invoices'")),
+    'main.mjs': compiled(main),
+  };
+  const project = await installed(files, { '@nestjs/common': '12.6.3', '@nestjs/core': '12.6.3' });
+  expect(await run(project, [process.execPath, 'main.mjs'])).toBe('inserted\npool closed');
+});
+
 test.each(['esm', 'cjs'] as const)('a broker that esbuild has bundled as %s serves /openapi.json', async (format) => {
   const contents = `
     import { createBroker } from 'logdrive';

@@ -122,3 +122,24 @@ test('the Fastify route and the Next.js route handler append the body of a reque
   const { records } = await broker.client().topic('orders', json()).read({ level: 'linearizable' });
   expect(records.map(({ value }) => value)).toEqual([{ item: 'book' }, { item: 'pen' }]);
 });
+
+test('the Fastify worker stops before a plugin closes its pool', async () => {
+  save('app.mjs', '### Fastify');
+  save('jobs.mjs', 'Stop a worker in `preClose`');
+  const main = `
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import { app } from './app.mjs';
+    import './jobs.mjs';
+    import { orders } from './shop.mjs';
+    app.decorate('db', {
+      async insert() {
+        process.kill(process.pid, 'SIGTERM');
+        await sleep(200);
+        console.log('inserted');
+      },
+    });
+    app.register(async (plugin) => plugin.addHook('onClose', async () => console.log('pool closed')));
+    await app.ready();
+    await orders.enqueue({ value: { item: 'book' } });`;
+  expect(await outputOf('--input-type=module', '-e', main)).toEqual(['inserted', 'pool closed']);
+});
