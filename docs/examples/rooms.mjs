@@ -12,8 +12,13 @@ io.on('connection', (socket) => {
   // After a recovery the socket is in its rooms, and has got what it missed.
   if (!socket.recovered) socket.emit('welcome');
   socket.on('enter', async (room, done) => {
-    await socket.join(room);
-    done();
+    try {
+      // It resolves once the room is stored, so that the next server knows it too.
+      await socket.join(room);
+      done();
+    } catch (error) {
+      done({ error: error.message });
+    }
   });
   socket.on('say', (room, text) => io.to(room).emit('said', room, text));
 });

@@ -48,6 +48,8 @@ class LogdriveAdapter extends ClusterAdapterWithHeartbeat {
   #isRestoring = false;
   /** Sockets whose rooms have changed. */
   #changed = new Set();
+  /** Resolves when their rooms are stored. */
+  #saved;
   /** Sockets that lost their connection, and may come back. */
   #lost = new Set();
 
@@ -159,15 +161,16 @@ class LogdriveAdapter extends ClusterAdapterWithHeartbeat {
   }
 
   // Connection state recovery. The rooms of a socket are stored when they change, because a server may die.
+  // socket.join() and socket.leave() resolve after that.
 
   addAll(id, rooms) {
     super.addAll(id, rooms);
-    this.#saveSoon(id);
+    return this.#saveSoon(id);
   }
 
   del(id, room) {
     super.del(id, room);
-    this.#saveSoon(id);
+    return this.#saveSoon(id);
   }
 
   delAll(id) {
@@ -183,21 +186,19 @@ class LogdriveAdapter extends ClusterAdapterWithHeartbeat {
 
   #saveSoon(id) {
     if (!this.nsp.server.opts.connectionStateRecovery) return;
-    if (this.#changed.size === 0) setImmediate(() => this.#saveChanged());
+    if (this.#changed.size === 0) this.#saved = reported(nextTurn().then(() => this.#saveChanged()));
     this.#changed.add(id);
+    return this.#saved;
   }
 
-  #saveChanged() {
-    for (const id of this.#changed) {
-      const socket = this.nsp.sockets.get(id);
-      if (socket) this.#save(socket.pid, { sid: id, pid: socket.pid, rooms: [...socket.rooms], data: socket.data });
-    }
+  async #saveChanged() {
+    const sockets = [...this.#changed].flatMap((id) => this.nsp.sockets.get(id) ?? []);
     this.#changed.clear();
+    await Promise.all(sockets.map(({ id, pid, rooms, data }) => this.#save(pid, { sid: id, pid, rooms: [...rooms], data })));
   }
 
   #save(pid, session) {
-    // #send() reports failures.
-    this.#send(`session/${pid}`, session).catch(() => undefined);
+    return reported(this.#send(`session/${pid}`, session));
   }
 
   async restoreSession(pid, offset) {
@@ -247,6 +248,12 @@ const ORDERED = new Set([
   MessageType.SOCKETS_LEAVE,
   MessageType.DISCONNECT_SOCKETS,
 ]);
+
+/** #send() reports failures, so nobody has to await the promise. */
+function reported(promise) {
+  promise.catch(() => undefined);
+  return promise;
+}
 
 function plain({ rooms, except, flags }) {
   return { rooms: [...rooms], except: [...except], flags };

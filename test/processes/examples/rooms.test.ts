@@ -60,8 +60,8 @@ test('a client whose server is killed keeps its rooms, and misses nothing', asyn
   const { _pid } = reader as unknown as { readonly _pid: string };
   const session = broker.client().topic('socket.io', json()).stream(`session/${_pid}`);
   const last = async (): Promise<unknown> => (await session.fold<unknown>((_, value) => value, undefined)).state;
-  // The server acknowledges before it has stored the room, and a kill in between would lose it.
-  await expect.poll(last).toMatchObject({ rooms: expect.arrayContaining(['kitchen']) });
+  // The server acknowledges only after it has stored the room.
+  expect(await last()).toMatchObject({ rooms: expect.arrayContaining(['kitchen']) });
 
   let said = 0;
   const saying = setInterval(() => writer.emit('say', said % 5 === 4 ? 'cellar' : 'kitchen', said++), 10);
