@@ -228,6 +228,59 @@ const PROGRAMS: readonly Program[] = [
       expect(await topic.queue('q').result(id)).toEqual({ sent: 'last' });
     },
   },
+  {
+    since: '0.6.0',
+    title: 'gives jobs a key, a name, a delay, a priority and their own retries',
+    async run(client, _, name) {
+      const queue = await client.queue<string>(name);
+      await queue.enqueue([{ value: 'bulk' }, { value: 'urgent', priority: 2 }]);
+      const reminder = { key: 'ann', name: 'reminder', value: 'never' };
+      await queue.enqueue({ ...reminder, afterMs: 86_400_000 });
+      const receipt = { key: 'ann', name: 'receipt', value: 'flaky', keepNameMs: 86_400_000 };
+      const { id } = await queue.enqueue({ ...receipt, maxDeliveries: 100, backoffMs: [1] });
+      const started: string[] = [];
+      const handler = ({ value, deliveries }: today.Job<string, string>): string => {
+        started.push(value);
+        if (value === 'flaky' && deliveries === 1) throw new Error('try again');
+        return `sent ${value}`;
+      };
+      await using _worker = queue.work(handler, { concurrency: 1, onFailed: () => undefined });
+      expect(await queue.result({ key: 'ann', name: 'receipt' })).toBe('sent flaky');
+      expect(started[0]).toBe('urgent');
+      expect(await queue.enqueue(receipt)).toEqual({ id, isNew: false });
+      expect(await queue.dropJobs({ key: 'ann', name: 'reminder' })).toBe(1);
+    },
+  },
+  {
+    since: '0.6.0',
+    title: 'stores, runs, pauses and deletes a schedule',
+    async run(client, { utf8 }, name) {
+      const { admin } = client;
+      await admin.ensureTopic({ name });
+      const topic = client.topic(name, utf8);
+      await admin.storeSchedule(name, { cron: '@yearly', timeZone: 'Europe/Berlin' }, { topic, value: 'digest' });
+      await client.runSchedule(name);
+      expect(await valuesOf(topic.subscribe({ from: 'earliest' }), 1)).toEqual(['digest']);
+      await admin.pauseSchedule(name);
+      expect(await admin.describeSchedule(name)).toMatchObject({ status: 'paused' });
+      await admin.deleteSchedule(name);
+    },
+  },
+  {
+    since: '0.6.0',
+    title: 'resumes at a cursor, and notices a recreated topic',
+    async run(client, { utf8 }, name) {
+      await client.admin.ensureTopic({ name });
+      const topic = client.topic(name, utf8);
+      await topic.append({ value: 'a' });
+      const from = (await topic.read()).cursor!;
+      await topic.append({ value: 'b' });
+      expect(await valuesOf(topic.subscribe({ from }), 1)).toEqual(['b']);
+      await client.admin.deleteTopic(name);
+      await client.admin.ensureTopic({ name });
+      await expect(client.topic(name, utf8).read({ from })).rejects.toMatchObject({ code: 'STALE_TOKEN' });
+    },
+  },
 ];
 
 function programsOf(version: Version): readonly Program[] {
@@ -282,6 +335,7 @@ describe.runIf(hasReleased).each(VERSIONS)('with %s, a program', (version) => {
 test.runIf(hasReleased).each([
   ['0.4.0', 10],
   ['0.5.0', 11],
+  ['0.6.0', 12],
 ] as const)(
   'no program of %s raises the level of an upgraded node, so that release still runs on its data',
   async (version, level) => {

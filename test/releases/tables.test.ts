@@ -17,6 +17,8 @@ const ROUTES_SINCE_0_2 = [
   ...['GET', 'PUT', 'POST', 'DELETE'].map((method) => `${method} /v1/stream/*`),
 ];
 
+const ROUTES_SINCE_0_5 = [...ROUTES_SINCE_0_2, 'POST /v1/topics/:topic/jobs'];
+
 /** Routes that are not in the table of operations, which 0.1.0 does not have. */
 const OTHER_ROUTES: Readonly<Record<Version, readonly string[]>> = {
   '0.1.0': [
@@ -30,7 +32,8 @@ const OTHER_ROUTES: Readonly<Record<Version, readonly string[]>> = {
   '0.2.0': ROUTES_SINCE_0_2,
   '0.3.0': ROUTES_SINCE_0_2,
   '0.4.0': ROUTES_SINCE_0_2,
-  '0.5.0': [...ROUTES_SINCE_0_2, 'POST /v1/topics/:topic/jobs'],
+  '0.5.0': ROUTES_SINCE_0_5,
+  '0.6.0': ROUTES_SINCE_0_5,
 };
 
 /** What `today` lacks. */

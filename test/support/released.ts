@@ -57,7 +57,7 @@ interface Release {
   readonly modules: readonly ModuleName[];
 }
 
-export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0';
+export type Version = '0.1.0' | '0.2.0' | '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0';
 
 const RELEASES: Readonly<Record<Version, Release>> = {
   '0.1.0': {
@@ -90,6 +90,13 @@ const RELEASES: Readonly<Record<Version, Release>> = {
   },
   '0.5.0': {
     commit: 'f2d455de441e7444d862cd05b70ea27ec4457bbc',
+    textWidth: './bin/build/text-width.ts',
+    globalFlags: './bin/cli/command.ts',
+    tables: TABLE_FILES,
+    modules: ALL_MODULES,
+  },
+  '0.6.0': {
+    commit: '99585b749b14470ee3c402dd62e49d7c9e881005',
     textWidth: './bin/build/text-width.ts',
     globalFlags: './bin/cli/command.ts',
     tables: TABLE_FILES,
@@ -173,7 +180,7 @@ async function buildInto(dir: string, release: Release): Promise<void> {
   const sources = await mkdtemp(join(tmpdir(), 'logdrive-released-'));
   const output = await mkdtemp(join(CACHE, 'building-'));
   try {
-    const files = ['package.json', 'tsconfig.json', 'bin', 'src', 'storage'];
+    const files = ['package.json', 'tsconfig.json', 'bin', 'docs', 'src', 'storage'];
     const archive = execFileSync('git', ['archive', release.commit, ...files], { maxBuffer: 1024 ** 3 });
     execFileSync('tar', ['-x', '-C', sources], { input: archive });
     await symlink(resolve('node_modules'), join(sources, 'node_modules'));

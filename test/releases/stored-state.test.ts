@@ -1,0 +1,153 @@
+/** The job options, carried jobs, stored schedules and cursors of 0.6.0, in its data directory and in its repository. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { runCommand } from '../../bin/run-command.ts';
+import * as today from '../../src/index.ts';
+import { logdriveOk } from '../support/command.ts';
+import { eventually } from '../support/eventually.ts';
+import { hasReleased, Released } from '../support/released.ts';
+
+const DAY_MS = 86_400_000;
+const RECEIPT = { key: 'ann', name: 'receipt', value: 'thanks', keepNameMs: DAY_MS };
+const REMINDER = { key: 'bob', name: 'reminder', value: 'pay', afterMs: DAY_MS, maxDeliveries: 1 };
+
+type Side = '0.6.0' | 'today';
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'logdrive-stored-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+/** A node, a client and the command line of one version. */
+async function start(side: Side, dataDir: string) {
+  const release = side === 'today' ? undefined : await Released.build(side);
+  const { createBroker, connect } = (await release?.module('logdrive')) ?? today;
+  const run = (await release?.commandLine()) ?? runCommand;
+  const broker = await createBroker({ dataDir, listen: '127.0.0.1:0', log: { level: 'silent' } });
+  await broker.ready();
+  const { host } = new URL(broker.url!);
+  const client = await connect(host);
+  return {
+    client,
+    command: (...words: string[]) => logdriveOk([...words, '-s', host], { run }),
+    async [Symbol.asyncDispose](): Promise<void> {
+      await client.close();
+      await broker.stop();
+    },
+  };
+}
+
+/** @returns the id of the job. */
+async function complete(queue: Awaited<ReturnType<today.Client['queue']>>, job: { value: string }): Promise<string> {
+  const { id } = await queue.enqueue(job);
+  const worker = queue.work(({ name }) => `sent ${name}`);
+  await queue.result(id);
+  await worker.drain();
+  return id;
+}
+
+/** @returns what an application would have saved. */
+async function fill(client: today.Client) {
+  const { admin } = client;
+  const mails = await client.queue('mails');
+  const receipt = await complete(mails, RECEIPT);
+  await mails.enqueue([{ value: 'bulk' }, { value: 'urgent', priority: 2 }]);
+
+  // The size limit removes the record of the reminder, so its queue has to carry it.
+  const reminders = await client.queue('reminders');
+  const reminder = await reminders.enqueue(REMINDER);
+  await admin.snapshot('reminders', 0);
+  await complete(reminders, { value: 'filler'.padEnd(256 * 1024) });
+  await admin.setRetention('reminders', { maxBytes: 100_000 });
+  const isTrimmed = async (): Promise<boolean> => (await client.topic('reminders').tail(0)).earliest > 0;
+  await eventually(isTrimmed, { what: 'the trim' });
+
+  await admin.ensureTopic({ name: 'orders' });
+  const orders = client.topic('orders', today.utf8);
+  await admin.storeSchedule('digest', { everyMs: DAY_MS, maxRuns: 2 }, { topic: orders, value: 'digest' });
+  await client.runSchedule('digest');
+  await eventually(async () => (await admin.describeSchedule('digest')).runs === 1, { what: 'the first run' });
+  const cursor = (await orders.read()).cursor!;
+  await orders.append({ value: 'unread' });
+  return { receipt, reminder: reminder.id, cursor };
+}
+
+type Saved = Awaited<ReturnType<typeof fill>>;
+
+/** Uses all that fill() has stored. @param unread The records of `orders` after the cursor. */
+async function expectFilled(client: today.Client, saved: Saved, unread: readonly string[]): Promise<void> {
+  const { admin } = client;
+  const mails = await client.queue('mails');
+  expect(await mails.enqueue(RECEIPT)).toEqual({ id: saved.receipt, isNew: false });
+  expect(await mails.result({ key: 'ann', name: 'receipt' })).toBe('sent receipt');
+  const started: unknown[] = [];
+  await using _mailer = mails.work(({ value }) => void started.push(value), { concurrency: 1 });
+  await eventually(() => started.length === 2, { what: 'the waiting jobs' });
+  expect(started).toEqual(['urgent', 'bulk']);
+
+  const reminders = await client.queue('reminders');
+  expect(await reminders.enqueue(REMINDER)).toEqual({ id: saved.reminder, isNew: false });
+  expect(await reminders.getJob(saved.reminder)).toMatchObject({ state: 'postponed' });
+  const failed: unknown[] = [];
+  const fail = ({ key, name, value }: today.Job<unknown, string>): void => {
+    failed.push({ key, name, value });
+    throw new Error('no address');
+  };
+  await using _reminder = reminders.work(fail, { onFailed: () => undefined });
+  await reminders.runJob(saved.reminder);
+  await eventually(async () => (await reminders.getJob(saved.reminder))?.state === 'dead', { what: 'the dead job' });
+  expect(failed).toEqual([{ key: 'bob', name: 'reminder', value: 'pay' }]);
+
+  await client.runSchedule('digest');
+  await eventually(async () => (await admin.describeSchedule('digest')).status === 'finished', {
+    what: 'the last run',
+  });
+  const { records } = await client.topic('orders', today.utf8).read({ from: saved.cursor });
+  expect(records.map(({ value }) => value)).toEqual([...unread, 'digest']);
+}
+
+describe.runIf(hasReleased).each([
+  ['0.6.0', 'today'],
+  ['today', '0.6.0'],
+] as const)('after %s, %s', (before, after) => {
+  test('opens a data directory of 0.6.0', async () => {
+    const dataDir = newFolder();
+    // The first start decides the feature level.
+    await (await start('0.6.0', dataDir))[Symbol.asyncDispose]();
+    let saved: Saved;
+    {
+      await using node = await start(before, dataDir);
+      saved = await fill(node.client);
+    }
+    await using node = await start(after, dataDir);
+    await expectFilled(node.client, saved, ['unread']);
+    expect((await node.client.admin.cluster()).featureLevel).toBe(12);
+  });
+});
+
+test.runIf(hasReleased).each([
+  ['restores', '0.6.0'],
+  ['continues and restores', 'today'],
+] as const)("today's command line %s a repository of 0.6.0", async (_, secondWriter) => {
+  const [dataDir, repository] = [newFolder(), newFolder()];
+  let saved: Saved;
+  {
+    await using node = await start('0.6.0', dataDir);
+    saved = await fill(node.client);
+    await node.command('snapshot', 'save', repository);
+  }
+  {
+    await using node = await start(secondWriter, dataDir);
+    await node.client.topic('orders', today.utf8).append({ value: 'incremental' });
+    await node.command('snapshot', 'save', repository);
+  }
+  await using target = await start('today', newFolder());
+  const { stdout } = await logdriveOk(['snapshot', 'inspect', repository]);
+  expect(stdout.toString()).toMatch(/full.*\n.*incremental/);
+  await target.command('snapshot', 'restore', repository);
+  await target.command('schedule', 'resume-restored');
+  await expectFilled(target.client, saved, ['unread', 'incremental']);
+});
