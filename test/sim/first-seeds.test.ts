@@ -1,4 +1,4 @@
-/** The seed of `npm test`. seeds.test.ts runs more. */
+/** The seed of `npm test`. The gate also runs those of gate-seeds.ts. */
 import { testSeed } from './seeds.ts';
 
 testSeed(1);

@@ -6,6 +6,9 @@
 import { execFileSync, fork } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { onStopSignal } from '../../bin/cli/signals.ts';
+import { parseCount } from '../../bin/cli/values.ts';
+import { bestAdditions } from './coverage.ts';
+import { GATE_SEEDS } from './gate-seeds.ts';
 import { addTally, LEDGER, NO_TALLY, recordRun, type Tally, tallyOf } from './ledger.ts';
 import { LOSS_KINDS } from './losses/plan.ts';
 import { FEATURE_CLIENTS, KINDS } from './plan.ts';
@@ -27,6 +30,8 @@ interface Settings {
   readonly stride: number;
   readonly minutes: number;
   readonly jobs: number;
+  /** The number of seeds to suggest for the gate, instead of running any. */
+  readonly suggested: number | undefined;
   readonly isTraced: boolean;
   readonly isWorker: boolean;
   readonly hasLedger: boolean;
@@ -56,6 +61,7 @@ function settings(): Settings {
       stride: { type: 'string', default: '1' },
       minutes: { type: 'string', default: '1' },
       jobs: { type: 'string', default: '1' },
+      suggest: { type: 'string' },
       trace: { type: 'boolean', default: false },
       worker: { type: 'boolean', default: false },
       ledger: { type: 'boolean', default: false },
@@ -85,6 +91,7 @@ function settings(): Settings {
     stride: Number(values.stride),
     minutes: Number(values.minutes),
     jobs: Number(values.jobs),
+    suggested: values.suggest === undefined ? undefined : parseCount('--suggest', values.suggest, 1),
     isTraced: values.trace,
     isWorker: values.worker,
     hasLedger: values.ledger,
@@ -176,6 +183,10 @@ async function main(): Promise<number> {
   } catch (error) {
     console.error(`${(error as Error).message}. docs/simulation.md shows the options, under "Running it".`);
     return 2;
+  }
+  if (all.suggested !== undefined) {
+    print(bestAdditions(GATE_SEEDS, all.suggested).join(', '));
+    return 0;
   }
   if (all.seed !== undefined) return one(all, all.seed);
   if (all.isWorker) return many(all, (word) => process.send?.(word));

@@ -1,5 +1,4 @@
 import { amount, firstSeed } from '../support/amount.ts';
-import { testRegressions, testSeeds } from './seeds.ts';
+import { testRange } from './seeds.ts';
 
-testSeeds(firstSeed(1_001), amount(0, 200));
-testRegressions();
+testRange(firstSeed(1_001), amount(0, 200));

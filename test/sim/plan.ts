@@ -244,6 +244,7 @@ export class Plan {
     const buckets = this.cluster.broker?.delayedIndexedMax === undefined ? [] : ['small-buckets'];
     const erasing = this.coordinated.includes('streams') && this.cluster.broker.eraseMs ? ['erasing'] : [];
     const storage = [...compaction, ...erasing, ...packing, ...buckets, ...this.cluster.journal.kinds];
+    if (this.cluster.broker.scrub !== undefined) storage.push('scrub');
     if (this.trimsDeleted) storage.push('trim-deleted');
     if (this.cluster.bulkUnitBytes !== undefined) storage.push('bulk-load');
     return [...faults, ...this.operations, ...features, ...clients, ...storage, ...interruption];

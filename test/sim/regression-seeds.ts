@@ -9,6 +9,11 @@ export interface RegressionSeed {
 
 export const SEEDS = 'test/sim/seeds.txt';
 
+/** Every tenth seed runs in the gate, and the others in the long suite. */
+export function regressionSeeds(tier: 'gate' | 'long'): RegressionSeed[] {
+  return readSeeds(SEEDS).filter((_, at) => (at % 10 === 0) === (tier === 'gate'));
+}
+
 /** @throws Error that names the line that cannot be read or has no reason. */
 export function readSeeds(path: string): RegressionSeed[] {
   const lines = readFileSync(path, 'utf8').split('\n');

@@ -8,9 +8,8 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { STRIDE } from '../support/amount.ts';
 import { addTally, NO_TALLY, tallyOf } from './ledger.ts';
-import { readSeeds, SEEDS } from './regression-seeds.ts';
+import type { RegressionSeed } from './regression-seeds.ts';
 import type * as Simulator from './run-seed.ts';
 import type { Report, SimulationOptions } from './simulation.ts';
 
@@ -70,12 +69,19 @@ export function testSeed(seed: number): void {
   });
 }
 
-export function testSeeds(from: number, count: number): void {
-  describe(`seeds ${from} to ${from + count - 1}`, () => {
+export function testRange(from: number, count: number): void {
+  const seeds = Array.from({ length: count }, (_, at) => from + at);
+  testSeeds(`seeds ${from} to ${from + count - 1}`, seeds);
+}
+
+/** @param required Effects that must occur, however few the seeds are. */
+export function testSeeds(title: string, seeds: readonly number[], required: readonly string[] = []): void {
+  describe(title, () => {
+    const count = seeds.length;
     const reports: Report[] = [];
 
     test('keep every promise, and recover once the faults end', { timeout: TIMEOUT_MS }, async () => {
-      for (let seed = from; seed < from + count; seed += 1) reports.push(await run({ seed }));
+      for (const seed of seeds) reports.push(await run({ seed }));
       const { hours, events, crashes, partitions } = reports.map(tallyOf).reduce(addTally, NO_TALLY);
       console.log(
         `simulated: ${count} seeds, ${hours.toFixed(2)} hours, ${events} events, ` +
@@ -97,6 +103,7 @@ export function testSeeds(from: number, count: number): void {
       }
       const due = (name: string): number => Math.floor(count / (RARE[name] ?? SEEDS_PER_EFFECT));
       expect(EFFECTS.filter((name) => (totals.get(name) ?? 0) < due(name))).toEqual([]);
+      expect(required.filter((name) => !totals.get(name))).toEqual([]);
       const sum = (of: (report: Report) => number): number => reports.reduce((total, each) => total + of(each), 0);
       expect(sum(({ acked }) => acked)).toBeGreaterThan(100 * count);
       expect(sum(({ unknown = 0 }) => unknown)).toBeGreaterThan(0);
@@ -122,9 +129,8 @@ export function testRegionSeeds(from: number, count: number): void {
   });
 }
 
-export function testRegressions(): void {
+export function testRegressions(seeds: readonly RegressionSeed[]): void {
   describe('seeds that once failed', () => {
-    const seeds = readSeeds(SEEDS).filter((_, at) => at % STRIDE === 0);
     test.each(seeds)('$options.seed: $reason', { timeout: TIMEOUT_MS }, async ({ options }) => {
       await run(options);
     });

@@ -8,9 +8,12 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** The slowest files, slowest first. */
 const SLOWEST: readonly string[] = [
+  'test/sim/regressions.long.test.ts',
+  'test/sim/seeds.long.test.ts',
   'test/sim/more-seeds.long.test.ts',
   'test/server/durable-streams-suite.long.test.ts',
-  'test/sim/seeds.test.ts',
+  'test/sim/kind-seeds.test.ts',
+  'test/sim/pair-seeds.test.ts',
   'test/sim/first-seeds.test.ts',
   'test/storage/crash-states.test.ts',
   'test/storage/damage.test.ts',

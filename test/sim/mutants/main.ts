@@ -5,14 +5,13 @@
  * at least one mutant was not found.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS, TESTED_MUTANTS } from './all.ts';
 import type { Mutant } from './mutant.ts';
 import { parseResults, RESULTS_FILE, type Row, renderResults, summaryOf, tallyText } from './results.ts';
-import { bundle, simulateMutant } from './simulate-mutant.ts';
+import { createFolder, simulateMutant } from './simulate-mutant.ts';
 import { isFoundByTest } from './test-mutant.ts';
 
 const ALL = [...MUTANTS, ...TESTED_MUTANTS];
@@ -45,11 +44,8 @@ const root = process.cwd();
 const at = codeState();
 const results = join(root, RESULTS_FILE);
 let rows = await recorded();
-const folder = await mkdtemp(join(tmpdir(), 'logdrive-mutants-'));
+const folder = await createFolder(root);
 try {
-  // The bundle does not contain packages: Node.js looks for them from the folder of the bundle.
-  await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
-  await bundle(root, join(folder, 'unchanged.mjs'), undefined);
   for (const mutant of MUTANTS) {
     if (!isWanted(mutant.id)) continue;
     const row = await rowOf(mutant);

@@ -3,7 +3,8 @@
  * or the limits are reached. The seed that failed must pass without the mistake, or it proves nothing.
  */
 import { spawn } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
+import { mkdtemp, readFile, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { createInterface } from 'node:readline';
 import { build, type Plugin } from 'esbuild';
@@ -32,8 +33,17 @@ const HANG_MS = 90_000;
 /** The endings without a mutant, by bundle, kind of run and seed. One seed often finds several mutants. */
 const baselines = new Map<string, Ending>();
 
+/** Creates the folder for simulateMutant(), with the unchanged simulator. The caller removes it. */
+export async function createFolder(root: string): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'logdrive-mutants-'));
+  // The bundle does not contain packages: Node.js looks for them from the folder of the bundle.
+  await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
+  await bundle(root, join(folder, 'unchanged.mjs'), undefined);
+  return folder;
+}
+
 /** Bundles the simulator with the mutant, or with the unchanged code, into `outfile`. */
-export async function bundle(root: string, outfile: string, mutant: Mutant | undefined): Promise<void> {
+async function bundle(root: string, outfile: string, mutant: Mutant | undefined): Promise<void> {
   await build({
     absWorkingDir: root,
     entryPoints: ['test/sim/mutants/worker.ts'],
