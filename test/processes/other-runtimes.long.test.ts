@@ -18,15 +18,8 @@ import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
 import { HANG_MS } from '../support/real-time.ts';
 import { skipWithout } from '../support/tools.ts';
+import { APP, APP_RESULT, RUNTIMES } from './support/runtimes.ts';
 
-const RUNTIMES = {
-  'node20.19': [],
-  'node22.12': [],
-  node24: [],
-  node26: [],
-  bun: ['--no-install'],
-  deno: ['run', '--no-lock', '--allow-net', '--allow-env', '--allow-read'],
-};
 const INSTALLERS = {
   pnpm: ['install', '--no-frozen-lockfile'],
   yarn1: ['install', '--ignore-engines'],
@@ -35,9 +28,6 @@ const INSTALLERS = {
 };
 /** The client does not recognize this spelling of loopback, so it treats the node as another machine. */
 const OTHER_HOST = '[::ffff:127.0.0.1]';
-const APP = { 'app.mjs': readFileSync('test/processes/support/other-runtime.mjs', 'utf8') };
-const SIZES = [1, 2, 300_000];
-const APP_RESULT = { group: SIZES, stream: SIZES, jobs: SIZES, error: 'TOPIC_NOT_FOUND' };
 
 const folder = mkdtempSync(join(tmpdir(), 'logdrive-runtimes-'));
 const env: NodeJS.ProcessEnv = {

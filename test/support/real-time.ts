@@ -37,6 +37,7 @@ const REAL_TIME: readonly string[] = [
   'test/e2e/console-balance.long.test.ts',
   'test/e2e/console-on-call.long.test.ts',
   'test/e2e/console.long.test.ts',
+  'test/e2e/console.test.ts',
   'test/e2e/event-source.test.ts',
   'test/e2e/other-sites.test.ts',
   'test/e2e/secure-page.long.test.ts',
