@@ -3,27 +3,24 @@
  * 'seeds' test the simulator. 'cluster' has the tests with real nodes, which need a free processor, so the slow ones
  * run last.
  *
- * TEST_SUITE selects the fast tests, the slow tests or all of them: see test/support/suite.ts.
+ * TEST_SUITE selects the fast tests, the slow tests or all of them: see test/support/suite.ts. TEST_STAGE selects
+ * the files of one stage of .ci/run: see test/support/stages.ts.
  *
  * With TEST_SCALE, which `npm run test:long` sets, the long suite runs instead: the files `*.long.test.ts`, and the
  * files that use test/support/amount.ts, which then try more. Files `*.whole.test.ts` cannot be scaled down.
  */
 
-import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { IS_LONG, IS_WHOLE } from './test/support/amount.ts';
 import { COMPILED, importCompiled } from './test/support/compiled.ts';
 import { HANG_MS, needsRealTime } from './test/support/real-time.ts';
 import { SlowestFirst } from './test/support/slowest-first.ts';
-import { isSlowFile, SUITE } from './test/support/suite.ts';
+import { filesOf, STAGE, TEST_FILES } from './test/support/stages.ts';
+import { hasSlowTests, isLongFile, isSlowFile, runsLong, SUITE } from './test/support/suite.ts';
 
 /** The simulator allocates many short-lived objects, so it gets a large young generation, as in `npm run sim`. */
 const execArgv = ['--max-semi-space-size=64', '--min-semi-space-size=32'];
-
-const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
-  .filter((path) => path.endsWith('.test.ts'))
-  .map((path) => `test/${path}`);
 
 const usesProcesses = (path: string): boolean => path.startsWith('test/processes/') && needsRealTime(path);
 /** The simulator has its own clock. */
@@ -38,7 +35,7 @@ const ALONE = [
   'test/processes/turns.long.test.ts',
 ];
 const runsAlone = (path: string): boolean => ALONE.includes(path);
-const runsSeeds = (path: string): boolean => /^test\/sim\/(first-)?seeds\.test\.ts$/.test(path);
+const runsSeeds = (path: string): boolean => /^test\/sim\/.*seeds\.test\.ts$/.test(path);
 
 const setupFiles = SUITE === undefined ? [] : ['test/support/capture-stderr.ts'];
 const onVirtualTime = { setupFiles: ['test/support/virtual-time.ts', ...setupFiles] };
@@ -67,9 +64,16 @@ function project(name: string, include: string[], options: TestProjectInlineConf
   };
 }
 
-function usualProjects() {
-  const usual = files.filter((path) => !/\.(long|whole)\.test\.ts$/.test(path));
-  const chosen = usual.filter((path) => SUITE !== 'fast' || !isSlowFile(path));
+function chosenFiles(): string[] {
+  if (STAGE !== undefined) return filesOf(STAGE);
+  if (IS_LONG) return TEST_FILES.filter((path) => runsLong(path) && (IS_WHOLE || !path.endsWith('.whole.test.ts')));
+  return TEST_FILES.filter((path) => !isLongFile(path));
+}
+
+function usualProjects(files: string[]) {
+  const chosen = files.filter((path) =>
+    SUITE === 'fast' ? !isSlowFile(path) : SUITE !== 'slow' || hasSlowTests(path),
+  );
   return [
     project('virtual', chosen.filter(isVirtual), onVirtualTime),
     project(
@@ -86,13 +90,7 @@ function usualProjects() {
   ];
 }
 
-function longProjects() {
-  const long = files.filter(
-    (path) =>
-      path.endsWith('.long.test.ts') ||
-      (IS_WHOLE && path.endsWith('.whole.test.ts')) ||
-      readFileSync(path, 'utf8').includes('/support/amount.ts'),
-  );
+function longProjects(long: string[]) {
   const others = long.filter((path) => !isVirtual(path) && !usesProcesses(path) && !runsAlone(path));
   return [
     project('long-virtual', long.filter(isVirtual), { ...onVirtualTime, execArgv }),
@@ -104,6 +102,8 @@ function longProjects() {
     project('long-alone', long.filter(runsAlone), { sequence: { groupOrder: 2 }, fileParallelism: false }),
   ];
 }
+
+const files = chosenFiles();
 
 export default defineConfig({
   test: {
@@ -119,7 +119,12 @@ export default defineConfig({
       silent: 'passed-only',
       slowTestThreshold: Number.POSITIVE_INFINITY,
     }),
-    reporters: ['./test/support/suite-reporter.ts', 'default', './test/support/count-reporter.ts'],
-    projects: IS_LONG ? longProjects() : usualProjects(),
+    reporters: [
+      './test/support/suite-reporter.ts',
+      'default',
+      './test/support/time-reporter.ts',
+      './test/support/count-reporter.ts',
+    ],
+    projects: [...usualProjects(files.filter((path) => !runsLong(path))), ...longProjects(files.filter(runsLong))],
   },
 });

@@ -30,10 +30,10 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
       - uses: mamba-org/setup-micromamba@v2 # for .ci/install-tools
-      # With the whole long suite, including the files *.whole.test.ts. Tests of namespaces and full disks need root.
+      # With the random tests at their full size. Tests of namespaces and full disks need root.
       - run: |
           sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-          sudo env "PATH=$PATH" TEST_SCALE=1 .ci/run
+          sudo env "PATH=$PATH" TEST_NODE=node TEST_SCALE=1 .ci/run --all
 
   packages:
     needs: test

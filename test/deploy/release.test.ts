@@ -69,8 +69,8 @@ async function setUp(version: string) {
   return { packages, broken, uploads, commit, release };
 }
 
-test('the workflow is valid', (context) => {
-  expectAccepted(context, 'actionlint', [WORKFLOW]);
+test('the workflows are valid', (context) => {
+  expectAccepted(context, 'actionlint', [WORKFLOW, '.github/workflows/nightly.yml']);
 });
 
 test('the image follows the packages, which follow the tests on every supported Node.js', () => {

@@ -1,4 +1,5 @@
 import os
+from collections import Counter
 
 import pytest
 
@@ -17,6 +18,21 @@ def pytest_runtest_makereport():
     report = yield
     report.sections = [(title, text.encode(errors="backslashreplace").decode()) for title, text in report.sections]
     return report
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Ends a stage of .ci/run with its slowest files."""
+    stage = os.environ.get("TEST_STAGE")
+    if stage is None:
+        return
+    seconds = Counter()
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            if isinstance(report, pytest.TestReport):
+                seconds[report.fspath] += report.duration
+    terminalreporter.write_line(f"Slowest files of the stage {stage}:")
+    for path, total in seconds.most_common(10):
+        terminalreporter.write_line(f"{total:7.1f} s  test/python/{path}")
 
 
 @pytest.fixture(scope="session")

@@ -26,6 +26,8 @@ from support.cluster import Cluster
 from support.processes import ROOT, eventually, running
 from support.relay import Relay
 
+pytestmark = pytest.mark.extra
+
 DRIVERS = {
     "typescript": ["node", ROOT / "test/python/drivers/typescript.mjs"],
     "python": [sys.executable, ROOT / "test/python/drivers/python.py"],

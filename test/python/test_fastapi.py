@@ -8,7 +8,11 @@ import sys
 import time
 from http.client import HTTPConnection
 
+import pytest
+
 from support.processes import DEADLINE, MANUAL, eventually, output_of, running, save_examples
+
+pytestmark = pytest.mark.extra
 
 
 def test_the_service_streams_progress_outlasts_its_visitors_and_stops(client, relay, tmp_path):

@@ -12,6 +12,8 @@ import pytest
 from support.cluster import Cluster, free_ports
 from support.processes import DEADLINE, ROOT, output_of, run_typescript, running, save_examples
 
+pytestmark = pytest.mark.extra
+
 PIP = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check"]
 
 

@@ -1,9 +1,10 @@
 /**
- * Which tests run. The npm scripts set TEST_SUITE: `fast` is `npm test`, `slow` is the rest, and `all` is both. Without
- * it, as with `npx vitest run FILE`, every test of the given files runs.
+ * Which tests of a file run. The npm scripts set TEST_SUITE: `fast` is `npm test`, `slow` is the rest, and `all` is
+ * both. Without it, as with `npx vitest run FILE`, every test of the given files runs.
  */
 import { readFileSync } from 'node:fs';
 import type { RunnerTask, RunnerTestFile } from 'vitest';
+import { IS_LONG } from './amount.ts';
 
 const SUITES = ['fast', 'slow', 'all'] as const;
 export type Suite = (typeof SUITES)[number];
@@ -18,8 +19,29 @@ export const SLOW_FOLDERS: readonly string[] = ['test/contract', 'test/processes
 /** Exceptions to SLOW_FOLDERS: `npm test` kills a real leader while clients write. */
 const FAST_FILES: readonly string[] = ['test/processes/faults.test.ts'];
 
-/** Whether all tests of a file are slow. `path` is relative to the repository. */
+/** Whether only the long suite runs a file. Here and below, `path` is relative to the repository. */
+export function isLongFile(path: string): boolean {
+  return /\.(long|whole)\.test\.ts$/.test(path);
+}
+
+/** Whether a file tries more in the long suite. */
+export function isScaled(path: string): boolean {
+  return /^import .*\/support\/amount\.ts';$/m.test(readFileSync(path, 'utf8'));
+}
+
+/** Whether this run takes a file as part of the long suite. */
+export function runsLong(path: string): boolean {
+  return IS_LONG && (isLongFile(path) || isScaled(path));
+}
+
+/** Whether a file has any slow test. Loading the others only to find none would take minutes. */
+export function hasSlowTests(path: string): boolean {
+  return isSlowFile(path) || /\btags\b.*'slow'/.test(readFileSync(path, 'utf8'));
+}
+
+/** Whether all tests of a file are slow. */
 export function isSlowFile(path: string): boolean {
+  if (isLongFile(path)) return true;
   if (SLOW_FOLDERS.some((folder) => path.startsWith(`${folder}/`)) && !FAST_FILES.includes(path)) return true;
   return /^\/\/ @module-tag slow$/m.test(readFileSync(path, 'utf8'));
 }
@@ -29,7 +51,8 @@ export function isSlowFile(path: string): boolean {
  * skip means that the machine lacks a tool. The worker and the reporters each have a copy of the file's tests.
  */
 export function removeOtherTests(file: RunnerTestFile): void {
-  if (SUITE === 'fast' || (SUITE === 'slow' && !isSlowFile(file.name))) file.tasks = selected(file.tasks);
+  const isWhole = SUITE === 'slow' ? isSlowFile(file.name) || runsLong(file.name) : SUITE !== 'fast';
+  if (!isWhole) file.tasks = selected(file.tasks);
 }
 
 function selected(tasks: readonly RunnerTask[]): RunnerTask[] {
