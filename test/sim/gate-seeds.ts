@@ -5,7 +5,7 @@
 
 /** These have every workload, fault and setting. */
 export const KIND_SEEDS: readonly number[] = [
-  59, 174, 4226, 2831, 2472, 567, 2816, 3290, 3780, 2218, 3805, 4014, 908, 1330, 3735, 181, 1291,
+  59, 174, 4226, 2831, 2472, 567, 2816, 3290, 3780, 2218, 3805, 4014, 908, 1330, 3735, 181, 1291, 1641,
 ];
 
 /** These add pairs of a workload and another kind. */
