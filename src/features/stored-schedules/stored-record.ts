@@ -17,6 +17,7 @@ import {
   LogError,
   objectOf,
   RECORD_BYTES_MAX,
+  RECORD_HEADERS_MAX,
   type Rights,
   type ScheduleTemplate,
   STORED_RECORD_BYTES_MAX,
@@ -69,8 +70,10 @@ export function batchOf(
   nowMs: number,
 ): Pick<AppendRequest, 'batch' | 'isJobList'> {
   const isJobList = Object.keys(options).length > 0;
-  const due = { key: DUE_HEADER, value: Buffer.from(String(dueMs)) };
-  const headers = [...(record.headers ?? []), due, ...(isJobList ? [enqueueHeaderOf(optionsOfRun(options))] : [])];
+  const own = record.headers ?? [];
+  const ofJob = isJobList ? [enqueueHeaderOf(optionsOfRun(options))] : [];
+  const hasRoom = own.length + ofJob.length < RECORD_HEADERS_MAX;
+  const headers = [...own, ...(hasRoom ? [{ key: DUE_HEADER, value: Buffer.from(String(dueMs)) }] : []), ...ofJob];
   return { batch: encodeRecordBatch([{ ...record, headers }], { nowMs, crc32c }), isJobList };
 }
 

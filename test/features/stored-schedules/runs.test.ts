@@ -89,6 +89,17 @@ test.each([{}, { priority: 1 }])('each run that is caught up has its own due tim
 });
 
 test.each([
+  [64, {}],
+  [63, { priority: 1 }],
+])('a record with %i headers and the options %j has no room for its due time, and runs', async (length, options) => {
+  const { admin, pass, values } = await startScene();
+  const headers = Object.fromEntries(Array.from({ length }, (_, at) => [`h${at}`, 'x']));
+  await admin.storeSchedule('digest', HOURLY, { ...MAIL, headers, ...options });
+  await pass(1.5 * HOUR_MS);
+  expect(await values()).toHaveLength(1);
+});
+
+test.each([
   ['BST', 'Asia/Dhaka'],
   ['Asia/Kolkata', 'Asia/Kolkata'],
   ['GMT', 'GMT'],
