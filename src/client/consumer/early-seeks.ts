@@ -27,13 +27,17 @@ export class EarlySeeks {
     return isEarly;
   }
 
-  /** Returns the start of a partition that the consumer has gained, if a seek applies. */
-  take({ partition, position }: AssignedPartition): StartAt | undefined {
+  /**
+   * Returns the start of a partition that the consumer has gained, if a seek applies.
+   * @param from The start of a partition without a saved position.
+   */
+  take({ partition, position }: AssignedPartition, from: StartAt): StartAt | undefined {
     const seeks = this.#settle(partition);
     const start = seeks.at(-1)?.start;
     const isHandedOver = this.#awaited !== undefined;
     const isRewind = start?.kind === 'earliest' || (start?.kind === 'offset' && start.offset <= (position?.next ?? 0));
-    if (isHandedOver && !isRewind) return undefined;
+    const hasBacklog = position !== undefined || from.kind !== 'latest';
+    if (isHandedOver && hasBacklog && !isRewind) return undefined;
     for (const seek of seeks) seek.isUsed = true;
     return start;
   }

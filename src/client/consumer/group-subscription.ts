@@ -269,7 +269,7 @@ export class ConsumerSubscription<V, K>
   }
 
   #warnOfSeek(): void {
-    const why = `this consumer of "${this.#options.group}" has no such partition`;
+    const why = `this consumer of "${this.#options.group}" does not own the partition, or took it over from another one`;
     this.#host.platform.warn(`logdrive: seek() did nothing: ${why}. Call it in onGained.`);
   }
 
@@ -306,7 +306,7 @@ export class ConsumerSubscription<V, K>
     for (const owned of gained) {
       this.#topicId = owned.row.topicId;
       this.#owned.set(owned.partition, owned);
-      const start = this.#earlySeeks.take(owned.row);
+      const start = this.#earlySeeks.take(owned.row, this.#defaultStart);
       if (start !== undefined) this.#seek(start, owned.partition);
     }
     try {
@@ -326,12 +326,16 @@ export class ConsumerSubscription<V, K>
     for (const { reader } of gained) if (this.readers.includes(reader)) reader.open();
   }
 
+  /** The start of a partition without a saved position. */
+  get #defaultStart(): WireStartAt {
+    return wireStartAt(this.#options.from ?? GROUP_SUBSCRIBE_DEFAULTS.from);
+  }
+
   #newOwned(row: AssignedPartition): OwnedPartition {
-    const { from = GROUP_SUBSCRIBE_DEFAULTS.from } = this.#options;
     const before = this.#interrupted.find(({ partition, grant }) => partition === row.partition && grant === row.grant);
     // A partition that is still owned after the session expired resumes where it was, so no handled record is repeated.
     const position = before?.handled === undefined ? row.position : { next: before.handled, term: before.term };
-    const saved = position === undefined ? wireStartAt(from) : ({ kind: 'offset', offset: position.next } as const);
+    const saved = position === undefined ? this.#defaultStart : ({ kind: 'offset', offset: position.next } as const);
     // The application may have chosen a start that no node has resolved yet.
     const start = before !== undefined && before.handled === undefined ? before.reader.resumeAt : saved;
     const owned = new OwnedPartition(row, this.#newReader({ ...row, position }, start), this.#loopStates);

@@ -316,6 +316,18 @@ describe('a consumer', () => {
     },
   );
 
+  test("such a seek() applies to a partition that is handed over and would start at 'latest'", async () => {
+    const topic = await topicWith(2, 20);
+    const options = { from: 'latest', saveMs: false } as const;
+    await consume(topic, options).subscription.started();
+    const second = consume(topic, options);
+    second.subscription.seek({ offset: 3 });
+    await eventually(() => second.subscription.position.size === 1, { what: 'the partition has moved' });
+    await second.subscription.caughtUp();
+    const [records] = second.subscription.tail.values();
+    await eventually(() => second.seen.length === records! - 3, { what: 'the records from offset 3' });
+  });
+
   test.each([true, false])('a later seek() cancels such a seek(); for one partition: %s', async (isForOne) => {
     const topic = await topicWith(2, 20);
     let leaving: { readonly partition: number | undefined; release(): void } | undefined;
