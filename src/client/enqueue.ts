@@ -82,7 +82,9 @@ export function jobOptionsOf(
     throw new LogError('INVALID', `${name} has one value in the job, and another in the options of enqueue().`);
   };
   const { name, keepNameMs, priority, maxDeliveries, backoffMs } = job;
-  const at = momentOf(job.at);
+  const moment = momentOf(job.at);
+  // A node would read a Date before 1974 as seconds. Any other time in the past has the same effect.
+  const at = Object.is(momentOf(moment), moment) ? moment : 1;
   const [afterMs, replace] = [merged('afterMs'), merged('replace')];
   return checkedJobOptions({ key, name, keepNameMs, replace, afterMs, at, priority, maxDeliveries, backoffMs }, nowMs);
 }

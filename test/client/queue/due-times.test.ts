@@ -41,3 +41,17 @@ test.each(Object.keys(WAYS))('%s takes a Unix time in seconds', async (way) => {
   for await (const { dueMs } of topic.listJobs({ state: 'postponed' })) dueTimes.push(dueMs);
   expect(dueTimes).toEqual([at * 1_000]);
 });
+
+test('a Date that reads like a Unix time in seconds is in the past, also for a node', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  const topic = await client.queue<number>('trials');
+  const job = { topic, value: 1, at: new Date('1971-01-01') };
+  await (await client.outbox('shop', { check: () => 'commit' }).prepare(job)).commit();
+  await client.admin.storeSchedule('trial', HOURLY, job);
+  const ran: number[] = [];
+  topic.work(({ value }) => void ran.push(value));
+  for (const ms of [HOURLY.everyMs, 5_000]) await broker.advance(ms);
+  await broker.idle();
+  expect(ran).toEqual([1, 1]);
+});
