@@ -276,11 +276,10 @@ export class PartitionJobs implements JobHolder {
     while (this.#awaited.length > 0) await Promise.allSettled(this.#awaited);
     if (this.#end !== undefined) return;
     const jobs = [...this.#held.values()];
-    const settle = jobs.filter(({ isBegun }) => isBegun).map((job) => settlementOf(job, INTERRUPTED));
-    const held = rangesOf(jobs.filter(({ isBegun }) => !isBegun));
+    const settle = jobs.map((job) => settlementOf(job, job.isBegun ? INTERRUPTED : { how: 'return', isSurplus: true }));
     const hasLeases = jobs.some(({ isLost }) => !isLost);
     this.stop(new LogError('NOT_HELD'));
-    const leaving = { held, settle, recordsMax: 0, ahead: 0, waitMs: 0, isLeaving: true };
+    const leaving = { held: [], settle, recordsMax: 0, ahead: 0, waitMs: 0, isLeaving: true };
     if (hasLeases) await this.#take(leaving);
     else if (jobs.length + this.#inFlight.size > 0 && !this.#isAnnouncing) {
       // A request in flight may still lease jobs. If the partition has no leader, they are redelivered anyway.

@@ -93,3 +93,14 @@ test('a distant worker with many handlers prefetches beside the backlog of an ur
   await sleep(500);
   expect((started - before) / 250).toBeGreaterThan(0.9);
 });
+
+test('the jobs that arrive during a drain keep their place', async () => {
+  const { queue, handle, order } = await scene({}, 46, FEW_KEYS);
+  for (const runMs of [210, 225, 240, 255]) {
+    const worker = queue.work(handle, { concurrency: 1 });
+    await sleep(runMs);
+    await worker.drain();
+  }
+  queue.work(handle, { concurrency: 1 });
+  expect(disorderOf(await order(), false)).toBeUndefined();
+});
