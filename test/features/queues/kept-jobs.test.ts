@@ -142,6 +142,24 @@ test.each([{ maxBytes: 1024 ** 3 }, { maxRecords: 1_000 }])('no ended job is car
   expect(machine().carried.parcels).toEqual([]);
 });
 
+test('no ended job is carried in a topic whose backups lack parcels', async () => {
+  await using broker = await testBroker();
+  const client = broker.client();
+  await client.admin.ensureTopic({ name: 'mails', retention: { maxAgeMs: DAY } });
+  await client.admin.ensureQueue({ topic: 'mails', name: 'send', history: true });
+  const mails = client.topic('mails');
+  await mails.append({ value: 'fail' });
+  mails.queue('send').work((job) => job.reject('no such mailbox'));
+  const parcels = vi.spyOn(Partition.prototype, 'proposeParcel');
+  onTestFinished(() => parcels.mockRestore());
+  for (let left = 3; left > 0; left -= 1) {
+    await sleep(1_100);
+    await broker.advance(DAY);
+  }
+  expect((await mails.tail(0)).earliest).toBe(1);
+  expect(parcels).not.toHaveBeenCalled();
+});
+
 test('retention goes on without the copies if the disk is full', async () => {
   const { queue, pass, earliest } = await mailer();
   const { id } = await queue.enqueue({ value: 'fail' });

@@ -4,7 +4,8 @@
  * then while its history is younger than the limit. The steps topic knows that, so the partition stores nothing more.
  */
 import type { CatalogTopic } from '../../../../machines/index.ts';
-import { KEPT_JOBS_LEVEL } from '../../../../protocol/feature-level.ts';
+import { KEPT_JOBS_LEVEL, OPTIONS_LEVEL } from '../../../../protocol/feature-level.ts';
+import { levelOfQueue } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
 import { historyMsOf, withStoredHistory } from '../../history/steps-topic.ts';
 import type { Queues } from '../../machine/index.ts';
@@ -13,7 +14,13 @@ import type { Queues } from '../../machine/index.ts';
 export function keepMsOf({ host: { catalog } }: QueueContext, topic: CatalogTopic): number {
   const { maxAgeMs = 0, maxBytes, maxRecords, settled } = topic.retention;
   const hasOtherLimit = (maxBytes ?? maxRecords) !== undefined || settled === true;
-  return catalog.level < KEPT_JOBS_LEVEL || hasOtherLimit || historyMsOf(catalog, topic) === 0 ? 0 : maxAgeMs;
+  if (catalog.level < KEPT_JOBS_LEVEL || hasOtherLimit || !exportsParcels(topic)) return 0;
+  return historyMsOf(catalog, topic) === 0 ? 0 : maxAgeMs;
+}
+
+/** Whether backups and mirrors copy the parcels of a topic. Elsewhere, a parcel would make released tools fail. */
+function exportsParcels({ hasJobOptions, queues = [] }: CatalogTopic): boolean {
+  return hasJobOptions === true || queues.some((queue) => levelOfQueue(queue) >= OPTIONS_LEVEL);
 }
 
 /**
