@@ -12,18 +12,22 @@ import { withoutLong } from './browser-client.ts';
 
 /** Classes and functions of the client that the console never calls, by module. `Client` would pull them in. */
 const UNUSED: Readonly<Record<string, readonly string[]>> = {
-  'src/client/awaiters.ts': ['LoopSite', 'canSeeAwaiters', 'currentAwaiters', 'nameHandler'],
+  'src/client/awaiters.ts': ['LoopSite', 'currentAwaiters', 'currentCallers', 'nameHandler'],
   'src/client/consumer/group-subscription.ts': ['ConsumerSubscription'],
   'src/client/job-list.ts': ['JobList'],
+  'src/client/later.ts': ['laterOf', 'whenOf'],
   'src/client/lock.ts': ['acquireLock'],
   'src/client/outbox.ts': ['ClientOutbox'],
   'src/client/producer/topic-producer.ts': ['TopicProducer'],
   'src/client/queue/ensure.ts': ['ensureDeadLetters', 'ensureQueue'],
+  'src/client/queue/races.ts': ['watchForRace'],
   'src/client/queue/setup-warnings.ts': ['SetupWarnings'],
   'src/client/queue/work-queue.ts': ['ClientQueue'],
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],
   'src/client/schedule/schedule.ts': ['openSchedule'],
+  'src/client/stream/writer.ts': ['WriterOfStream'],
+  'src/client/topic-update.ts': ['TopicUpdater'],
 };
 
 /** Shadows the unused names with functions that throw, so that tree shaking removes the real ones. */
