@@ -214,9 +214,7 @@ async function expectJobs(story: Story, options: number, queue: number, us: Regi
       .toSorted((a, b) => (b.priority ?? 0) - (a.priority ?? 0))
       .map(({ value, priority = 0, maxDeliveries, name }) => {
         const latest = story.jobs.findLast((job) => name !== undefined && job.name === name && unfinished.has(job));
-        // A name is forgotten a day after its job.
-        const isForgotten = state === 'postponed' && latest !== undefined && story.stateOf(latest, queue) !== state;
-        return { value, priority, maxDeliveries, holder: isForgotten ? undefined : latest?.id };
+        return { value, priority, maxDeliveries, holder: latest?.id };
       });
   expect.soft(await run(us), pair).toEqual(expected('waiting'));
   if (inState('postponed').length > 0) {

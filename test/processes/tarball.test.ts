@@ -1,6 +1,6 @@
 /**
  * A smoke test of the packed package: its node, and its client on Node.js, Bun and Deno. It links the declared
- * dependencies from the checkout, so no registry affects the result. package.long.test.ts installs the package for real.
+ * dependencies from the checkout, so no registry affects the result. package.long.test.ts really installs it.
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

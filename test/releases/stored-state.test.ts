@@ -1,9 +1,10 @@
-/** The job options, carried jobs, stored schedules and cursors of 0.6.0, in its data directory and in its repository. */
+/** The job options, carried jobs, stored schedules and cursors of 0.6.0, in a data directory and a repository. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { runCommand } from '../../bin/run-command.ts';
+import type { Job } from '../../src/client/index.ts';
 import * as today from '../../src/index.ts';
 import { logdriveOk } from '../support/command.ts';
 import { eventually } from '../support/eventually.ts';
@@ -92,7 +93,7 @@ async function expectFilled(client: today.Client, saved: Saved, unread: readonly
   expect(await reminders.enqueue(REMINDER)).toEqual({ id: saved.reminder, isNew: false });
   expect(await reminders.getJob(saved.reminder)).toMatchObject({ state: 'postponed' });
   const failed: unknown[] = [];
-  const fail = ({ key, name, value }: today.Job<unknown, string>): void => {
+  const fail = ({ key, name, value }: Job<unknown, string>): void => {
     failed.push({ key, name, value });
     throw new Error('no address');
   };

@@ -48,13 +48,13 @@ async function setUp(optionsOf: (nodeId: string) => Partial<BrokerOptions>, node
       topic,
       queue,
       add,
-      /** Runs jobs to their end, and lets a second pass. */
+      /** Runs jobs to their end, and waits for their history and the next look at the limit. */
       complete: async (length: number): Promise<string[]> => {
         const ids = await add(length);
         const worker = queue.work(() => 'done', { concurrency: 200 });
         await codeOf(queue.result(ids.at(-1)!));
         await worker.drain();
-        await sleep(1_000);
+        await sleep(2_000);
         return ids;
       },
       retained: async () => (await listOf(admin.listJobs(name, 'run', { state: 'finished' }))).map(({ job }) => job),
