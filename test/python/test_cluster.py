@@ -11,6 +11,8 @@ from support.calls import create_queue, create_topic, fails_with, giving_up_afte
 from support.cluster import Cluster
 from support.processes import DEADLINE, PROGRAMS, eventually, output_of, running
 
+pytestmark = pytest.mark.extra
+
 PYTHON = (sys.executable, PROGRAMS / "shared_queue.py")
 TYPESCRIPT = ("node", PROGRAMS / "shared-queue.mjs")
 

@@ -12,6 +12,8 @@ import pytest
 from support.calls import create_queue, create_topic, dead_reasons, is_settled, jobs_in
 from support.processes import DEADLINE, PROGRAMS, eventually, output_of, running
 
+pytestmark = pytest.mark.extra
+
 START_METHODS = ["fork", "spawn", "forkserver"]
 
 

@@ -17,6 +17,20 @@ export const TEST_FILES: readonly string[] = readdirSync('test', { recursive: tr
 /** The files whose stage does not follow from their name or clock, by the beginning of their path. */
 export const LISTED: Readonly<Record<string, readonly string[]>> = {
   releases: ['test/releases/', 'test/processes/released-', 'test/processes/rollback.'],
+  processes: [
+    'test/processes/crash-lab.',
+    'test/processes/damage.',
+    'test/processes/failing-disk.',
+    'test/processes/faults.test.',
+    'test/processes/groups.test.',
+    'test/processes/journal-use.',
+    'test/processes/locks.',
+    'test/processes/log-end.',
+    'test/processes/paused-leader.',
+    'test/processes/queues.test.',
+    'test/processes/replacement.',
+    'test/processes/steps.',
+  ],
   smoke: ['test/processes/tarball.', 'test/e2e/console.test.ts'],
   deploy: [
     'test/deploy/',
@@ -28,17 +42,6 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
     'test/processes/proxies.',
   ],
   integrations: ['test/processes/migrating/', 'test/processes/openapi-', 'test/server/durable-streams-suite.'],
-  manual: [
-    'test/processes/completion.',
-    'test/processes/dev.',
-    'test/processes/examples',
-    'test/processes/growing.',
-    'test/processes/loaded-modules.',
-    'test/processes/main-job.',
-    'test/processes/security-docs.',
-    'test/processes/terminal.',
-    'test/processes/testing-docs.',
-  ],
   runtimes: ['test/processes/other-runtimes.', 'test/processes/package.', 'test/processes/scripts.'],
   console: ['test/e2e/console.long.', 'test/e2e/console-', 'test/e2e/secure-page.'],
 };
@@ -52,7 +55,7 @@ export function stageOf(path: string): string {
   if (path.startsWith('test/sim/')) return isLongFile(path) ? 'seeds' : 'simulator';
   if (isLongFile(path)) return 'scenarios';
   if (!needsRealTime(path)) return 'virtual';
-  return path.startsWith('test/processes/') ? 'processes' : 'sockets';
+  return path.startsWith('test/processes/') ? 'commands' : 'sockets';
 }
 
 export function filesOf(stage: string): string[] {
