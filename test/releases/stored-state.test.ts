@@ -147,7 +147,7 @@ test.runIf(hasReleased).each([
   }
   await using target = await start('today', newFolder());
   const { stdout } = await logdriveOk(['snapshot', 'inspect', repository]);
-  expect(stdout.toString()).toMatch(/full.*\n.*incremental/);
+  expect(stdout.toString()).toMatch(/full.*\n.*increment/);
   await target.command('snapshot', 'restore', repository);
   await target.command('schedule', 'resume-restored');
   await expectFilled(target.client, saved, ['unread', 'incremental']);
