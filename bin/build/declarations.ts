@@ -17,6 +17,8 @@ const COMMENT = /^\s*\/\*\*[\s\S]*?\*\//gm;
 const DECLARATION = /^(export )?(?:declare )?(?:abstract )?(?:interface|type|class|function|const|let) ([\w$]+)/;
 const LIST = /^((?:import|export)(?: type)?) (?:([\w$]+), )?\{([^}]*)\}(?: from ['"](.+)['"])?;$/;
 const STAR = /^export (?:type )?\* from ['"](.+)['"];$/;
+/** Consecutive lines that import or export one name each, from the same module. */
+const SPLIT_LIST = /^((?:import|export)(?: type)? \{ ).*( \} from .*\n)(?:\1.*\2)+/gm;
 const INLINE_IMPORT = /import\(['"](\.[^'"]+)['"]\)\.([\w$]+)/g;
 
 export interface DeclarationCopy {
@@ -47,7 +49,7 @@ export async function copyDeclarations({ from, to, entries }: DeclarationCopy): 
   for (const [path, text] of reach.files()) {
     const copy = join(to, relative(from, path));
     await mkdir(dirname(copy), { recursive: true });
-    await writeFile(`${copy}.d.cts`, withTabs(text).replaceAll(SPECIFIER, '$1cjs$2'));
+    await writeFile(`${copy}.d.cts`, withTabs(withJoinedLists(text)).replaceAll(SPECIFIER, '$1cjs$2'));
   }
 }
 
@@ -134,4 +136,9 @@ function pathOf(importer: string, specifier: string): string {
 /** The compiler indents by four spaces, which makes a package noticeably larger. */
 function withTabs(text: string): string {
   return text.replace(/^(?: {4})+/gm, (spaces) => '\t'.repeat(spaces.length / 4));
+}
+
+/** Joins the lists that itemsIn() has split. */
+function withJoinedLists(text: string): string {
+  return text.replace(SPLIT_LIST, (lines, start: string, end: string) => lines.replaceAll(end + start, ', '));
 }

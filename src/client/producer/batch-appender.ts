@@ -27,6 +27,7 @@ export class BatchAppender {
   readonly #sender: PartitionSender;
   readonly #mirrorEpoch: number | undefined;
 
+  /** @internal Declaring it would add the types of the whole connection layer to the client package. */
   constructor(host: SenderHost, ref: PartitionRef, identity: SenderIdentity, mirrorEpoch: number | undefined) {
     this.#mirrorEpoch = mirrorEpoch;
     // In any other topic, only the leader knows the offset of a resent batch, and only within its window.
