@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { QueueOptions } from '../../../src/client/index.ts';
+import { type QueueOptions, utf8 } from '../../../src/client/index.ts';
 import { PartitionLeader } from '../../../src/features/queues/leader/partition-leader.ts';
 import type { Queues } from '../../../src/features/queues/machine/index.ts';
 import { Partition } from '../../../src/partition/index.ts';
@@ -147,7 +147,7 @@ test('no ended job is carried in a topic whose backups lack parcels', async () =
   const client = broker.client();
   await client.admin.ensureTopic({ name: 'mails', retention: { maxAgeMs: DAY } });
   await client.admin.ensureQueue({ topic: 'mails', name: 'send', history: true });
-  const mails = client.topic('mails');
+  const mails = client.topic('mails', utf8);
   await mails.append({ value: 'fail' });
   mails.queue('send').work((job) => job.reject('no such mailbox'));
   const parcels = vi.spyOn(Partition.prototype, 'proposeParcel');
