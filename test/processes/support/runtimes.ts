@@ -9,11 +9,13 @@ export const RUNTIMES = {
   node26: [],
   bun: ['--no-install'],
   deno: ['run', '--no-lock', '--allow-net', '--allow-env', '--allow-read'],
-};
+} as const;
 
 /** The files of the program. Its arguments are a node's address and the name of a new topic. */
-export const APP = { 'app.mjs': readFileSync('test/processes/support/other-runtime.mjs', 'utf8') };
+export const APP: Readonly<Record<string, string>> = {
+  'app.mjs': readFileSync('test/processes/support/other-runtime.mjs', 'utf8'),
+};
 
 const SIZES = [1, 2, 300_000];
 /** The output of the program, as JSON. */
-export const APP_RESULT = { group: SIZES, stream: SIZES, jobs: SIZES, error: 'TOPIC_NOT_FOUND' };
+export const APP_RESULT: object = { group: SIZES, stream: SIZES, jobs: SIZES, error: 'TOPIC_NOT_FOUND' };
