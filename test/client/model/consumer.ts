@@ -1,0 +1,207 @@
+/** A process of an application with a consumer in the group. */
+import { type Client, type GroupSubscribeOptions, type GroupSubscription, LogError } from '../../../src/client/index.ts';
+import { GROUP, type GroupModel, type Owner, type Ownership } from './group-model.ts';
+import { type Delivery, drawShared, drawTopic, read, WAYS, type Way, work } from './reading.ts';
+import { exactly, hull, type Rules } from './track.ts';
+import { sleep, someOf, type World } from './world.ts';
+
+export const SAVING = ['automatic', 'positions', 'handled', 'never'] as const;
+export type Saving = (typeof SAVING)[number];
+
+const STOPS = ['drain', 'drain client', 'signal', 'break', 'time limit', 'close', 'crash'] as const;
+export const EXPIRES_MS: number = 1_000 * 86_400_000;
+/** Shorter than some work. */
+const HURRIED_MS = 30;
+
+export interface ConsumerPlan {
+  readonly name: string;
+  readonly saving: Saving;
+  readonly instance: string | undefined;
+  /** The last consumer passes every obstacle, and saves every batch. */
+  readonly isLast: boolean;
+}
+
+export class Consumer implements Owner {
+  readonly plan: ConsumerPlan;
+  readonly rules: Rules;
+  readonly savesByHand: boolean;
+  readonly saves: { called: number; resolved: number } = { called: 0, resolved: 0 };
+  readonly ended: Promise<void>;
+  isAbrupt: boolean;
+  isStopping = false;
+  readonly #world: World;
+  readonly #group: GroupModel;
+  readonly #client: Client;
+  readonly #options: GroupSubscribeOptions;
+  readonly #subscription: GroupSubscription<unknown, string>;
+  readonly #stop = new AbortController();
+  /** The last ownership of each partition, also after its end. */
+  readonly #owned = new Map<number, Ownership>();
+  readonly #notReady = new Set<number>();
+  #isPaused = false;
+  #mustBreak = false;
+
+  constructor(world: World, group: GroupModel, plan: ConsumerPlan) {
+    const { random } = world;
+    const { name, saving, instance, isLast } = plan;
+    // With two loops, a record's offset says nothing about those before it.
+    const way = isLast ? 'batches' : random.pick(WAYS.filter((each) => each !== 'two loops' || saving !== 'positions'));
+    this.#world = world;
+    this.#group = group;
+    this.plan = plan;
+    this.savesByHand = saving !== 'automatic';
+    this.#client = world.broker.client();
+    this.#options = world.drawn('subscribe in a group', {
+      group: GROUP,
+      from: group.from,
+      sessionMs: random.pick([1_000, 2_000]),
+      ...(instance !== undefined && { instance }),
+      ...(this.savesByHand ? { saveMs: false as const } : someOf(world, { saveMs: 50 })),
+      ...(!isLast && random.chance(0.15) && { revokeMs: HURRIED_MS }),
+      ...someOf(world, { expiresAfterMs: EXPIRES_MS, signal: this.#stop.signal }),
+      ...drawShared(world),
+      ...(isLast && { onTrimmed: 'earliest' as const, onUndecodable: 'skip' as const }),
+      onGained: (partitions: readonly number[]) => this.#onGained(partitions),
+      onLost: (partitions: readonly number[]) => this.#onLost(partitions),
+    });
+    this.isAbrupt = this.#options.revokeMs === HURRIED_MS;
+    this.rules = { ...this.#options, name, isOrdered: way !== 'two loops' };
+    world.note(`${name} starts: ${way}, ${saving}, ${JSON.stringify(this.#options)}`);
+    this.#subscription = drawTopic(world, this.#client).subscribe(this.#options);
+    this.ended = this.#run(way);
+  }
+
+  async #run(way: Way): Promise<void> {
+    const { random, check, note } = this.#world;
+    const { name, saving, isLast } = this.plan;
+    try {
+      if (this.savesByHand && saving !== 'never' && (isLast || random.chance(0.5))) await this.#save();
+      await read(this.#world, this.#subscription, way, (delivery) => this.#handle(delivery));
+      check(this.isStopping, () => `the loop of ${name} has ended`);
+    } catch (error) {
+      if (!LogError.is(error)) throw error;
+      const { code, details, message } = error;
+      note(`${name} fails: ${message}`);
+      const track = this.#owned.get(details.partition!)?.track;
+      if (track !== undefined && code !== 'CONSUMER_FENCED') track.checkFailure(code, details.offset);
+      else check(this.isAbrupt, () => `${name} failed with ${code}`);
+    }
+    this.isStopping = true;
+    await this.#subscription.drain().catch((error) => check(this.isAbrupt, () => `${name} failed to drain: ${error}`));
+    const kept = [...this.#group.owners.values()].filter(({ owner }) => owner === this);
+    check(kept.length === 0, () => `${name} has ended, but not all of its signals have aborted`);
+  }
+
+  async #onGained(partitions: readonly number[]): Promise<void> {
+    const { random, note } = this.#world;
+    note(`${this.plan.name} gains ${partitions}`);
+    for (const partition of partitions) {
+      const ownership = this.#group.gain(this, partition);
+      this.#owned.set(partition, ownership);
+      this.#notReady.add(partition);
+      this.#subscription.signalOf(partition).addEventListener('abort', () => this.#group.lose(ownership));
+    }
+    if (random.chance(0.2)) await sleep(random.below(100));
+    for (const partition of partitions) this.#notReady.delete(partition);
+  }
+
+  #onLost(partitions: readonly number[]): void {
+    const { check, note } = this.#world;
+    const { name } = this.plan;
+    note(`${name} loses ${partitions}`);
+    if (this.isAbrupt) return;
+    for (const partition of partitions) {
+      const isDone = this.#mustBreak || this.#owned.get(partition)!.unhandled.size === 0;
+      check(isDone, () => `${name} lost partition ${partition} with a record in flight`);
+    }
+  }
+
+  async #handle({ partition, offset, nextOffset, records }: Delivery): Promise<boolean> {
+    const { random, check } = this.#world;
+    const { name, saving, isLast } = this.plan;
+    const ownership = this.#owned.get(partition)!;
+    const { track } = ownership;
+    const signal = this.#subscription.signalOf(partition);
+    const mayGet = !this.#isPaused && !this.#notReady.has(partition) && !signal.aborted;
+    check(mayGet, () => `${name} got ${partition}/${offset} at the wrong time`);
+    for (const record of records) track.receive(record);
+    ownership.unhandled.add(offset);
+    await work(this.#world);
+    if (this.#mustBreak) return false;
+    if (isLast || random.chance(records.length > 1 ? 0.7 : 0.2)) {
+      if (saving === 'positions') await this.#save(ownership, nextOffset);
+      if (saving === 'handled') await this.#save();
+    }
+    if (signal.aborted) return true;
+    for (const record of records) track.handled.add(record.offset);
+    ownership.unhandled.delete(offset);
+    return true;
+  }
+
+  /** Saves one position, or those of all handled records. */
+  async #save(only?: Ownership, next?: number): Promise<void> {
+    const group = this.#group;
+    const owned = only === undefined ? [...group.owners.values()].filter(({ owner }) => owner === this) : [only];
+    const positionOf = (ownership: Ownership) => (next === undefined ? ownership.position : exactly(next));
+    const before = owned.map((each) => ({ each, track: each.track, position: positionOf(each) }));
+    const started = owned.filter(({ track }) => track.hasStarted);
+    for (const { track, position } of before) group.mayHaveSaved(track.partition, position);
+    this.saves.called++;
+    try {
+      await this.#subscription.save(only && { [only.track.partition]: next! });
+    } catch (error) {
+      if (!this.isAbrupt) throw error;
+      return;
+    }
+    this.saves.resolved++;
+    for (const { each, track, position } of before) {
+      if (group.owners.get(track.partition) !== each) continue;
+      const isExact = only !== undefined || (started.includes(each) && each.track === track && this.rules.isOrdered);
+      if (isExact) group.saved.set(track.partition, { ...hull(position, positionOf(each)), isCertain: true });
+      else group.mayHaveSaved(track.partition, each.positions);
+    }
+  }
+
+  observe(): void {
+    for (const partition of this.#subscription.position.keys()) this.#owned.get(partition)!.track.onStarted();
+  }
+
+  togglePause(): void {
+    this.#isPaused = !this.#isPaused;
+    this.#world.note(`${this.plan.name} ${this.#isPaused ? 'pauses' : 'resumes'}`);
+    if (this.#isPaused) this.#subscription.pause();
+    else this.#subscription.resume();
+  }
+
+  seek(): void {
+    const { random, topic, note } = this.#world;
+    const partition = random.pick([...this.#subscription.position.keys()]);
+    if (partition === undefined) return;
+    const start = topic.drawStart(partition);
+    note(`${this.plan.name} seeks ${JSON.stringify(start)} in ${partition}`);
+    try {
+      this.#subscription.seek(start, partition);
+      this.#owned.get(partition)!.seek(start);
+    } catch (error) {
+      // It has failed, and its loop has not noticed yet.
+      if (!LogError.is(error) || error.code !== 'CLOSED') throw error;
+    }
+  }
+
+  /** Begins to stop, in one of the ways of the manual. */
+  stop(how: (typeof STOPS)[number] = this.#world.random.pick(STOPS)): void {
+    const subscription = this.#subscription;
+    const ignore = () => undefined;
+    this.#world.note(`${this.plan.name} stops: ${how}`);
+    this.isStopping = true;
+    this.isAbrupt ||= how === 'time limit' || how === 'close' || how === 'crash';
+    this.#mustBreak = how === 'break';
+    // The loop reports a failure.
+    if (how === 'drain client') this.#client.drain().catch(ignore);
+    else if (how === 'signal' && this.#options.signal !== undefined) this.#stop.abort();
+    else if (how === 'time limit') subscription.drain({ timeoutMs: 20 }).catch(ignore);
+    else if (how === 'close') subscription.close().catch(ignore);
+    else if (how === 'crash') void this.#client.close();
+    else void sleep(how === 'break' ? 400 : 0).then(() => subscription.drain().catch(ignore));
+  }
+}
