@@ -322,7 +322,7 @@ export class GroupLeader {
     const group = this.#group;
     if (group === undefined) return;
     const { name, topics, propose } = this.#parts;
-    const added = addedTo(group, (topicId) => topics.partitionsOf(topicId));
+    const added = addedTo(group, (topicId) => topics.partitionsOf(topicId), this.#assigned?.partitions);
     if (added.length > 0) await propose({ kind: 'save', group: name, consumer: '', rows: added });
     if ((await this.#added.check(group)) && this.#assigned) this.#assigned = { ...this.#assigned, topics: undefined };
   }
@@ -380,10 +380,15 @@ function hasChanged(known: GroupConsumer, { topicIds, instance, sessionMs, revok
 /**
  * Returns a position at offset 0 for each partition that was added to a topic of the group. Without a position, a
  * consumer that starts at the tail would skip what was written before it got the partition.
+ * @param assigned The counts of the last assignment. A partition without a position loses its row with its consumer.
  */
-function addedTo({ topics }: Group, partitionsOf: (topicId: number) => number): readonly PositionSave[] {
+function addedTo(
+  { topics }: Group,
+  partitionsOf: (topicId: number) => number,
+  assigned: Assigned['partitions'] | undefined,
+): readonly PositionSave[] {
   return [...topics].flatMap(([topicId, known]) => {
-    const first = Math.max(...known.keys()) + 1;
+    const first = Math.max(Math.max(...known.keys()) + 1, assigned?.get(topicId) ?? 0);
     return Array.from({ length: Math.max(0, partitionsOf(topicId) - first) }, (_, at) => {
       return { topicId, partition: first + at, next: 0, term: 0, note: '', grant: 0, ifWas: null };
     });
