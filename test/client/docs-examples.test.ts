@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { continueTrace } from '../../src/client/index.ts';
+import { continueTrace, type GroupSubscribeOptions } from '../../src/client/index.ts';
 import {
   type Broker,
   type Client,
@@ -13,6 +13,7 @@ import {
   connect,
   createBroker,
   json,
+  type LogRecord,
   type Topic,
   utf8,
 } from '../../src/index.ts';
@@ -118,6 +119,20 @@ describe('the example under', () => {
     expect(inserted.sort()).toEqual([0, 1, 2, 3, 4, 5]);
   });
 
+  test('Save positions yourself survives a rebalance that does not wait for the insert', async () => {
+    const other = await connect(broker.url!);
+    const subscribe = (options: GroupSubscribeOptions) => orders.subscribe({ ...options, revokeMs: 1 });
+    const insert = async ([first]: readonly LogRecord<Order, string>[]): Promise<void> => {
+      // The second consumer gets the last partition.
+      if (first!.partition === 1)
+        await new Promise((onGained) => other.topic('orders').subscribe({ group: 'warehouse', onGained }));
+      handled.push(first!.value.id);
+    };
+    await example('Save positions yourself', { insert, orders: { subscribe } }, () => handled.length === 4);
+    await other.close();
+    expect(handled.sort()).toEqual([0, 1, 2, 4]);
+  });
+
   under('Pipe a group through streams', async () => {
     let calls = 0;
     const insert = async (records: readonly { readonly value: Order }[]): Promise<void> => {
@@ -163,9 +178,10 @@ describe('the example under', () => {
       handled.push(value.id);
     };
     await client.admin.createTopic({ name: 'orders.failed' });
+    await client.topic('orders', utf8).append({ key: 'a tombstone, which also fails', value: '' });
     const failed = client.topic('orders.failed', json<Order>());
     await example('Failed records', { handle }, async () => {
-      return handled.length === 5 && (await failed.tail()).offset === 1;
+      return handled.length === 5 && (await failed.tail()).offset === 2;
     });
     expect(handled.sort()).toEqual([0, 1, 3, 4, 5]);
   });

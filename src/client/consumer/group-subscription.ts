@@ -6,6 +6,7 @@
  * the position is saved, and then the partition is released.
  */
 
+import { orAfter } from '../../base/waits.ts';
 import {
   type AssignedPartition,
   type GrantedPartition,
@@ -30,119 +31,31 @@ import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { Work } from '../shutdown-waits.ts';
 import { warnIfSlow } from '../slow-callback.ts';
+import { batchIterator } from './batch-iterator.ts';
 import { EarlySeeks } from './early-seeks.ts';
 import { GroupMember } from './group-member.ts';
 import { MergedRecords } from './merged-records.ts';
+import { type InFlight, OwnedPartition } from './owned-partition.ts';
 import { PartitionReader } from './partition-reader.ts';
-import { PositionSaver, type Savable } from './position-saver.ts';
-import { batchIterator, RecordIterator, type Taken } from './record-iterator.ts';
+import { PositionSaver } from './position-saver.ts';
+import { type ReaderSettings, readerSettings } from './reader-settings.ts';
+import { RecordIterator } from './record-iterator.ts';
 import {
   GROUP_SUBSCRIBE_DEFAULTS,
   GROUP_SUBSCRIBE_OPTIONS,
   type GroupSubscribeOptions,
   type GroupSubscription,
-  SUBSCRIBE_DEFAULTS,
 } from './subscription.ts';
-import {
-  BUFFERED_BYTES_MAX,
-  BUFFERED_BYTES_MIN,
-  type OpenSubscription,
-  type SubscriptionHost,
-} from './topic-subscription.ts';
+import type { OpenSubscription, SubscriptionHost } from './topic-subscription.ts';
 import { passOverFor } from './undecodable.ts';
 
-/** The record that one loop of the application has in flight. */
-interface LoopState {
-  /** The reader of the record's partition. Undefined if the loop has no record. */
-  reader: PartitionReader | undefined;
-  offset: number;
-  /** False if the application has left the loop, so that this consumer never handles the record. */
-  isBusy: boolean;
+interface LoopState extends InFlight {
   readonly site: LoopSite;
 }
 
 const SAVE_MS_MAX = 3_600_000;
-
-type Progress = Pick<Savable, 'handled' | 'term'>;
-
-/** A partition that this consumer owns. */
-class OwnedPartition implements Savable {
-  readonly row: AssignedPartition;
-  readonly reader: PartitionReader;
-  readonly #work: AbortController = new AbortController();
-  /** The progress at the time when the signal aborted. */
-  #aborted: Progress | undefined;
-  #isDiscarded = false;
-  /** Whether another consumer may own the partition by now. */
-  isLost = false;
-  readonly #loopStates: ReadonlySet<LoopState>;
-  saved: number | undefined;
-  /** The offset at which reading began, or to which the last seek moved, once it is known. */
-  start: number | undefined;
-  isRewound = false;
-  /** Whether the application has been told that it owns the partition. */
-  isReady = false;
-  /** Whether the partition is being revoked. */
-  isLeaving = false;
-
-  constructor(row: AssignedPartition, reader: PartitionReader, loopStates: ReadonlySet<LoopState>) {
-    this.row = row;
-    this.reader = reader;
-    this.saved = row.position?.next;
-    this.#loopStates = loopStates;
-  }
-
-  get partition(): number {
-    return this.row.partition;
-  }
-
-  get grant(): number {
-    return this.row.grant;
-  }
-
-  get hasRecordInFlight(): boolean {
-    for (const { reader, isBusy } of this.#loopStates) if (isBusy && reader === this.reader) return true;
-    return false;
-  }
-
-  get signal(): AbortSignal {
-    return this.#work.signal;
-  }
-
-  /** Aborts the work in flight. Its records do not count as handled, whatever their loops do next. */
-  abort(why: LogError): void {
-    this.#aborted ??= this.#progress();
-    this.#work.abort(why);
-  }
-
-  /** Counts no unsaved record as handled. */
-  discardProgress(): void {
-    this.#isDiscarded = true;
-  }
-
-  get handled(): number | undefined {
-    return this.#progress().handled;
-  }
-
-  get term(): number | undefined {
-    return this.#progress().term;
-  }
-
-  #progress(): Progress {
-    if (this.#isDiscarded) {
-      // A seek is still saved. So is the start of a new group, because 'latest' moves on.
-      const start = this.reader.isEarly ? undefined : this.start;
-      return { handled: this.isRewound ? start : (this.saved ?? start), term: undefined };
-    }
-    if (this.#aborted !== undefined) return this.#aborted;
-    // A position that is saved before the start time would make the next consumer start too early.
-    let handled = this.reader.isEarly ? undefined : this.reader.position;
-    for (const { reader, offset } of this.#loopStates) {
-      if (reader === this.reader && handled !== undefined && offset < handled) handled = offset;
-    }
-    return { handled, term: handled === undefined ? undefined : this.reader.termBefore(handled) };
-  }
-}
+/** How long the last save of a partition waits for a node to resolve its start. */
+const START_MS = 2_000;
 
 export class ConsumerSubscription<V, K>
   extends MergedRecords<V, K>
@@ -150,7 +63,7 @@ export class ConsumerSubscription<V, K>
 {
   readonly #host: SubscriptionHost;
   readonly #options: GroupSubscribeOptions;
-  readonly #maxBufferedBytes: number;
+  readonly #settings: ReaderSettings;
   readonly #member: GroupMember;
   readonly #saver: PositionSaver;
   #offSignal: (() => void) | undefined;
@@ -161,6 +74,8 @@ export class ConsumerSubscription<V, K>
   readonly #loopStates = new Set<LoopState>();
   #topicId: number | undefined;
   #hasAssignment = false;
+  /** Whether other consumers must still release partitions to this one. */
+  #isAwaiting = false;
   readonly #earlySeeks = new EarlySeeks();
   /** Whether the subscription is draining, and delivers no more records. */
   #isDraining = false;
@@ -173,16 +88,12 @@ export class ConsumerSubscription<V, K>
   constructor(host: SubscriptionHost, topicName: string, codec: Decoder<V, K>, options: GroupSubscribeOptions) {
     super(host.slicer, topicName, codec);
     checkOptions('subscribe()', options, GROUP_SUBSCRIBE_OPTIONS);
-    const defaults = { ...SUBSCRIBE_DEFAULTS, ...GROUP_SUBSCRIBE_DEFAULTS };
-    const { group, instance, from = defaults.from, signal, onTrimmed, expiresAfterMs } = options;
+    const defaults = GROUP_SUBSCRIBE_DEFAULTS;
+    const { group, instance, from = defaults.from, signal, expiresAfterMs } = options;
     const { sessionMs = defaults.sessionMs, revokeMs = defaults.revokeMs, saveMs = defaults.saveMs } = options;
-    const { maxBufferedBytes = defaults.maxBufferedBytes } = options;
     checkName('group', group);
     if (instance !== undefined) checkName('consumer', instance);
     wireStartAt(from);
-    if (onTrimmed !== undefined && onTrimmed !== 'error' && onTrimmed !== 'earliest') {
-      throw new LogError('INVALID', "onTrimmed is 'error' or 'earliest'.");
-    }
     integer('sessionMs', sessionMs, SESSION_MS_MIN, SESSION_MS_MAX);
     integer('revokeMs', revokeMs, 1, REVOKE_MS_MAX);
     if (saveMs !== false) integer('saveMs', saveMs, 1, SAVE_MS_MAX);
@@ -190,7 +101,7 @@ export class ConsumerSubscription<V, K>
     this.passOver = passOverFor(host, topicName, options);
     this.#host = host;
     this.#options = options;
-    this.#maxBufferedBytes = integer('maxBufferedBytes', maxBufferedBytes, BUFFERED_BYTES_MIN, BUFFERED_BYTES_MAX);
+    this.#settings = readerSettings(options, () => this.readers.length);
     host.onSubscriptionOpened(this);
     const member = { group, topic: topicName, instance, sessionMs, revokeMs, expiresAfterMs };
     this.#member = new GroupMember(host, member, {
@@ -236,16 +147,9 @@ export class ConsumerSubscription<V, K>
   }
 
   async save(position?: SavedPosition): Promise<void> {
-    if (position === undefined) {
-      await this.#saver.save();
-      return;
-    }
-    const chosen = savedPosition(position);
-    if (chosen === undefined) throw new LogError('INVALID', 'A position has an offset for each partition.');
-    const foreign = [...chosen.keys()].find((partition) => !this.#owned.has(partition));
-    if (foreign !== undefined) {
-      const what = `Partition ${foreign} of topic "${this.topicName}" does not belong to this consumer.`;
-      throw new LogError('CONSUMER_FENCED', what, { details: { topic: this.topicName, partition: foreign } });
+    const chosen = position === undefined ? undefined : savedPosition(position);
+    if (chosen === undefined && position !== undefined) {
+      throw new LogError('INVALID', 'A position has an offset for each partition.');
     }
     await this.#saver.save(chosen);
   }
@@ -257,13 +161,12 @@ export class ConsumerSubscription<V, K>
   }
 
   #seek(start: WireStartAt, partition: number | undefined): void {
-    const all = [...this.#owned.values()];
-    const chosen = all.filter((owned) => !owned.isLeaving && owned.partition === (partition ?? owned.partition));
-    for (const owned of chosen) {
-      owned.isRewound = true;
-      owned.start = undefined;
-      owned.reader.seek(start);
-    }
+    // A loop that seeks back to repeat its record must not have it counted as handled by a handover.
+    const isChosen = (owned: OwnedPartition): boolean =>
+      owned.partition === (partition ?? owned.partition) &&
+      (!owned.isLeaving || (partition !== undefined && owned.hasRecordInFlight));
+    const chosen = [...this.#owned.values()].filter(isChosen);
+    for (const owned of chosen) owned.seek(start);
     if (chosen.length === 0) this.#warnOfSeek();
     this.onChange();
   }
@@ -276,7 +179,6 @@ export class ConsumerSubscription<V, K>
   // Partitions.
 
   #assigned(rows: readonly AssignedPartition[], awaited: readonly number[] | undefined): void {
-    if (this.#isDraining) return;
     if (rows.some(({ topicId }) => topicId !== (this.#topicId ?? topicId))) {
       const what = `The topic "${this.topicName}" was deleted; another one of that name exists now.`;
       this.fail(new LogError('TOPIC_NOT_FOUND', what, { details: { topic: this.topicName } }));
@@ -284,6 +186,7 @@ export class ConsumerSubscription<V, K>
     }
     const grants = new Map(rows.map(({ partition, grant }) => [partition, grant]));
     this.#lose([...this.#owned.values()].filter(({ partition, grant }) => grants.get(partition) !== grant));
+    if (this.#isDraining) return;
     const gained: AssignedPartition[] = [];
     const leaving: OwnedPartition[] = [];
     const unwanted: AssignedPartition[] = [];
@@ -297,6 +200,7 @@ export class ConsumerSubscription<V, K>
     if (leaving.length > 0) void this.#giveUp(leaving);
     if (unwanted.length > 0) this.#member.release(unwanted.map(grantOf));
     this.#hasAssignment ||= awaited !== undefined;
+    this.#isAwaiting = awaited?.length !== 0;
     if (awaited !== undefined && this.#earlySeeks.keepFor(awaited)) this.#warnOfSeek();
     this.onChange();
   }
@@ -338,24 +242,19 @@ export class ConsumerSubscription<V, K>
     const saved = position === undefined ? this.#defaultStart : ({ kind: 'offset', offset: position.next } as const);
     // The application may have chosen a start that no node has resolved yet.
     const start = before !== undefined && before.handled === undefined ? before.reader.resumeAt : saved;
-    const owned = new OwnedPartition(row, this.#newReader({ ...row, position }, start), this.#loopStates);
-    owned.isRewound = before?.isRewound === true;
-    return owned;
+    return new OwnedPartition(row, this.#newReader({ ...row, position }, start), this.#loopStates, before);
   }
 
   #newReader({ topic, topicId, partition, grant, position }: AssignedPartition, start: WireStartAt): PartitionReader {
-    const { onTrimmed = SUBSCRIBE_DEFAULTS.onTrimmed } = this.#options;
-    const windowBytes = (): number =>
-      Math.max(BUFFERED_BYTES_MIN, Math.floor(this.#maxBufferedBytes / Math.max(1, this.readers.length)));
     return new PartitionReader(
       this.#host,
       { topic, topicId, partition },
       start,
-      { windowBytes, onTrimmed, end: undefined, wanted: levelOf(topicId, partition, position) },
+      { ...this.#settings, end: undefined, wanted: levelOf(topicId, partition, position) },
       {
         onChange: () => {
           const owned = this.#owned.get(partition);
-          if (owned !== undefined) owned.start ??= owned.reader.position;
+          if (owned?.isClosing === true && !owned.isStarting) owned.reader.stop();
           this.onChange();
         },
         onFailure: (error) => {
@@ -376,8 +275,8 @@ export class ConsumerSubscription<V, K>
       owned.abort(new LogError('CONSUMER_FENCED', `Another consumer may have partition ${partition} now.`));
     }
     this.#ownedChanged();
-    // For partitions that are leaving, #close() calls onLost.
-    const sudden = lost.filter(({ isLeaving }) => !isLeaving);
+    // For the others, #close() calls onLost.
+    const sudden = lost.filter(({ isClosing }) => !isClosing);
     this.#callOnLost(sudden).catch((error: LogError) => this.fail(error));
   }
 
@@ -392,17 +291,30 @@ export class ConsumerSubscription<V, K>
       this.#saver.report(asLogError(error));
     }
     const kept = leaving.filter((owned) => this.#owned.get(owned.partition) === owned);
-    for (const { partition } of kept) this.#owned.delete(partition);
+    for (const owned of kept) {
+      this.#owned.delete(owned.partition);
+      owned.abort(new LogError('CONSUMER_FENCED', `Partition ${owned.partition} was handed over to another consumer.`));
+    }
     if (kept.length > 0) this.#member.release(kept.map(({ row }) => grantOf(row)));
   }
 
-  /** Ends the work on partitions: the records in flight are handled, then the positions are saved. */
-  async #close(owned: readonly OwnedPartition[]): Promise<void> {
-    for (const { reader } of owned) reader.stop();
+  /**
+   * Ends the work on partitions: the records in flight are handled, then the positions are saved.
+   * @param awaited The partitions whose records in flight it waits for.
+   */
+  async #close(owned: readonly OwnedPartition[], awaited: readonly OwnedPartition[] = owned): Promise<void> {
+    for (const one of owned) {
+      one.isClosing = true;
+      if (!one.isStarting) one.reader.stop();
+    }
     this.onChange();
     const isHandled = (one: OwnedPartition): boolean =>
       (one.isReady && !one.hasRecordInFlight) || one.isLost || this.#endings.some(({ over }) => over.aborted);
-    await this.waitFor(() => this.isClosed || owned.every(isHandled));
+    await this.waitFor(() => this.isClosed || awaited.every(isHandled));
+    // Otherwise a seek would be lost, and the next consumer would start at a later 'latest'.
+    const haveStarted = (): boolean => awaited.every(({ isStarting, signal }) => !isStarting || signal.aborted);
+    if (!haveStarted()) await orAfter(this.#host.platform.timers, START_MS, this.waitFor(haveStarted), undefined);
+    for (const { reader } of owned) reader.stop();
     await this.#callOnLost(owned);
     await this.flush();
   }
@@ -427,6 +339,10 @@ export class ConsumerSubscription<V, K>
     const isStarted = ({ isReady, isLeaving, reader }: OwnedPartition): boolean =>
       isLeaving || (isReady && reader.position !== undefined);
     return this.#hasAssignment && [...this.#owned.values()].every(isStarted);
+  }
+
+  protected override isCaughtUp(): boolean {
+    return !this.#isAwaiting && super.isCaughtUp();
   }
 
   // Shutdown.
@@ -465,8 +381,8 @@ export class ConsumerSubscription<V, K>
     return [...this.#loopStates].filter(({ reader, isBusy }) => isBusy && readers.has(reader)).map(({ site }) => site);
   }
 
-  async flush(): Promise<void> {
-    if (this.#options.saveMs !== false) await this.#saver.save();
+  flush(): Promise<void> {
+    return this.#saver.flush();
   }
 
   /** Aborts the work in flight, because other consumers will get the partitions. */
@@ -508,8 +424,10 @@ export class ConsumerSubscription<V, K>
   }
 
   async #leave(): Promise<void> {
+    const all = [...this.#owned.values()];
+    const staying = all.filter(({ isLeaving }) => !isLeaving);
     try {
-      await this.#close([...this.#owned.values()].filter(({ isLeaving }) => !isLeaving));
+      await this.#close(staying, all);
     } catch (error) {
       // No node answered within the request timeout. Waiting again would only delay the exit of the process.
       if (asLogError(error).retriable) this.#member.end();
@@ -550,15 +468,8 @@ export class ConsumerSubscription<V, K>
   protected override batchIterator(): AsyncIterator<RecordBatch<V, K>> {
     const loopState = this.#newLoopState();
     loopState.site.onIterator(2);
-    const batches = batchIterator<V, K>(
-      this,
-      (taken) => this.decodeBatch(taken),
-      ({ reader }, { offset, records }) => {
-        if (records.length === 0) return;
-        loopState.reader = reader;
-        loopState.offset = offset;
-        loopState.isBusy = true;
-      },
+    const batches = batchIterator(this, this.decoding, (reader, { offset, records }) =>
+      this.hand(loopState, reader, offset, records.at(-1)!.offset),
     );
     return {
       next: () => {
@@ -578,6 +489,14 @@ export class ConsumerSubscription<V, K>
     const loopState = { reader: undefined, offset: 0, isBusy: false, site: new LoopSite() };
     this.#loopStates.add(loopState);
     return loopState;
+  }
+
+  /** Notes that a loop gets the records from `offset` to `lastOffset`. */
+  hand(loopState: LoopState, reader: PartitionReader, offset: number, lastOffset: number): void {
+    loopState.reader = reader;
+    loopState.offset = offset;
+    loopState.isBusy = true;
+    this.#owned.get(reader.partition)?.show(lastOffset);
   }
 
   /** Marks a loop's record as handled, because the loop asks for the next one. */
@@ -632,11 +551,8 @@ class ConsumerIterator<V, K> extends RecordIterator<V, K> {
     return this.#source.failLoop(this.#loopState, error);
   }
 
-  protected override delivered(taken: Taken, record: LogRecord<V, K>): void {
-    super.delivered(taken, record);
-    this.#loopState.reader = taken.reader;
-    this.#loopState.offset = record.offset;
-    this.#loopState.isBusy = true;
+  protected override onDelivery(reader: PartitionReader, offset: number): void {
+    this.#source.hand(this.#loopState, reader, offset, offset);
   }
 }
 

@@ -10,11 +10,14 @@ import { type CursorParts, formatCursor, type LogError } from '../../protocol/in
 import { Changes } from '../changes.ts';
 import { closedError } from '../connection/operation.ts';
 import type { Decoder } from '../records/codec.ts';
-import { decodeBatch, type RecordBatch, type UndecodableRecord } from '../records/decode.ts';
+import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
+import { batchIterator } from './batch-iterator.ts';
 import type { PartitionReader } from './partition-reader.ts';
-import { batchIterator, isDiscarded, RecordIterator, type RecordSource, type Taken } from './record-iterator.ts';
+import type { Decoding } from './pending-records.ts';
+import { RecordIterator } from './record-iterator.ts';
+import type { RecordSource } from './record-source.ts';
 import type { Position } from './subscription.ts';
 import type { PassOver } from './undecodable.ts';
 
@@ -112,15 +115,11 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   }
 
   protected batchIterator(): AsyncIterator<RecordBatch<V, K>> {
-    return batchIterator(this, (taken) => this.decodeBatch(taken));
+    return batchIterator(this, this.decoding);
   }
 
-  protected decodeBatch(taken: Taken): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
-    const { reader, batch } = taken;
-    const { passOver } = this;
-    const isWanted = (): boolean => !isDiscarded(taken);
-    const onRefused = passOver && ((bad: UndecodableRecord) => passOver(bad, reader.partition, isWanted));
-    return decodeBatch(batch, reader, this.topicName, this.codec, onRefused);
+  protected get decoding(): Decoding<V, K> {
+    return { topic: this.topicName, codec: this.codec, passOver: this.passOver };
   }
 
   async started(): Promise<Position> {
@@ -129,10 +128,12 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   }
 
   async caughtUp(): Promise<Position> {
-    await this.until(
-      () => this.hasStarted() && this.readers.every(({ isCaughtUp, isFinished }) => isCaughtUp || isFinished),
-    );
+    await this.until(() => this.isCaughtUp());
     return this.position;
+  }
+
+  protected isCaughtUp(): boolean {
+    return this.hasStarted() && this.readers.every(({ isCaughtUp, isFinished }) => isCaughtUp || isFinished);
   }
 
   pause(): void {
@@ -150,36 +151,25 @@ export abstract class MergedRecords<V, K> implements RecordSource {
 
   // Methods that the iterators call.
 
-  get isPaused(): boolean {
-    return this.#isPaused;
+  mayDeliver(): boolean {
+    return !this.#isPaused && !this.isClosed && this.failure === undefined;
   }
 
-  isCurrent(taken: Taken): boolean {
-    return !isDiscarded(taken) && !this.#isPaused && !this.isClosed && this.failure === undefined;
-  }
-
-  /** Takes the next batch from the readers, round robin. */
-  takeNow(): Taken | undefined {
-    if (this.#isPaused || this.isClosed || this.failure !== undefined) return undefined;
+  nextReader(isReady: (reader: PartitionReader) => boolean): PartitionReader | undefined {
     for (let tried = 0; tried < this.readers.length; tried++) {
       const reader = this.readers[(this.#turn + tried) % this.readers.length]!;
-      const batch = reader.take();
-      if (batch === undefined) continue;
+      if (!this.mayDeliver() || !isReady(reader)) continue;
       this.#turn = (this.#turn + tried + 1) % this.readers.length;
-      return { reader, batch, generation: reader.generation };
+      return reader;
     }
     return undefined;
   }
 
-  async changed(isReached: () => boolean): Promise<boolean> {
-    await this.until(() => this.isOver() || isReached(), true);
+  async untilReady(isReady: (reader: PartitionReader) => boolean): Promise<boolean> {
+    await this.until(() => this.isOver() || this.readers.some((reader) => this.mayDeliver() && isReady(reader)), true);
     if (!this.isOver()) return true;
     await this.onIterationEnd();
     return false;
-  }
-
-  hasBatch(): boolean {
-    return !this.#isPaused && this.readers.some((reader) => reader.hasBatch);
   }
 
   onChange(): void {

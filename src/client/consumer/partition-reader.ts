@@ -94,6 +94,8 @@ export interface ReaderOptions {
   readonly wanted: WantedLevel;
   /** Limits the reader to the records of this stream. */
   readonly stream?: string | undefined;
+  /** Whether the application gets the markers of streams. */
+  readonly hasMarkers: boolean;
 }
 
 export interface ReaderEvents {
@@ -138,6 +140,8 @@ export class PartitionReader {
   #generation = 0;
   /** The next offset to receive; undefined until a node resolved the start. */
   #received: number | undefined;
+  /** The offset at which reading began after the last seek; undefined until a node resolved the start. */
+  #startOffset: number | undefined;
   /** The next offset for the application. At most #received. */
   #delivered: number | undefined;
   /** The term of the last delivered record. Undefined if none was delivered since the start. */
@@ -190,6 +194,18 @@ export class PartitionReader {
 
   get stream(): string | undefined {
     return this.#options.stream;
+  }
+
+  get hasMarkers(): boolean {
+    return this.#options.hasMarkers;
+  }
+
+  get startOffset(): number | undefined {
+    return this.#startOffset;
+  }
+
+  get isStopped(): boolean {
+    return this.#state === 'stopped';
   }
 
   /** Increases with each seek() and stop(). The rest of a batch from an earlier generation is discarded. */
@@ -314,6 +330,7 @@ export class PartitionReader {
   seek(start: ReaderStart): void {
     this.stop();
     this.#setStart(start);
+    this.#startOffset = undefined;
     this.#received = undefined;
     this.#delivered = undefined;
     this.#deliveredTerm = undefined;
@@ -491,6 +508,7 @@ export class PartitionReader {
       return;
     }
     if (this.#received === undefined) {
+      this.#startOffset = message.offset;
       this.#received = message.offset;
       this.#delivered = message.offset;
     }
@@ -523,6 +541,7 @@ export class PartitionReader {
     }
     for (const batch of batches) {
       if (this.#sinceMs !== undefined && (batch.appendTime ?? this.#sinceMs) < this.#sinceMs) {
+        this.#startOffset = batch.nextOffset;
         this.#delivered = batch.nextOffset;
         continue;
       }

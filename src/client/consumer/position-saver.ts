@@ -1,10 +1,14 @@
 /**
  * Saves the positions of a consumer: all partitions in one request, periodically and on demand. While the group has no
  * leader nothing is saved, and the next save includes all positions.
+ *
+ * An application that saves by hand knows only the records that it gets. So two positions are saved for it, neither of
+ * which passes such a record: the start of a partition without a position, because 'latest' moves on, and the end of
+ * markers and skipped records that follow a saved position, because the lag would never reach zero.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
-import type { LogError, PositionUpdate } from '../../protocol/index.ts';
+import { LogError, type PositionUpdate } from '../../protocol/index.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { GroupMember } from './group-member.ts';
 import type { SubscriptionHost } from './topic-subscription.ts';
@@ -17,6 +21,10 @@ export interface Savable {
   readonly handled: number | undefined;
   /** The Raft term of the record before `handled`, if it is known. */
   readonly term: number | undefined;
+  /** The offset at which reading began, or to which the last seek moved. Undefined if that is not known yet. */
+  readonly start: number | undefined;
+  /** `handled`, if it is after the saved position and the application has got no record in between. */
+  readonly pastHidden: number | undefined;
   /** The position that the cluster has saved, if any. */
   saved: number | undefined;
   /** Whether the application has sought backward, so that the next save may move the position back. */
@@ -37,6 +45,9 @@ export interface PositionSaverParts {
   onFailure(error: LogError): void;
 }
 
+/** How often a consumer that saves by hand checks for the positions that are saved for it. */
+const IMPLIED_MS = 1_000;
+
 export class PositionSaver {
   readonly #parts: PositionSaverParts;
   /** Saves run one at a time, so that none overtakes another. */
@@ -44,6 +55,8 @@ export class PositionSaver {
   #timer: TimerHandle | undefined;
   /** The monotonic time since which saves have been failing. */
   #failingSinceMs: number | undefined;
+  /** Whether the application has called save(). A group that never saves gets no positions. */
+  #hasSavedByHand = false;
   #isStopped = false;
 
   constructor(parts: PositionSaverParts) {
@@ -57,16 +70,34 @@ export class PositionSaver {
   }
 
   /**
-   * Saves positions.
+   * Saves positions for the application.
    * @param chosen The next offsets by partition. The default is the positions of the handled records.
    * @throws LogError CONSUMER_FENCED when a partition belongs to another consumer; the others are saved.
    */
   save(chosen?: ReadonlyMap<number, number>): Promise<void> {
+    this.#expectOwned(chosen);
+    this.#hasSavedByHand = true;
     return this.#saves.run(() => this.#save(chosen));
+  }
+
+  /** Saves what is saved automatically. @throws as save() */
+  flush(): Promise<void> {
+    return this.#saves.run(() => this.#save(this.#parts.saveMs === false ? new Map() : undefined));
+  }
+
+  #expectOwned(chosen: ReadonlyMap<number, number> | undefined): void {
+    const { topic, partitions } = this.#parts;
+    const owned = new Set(partitions().map(({ partition }) => partition));
+    const partition = [...(chosen?.keys() ?? [])].find((each) => !owned.has(each));
+    if (partition === undefined) return;
+    const what = `Partition ${partition} of topic "${topic}" does not belong to this consumer.`;
+    throw new LogError('CONSUMER_FENCED', what, { details: { topic, partition } });
   }
 
   async #save(chosen: ReadonlyMap<number, number> | undefined): Promise<void> {
     let fenced: LogError | undefined;
+    // A partition may have been lost while this save waited for an earlier one.
+    this.#expectOwned(chosen);
     for (;;) {
       const rows = this.#rows(chosen);
       if (rows.length === 0) break;
@@ -81,7 +112,7 @@ export class PositionSaver {
         const error = asLogError(caught);
         const { partition } = error.details;
         if (error.code !== 'CONSUMER_FENCED' || !rows.some(({ of }) => of.partition === partition)) throw error;
-        fenced = error;
+        if (chosen?.has(partition!) !== false) fenced = error;
         this.#parts.onFenced(partition!);
       }
     }
@@ -92,7 +123,7 @@ export class PositionSaver {
   #rows(chosen: ReadonlyMap<number, number> | undefined): { readonly of: Savable; readonly update: PositionUpdate }[] {
     return this.#parts.partitions().flatMap((of) => {
       const { partition, grant, handled, saved, isRewound } = of;
-      const next = chosen === undefined ? handled : chosen.get(partition);
+      const next = chosen === undefined ? handled : (chosen.get(partition) ?? this.#impliedBy(of));
       if (next === undefined || next === saved) return [];
       const isBack = next < (saved ?? 0);
       // A record that was delivered again is handled again.
@@ -105,11 +136,16 @@ export class PositionSaver {
     });
   }
 
+  #impliedBy(of: Savable): number | undefined {
+    if (of.saved !== undefined) return of.pastHidden;
+    return this.#hasSavedByHand ? of.start : undefined;
+  }
+
   #saveLater(): void {
     const { host, saveMs } = this.#parts;
-    if (saveMs === false || this.#isStopped) return;
-    this.#timer = host.platform.timers.after(saveMs, () => {
-      this.save()
+    if (this.#isStopped) return;
+    this.#timer = host.platform.timers.after(saveMs === false ? IMPLIED_MS : saveMs, () => {
+      this.flush()
         .catch((error: LogError) => this.report(error))
         .finally(() => this.#saveLater());
     });

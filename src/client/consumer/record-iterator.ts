@@ -1,50 +1,28 @@
 /**
- * The two async iterators of a subscription. Records of a received batch are returned as resolved promises, without a
- * generator: each record costs only two small objects.
+ * The iterator over the records of a subscription. Records of a received batch are returned as resolved promises,
+ * without a generator: each record costs only two small objects.
+ *
+ * Partitions take turns of equal length, whatever the size of their stored batches.
  */
 
 import type { DecodedRecord, LogError } from '../../protocol/index.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import { asLogError } from '../connection/requests.ts';
 import type { Decoder } from '../records/codec.ts';
-import { decodeRecord, NewRecords, type RecordBatch } from '../records/decode.ts';
+import { decodeRecord, NewRecords } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import { isPromise } from '../records/schema.ts';
-import type { TimeSlicer } from '../time-slicer.ts';
 import type { PartitionReader } from './partition-reader.ts';
-import type { PassOver } from './undecodable.ts';
+import { isDiscarded, type RecordSource, type Taken } from './record-source.ts';
 
-/** A batch taken for the application, and the reader to which its progress is reported. */
-export interface Taken {
-  readonly reader: PartitionReader;
+/** A batch whose records one loop delivers. */
+interface OpenBatch extends Taken {
   readonly batch: ReceivedBatch;
-  /** The reader's generation when the batch was taken. */
-  readonly generation: number;
-}
-
-/** The subscription as its iterators use it. */
-export interface RecordSource {
-  readonly slicer: TimeSlicer;
-  readonly isPaused: boolean;
-  /** Handles a record that the codec refuses. Without it, such a record fails the iteration. */
-  readonly passOver: PassOver | undefined;
-  /** Whether its records may be delivered now. */
-  isCurrent(taken: Taken): boolean;
-  /** The next received batch, if there is one. */
-  takeNow(): Taken | undefined;
-  hasBatch(): boolean;
-  /** Resolves with true when `isReached` is true, and with false at the end of the iteration. @throws its failure. */
-  changed(isReached: () => boolean): Promise<boolean>;
-  /** Called when the application has read more records. */
-  onChange(): void;
-  /** Makes the iteration throw `error`. */
-  fail(error: LogError): void;
-  close(): Promise<void>;
-}
-
-/** Whether the rest of the batch is not to be delivered. */
-export function isDiscarded({ reader, generation }: Taken): boolean {
-  return reader.generation !== generation;
+  /** Decodes the next part of the batch. */
+  decoder: NewRecords | undefined;
+  /** The part that is being delivered, from the index `at` on. */
+  records: readonly DecodedRecord[];
+  at: number;
 }
 
 type Delivery<V, K> = IteratorYieldResult<LogRecord<V, K>> & { readonly done: false };
@@ -52,17 +30,19 @@ type Delivery<V, K> = IteratorYieldResult<LogRecord<V, K>> & { readonly done: fa
 const NO_RECORDS: readonly DecodedRecord[] = Object.freeze([]);
 /** How many records are decoded at a time. */
 const PART_RECORDS = 256;
+/** How many records a partition delivers in its turn. */
+const TURN_RECORDS = 100;
 
 export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
   readonly #subscription: RecordSource;
   readonly #topic: string;
   readonly #codec: Decoder<V, K>;
-  #taken: Taken | undefined;
-  /** Decodes the next chunk of the batch. `#records` is the chunk that is being delivered. */
-  #decoder: NewRecords | undefined;
-  #records: readonly DecodedRecord[] = NO_RECORDS;
-  #at = 0;
-  /** Records before this index are delivered without checking the clock. */
+  /** The batch of the partition whose turn it is. */
+  #open: OpenBatch | undefined;
+  /** The batches that were left unfinished at the end of a turn. */
+  readonly #suspended = new WeakMap<PartitionReader, OpenBatch>();
+  #leftInTurn = 0;
+  /** Records before this index of the open batch are delivered without checking the clock and the turn. */
   #end = 0;
   /** Set while a call yields to the event loop. Later calls queue behind it. */
   #pause: Promise<void> | undefined;
@@ -81,9 +61,9 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
 
   #next(): Promise<IteratorResult<LogRecord<V, K>>> {
     if (this.#conversion !== undefined) return this.#conversion.then(() => this.#next());
-    const taken = this.#taken;
-    if (taken === undefined || this.#at >= this.#end || !this.#subscription.isCurrent(taken)) return this.#nextLater();
-    const result = this.#deliver(taken);
+    const open = this.#open;
+    if (open === undefined || open.at >= this.#end || !this.#isCurrent(open)) return this.#nextLater();
+    const result = this.#deliver(open);
     return 'done' in result ? Promise.resolve(result) : result.then((later) => later ?? this.#next());
   }
 
@@ -93,65 +73,69 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
     return { value: undefined, done: true };
   }
 
+  #isCurrent(open: OpenBatch): boolean {
+    return !isDiscarded(open) && this.#subscription.mayDeliver(open.reader);
+  }
+
   /** A promise resolves with undefined if the application does not get this record now. */
-  #deliver(taken: Taken): Delivery<V, K> | Promise<Delivery<V, K> | undefined> {
-    const { reader, batch } = taken;
+  #deliver(open: OpenBatch): Delivery<V, K> | Promise<Delivery<V, K> | undefined> {
+    const { reader, batch, records, at } = open;
     let record: LogRecord<V, K> | Promise<LogRecord<V, K>>;
     try {
-      record = decodeRecord(this.#records[this.#at]!, batch, this.#topic, reader.partition, this.#codec);
+      record = decodeRecord(records[at]!, batch, this.#topic, reader.partition, this.#codec);
     } catch (error) {
       record = Promise.reject(error);
     }
-    if (!isPromise(record)) {
-      this.delivered(taken, record);
-      return { value: record, done: false };
-    }
-    const delivery = this.#deliverLater(taken, record);
+    if (!isPromise(record)) return this.#hand(open, record);
+    const delivery = this.#deliverLater(open, record);
     this.#conversion = delivery.then(noop, noop);
     return delivery;
   }
 
-  async #deliverLater(taken: Taken, converted: Promise<LogRecord<V, K>>): Promise<Delivery<V, K> | undefined> {
-    const subscription = this.#subscription;
-    const source = this.#records[this.#at]!;
+  async #deliverLater(open: OpenBatch, converted: Promise<LogRecord<V, K>>): Promise<Delivery<V, K> | undefined> {
+    const source = open.records[open.at]!;
     try {
-      const record = await converted.catch((error: LogError) => this.#passOver(taken, source, error));
-      // The subscription was paused, closed or repositioned meanwhile.
-      if (record === undefined || !subscription.isCurrent(taken)) return undefined;
-      this.delivered(taken, record);
-      return { value: record, done: false };
+      const record = await converted.catch((error: LogError) => this.#passOver(open, source, error));
+      // The subscription may have been paused, closed or repositioned meanwhile.
+      return record !== undefined && this.#isCurrent(open) ? this.#hand(open, record) : undefined;
     } catch (error) {
-      subscription.fail(asLogError(error));
+      this.#subscription.fail(asLogError(error));
       throw error;
     } finally {
       this.#conversion = undefined;
     }
   }
 
-  async #passOver(taken: Taken, record: DecodedRecord, error: LogError): Promise<undefined> {
-    const isWanted = (): boolean => !isDiscarded(taken);
+  async #passOver(open: OpenBatch, record: DecodedRecord, error: LogError): Promise<undefined> {
+    const isWanted = (): boolean => !isDiscarded(open);
     const { passOver } = this.#subscription;
     if (!isWanted()) return;
     if (passOver === undefined) throw error;
-    await passOver({ record, error }, taken.reader.partition, isWanted);
-    if (isWanted()) this.#advance(taken, record.offset);
+    await passOver({ record, error }, open.reader.partition, isWanted);
+    if (isWanted()) this.#advance(open, record.offset);
     // A long run of skipped records must not block the event loop. Yielding here keeps later calls behind this one.
     await this.#subscription.slicer.next();
   }
 
-  /** Called just before the application receives this record. */
-  protected delivered(taken: Taken, { offset }: LogRecord<V, K>): void {
-    this.#advance(taken, offset);
+  #hand(open: OpenBatch, record: LogRecord<V, K>): Delivery<V, K> {
+    this.onDelivery?.(open.reader, record.offset);
+    this.#advance(open, record.offset);
+    return { value: record, done: false };
   }
 
-  #advance({ reader, batch }: Taken, offset: number): void {
-    this.#at++;
+  /** Called just before the application receives the record at this offset. */
+  protected onDelivery?(reader: PartitionReader, offset: number): void;
+
+  #advance(open: OpenBatch, offset: number): void {
+    this.#leftInTurn--;
     // Only the next part says whether there is another record for the application.
-    if (this.#at < this.#records.length || this.#decodePart()) reader.delivered(batch, offset + 1);
-    else {
-      reader.delivered(batch, batch.nextOffset);
-      this.#subscription.onChange();
-    }
+    if (++open.at < open.records.length || this.#decodePart(open)) open.reader.delivered(open.batch, offset + 1);
+    else this.#finish(open);
+  }
+
+  #finish({ reader, batch }: OpenBatch): void {
+    reader.delivered(batch, batch.nextOffset);
+    this.#subscription.onChange();
   }
 
   async #nextLater(): Promise<IteratorResult<LogRecord<V, K>>> {
@@ -161,95 +145,69 @@ export class RecordIterator<V, K> implements AsyncIterator<LogRecord<V, K>> {
     this.#pause = undefined;
     for (;;) {
       while (this.#conversion !== undefined) await this.#conversion;
-      const taken = this.#taken;
-      const hasMore = taken !== undefined && this.#at < this.#records.length && !isDiscarded(taken);
-      if (hasMore && subscription.isCurrent(taken)) {
-        this.#end = Math.min(this.#records.length, this.#at + subscription.slicer.steps);
-        const result = await this.#deliver(taken);
+      const open = this.#choose();
+      if (open === undefined) {
+        if (!(await subscription.untilReady(this.#hasRecords))) return { value: undefined, done: true };
+      } else if (hasMore(open)) {
+        this.#end = Math.min(open.records.length, open.at + Math.min(subscription.slicer.steps, this.#leftInTurn));
+        const result = await this.#deliver(open);
         if (result !== undefined) return result;
-        continue;
       }
-      if (!hasMore) {
-        this.#take();
-        if (this.#at < this.#records.length) continue;
-      }
-      const goesOn = await subscription.changed(() => (hasMore ? !subscription.isPaused : subscription.hasBatch()));
-      if (!goesOn) return { value: undefined, done: true };
     }
   }
 
-  #take(): void {
-    this.#taken = this.#subscription.takeNow();
-    this.#decoder = undefined;
-    if (this.#decodePart() || this.#taken === undefined) return;
-    // The whole batch lies after the end.
-    const { reader, batch } = this.#taken;
-    reader.delivered(batch, batch.nextOffset);
-    this.#subscription.onChange();
+  readonly #hasRecords = (reader: PartitionReader): boolean => reader.hasBatch || hasMore(this.#openOf(reader));
+
+  #openOf(reader: PartitionReader): OpenBatch | undefined {
+    return this.#open?.reader === reader ? this.#open : this.#suspended.get(reader);
+  }
+
+  /** Returns the batch of the partition whose turn it is now. It may have no record for the application. */
+  #choose(): OpenBatch | undefined {
+    const last = this.#open;
+    let reader = last?.reader;
+    const goesOn = reader && this.#leftInTurn > 0 && this.#subscription.mayDeliver(reader) && this.#hasRecords(reader);
+    if (!goesOn) {
+      reader = this.#subscription.nextReader(this.#hasRecords);
+      this.#leftInTurn = TURN_RECORDS;
+    }
+    if (reader === undefined) return undefined;
+    const begun = this.#openOf(reader);
+    if (last !== undefined && last.reader !== reader) {
+      if (hasMore(last)) this.#suspended.set(last.reader, last);
+      this.#suspended.delete(reader);
+    }
+    this.#end = 0;
+    this.#open = hasMore(begun) ? begun : this.#take(reader);
+    return this.#open;
+  }
+
+  #take(reader: PartitionReader): OpenBatch {
+    const { generation } = reader;
+    const open = { reader, generation, batch: reader.take()!, decoder: undefined, records: NO_RECORDS, at: 0 };
+    // It has only markers, or lies after the end.
+    if (!this.#decodePart(open)) this.#finish(open);
+    return open;
   }
 
   /** @returns false at the end of the batch. A part that cannot be decoded makes the iteration fail. */
-  #decodePart(): boolean {
-    this.#records = NO_RECORDS;
-    this.#at = 0;
+  #decodePart(open: OpenBatch): boolean {
+    open.records = NO_RECORDS;
+    open.at = 0;
     this.#end = 0;
-    if (this.#taken === undefined) return false;
-    const { reader, batch } = this.#taken;
     try {
-      this.#decoder ??= new NewRecords(batch, reader);
-      this.#records = this.#decoder.next(PART_RECORDS);
+      open.decoder ??= new NewRecords(open.batch, open.reader);
+      open.records = open.decoder.next(PART_RECORDS);
     } catch (error) {
       this.#subscription.fail(asLogError(error));
       return true;
     }
-    return this.#records.length > 0;
+    return open.records.length > 0;
   }
 }
 
-/**
- * @param decode May throw; then the subscription fails at the first record of the batch.
- * @param onDelivery Called before the position moves on.
- */
-export function batchIterator<V, K>(
-  subscription: RecordSource,
-  decode: (taken: Taken) => RecordBatch<V, K> | Promise<RecordBatch<V, K>>,
-  onDelivery?: (taken: Taken, batch: RecordBatch<V, K>) => void,
-): AsyncIterator<RecordBatch<V, K>> {
-  // Later calls queue behind a batch that is being decoded: if all its records are skipped, its call takes the next.
-  let decoding: Promise<unknown> | undefined;
-  return {
-    async next() {
-      await subscription.slicer.next();
-      for (;;) {
-        while (decoding !== undefined) await decoding;
-        const taken = subscription.takeNow();
-        if (taken !== undefined) {
-          let batch: RecordBatch<V, K>;
-          try {
-            const decoded = decode(taken);
-            if (isPromise(decoded)) decoding = decoded.catch(noop);
-            batch = isPromise(decoded) ? await decoded : decoded;
-            if (isDiscarded(taken)) continue;
-          } catch (error) {
-            subscription.fail(asLogError(error));
-            throw error;
-          } finally {
-            decoding = undefined;
-          }
-          onDelivery?.(taken, batch);
-          taken.reader.delivered(taken.batch, taken.batch.nextOffset);
-          subscription.onChange();
-          if (batch.records.length > 0) return { value: batch, done: false };
-        } else if (!(await subscription.changed(() => subscription.hasBatch()))) {
-          return { value: undefined, done: true };
-        }
-      }
-    },
-    async return() {
-      await subscription.close();
-      return { value: undefined, done: true };
-    },
-  };
+function hasMore(open: OpenBatch | undefined): boolean {
+  return open !== undefined && open.at < open.records.length && !isDiscarded(open);
 }
 
 function noop(): void {}

@@ -35,16 +35,22 @@ export interface SubscribeOptions {
    * Default: `'error'`.
    */
   readonly onUndecodable?: OnUndecodable;
+  /** Also delivers the markers that close, trim or delete a stream, as records without a value. Default: false. */
+  readonly markers?: boolean;
   /** Aborting it closes the subscription; the iteration throws ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }
 
-type Defaults = Required<Pick<SubscribeOptions, 'from' | 'maxBufferedBytes' | 'onTrimmed' | 'onUndecodable'>>;
+/** The options that mean the same with and without a group. */
+export type ReadingOptions = Pick<SubscribeOptions, 'maxBufferedBytes' | 'onTrimmed' | 'onUndecodable' | 'markers'>;
+
+type Defaults = Required<ReadingOptions & Pick<SubscribeOptions, 'from'>>;
 export const SUBSCRIBE_DEFAULTS: Defaults = {
   from: 'earliest',
   maxBufferedBytes: 4 * 1024 * 1024,
   onTrimmed: 'error',
   onUndecodable: 'error',
+  markers: false,
 };
 
 export const SUBSCRIBE_OPTIONS: OptionNames<SubscribeOptions> = {
@@ -56,12 +62,12 @@ export const SUBSCRIBE_OPTIONS: OptionNames<SubscribeOptions> = {
   maxBufferedBytes: true,
   onTrimmed: true,
   onUndecodable: true,
+  markers: true,
   signal: true,
 };
 
 /** Options of a consumer in a group. */
-export interface GroupSubscribeOptions
-  extends Pick<SubscribeOptions, 'maxBufferedBytes' | 'onTrimmed' | 'onUndecodable'> {
+export interface GroupSubscribeOptions extends ReadingOptions {
   /** The consumers of a group divide the partitions of the topic, and share its saved positions. */
   readonly group: string;
   /**
@@ -77,7 +83,7 @@ export interface GroupSubscribeOptions
   readonly sessionMs?: number;
   /** How long the work in flight may take when a partition moves to another consumer, in ms. Default: 60000. */
   readonly revokeMs?: number;
-  /** The interval at which positions are saved, in ms. With false, only save() saves them. Default: 1000. */
+  /** The interval at which positions are saved, in ms. With false, only save() saves progress. Default: 1000. */
   readonly saveMs?: number | false;
   /**
    * Deletes the group and its positions after this long without a consumer. Default: unchanged, and initially never.
@@ -117,6 +123,7 @@ export const GROUP_SUBSCRIBE_OPTIONS: OptionNames<GroupSubscribeOptions> = {
   maxBufferedBytes: true,
   onTrimmed: true,
   onUndecodable: true,
+  markers: true,
   signal: true,
 };
 
@@ -134,7 +141,10 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
    * also with from 'latest'.
    */
   started(): Promise<Position>;
-  /** Resolves when the application has read everything up to the last known tail. */
+  /**
+   * Resolves when everything up to the last known tail is delivered; the last record may still be in flight. In a
+   * group, it also waits for the partitions that other consumers are handing over.
+   */
   caughtUp(): Promise<Position>;
   /** The next offset to deliver, by partition. It omits partitions whose start is not known yet. */
   readonly position: Position;
@@ -149,7 +159,7 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
   readonly tail: Position;
   /** Number of records from position to tail, in all partitions. */
   readonly lag: number;
-  /** Continues at another position, in one partition or all. It also works after the iteration has thrown. */
+  /** Continues at another position, in one partition or all. Without a group, it also works after an error. */
   seek(at: StartAt, partition?: number): void;
   /** Delivers nothing until resume(). The buffer fills, then the nodes stop sending. */
   pause(): void;
@@ -168,10 +178,11 @@ export interface GroupSubscription<V, K = Uint8Array> extends Subscription<V, K>
   readonly consumer: string;
   /** The partitions that the consumer owns now. */
   readonly partitions: readonly number[];
-  /** Returns a signal that aborts when this consumer loses the partition to another one. */
+  /** Returns a signal that aborts when this consumer no longer owns the partition, also after a handover. */
   signalOf(partition: number): AbortSignal;
   /**
-   * Saves the positions of all handled records, or the given ones.
+   * Saves the given positions, or those of all handled records, which excludes the current one. From the first call on,
+   * the consumer also stores where each partition without a position began.
    * @throws LogError CONSUMER_FENCED when another consumer has one of the partitions.
    */
   save(position?: SavedPosition): Promise<void>;

@@ -17,7 +17,7 @@ import {
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { abortedError, closedError } from '../connection/operation.ts';
-import { checkOptions, integer } from '../connection/options.ts';
+import { checkOptions } from '../connection/options.ts';
 import { checkTokens, type WantedLevel, wantedLevels } from '../connection/read-level.ts';
 import { asLogError } from '../connection/requests.ts';
 import { checkedCount, type SavedPosition, type StartAt, savedPosition, wireStartAt } from '../connection/start-at.ts';
@@ -26,6 +26,7 @@ import type { Decoder } from '../records/codec.ts';
 import type { ShutdownWaits, Work } from '../shutdown-waits.ts';
 import { MergedRecords } from './merged-records.ts';
 import { PartitionReader, type ReadEnd, type ReaderStart, wireEndAt } from './partition-reader.ts';
+import { type ReaderSettings, readerSettings } from './reader-settings.ts';
 import {
   type Position,
   SUBSCRIBE_DEFAULTS,
@@ -54,13 +55,10 @@ export interface OpenSubscription {
   flush?(): Promise<void>;
 }
 
-export const BUFFERED_BYTES_MIN: number = 64 * 1024;
-export const BUFFERED_BYTES_MAX: number = 64 * 1024 * 1024;
-
 export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subscription<V, K>, OpenSubscription {
   readonly #host: SubscriptionHost;
   readonly #options: SubscribeOptions;
-  readonly #maxBufferedBytes: number;
+  readonly #settings: ReaderSettings;
   readonly #stream: string | undefined;
   #offSignal: (() => void) | undefined;
   #stopWatching: (() => void) | undefined;
@@ -102,22 +100,15 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     this.#from = (this.#cursor ?? this.#saved) === undefined ? (from as StartAt) : 'earliest';
     wireStartAt(this.#from);
     this.#wantedOf = wantedLevels(options.level, options.tokens);
-    const { to, partitions, onTrimmed = SUBSCRIBE_DEFAULTS.onTrimmed } = options;
+    const { to, partitions } = options;
     this.#end = to === undefined || to === 'tail' ? to : wireEndAt(to);
-    if (onTrimmed !== 'error' && onTrimmed !== 'earliest') {
-      throw new LogError('INVALID', "onTrimmed is 'error' or 'earliest'.");
-    }
     // Without a partition the iteration would never end.
     if (partitions !== undefined && !(Array.isArray(partitions) && partitions.length > 0)) {
       throw new LogError('INVALID', 'partitions is a list with at least one partition.');
     }
     for (const partition of partitions ?? []) checkedCount(partition, 'A partition');
-    this.#maxBufferedBytes = integer(
-      'maxBufferedBytes',
-      options.maxBufferedBytes ?? SUBSCRIBE_DEFAULTS.maxBufferedBytes,
-      BUFFERED_BYTES_MIN,
-      BUFFERED_BYTES_MAX,
-    );
+    const settings = readerSettings(options, () => this.readers.length);
+    this.#settings = stream === undefined ? settings : { ...settings, hasMarkers: true };
     this.#backoff = new Backoff(host.platform.random, host.settings.backoff);
     this.#register();
     // 'latest' uses cached metadata if possible, so that it means the tail at the time of this call.
@@ -330,11 +321,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     start: ReaderStart,
     onFailure: (error: LogError) => void,
   ): PartitionReader {
-    const windowBytes = (): number =>
-      Math.max(BUFFERED_BYTES_MIN, Math.floor(this.#maxBufferedBytes / this.readers.length));
-    const { onTrimmed = SUBSCRIBE_DEFAULTS.onTrimmed } = this.#options;
-    const wanted = this.#wantedOf(partition);
-    const options = { windowBytes, onTrimmed, end: this.#end, wanted, stream: this.#stream };
+    const options = { ...this.#settings, end: this.#end, wanted: this.#wantedOf(partition), stream: this.#stream };
     const ref = { topic: topic.name, topicId: topic.id, partition };
     return new PartitionReader(this.#host, ref, start, options, { onChange: () => this.onChange(), onFailure });
   }

@@ -1,12 +1,5 @@
 /** Decodes checked batches to records of the application. */
-import {
-  type DecodedRecord,
-  formatReadToken,
-  jobMarkIn,
-  LogError,
-  markerOf,
-  RecordDecoder,
-} from '../../protocol/index.ts';
+import { type DecodedRecord, jobMarkIn, LogError, markerOf, RecordDecoder } from '../../protocol/index.ts';
 import type { ReceivedBatch } from '../connection/received-data.ts';
 import type { Decoder } from './codec.ts';
 import type { LogRecord } from './record.ts';
@@ -26,30 +19,30 @@ export interface RecordBatch<V, K = Uint8Array> {
 }
 
 interface ReadScope {
-  readonly topicId: number;
-  readonly partition: number;
   /** Records at or after it are omitted. */
   readonly endOffset: number | undefined;
   /** Only this stream is read, also its markers. */
   readonly stream?: string | undefined;
+  /** Whether the markers of all streams are read. */
+  readonly hasMarkers?: boolean;
 }
 
 /**
- * The records from the batch's fromOffset to the end. Markers of streams are left out, unless one stream is read.
+ * The records from the batch's fromOffset to the end. Markers of streams are left out, unless the scope has them.
  * @throws LogError INVALID
  */
-export function decodeNew(batch: ReceivedBatch, scope: Pick<ReadScope, 'endOffset' | 'stream'>): DecodedRecord[] {
+export function decodeNew(batch: ReceivedBatch, scope: ReadScope): DecodedRecord[] {
   return new NewRecords(batch, scope).next();
 }
 
 /** Decodes the same records in chunks: thousands of small records at once would survive a garbage collection. */
 export class NewRecords {
   readonly #decoder: RecordDecoder;
-  readonly #scope: Pick<ReadScope, 'endOffset' | 'stream'>;
+  readonly #scope: ReadScope;
   readonly #nextOffset: number;
 
   /** @throws LogError INVALID */
-  constructor(batch: ReceivedBatch, scope: Pick<ReadScope, 'endOffset' | 'stream'>) {
+  constructor(batch: ReceivedBatch, scope: ReadScope) {
     this.#decoder = new RecordDecoder(batch.bytes, batch.fromOffset);
     this.#scope = scope;
     this.#nextOffset = batch.nextOffset;
@@ -60,15 +53,13 @@ export class NewRecords {
    * @throws LogError INVALID
    */
   next(max: number = Number.POSITIVE_INFINITY): DecodedRecord[] {
-    const { endOffset = this.#nextOffset, stream } = this.#scope;
+    const { endOffset = this.#nextOffset, stream, hasMarkers = stream !== undefined } = this.#scope;
+    const isHidden = (record: DecodedRecord): boolean => !hasMarkers && markerOf(record) !== undefined;
     for (;;) {
       const all = this.#decoder.next(max);
-      const hasMarkers = stream === undefined && all.some((record) => markerOf(record) !== undefined);
       const isToEnd = all.length === 0 || all.at(-1)!.offset < endOffset;
-      if (!hasMarkers && isToEnd) return all;
-      const records = all.filter(
-        (record) => record.offset < endOffset && (stream !== undefined || markerOf(record) === undefined),
-      );
+      if (isToEnd && !all.some(isHidden)) return all;
+      const records = all.filter((record) => record.offset < endOffset && !isHidden(record));
       if (records.length > 0 || !isToEnd) return records;
     }
   }
@@ -77,51 +68,6 @@ export class NewRecords {
 export interface UndecodableRecord {
   readonly record: DecodedRecord;
   readonly error: LogError;
-}
-
-/** @param passOver Handles the records that the codec refuses, in order, which are then omitted. */
-export function decodeBatch<V, K>(
-  batch: ReceivedBatch,
-  scope: ReadScope,
-  topic: string,
-  codec: Decoder<V, K>,
-  passOver?: (bad: UndecodableRecord) => Promise<void>,
-): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
-  const { topicId, partition, endOffset = batch.nextOffset } = scope;
-  const decoded = decodeNew(batch, scope);
-  const last = decoded.at(-1);
-  const batchOf = (records: readonly LogRecord<V, K>[]): RecordBatch<V, K> => ({
-    topic,
-    partition,
-    offset: batch.fromOffset,
-    nextOffset: Math.min(batch.nextOffset, Math.max(endOffset, batch.fromOffset)),
-    records,
-    token:
-      last === undefined ? undefined : formatReadToken({ topicId, partition, offset: last.offset, term: batch.term }),
-  });
-  const records = decoded.map((record) => {
-    try {
-      return decodeRecord(record, batch, topic, partition, codec);
-    } catch (error) {
-      if (passOver === undefined) throw error;
-      return Promise.reject(error);
-    }
-  });
-  if (!records.some(isPromise)) return batchOf(records as readonly LogRecord<V, K>[]);
-  return (passOver === undefined ? inOrder(records) : withoutRefused(decoded, records, passOver)).then(batchOf);
-}
-
-async function withoutRefused<T>(
-  sources: readonly DecodedRecord[],
-  values: readonly (T | Promise<T>)[],
-  passOver: (bad: UndecodableRecord) => Promise<void>,
-): Promise<readonly T[]> {
-  const kept: T[] = [];
-  for (const [at, result] of (await Promise.allSettled(values)).entries()) {
-    if (result.status === 'fulfilled') kept.push(result.value as T);
-    else await passOver({ record: sources[at]!, error: result.reason });
-  }
-  return kept;
 }
 
 /** Awaits all values. If several fail, it throws the error of the first one in the list. */
@@ -149,12 +95,14 @@ export function decodeRecord<V, K>(
   const { offset, timestampMs: timestamp, headers } = record;
   try {
     const key = keyOf(record, codec);
-    const isMarker = markerOf(record) !== undefined;
-    const value = isMarker
-      ? undefined
-      : codec.decodeValue(record.value, { topic, partition, offset, timestamp, headers });
+    const marker = markerOf(record);
+    const value =
+      marker === undefined
+        ? codec.decodeValue(record.value, { topic, partition, offset, timestamp, headers })
+        : undefined;
     const whole = { topic, partition, offset, timestamp, appendTime, key, value, headers } as LogRecord<V, K>;
-    if (codec.convertValue === undefined || isMarker || (record.value.length === 0 && !isJob)) return whole;
+    if (marker !== undefined) return { ...whole, marker };
+    if (codec.convertValue === undefined || (record.value.length === 0 && !isJob)) return whole;
     const converted = codec.convertValue(value as V);
     if (!isPromise(converted)) return { ...whole, value: converted as LogRecord<V, K>['value'] };
     return converted.then(

@@ -40,6 +40,8 @@ export interface LogRecord<V, K = Uint8Array> {
   readonly key: Received<K> | undefined;
   readonly value: Received<V>;
   readonly headers: readonly DecodedHeader[];
+  /** The kind of a stream's marker, such as `'delete'`. A marker has no value. See the option `markers`. */
+  readonly marker?: string;
 }
 
 /** The ack of a record: a majority has flushed it, and its offset never changes. */

@@ -168,7 +168,7 @@ describe('consumers of a group', () => {
     const second = consume(topic);
     await eventually(() => second.subscription.partitions.length === 1, { what: 'each has one' });
     expect(events).toEqual(['gained 0,1', `lost ${second.subscription.partitions}`]);
-    expect(signals.map(({ aborted }) => aborted)).toEqual([false, false]);
+    expect(signals.map(({ aborted }) => aborted)).toEqual([false, true]);
     expect(first.subscription.signalOf(second.subscription.partitions[0]!).aborted).toBe(true);
   });
 

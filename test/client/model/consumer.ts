@@ -1,5 +1,10 @@
 /** A process of an application with a consumer in the group. */
-import { type Client, type GroupSubscribeOptions, type GroupSubscription, LogError } from '../../../src/client/index.ts';
+import {
+  type Client,
+  type GroupSubscribeOptions,
+  type GroupSubscription,
+  LogError,
+} from '../../../src/client/index.ts';
 import { GROUP, type GroupModel, type Owner, type Ownership } from './group-model.ts';
 import { type Delivery, drawShared, drawTopic, read, WAYS, type Way, work } from './reading.ts';
 import { exactly, hull, type Rules } from './track.ts';

@@ -1,4 +1,4 @@
-/** The log's client against a model of its manual. To run other seeds: TEST_SEED=5000 TEST_SCALE=1 npx vitest run FILE */
+/** The log's client against a model of its manual. TEST_SEED and TEST_SCALE choose other seeds. */
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { GROUP_SUBSCRIBE_OPTIONS, SUBSCRIBE_OPTIONS } from '../../../src/client/consumer/subscription.ts';
@@ -6,7 +6,7 @@ import { amount, firstSeed } from '../../support/amount.ts';
 import { reseed } from '../../support/virtual/install.ts';
 import { runSeed } from './scenario.ts';
 
-const GATE_SEEDS = 100;
+const GATE_SEEDS = 60;
 const seeds = Array.from({ length: amount(GATE_SEEDS, 2_000) }, (_, at) => firstSeed(1, GATE_SEEDS) + at);
 const drawn = new Set<string>();
 

@@ -49,7 +49,12 @@ export async function work({ random }: World): Promise<void> {
   if (random.chance(0.1)) await sleep(random.pick([1, 1, 10, 10, 50, 300]));
 }
 
-export async function read(world: World, source: Subscription<unknown, string>, way: Way, handle: Handler): Promise<void> {
+export async function read(
+  world: World,
+  source: Subscription<unknown, string>,
+  way: Way,
+  handle: Handler,
+): Promise<void> {
   const loop = async (records: AsyncIterable<LogRecord<unknown, string>>): Promise<void> => {
     for await (const record of records) {
       const { partition, offset } = record;

@@ -150,7 +150,8 @@ class Scenario {
   async #finishGroup(): Promise<void> {
     const { topic, check } = this.#world;
     const consumer = this.#start(this.#saving === 'positions' ? 'positions' : 'automatic', true);
-    const lags = async () => (await this.#report()).partitions.filter((row) => row.topic === TOPIC).map((row) => row.lag);
+    const lags = async () =>
+      (await this.#report()).partitions.filter((row) => row.topic === TOPIC).map((row) => row.lag);
     const isDone = async () =>
       this.#group.owners.size === topic.partitions.length && (await lags()).every((lag) => lag === 0);
     const hasNoLag = await until(isDone);

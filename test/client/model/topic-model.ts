@@ -57,6 +57,8 @@ export class TopicModel {
 
   async create(): Promise<void> {
     await this.#client.admin.createTopic({ name: PARKED });
+    // While the coordinator is being created, the first requests of two processes with one instance can swap.
+    await this.#client.admin.savePositions('first', [{ topic: PARKED, partition: 0, next: 0 }]);
     await this.#client.admin.createTopic({
       name: TOPIC,
       partitions: this.partitions.length,
@@ -139,7 +141,7 @@ export class TopicModel {
       const key =
         this.kind === 'streams' ? this.#streamOf(partition).name : this.#keyOf(partition, `k${random.below(8)}`);
       if (at === badAt) return { key, text: '{broken', isUndecodable: true };
-      if (this.kind === 'compacted' && random.chance(0.1)) return { key, text: '', isObsolete: true };
+      if (this.kind === 'compacted' && random.chance(0.1)) return { key, text: '' };
       return { key, text: JSON.stringify(`${this.#count++}${padding}`) };
     });
   }
@@ -190,7 +192,8 @@ export class TopicModel {
     entries.push(...added);
     const last = new Map(entries.map((entry) => [entry.key, entry]));
     if (this.kind === 'compacted') for (const entry of entries) entry.isObsolete ||= last.get(entry.key) !== entry;
-    if (added[0]!.marker === undefined) this.#streams.get(partition)?.offsets.push(...added.map((_, at) => offset + at));
+    if (added[0]!.marker === undefined)
+      this.#streams.get(partition)?.offsets.push(...added.map((_, at) => offset + at));
     await send();
     const { batches, tail } = await this.#topic.readBatches({ partition, from: { offset }, level: 'linearizable' });
     expect(tail, 'the tail after an append').toBe(entries.length);

@@ -65,11 +65,12 @@ export class Track {
   #mayPass(offset: number): boolean {
     const { topic } = this.#world;
     const { entries, oldBelow } = topic.partitions[this.partition]!;
-    const { marker, isUndecodable, isObsolete } = entries[offset]!;
+    const { text, marker, isUndecodable, isObsolete } = entries[offset]!;
     const { markers, onUndecodable = 'error', onTrimmed } = this.#rules;
     if (marker !== undefined && markers !== true) return true;
     if (isUndecodable === true && onUndecodable !== 'error') return true;
-    if (isObsolete === true && offset < oldBelow) return true;
+    if (isObsolete === true && (topic.kind === 'compacted' || offset < oldBelow)) return true;
+    if (topic.kind === 'compacted' && text === '' && offset < oldBelow) return true;
     return onTrimmed === 'earliest' && offset < topic.trimmedBelow(this.partition);
   }
 

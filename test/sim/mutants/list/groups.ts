@@ -2,7 +2,7 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const COORDINATOR = 'src/features/groups/machine/coordinator.ts';
-const SUBSCRIPTION = 'src/client/consumer/group-subscription.ts';
+const OWNED = 'src/client/consumer/owned-partition.ts';
 
 export const GROUP_MUTANTS: readonly Mutant[] = [
   {
@@ -37,7 +37,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     mistake: 'A save includes the record that the application still works on.',
     edits: [
       {
-        file: SUBSCRIPTION,
+        file: OWNED,
         from: 'if (reader === this.reader && handled !== undefined && offset < handled) handled = offset;',
         to: 'if (reader === this.reader && handled === undefined) handled = offset;',
       },

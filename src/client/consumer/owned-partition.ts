@@ -1,0 +1,125 @@
+/** A partition that a consumer in a group owns, and the position that the consumer may save for it. */
+import type { AssignedPartition, LogError } from '../../protocol/index.ts';
+import type { PartitionReader, ReaderStart } from './partition-reader.ts';
+import type { Savable } from './position-saver.ts';
+
+/** The record or batch that one loop of the application has in flight. */
+export interface InFlight {
+  /** The reader of its partition. Undefined if the loop has nothing in flight. */
+  reader: PartitionReader | undefined;
+  offset: number;
+  /** False if the application has left the loop, so that this consumer never handles the record. */
+  isBusy: boolean;
+}
+
+type Progress = Pick<Savable, 'handled' | 'term'>;
+
+export class OwnedPartition implements Savable {
+  readonly row: AssignedPartition;
+  readonly reader: PartitionReader;
+  readonly #loops: ReadonlySet<InFlight>;
+  readonly #work: AbortController = new AbortController();
+  /** The progress at the time when the signal aborted. */
+  #aborted: Progress | undefined;
+  #isDiscarded = false;
+  /** The start from before the session expired. The reader begins later, after the handled records. */
+  #earlierStart: number | undefined;
+  /** The offset after the last record that the application has got since the last seek. */
+  #shownBelow = 0;
+  saved: number | undefined;
+  isRewound: boolean;
+  /** Whether the application has been told that it owns the partition. */
+  isReady = false;
+  /** Whether the partition is being revoked. */
+  isLeaving = false;
+  /** Whether it delivers no more records, because it is being revoked or the consumer stops. */
+  isClosing = false;
+  /** Whether another consumer may own the partition by now. */
+  isLost = false;
+
+  /** @param before The same grant, as it was when the session expired. */
+  constructor(row: AssignedPartition, reader: PartitionReader, loops: ReadonlySet<InFlight>, before?: OwnedPartition) {
+    this.row = row;
+    this.reader = reader;
+    this.saved = row.position?.next;
+    this.#loops = loops;
+    this.#earlierStart = before?.start;
+    this.isRewound = before?.isRewound === true;
+  }
+
+  get partition(): number {
+    return this.row.partition;
+  }
+
+  get grant(): number {
+    return this.row.grant;
+  }
+
+  get hasRecordInFlight(): boolean {
+    for (const { reader, isBusy } of this.#loops) if (isBusy && reader === this.reader) return true;
+    return false;
+  }
+
+  get signal(): AbortSignal {
+    return this.#work.signal;
+  }
+
+  get start(): number | undefined {
+    // A position that is saved before the start time would make the next consumer start too early.
+    return this.#earlierStart ?? (this.reader.isEarly ? undefined : this.reader.startOffset);
+  }
+
+  /** Whether the reader is looking for a start that must be saved. */
+  get isStarting(): boolean {
+    return (this.isRewound || this.saved === undefined) && this.reader.position === undefined && !this.reader.isStopped;
+  }
+
+  seek(start: ReaderStart): void {
+    this.isRewound = true;
+    this.#earlierStart = undefined;
+    this.#shownBelow = 0;
+    this.reader.seek(start);
+  }
+
+  /** Notes that the application gets the record at this offset. */
+  show(offset: number): void {
+    this.#shownBelow = Math.max(this.#shownBelow, offset + 1);
+  }
+
+  /** Aborts the work in flight. Its records do not count as handled, whatever their loops do next. */
+  abort(why: LogError): void {
+    this.#aborted ??= this.#progress();
+    this.#work.abort(why);
+  }
+
+  /** Counts no unsaved record as handled. */
+  discardProgress(): void {
+    this.#isDiscarded = true;
+  }
+
+  get handled(): number | undefined {
+    return this.#progress().handled;
+  }
+
+  get term(): number | undefined {
+    return this.#progress().term;
+  }
+
+  get pastHidden(): number | undefined {
+    const { saved = -1, handled = -1, reader } = this;
+    return handled > saved && saved >= Math.max(this.#shownBelow, reader.startOffset ?? handled) ? handled : undefined;
+  }
+
+  #progress(): Progress {
+    if (this.#isDiscarded) {
+      // A seek is still saved. So is the start of a new group, because 'latest' moves on.
+      return { handled: this.isRewound ? this.start : (this.saved ?? this.start), term: undefined };
+    }
+    if (this.#aborted !== undefined) return this.#aborted;
+    let handled = this.reader.isEarly ? undefined : this.reader.position;
+    for (const { reader, offset } of this.#loops) {
+      if (reader === this.reader && handled !== undefined && offset < handled) handled = offset;
+    }
+    return { handled, term: handled === undefined ? undefined : this.reader.termBefore(handled) };
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * The records that a loop over batches has taken from one partition and not passed yet. A batch for the application is
+ * built from the first of them, and the position moves only when the loop passes it.
+ */
+import { type DecodedRecord, formatReadToken } from '../../protocol/index.ts';
+import type { ReceivedBatch } from '../connection/received-data.ts';
+import type { Decoder } from '../records/codec.ts';
+import { decodeNew, decodeRecord, type RecordBatch } from '../records/decode.ts';
+import type { LogRecord } from '../records/record.ts';
+import { isPromise } from '../records/schema.ts';
+import type { PartitionReader } from './partition-reader.ts';
+import { isDiscarded, type Taken } from './record-source.ts';
+import type { PassOver } from './undecodable.ts';
+
+export interface Decoding<V, K> {
+  readonly topic: string;
+  readonly codec: Decoder<V, K>;
+  readonly passOver: PassOver | undefined;
+}
+
+export class PendingRecords<V, K> implements Taken {
+  readonly reader: PartitionReader;
+  readonly generation: number;
+  readonly #decoding: Decoding<V, K>;
+  /** The stored batches that are not passed completely. */
+  readonly #batches: ReceivedBatch[] = [];
+  /** Their records. Those before the index `#at` are passed. */
+  #records: DecodedRecord[] = [];
+  #at = 0;
+  /** The offset up to which they are passed. */
+  #offset = 0;
+  /** The offsets of the undecodable records that are already skipped or parked. */
+  readonly #refused = new Set<number>();
+
+  constructor(reader: PartitionReader, decoding: Decoding<V, K>) {
+    this.reader = reader;
+    this.generation = reader.generation;
+    this.#decoding = decoding;
+  }
+
+  get isEmpty(): boolean {
+    return this.#batches.length === 0;
+  }
+
+  /** Takes a stored batch from the reader, unless one is left. @throws LogError INVALID */
+  fill(): void {
+    if (!this.isEmpty) return;
+    const batch = this.reader.take()!;
+    this.#records = decodeNew(batch, this.reader);
+    this.#at = 0;
+    this.#batches.push(batch);
+  }
+
+  /**
+   * Returns the records as a batch, which may be empty. It ends before a record that fails the subscription.
+   * @throws LogError if that is the first record; or rejects with it.
+   */
+  peek(): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
+    const { topic, codec } = this.#decoding;
+    const sources = this.#records.slice(this.#at);
+    let index = 0;
+    const records = sources.map((source) => {
+      while (source.offset >= this.#batches[index]!.nextOffset) index++;
+      try {
+        return decodeRecord(source, this.#batches[index]!, topic, this.reader.partition, codec);
+      } catch (error) {
+        return Promise.reject(error);
+      }
+    });
+    if (records.some(isPromise)) return this.#settle(sources, records);
+    return this.#batchOf(sources.length, records as readonly LogRecord<V, K>[]);
+  }
+
+  async #settle(
+    sources: readonly DecodedRecord[],
+    records: readonly (LogRecord<V, K> | Promise<LogRecord<V, K>>)[],
+  ): Promise<RecordBatch<V, K>> {
+    const { passOver } = this.#decoding;
+    const kept: LogRecord<V, K>[] = [];
+    for (const [at, result] of (await Promise.allSettled(records)).entries()) {
+      const record = sources[at]!;
+      if (result.status === 'fulfilled') {
+        kept.push(result.value);
+        continue;
+      }
+      try {
+        if (passOver === undefined) throw result.reason;
+        if (this.#refused.has(record.offset)) continue;
+        await passOver({ record, error: result.reason }, this.reader.partition, () => !isDiscarded(this));
+        this.#refused.add(record.offset);
+      } catch (error) {
+        if (at === 0) throw error;
+        return this.#batchOf(at, kept);
+      }
+    }
+    return this.#batchOf(sources.length, kept);
+  }
+
+  /** @param count The number of stored records that the batch covers. */
+  #batchOf(count: number, records: readonly LogRecord<V, K>[]): RecordBatch<V, K> {
+    const { topicId, partition } = this.reader;
+    const offset = Math.max(this.#offset, this.#batches[0]!.fromOffset);
+    const nextOffset = this.#records[this.#at + count]?.offset ?? Math.max(offset, this.#endOf(this.#batches.at(-1)!));
+    const last = count === 0 ? undefined : this.#records[this.#at + count - 1]!;
+    const term = last && this.#batches.find((batch) => last.offset < batch.nextOffset)!.term;
+    const token = last && formatReadToken({ topicId, partition, offset: last.offset, term: term! });
+    return { topic: this.#decoding.topic, partition, offset, nextOffset, records, token };
+  }
+
+  #endOf({ nextOffset }: ReceivedBatch): number {
+    return Math.min(nextOffset, this.reader.endOffset ?? nextOffset);
+  }
+
+  /** Moves the reader's position past the records below `offset`. */
+  pass(offset: number): void {
+    this.#offset = offset;
+    while (this.#at < this.#records.length && this.#records[this.#at]!.offset < offset) this.#at++;
+    if (this.#at === this.#records.length) [this.#records, this.#at] = [[], 0];
+    for (const refused of this.#refused) if (refused < offset) this.#refused.delete(refused);
+    const left = this.#batches.findIndex((batch) => this.#endOf(batch) > offset);
+    for (const batch of this.#batches.splice(0, left < 0 ? this.#batches.length : left)) {
+      this.reader.delivered(batch, batch.nextOffset);
+    }
+    const [begun] = this.#batches;
+    if (begun !== undefined && offset > begun.fromOffset) this.reader.delivered(begun, offset);
+  }
+}

@@ -1,0 +1,23 @@
+/** Checks the options that every subscription passes on to its readers. */
+import { LogError, shown } from '../../protocol/index.ts';
+import { integer } from '../connection/options.ts';
+import type { ReaderOptions } from './partition-reader.ts';
+import { type ReadingOptions, SUBSCRIBE_DEFAULTS } from './subscription.ts';
+
+const BUFFERED_BYTES_MIN = 64 * 1024;
+const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
+
+export type ReaderSettings = Pick<ReaderOptions, 'windowBytes' | 'onTrimmed' | 'hasMarkers'>;
+
+/** @param readers The number of readers that share the buffer now. @throws LogError INVALID */
+export function readerSettings(options: ReadingOptions, readers: () => number): ReaderSettings {
+  const { onTrimmed = SUBSCRIBE_DEFAULTS.onTrimmed, markers = SUBSCRIBE_DEFAULTS.markers } = options;
+  if (onTrimmed !== 'error' && onTrimmed !== 'earliest') {
+    throw new LogError('INVALID', "onTrimmed is 'error' or 'earliest'.");
+  }
+  if (typeof markers !== 'boolean') throw new LogError('INVALID', `markers is true or false, not ${shown(markers)}.`);
+  const bytes = options.maxBufferedBytes ?? SUBSCRIBE_DEFAULTS.maxBufferedBytes;
+  integer('maxBufferedBytes', bytes, BUFFERED_BYTES_MIN, BUFFERED_BYTES_MAX);
+  const windowBytes = (): number => Math.max(BUFFERED_BYTES_MIN, Math.floor(bytes / Math.max(1, readers())));
+  return { windowBytes, onTrimmed, hasMarkers: markers };
+}
