@@ -1,7 +1,7 @@
 /**
  * The envelope of one WebSocket message.
  *
- *     u8      kind      1..18; with the high bit set: may be ignored by a receiver that does not know it
+ *     u8      kind      1..19; with the high bit set: may be ignored by a receiver that does not know it
  *     u32     channel   big-endian; 0: the connection, else a subscription, numbered by the client
  *     varint  header length, low bits first
  *     bytes   header    protobuf, schema.proto

@@ -30,6 +30,7 @@ export const MESSAGES = {
       token: [4, 'text?'], // access token of the caller; empty if it has none
       agent: [5, 'text?'], // name and version of the client library; may be empty
       isLowPriority: [6, 'flag?', 'low_priority'], // an overloaded node refuses this client's appends first
+      isPaced: [7, 'flag?', 'paced'], // the node may send PART; see "Pacing" in protocol.md. Ignored before 0.7.0
     },
   },
   welcome: {
@@ -216,6 +217,13 @@ export const MESSAGES = {
       delayMs: [7, 'u64'], // delay, counted from now
       atMs: [8, 'u64?'], // due time in ms since the epoch; overrides the delay unless it is 0
       routing: [9, 'text?'], // "key" partitions the records again when they are due; "explicit" keeps the partition
+    },
+  },
+  // Payload: the next bytes of a long frame. It is sent only after a HELLO with `paced`.
+  part: {
+    frame: { number: 19, sender: 'server', channel: 'connection', payload: 'required' },
+    fields: {
+      isLast: [1, 'flag', 'last'], // the frame is complete
     },
   },
 } as const;

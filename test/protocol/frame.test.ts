@@ -52,7 +52,7 @@ describe('decodeFrame', () => {
 
   test('lets kinds with the high bit pass, whatever follows, and refuses other unknown ones', () => {
     for (const kind of [0x80, 0x91, 0xff]) expect(decodeFrame(Uint8Array.of(kind, 9, 9, 9, 9, 9, 9))).toBeUndefined();
-    for (const kind of [0, 19, 0x7f]) expect(codeOf(() => decodeFrame(frame(kind, 0, [])))).toBe('UNSUPPORTED');
+    for (const kind of [0, 20, 0x7f]) expect(codeOf(() => decodeFrame(frame(kind, 0, [])))).toBe('UNSUPPORTED');
   });
 
   test('refuses frames without a whole envelope', () => {

@@ -54,6 +54,7 @@ describe('messages', () => {
       request: true,
       response: true,
       appendLater: true,
+      part: true,
     };
     expect(new Set(SAMPLES.map((sample) => sample.message.kind))).toEqual(new Set(Object.keys(kinds)));
     expect([...golden.keys()]).toEqual(SAMPLES.map((sample) => sample.name));

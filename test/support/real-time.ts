@@ -41,6 +41,8 @@ const REAL_TIME: readonly string[] = [
   'test/e2e/event-source.test.ts',
   'test/e2e/other-sites.test.ts',
   'test/e2e/secure-page.long.test.ts',
+  'test/e2e/slow-link.long.test.ts',
+  'test/e2e/slow-link.test.ts',
   // TLS
   'test/bin/cert/',
   'test/bin/mirror/secure-mirror.test.ts',

@@ -31,7 +31,7 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
     'test/processes/replacement.',
     'test/processes/steps.',
   ],
-  smoke: ['test/processes/tarball.', 'test/e2e/console.test.ts'],
+  smoke: ['test/processes/tarball.', 'test/e2e/console.test.ts', 'test/e2e/slow-link.test.ts'],
   deploy: [
     'test/deploy/',
     'test/bin/backup/s3-store.',
@@ -43,7 +43,7 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
   ],
   integrations: ['test/processes/migrating/', 'test/processes/openapi-', 'test/server/durable-streams-suite.'],
   runtimes: ['test/processes/other-runtimes.', 'test/processes/package.', 'test/processes/scripts.'],
-  console: ['test/e2e/console.long.', 'test/e2e/console-', 'test/e2e/secure-page.'],
+  console: ['test/e2e/console.long.', 'test/e2e/console-', 'test/e2e/secure-page.', 'test/e2e/slow-link.long.'],
 };
 
 /** The stage that runs the slow tests of a file, or `fast` if it has none. */

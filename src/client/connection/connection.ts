@@ -24,6 +24,7 @@ import {
   encodeFrame,
   errorOf,
   type Failure,
+  FRAME_BYTES_MAX,
   type Frame,
   LogError,
   type Message,
@@ -38,6 +39,7 @@ import {
 import type { When } from '../producer/send-queue.ts';
 import type { Credentials } from './credentials.ts';
 import { Heartbeat } from './heartbeat.ts';
+import { joined } from './joined.ts';
 import { JOB_OPTIONS_FEATURE, tooOldError } from './new-fields.ts';
 import type { Platform, Trust } from './platform.ts';
 import type { SocketLike } from './socket.ts';
@@ -113,6 +115,10 @@ export class Connection {
   #state: 'opening' | 'handshake' | 'ready' | 'leaving' | 'closed' = 'opening';
   #welcome: WelcomeMessage | undefined;
   #heartbeat: Heartbeat | undefined;
+  /** The PARTs of an incomplete frame, and their size. */
+  #parts: Uint8Array[] = [];
+  #partsBytes = 0;
+  #progress = 0;
   #nextRequestId = 1;
   #nextChannel = 1;
   /** Payload bytes of #appends. */
@@ -176,6 +182,11 @@ export class Connection {
 
   get nodeId(): string | undefined {
     return this.#welcome?.nodeId;
+  }
+
+  /** Increases while a long message arrives. */
+  get progress(): number {
+    return this.#progress;
   }
 
   /**
@@ -348,6 +359,8 @@ export class Connection {
       isLowPriority,
       token,
       agent: this.#platform.agent,
+      // A runtime that hides incomplete messages cannot tell a long one from silence.
+      isPaced: this.#socket.receivedBytes === undefined,
     });
   }
 
@@ -384,6 +397,9 @@ export class Connection {
       case 'data':
         this.#channels.get(channel)?.onData(message, payload);
         return;
+      case 'part':
+        this.#onPart(payload, message.isLast);
+        return;
       case 'position':
         this.#channels.get(channel)?.onPosition(message);
         return;
@@ -408,6 +424,18 @@ export class Connection {
     }
   }
 
+  #onPart(bytes: Uint8Array, isLast: boolean): void {
+    this.#progress++;
+    this.#parts.push(bytes);
+    this.#partsBytes += bytes.length;
+    // A frame above the limit is not collected any further, and its decoding fails.
+    if (!isLast && this.#partsBytes <= FRAME_BYTES_MAX) return;
+    const frame = joined(this.#parts);
+    this.#parts = [];
+    this.#partsBytes = 0;
+    this.#onMessage(frame);
+  }
+
   #onWelcome(welcome: WelcomeMessage): void {
     if (this.#state !== 'handshake') return;
     if (welcome.version !== PROTOCOL_VERSION) {
@@ -425,6 +453,7 @@ export class Connection {
       {
         isAwaiting: () => this.#isAwaiting(),
         receivedBytes: () => this.#socket.receivedBytes,
+        onProgress: () => this.#progress++,
         ping: (nonce) => this.#send(0, { kind: 'ping', nonce }),
         onSilence: () => this.#end(this.#lost('does not respond'), CLOSE_CODES.goingAway),
       },

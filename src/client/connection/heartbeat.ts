@@ -4,9 +4,10 @@
  * limit of one operation.
  *
  * On a slow link a PING waits behind earlier data, and a PONG behind the node's, for seconds. So received bytes count
- * as a heartbeat before their message is complete, where the runtime reports them. In the other direction the node
- * sends a message while a long batch arrives (server/websocket/session.ts). Free space in the local send buffer proves
- * nothing: the operating system accepts megabytes for a hung node.
+ * as a heartbeat before their message is complete, where the runtime reports them. Elsewhere the node cuts long
+ * messages into parts (server/websocket/pacer.ts). In the other direction the node sends a message while a long batch
+ * arrives (server/websocket/session.ts). Free space in the local send buffer proves nothing: the operating system
+ * accepts megabytes for a hung node.
  *
  * Silence is measured in ticks, not by a clock: after a stall of this process one late tick fires, and the waiting
  * messages are read before the next one. So a stall of the client does not count as silence of the node.
@@ -23,6 +24,8 @@ export interface HeartbeatHost {
   isAwaiting(): boolean;
   /** See SocketLike.receivedBytes. */
   receivedBytes(): number | undefined;
+  /** Bytes have arrived since the last tick, but no whole message. */
+  onProgress(): void;
   ping(nonce: number): void;
   onSilence(): void;
 }
@@ -30,7 +33,7 @@ export interface HeartbeatHost {
 const SILENT_PERIODS_MAX = 2;
 /**
  * The limit while a response is awaited and the runtime does not report partial messages. It is enough for 1 MB at 200
- * KB/s.
+ * KB/s from a node that sends no parts.
  */
 const SILENT_PERIODS_UNSEEN_MAX = 5;
 
@@ -63,7 +66,10 @@ export class Heartbeat {
 
   #tick(): void {
     const receivedBytes = this.#host.receivedBytes();
-    if (receivedBytes !== this.#receivedBytes) this.restart();
+    if (receivedBytes !== this.#receivedBytes) {
+      if (this.#silentTicks > 0) this.#host.onProgress();
+      this.restart();
+    }
     this.#receivedBytes = receivedBytes;
     const isAwaiting = this.#host.isAwaiting();
     const periodTicks = isAwaiting ? 1 : this.#idleTicks;

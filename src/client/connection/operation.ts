@@ -12,11 +12,15 @@ export class Operation {
   readonly #platform: Platform;
   /** The deadline on the monotonic clock; Infinity if there is none. */
   readonly #deadlineMs: number;
-  readonly #timer: TimerHandle | undefined;
+  #timer: TimerHandle | undefined;
   readonly #offSignal: (() => void) | undefined;
   /** Set once; later waits reject immediately. */
   #stopped: LogError | undefined;
   readonly #waits = new Set<(error: LogError) => void>();
+  /** See beginAttempt(). */
+  #isArriving: (() => boolean) | undefined;
+  /** Set once the time limit has passed. */
+  #timeout: LogError | undefined;
 
   /** @param timeoutMs Infinity: only its signal or stop() ends the operation. */
   constructor(platform: Platform, timeoutMs: number, signal?: AbortSignal) {
@@ -28,11 +32,26 @@ export class Operation {
     }
     if (signal !== undefined && signal !== null)
       this.#offSignal = onAbort(signal, () => this.#stop(abortedError(signal, 'none')));
-    if (timeoutMs !== Number.POSITIVE_INFINITY) {
-      this.#timer = startTimeLimit(platform.timers, timeoutMs, () =>
-        this.#stop(new LogError('TIMEOUT', `No answer came within ${timeoutMs} ms.`, { outcome: 'none' })),
-      );
-    }
+    if (timeoutMs !== Number.POSITIVE_INFINITY) this.#limit(timeoutMs);
+  }
+
+  /**
+   * Lets one attempt outlast the time limit, for as long as `source.progress` increases within each further period of
+   * that length. No other attempt follows it then.
+   */
+  beginAttempt(source: { readonly progress: number }): void {
+    let seen = source.progress;
+    this.#isArriving = () => {
+      const before = seen;
+      seen = source.progress;
+      return seen > before;
+    };
+  }
+
+  /** Call when the attempt has failed. */
+  endAttempt(): void {
+    this.#isArriving = undefined;
+    if (this.#timeout !== undefined) this.#stop(this.#timeout);
   }
 
   /** The time until the deadline, never below 0. */
@@ -85,6 +104,14 @@ export class Operation {
   done(): void {
     this.#timer?.cancel();
     this.#offSignal?.();
+  }
+
+  #limit(timeoutMs: number): void {
+    this.#timer = startTimeLimit(this.#platform.timers, timeoutMs, () => {
+      this.#timeout = new LogError('TIMEOUT', `No answer came within ${timeoutMs} ms.`, { outcome: 'none' });
+      if (this.#isArriving?.() === true) this.#limit(timeoutMs);
+      else this.#stop(this.#timeout);
+    });
   }
 
   #stop(error: LogError): void {

@@ -141,9 +141,12 @@ export class Requests {
           continue;
         }
         isSent = true;
+        // On a slow link, a page takes longer than the client's time limit.
+        if (isRead && options.timeoutMs === undefined) operation.beginAttempt(connection);
         return await operation.race(connection.request(body, options.urgency));
       } catch (caught) {
         const error = asLogError(caught);
+        operation.endAttempt();
         // If the operation was stopped while the request was in progress, the outcome is unknown.
         const stoppedInFlight = isSent && operation.stopped === error;
         mayBeDone ||= !isRead && (stoppedInFlight || (operation.stopped !== error && error.outcome === 'unknown'));

@@ -1,5 +1,6 @@
 /** SocketLike on the WebSocket of browsers, which masks and buffers by itself and has no back-pressure. */
 import { SUBPROTOCOL } from '../../protocol/index.ts';
+import { joined } from './joined.ts';
 import type { SocketLike } from './socket.ts';
 
 /** The only code below 3000 that the WebSocket API lets a page close with; it replaces others. */
@@ -44,21 +45,11 @@ class BrowserSocket implements SocketLike {
 
   send(chunks: readonly Uint8Array[]): void {
     if (this.#socket.readyState !== WebSocket.OPEN) return;
+    // A browser takes one buffer for each message, and copies it.
     this.#socket.send(chunks.length === 1 ? (chunks[0] as Uint8Array<ArrayBuffer>) : joined(chunks));
   }
 
   close(code: number, reason: string): void {
     this.#socket.close(code >= FIRST_FREE_CODE ? code : NORMAL_CLOSURE, reason);
   }
-}
-
-/** A browser takes one buffer for each message, and copies it. */
-function joined(chunks: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
-  const whole = new Uint8Array(chunks.reduce((bytes, chunk) => bytes + chunk.length, 0));
-  let at = 0;
-  for (const chunk of chunks) {
-    whole.set(chunk, at);
-    at += chunk.length;
-  }
-  return whole;
 }

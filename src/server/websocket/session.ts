@@ -35,8 +35,10 @@ import {
 } from '../../protocol/index.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
+import { Pacer } from './pacer.ts';
 import { BUSY_RETRY_MS, RequestPools } from './request-pools.ts';
 import { answerRequest } from './requests.ts';
+import { SendWindow } from './send-window.ts';
 import { Subscription, type SubscriptionHost } from './subscription.ts';
 
 /** Time limit from the start of a connection to its HELLO. */
@@ -91,6 +93,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   readonly #pools: RequestPools;
   readonly #helloDeadline: TimerHandle;
   #heartbeat: TimerHandle | undefined;
+  /** Set if the client has asked for pacing. */
+  #pacer: Pacer | undefined;
   /** Runs from probe() until the client sends something. */
   #probe: TimerHandle | undefined;
   #state: 'hello' | 'login' | 'open' | 'closed' = 'hello';
@@ -169,7 +173,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     const nowMs = this.#env.clock.monotonicMs();
     if (nowMs - this.#partialPingMs < PARTIAL_PING_MS) return;
     this.#partialPingMs = nowMs;
-    this.send(0, { kind: 'ping', nonce: this.#nextPing++ });
+    this.#pacer?.onUpload();
+    this.#ping();
   }
 
   onForeign(what: string): void {
@@ -217,7 +222,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** Closes the session unless its client responds soon. A dead connection would keep a new one of its user out. */
   probe(): void {
     if (this.#state !== 'open' || this.#probe !== undefined) return;
-    this.send(0, { kind: 'ping', nonce: this.#nextPing++ });
+    this.#ping();
     const { timers } = this.#env;
     const onSilence = (): void => {
       if (this.#probe !== probe) return;
@@ -251,6 +256,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
 
   close(code: number, reason: string): void {
     if (this.#state === 'closed') return;
+    this.#pacer?.flush();
     this.#socket.close(code, reason);
     this.onClose();
   }
@@ -264,7 +270,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
 
   send(channel: number, message: Message, payload?: readonly Uint8Array[]): void {
     if (this.#state === 'closed') return;
-    this.#socket.send(encodeFrame(channel, message, payload));
+    const frame = encodeFrame(channel, message, payload);
+    if (this.#pacer === undefined) this.#socket.send(frame);
+    else this.#pacer.send(channel, frame);
     if (this.#isPaused || !this.#isFull()) return;
     // A client that does not read responses may not send more requests.
     this.#isPaused = true;
@@ -272,7 +280,12 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   canSend(): boolean {
+    if (this.#pacer?.wantsMore === false) return false;
     return this.#socket.queuedBytes + this.#readingBytes < this.#options.sendBytesMax;
+  }
+
+  get readBytesMax(): number {
+    return this.#pacer?.readBytes ?? Number.POSITIVE_INFINITY;
   }
 
   onReadBegun(bytes: number): void {
@@ -310,6 +323,13 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#receivedCount++;
     this.#probe?.cancel();
     this.#probe = undefined;
+  }
+
+  /** @returns the nonce. */
+  #ping(): number {
+    const nonce = this.#nextPing++;
+    this.send(0, { kind: 'ping', nonce });
+    return nonce;
   }
 
   #isFull(): boolean {
@@ -355,6 +375,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
         this.send(0, { kind: 'pong', nonce: message.nonce });
         break;
       case 'pong':
+        if (this.#pacer?.onPong(message.nonce) === true) this.#wakeSubscriptions();
         this.#isGoAwayKnown ||= message.nonce === this.#goAwayPing;
         this.#closeIfAnswered();
         break;
@@ -389,7 +410,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       .catch((error: unknown) => this.#refuse(this.toLogError(error)));
   }
 
-  #welcome({ clientId, agent, isLowPriority = false }: HelloMessage, broker: BrokerApi): void {
+  #welcome({ clientId, agent, isLowPriority = false, isPaced }: HelloMessage, broker: BrokerApi): void {
     this.#isLowPriority = isLowPriority;
     try {
       this.#stopWatching = broker.connected((reason) => this.#refuse(reason));
@@ -417,6 +438,10 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       featureLevel: FEATURE_LEVEL,
       tokenMs: broker.expiresInMs,
     });
+    if (isPaced === true) {
+      const window = new SendWindow(this.#env.clock, () => this.#ping());
+      this.#pacer = new Pacer(this.#socket, window, this.#options.sendBytesMax);
+    }
     this.#heartbeat = this.#env.timers.every(heartbeatMs, () => this.#onHeartbeat());
   }
 
@@ -550,7 +575,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       this.close(CLOSE_CODES.goingAway, 'silent for three heartbeats');
       return;
     }
-    if (this.#silentHeartbeats > 0) this.send(0, { kind: 'ping', nonce: this.#nextPing++ });
+    if (this.#silentHeartbeats > 0) this.#ping();
     for (const subscription of this.#subscriptions.values()) subscription.onHeartbeat();
   }
 

@@ -25,6 +25,8 @@ export interface SubscriptionHost {
   send(channel: number, message: Message, payload?: readonly Uint8Array[]): void;
   /** False while the client does not take what is queued and being read for it. */
   canSend(): boolean;
+  /** The most that is worth reading at once for the client's link. */
+  readonly readBytesMax: number;
   /** A read of about so many bytes begins: they count against the send queue until it has ended. */
   onReadBegun(bytes: number): void;
   /** The read has ended and its records were sent, or it is waiting for records. */
@@ -131,7 +133,7 @@ export class Subscription {
         this.#wake = undefined;
       }
       if (this.#ending !== undefined) return;
-      const bytes = Math.min(this.#credit, DATA_BYTES);
+      const bytes = Math.min(this.#credit, DATA_BYTES, this.#host.readBytesMax);
       // A read that waits at the tail has no bytes yet, and must not block other reads.
       let begunBytes = reader.position < reader.tail ? bytes : 0;
       const onReadEnded = (): void => {

@@ -1,6 +1,24 @@
-/** A TCP relay to one port, which can break its connections. */
+/** A TCP relay to one port, which can break its connections or slow them down. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { Transform } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const SLICE_MS = 20;
+
+/** Passes bytes on in small slices, at a fixed rate. */
+function throttle(bytesPerMs: number): Transform {
+  return new Transform({
+    async transform(chunk: Buffer, _, done) {
+      for (let at = 0; at < chunk.length; at += SLICE_MS * bytesPerMs) {
+        const slice = chunk.subarray(at, at + SLICE_MS * bytesPerMs);
+        await sleep(slice.length / bytesPerMs);
+        this.push(slice);
+      }
+      done();
+    },
+  });
+}
 
 export class Relay {
   readonly #server: Server;
@@ -8,7 +26,7 @@ export class Relay {
   /** Number of connections accepted. */
   taken = 0;
 
-  private constructor(targetPort: number) {
+  private constructor(targetPort: number, bytesPerMs: number | undefined) {
     this.#server = createServer((near) => {
       this.taken++;
       const far = connect({ host: '127.0.0.1', port: targetPort });
@@ -23,12 +41,14 @@ export class Relay {
           other.destroy();
         });
       }
-      near.pipe(far).pipe(near);
+      near.pipe(far);
+      (bytesPerMs === undefined ? far : far.pipe(throttle(bytesPerMs))).pipe(near);
     });
   }
 
-  static async open(targetPort: number): Promise<Relay> {
-    const relay = new Relay(targetPort);
+  /** @param bytesPerMs The rate toward the client. Default: no limit. */
+  static async open(targetPort: number, bytesPerMs?: number): Promise<Relay> {
+    const relay = new Relay(targetPort, bytesPerMs);
     relay.#server.listen(0, '127.0.0.1');
     await once(relay.#server, 'listening');
     return relay;

@@ -757,6 +757,8 @@ const later: readonly Omit<Sample, 'channel'>[] = [
       },
     },
   },
+  { name: 'hello of a browser', message: { kind: 'hello', versionMin: 1, versionMax: 1, isPaced: true } },
+  { name: 'part', message: { kind: 'part', isLast: true }, hasBatch: true },
 ];
 
 export const SAMPLES: readonly Sample[] = [

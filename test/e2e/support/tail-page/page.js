@@ -44,6 +44,37 @@ globalThis.tryEval = () =>
     });
   });
 
+/** Called when a message with more than a few records arrives. */
+let onLongMessage;
+globalThis.WebSocket = class extends WebSocket {
+  constructor(...parameters) {
+    super(...parameters);
+    this.addEventListener('message', ({ data }) => data.byteLength > 10_000 && onLongMessage?.());
+  }
+};
+const connected = Promise.withResolvers();
+
+/** Reads the topic `feed` in one of three ways, and appends to another topic when its first bytes have arrived. */
+globalThis.loadHistory = async (way, count) => {
+  await connected.promise;
+  const feed = globalThis.client.topic('feed', utf8);
+  const values = [];
+  let isAcked = false;
+  const appended = new Promise((resolve) => (onLongMessage = resolve))
+    .then(() => globalThis.topic.append({ value: way }))
+    .then(() => (isAcked = true));
+  if (way === 'fold') await feed.stream('history').fold((_, value) => values.push(value), 0);
+  else if (way === 'subscribe') for await (const { value } of feed.subscribe({ to: 'tail' })) values.push(value);
+  else {
+    while (values.length < count) {
+      for (const { value } of (await feed.read({ from: { offset: values.length } })).records) values.push(value);
+    }
+  }
+  const isAckedMeanwhile = isAcked;
+  await appended;
+  return { values, isAckedMeanwhile };
+};
+
 async function watch(events) {
   for await (const event of events) if (event.kind === 'reconnecting') state.reconnected++;
 }
@@ -57,11 +88,13 @@ try {
   globalThis.client = client;
   watch(client.events());
   globalThis.topic = client.topic('chat', utf8);
+  connected.resolve();
   const subscription = globalThis.topic.subscribe({ from: 'earliest' });
   subscription.caughtUp().then(() => {
     state.isCaughtUp = true;
   });
   for await (const { offset, value } of subscription) state.records.push([offset, value]);
 } catch (error) {
+  connected.resolve();
   state.error = `${error.code} ${error.outcome}`;
 }
