@@ -184,6 +184,7 @@ test('a revoked permission ends a subscription without credit, which learns no l
     broker: await loginAsShop(),
     send: (_: number, message: object) => void sent.push(message),
     canSend: () => true,
+    readBytesMax: Number.POSITIVE_INFINITY,
     onReadBegun: vi.fn(),
     onReadEnded: vi.fn(),
     onRead: vi.fn(),

@@ -146,6 +146,26 @@ describe('a browser on a slow link', () => {
     expect(performance.now() - startMs).toBeLessThan((1.1 * 1_500_000) / bytesPerMs + 3_000);
   });
 
+  test('appends while many partitions have large batches for it', async () => {
+    const broker = await brokerWithHistory(10, 24);
+    for (let partition = 0; partition < 24; partition++) {
+      await broker
+        .client()
+        .topic('feed')
+        .append({ partition, value: new Uint8Array(600_000) });
+    }
+    const [client, link] = slowClient(broker, 25);
+    // Otherwise the first append takes two round trips.
+    await client.topic('clicks').tail();
+    await client
+      .topic('feed')
+      .subscribe({ from: { last: 1 } })
+      [Symbol.asyncIterator]()
+      .next();
+    expect(await longestAppendMs(client, new Promise((resolve) => setTimeout(resolve, 5_000)))).toBeLessThan(3_000);
+    expect(link.connections).toBe(1);
+  });
+
   test('gets the same page as any other client', async () => {
     const broker = await brokerWithHistory(10);
     const [client] = slowClient(broker, 25);

@@ -133,9 +133,12 @@ export class Subscription {
         this.#wake = undefined;
       }
       if (this.#ending !== undefined) return;
-      const bytes = Math.min(this.#credit, DATA_BYTES, this.#host.readBytesMax);
+      const { readBytesMax } = this.#host;
+      const bytes = Math.min(this.#credit, DATA_BYTES, readBytesMax);
+      // A read returns at least one batch, so small reads for a slow link must not begin in all partitions at once.
+      const expectedBytes = readBytesMax < DATA_BYTES ? DATA_BYTES : bytes;
       // A read that waits at the tail has no bytes yet, and must not block other reads.
-      let begunBytes = reader.position < reader.tail ? bytes : 0;
+      let begunBytes = reader.position < reader.tail ? expectedBytes : 0;
       const onReadEnded = (): void => {
         this.#host.onReadEnded(this.#channel, begunBytes);
         begunBytes = 0;
