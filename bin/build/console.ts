@@ -18,6 +18,7 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/later.ts': ['laterOf', 'whenOf'],
   'src/client/lock.ts': ['acquireLock'],
   'src/client/outbox.ts': ['ClientOutbox'],
+  'src/client/producer/batch-appender.ts': ['BatchAppender'],
   'src/client/producer/topic-producer.ts': ['TopicProducer'],
   'src/client/queue/ensure.ts': ['ensureDeadLetters', 'ensureQueue'],
   'src/client/queue/races.ts': ['watchForRace'],
@@ -26,6 +27,8 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],
   'src/client/schedule/schedule.ts': ['openSchedule'],
+  'src/client/stream/closing.ts': ['closingOf'],
+  'src/client/stream/completeness.ts': ['isComplete'],
   'src/client/stream/writer.ts': ['WriterOfStream'],
   'src/client/topic-update.ts': ['TopicUpdater'],
 };

@@ -116,10 +116,10 @@ export interface Client extends AsyncDisposable {
   /** Lists the schedules of all applications, with their last and next runs. */
   schedules(): AsyncIterable<ScheduleInfo>;
   /**
-   * Shuts down gracefully. It stops workers, job loops, group consumers and locks, then flushes producers and append()
-   * calls, and closes the client. Unstarted work goes to other processes immediately, and running work may finish.
-   * It waits for that work, so do not await it inside a handler or loop.
-   * @throws the first failure of a producer, or TIMEOUT if the shutdown takes longer than `timeoutMs`.
+   * Shuts down gracefully. It stops workers, job loops, group consumers and locks, then flushes producers, stream
+   * writers and append() calls, and closes the client. Unstarted work goes to other processes immediately, and running
+   * work may finish. It waits for that work, so do not await it inside a handler or loop.
+   * @throws the first failure of a producer or writer, or TIMEOUT if the shutdown takes longer than `timeoutMs`.
    */
   drain(options?: DrainOptions): Promise<void>;
   /** Closes the client immediately. Unacknowledged records fail with CLOSED, with the outcome `none` or `unknown`. */

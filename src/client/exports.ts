@@ -130,6 +130,7 @@ export type {
 export type { StoredScheduleOptions } from './schedule/stored.ts';
 export type {
   Folded,
+  FoldOptions,
   Stream,
   StreamAck,
   StreamAppendOptions,

@@ -307,11 +307,11 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
   ): Promise<Enqueued | Enqueued[]> {
     checkOptions('enqueue()', options, { afterMs: true, replace: true, signal: true });
     this.#host.checkOpen();
-    const { oneShots, directory } = this.#host;
+    const { oneShots, directory, pool } = this.#host;
     const list = new JobList(this.#host, given, this.#codec, options);
     const router: Router = {
-      lookup: () => this.#race(options.signal, directory.lookup(this.name)),
-      refresh: () => this.#race(options.signal, directory.refresh(this.name)),
+      lookup: () => pool.untilAborted(options.signal, directory.lookup(this.name)),
+      refresh: () => pool.untilAborted(options.signal, directory.refresh(this.name)),
       refsOf: (topic, target) => this.#refsOf(topic, [target]),
     };
     const results = await oneShots.run(this.name, () => list.send(router));
@@ -460,31 +460,15 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
 
   /** Retries once with new metadata if the cached topic was deleted and another one has its name now. */
   async #withTopic<T>(signal: AbortSignal | undefined, work: (topic: TopicInfo) => Promise<T>): Promise<T> {
-    const { directory } = this.#host;
-    const topic = await this.#race(signal, directory.lookup(this.name));
+    const { directory, pool } = this.#host;
+    const topic = await pool.untilAborted(signal, directory.lookup(this.name));
     try {
       return await work(topic);
     } catch (error) {
       if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
-      const current = await this.#race(signal, directory.refresh(this.name));
+      const current = await pool.untilAborted(signal, directory.refresh(this.name));
       if (current.id === topic.id) throw error;
       return await work(current);
-    }
-  }
-
-  /** Concurrent calls share a metadata request, so aborting one call only ends its waiting. */
-  #race<T>(signal: AbortSignal | undefined, shared: Promise<T>): Promise<T> {
-    // Without a signal nothing is needed: the request also ends when the client closes.
-    return signal === undefined ? shared : this.#untilAborted(signal, shared);
-  }
-
-  async #untilAborted<T>(signal: AbortSignal, shared: Promise<T>): Promise<T> {
-    const { pool } = this.#host;
-    const operation = pool.begin(signal, Number.POSITIVE_INFINITY);
-    try {
-      return await operation.race(shared);
-    } finally {
-      pool.end(operation);
     }
   }
 

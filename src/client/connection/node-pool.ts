@@ -174,6 +174,14 @@ export class NodePool {
     this.#operations.delete(operation);
   }
 
+  /** Waits for a request that concurrent calls share, so that the signal of one call only ends its own waiting. */
+  untilAborted<T>(signal: AbortSignal | undefined, shared: Promise<T>): Promise<T> {
+    // Without a signal nothing is needed: the request also ends when the client closes.
+    if (signal === undefined) return shared;
+    const operation = this.begin(signal, Number.POSITIVE_INFINITY);
+    return operation.race(shared).finally(() => this.end(operation));
+  }
+
   /**
    * The best ready connection for these preferences.
    * @throws LogError CONNECTION with outcome none if no node can be reached; or the error that stopped the operation.

@@ -3,9 +3,11 @@
  * decoding them. It has a producer id, so that retries do not duplicate a batch.
  */
 import { type AckMessage, LogError, PRODUCER_WINDOW_BATCHES, readBatchHeader } from '../../protocol/index.ts';
+import { Changes } from '../changes.ts';
 import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
-import { PartitionSender, type SenderHost, type SenderIdentity } from './partition-sender.ts';
+import { PartitionSender, type SenderIdentity } from './partition-sender.ts';
+import type { OpenProducer, ProducerHost } from './topic-producer.ts';
 
 /** Batches in flight to a copy: enough that the leader always has the next ones before it ends a flush. */
 const IN_FLIGHT_MAX = 32;
@@ -22,17 +24,36 @@ export interface BatchAppenderOptions {
   readonly producer?: { readonly id: string; readonly epoch: number } | undefined;
 }
 
+/** @internal */
+interface AppenderHost extends ProducerHost {
+  checkOpen(): void;
+}
+
 /** Appends encoded record batches to one partition. */
 export class BatchAppender {
+  readonly #host: AppenderHost;
   readonly #sender: PartitionSender;
   readonly #mirrorEpoch: number | undefined;
+  readonly #changes = new Changes();
+  /** drain() only waits for the calls of append(), because each reports its own failure. */
+  readonly #producer: OpenProducer = {
+    flush: () => this.#changes.until(() => this.#calls === 0),
+    close: () => this.#producer.flush(),
+    abort: (cause) => {
+      this.#sender.close(closedError('producer', cause));
+      this.#host.onProducerClosed(this.#producer);
+    },
+  };
+  #calls = 0;
 
   /** @internal Declaring it would add the types of the whole connection layer to the client package. */
-  constructor(host: SenderHost, ref: PartitionRef, identity: SenderIdentity, mirrorEpoch: number | undefined) {
+  constructor(host: AppenderHost, ref: PartitionRef, identity: SenderIdentity, mirrorEpoch: number | undefined) {
+    this.#host = host;
     this.#mirrorEpoch = mirrorEpoch;
     // In any other topic, only the leader knows the offset of a resent batch, and only within its window.
     const inFlightMax = mirrorEpoch === undefined ? PRODUCER_WINDOW_BATCHES : IN_FLIGHT_MAX;
     this.#sender = new PartitionSender(host, ref, identity, inFlightMax, () => {});
+    host.onProducerOpened(this.#producer);
   }
 
   /** The number of unacknowledged batches. The caller must limit it. */
@@ -45,7 +66,18 @@ export class BatchAppender {
    * no gap.
    * @param bytes One record batch, which must not change before the promise settles.
    */
-  append(bytes: Uint8Array, recordCount: number): Promise<number> {
+  async append(bytes: Uint8Array, recordCount: number): Promise<number> {
+    this.#host.checkOpen();
+    this.#calls++;
+    try {
+      return await this.#submit(bytes, recordCount);
+    } finally {
+      this.#calls--;
+      this.#changes.notify();
+    }
+  }
+
+  #submit(bytes: Uint8Array, recordCount: number): Promise<number> {
     return new Promise((resolve, reject) => {
       const mirrorEpoch = this.#mirrorEpoch;
       const onAck = ({ baseOffset }: AckMessage): void => {
@@ -60,6 +92,6 @@ export class BatchAppender {
 
   /** Closes the appender. */
   close(): void {
-    this.#sender.close(closedError('producer'));
+    this.#producer.abort();
   }
 }

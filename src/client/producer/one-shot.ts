@@ -7,6 +7,7 @@
  * displace the rows of the application's producers.
  */
 import { type AckMessage, assert, type JobOptions, LogError } from '../../protocol/index.ts';
+import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import type { MergeKind } from './merging.ts';
 import type { SenderHost } from './partition-sender.ts';
@@ -43,6 +44,8 @@ export class OneShotAppends {
   #calls = 0;
   /** Called when no call is in progress any more. */
   #endWaiters: (() => void)[] = [];
+  /** Set by close(). A call that was still checking its records must not start a pool afterwards. */
+  #closed: LogError | undefined;
 
   constructor(host: SenderHost) {
     this.#host = host;
@@ -85,6 +88,7 @@ export class OneShotAppends {
     recordCount: number,
     { signal, ifVersion, later, job, isJobList, jobKind, isForStream }: OneShotOptions,
   ): Promise<AckMessage> {
+    if (this.#closed !== undefined) throw this.#closed;
     const limitBytes = this.#host.pool.limits?.batchBytesMax ?? Number.POSITIVE_INFINITY;
     if (bytes.length > limitBytes) {
       throw new LogError('TOO_LARGE', `A record batch has ${bytes.length} bytes; the limit is ${limitBytes}.`, {
@@ -121,6 +125,7 @@ export class OneShotAppends {
 
   /** @param cause See closedError(). */
   close(cause?: unknown): void {
+    this.#closed = closedError('client', cause);
     for (const pool of this.#pools.values()) pool.close(cause);
     this.#pools.clear();
   }

@@ -15,6 +15,7 @@ import {
   markerOf,
   parseCursor,
   partitionOfKey,
+  type ResponseBody,
   recordBytes,
   type SeenLog,
   STREAM_NAME_BYTES_MAX,
@@ -26,8 +27,10 @@ import {
   withoutCursors,
   withResumeCursor,
 } from '../../protocol/index.ts';
+import { onAbort } from '../connection/on-abort.ts';
+import { abortedError } from '../connection/operation.ts';
 import { checkOptions, integer, type OptionNames } from '../connection/options.ts';
-import { checkData } from '../connection/received-data.ts';
+import { checkData, type ReceivedBatch } from '../connection/received-data.ts';
 import type { Cursor, StartAt } from '../connection/start-at.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
 import { type SubscriptionHost, TopicSubscription } from '../consumer/topic-subscription.ts';
@@ -48,7 +51,9 @@ import {
 } from '../records/record.ts';
 import { isPromise } from '../records/schema.ts';
 import { closingOf } from './closing.ts';
-import { type StreamWriter, WriterOfStream, type WriterOptions } from './writer.ts';
+import { isComplete } from './completeness.ts';
+import { leavable, unlessLeft } from './leaving.ts';
+import { type StreamWriter, type WriterHost, WriterOfStream, type WriterOptions } from './writer.ts';
 
 /** The offset of a stream's last record, or `'new'` if it has none. */
 export type StreamVersion = number | 'new';
@@ -88,6 +93,15 @@ export interface StreamRecords<V> extends AsyncIterable<LogRecord<V, string>> {
   readonly cursor?: Cursor | undefined;
 }
 
+export interface FoldOptions {
+  /**
+   * Fails with TRIMMED unless the log shows that retention has removed none of the stream's records. Records that
+   * trim() or delete() removed do not count. Default: false.
+   */
+  readonly complete?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
 export interface Folded<S> {
   readonly state: S;
   /** The version that the state reflects. Pass it as `ifVersion` of the next append. */
@@ -111,7 +125,7 @@ export interface Stream<V, In = V> {
   /** Reads the records in order, and then follows new ones until the stream is closed. */
   read(options?: StreamReadOptions): StreamRecords<V>;
   /** Reduces the stream's values to one state, and returns it with the matching version. */
-  fold<S>(step: (state: S, value: V) => S, initial: S, options?: Pick<StreamReadOptions, 'signal'>): Promise<Folded<S>>;
+  fold<S>(step: (state: S, value: V) => S, initial: S, options?: FoldOptions): Promise<Folded<S>>;
   /** Returns a writer that batches many small values, such as the tokens of a language model. */
   writer(options?: WriterOptions): StreamWriter<In>;
   /** Closes the stream to further appends. @throws LogError NOT_FOUND for a stream without records. */
@@ -124,7 +138,7 @@ export interface Stream<V, In = V> {
   info(): Promise<StreamInfo>;
 }
 
-export interface StreamHost extends SubscriptionHost {
+export interface StreamHost extends SubscriptionHost, Pick<WriterHost, 'onProducerOpened' | 'onProducerClosed'> {
   readonly oneShots: OneShotAppends;
   readonly laterAppends: OneShotAppends;
   readonly results: AwaitedResults;
@@ -133,14 +147,24 @@ export interface StreamHost extends SubscriptionHost {
 
 interface ReadHooks {
   readonly signal?: AbortSignal | undefined;
+  /** Aborts when the application leaves the loop. The read then ends without an error. */
+  readonly left?: AbortSignal;
+  /** See FoldOptions. */
+  readonly complete?: boolean;
   /** Called before a record is delivered, with its log if the node has named it. */
   readonly onRecord?: (partition: number, offset: number, seen: SeenLog | undefined) => void;
   readonly onMarker?: (marker: string, record: DecodedRecord) => void;
 }
 
+/** The response to one read of a stream. */
+interface Page {
+  readonly body: Extract<ResponseBody, { readonly kind: 'read' }>;
+  readonly batches: readonly ReceivedBatch[];
+}
+
 const APPEND_OPTIONS: OptionNames<StreamAppendOptions> = { ifVersion: true, headers: true, close: true, signal: true };
 const READ_OPTIONS: OptionNames<StreamReadOptions> = { after: true, from: true, follow: true, signal: true };
-const FOLD_OPTIONS: OptionNames<Pick<StreamReadOptions, 'signal'>> = { signal: true };
+const FOLD_OPTIONS: OptionNames<FoldOptions> = { complete: true, signal: true };
 const READ_BYTES = 1024 * 1024;
 const ENCODER = new TextEncoder();
 const NOTHING = new Uint8Array(0);
@@ -218,7 +242,9 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     return await oneShots.run(this.#topic, async () => {
       await whenChecked(records);
       const how = { signal: options.signal, ifVersion: options.ifVersion, isForStream: true };
-      const ack = await this.#withPartition((target) => oneShots.append([target], batch, records.length, how));
+      const ack = await this.#withPartition(options.signal, (target) =>
+        oneShots.append([target], batch, records.length, how),
+      );
       const { baseOffset, recordCount, appendTimeMs: timestamp } = ack;
       return { offset: baseOffset === undefined ? undefined : baseOffset + recordCount - 1, timestamp };
     });
@@ -231,7 +257,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const batch = encodeBatch(records, this.#host);
     return await laterAppends.run(this.#topic, async () => {
       await whenChecked(records);
-      const ack = await this.#withPartition((target) =>
+      const ack = await this.#withPartition(options.signal, (target) =>
         laterAppends.append([target], batch, 1, { signal: options.signal, later }),
       );
       return laterOf(requests, this.#topic, ack);
@@ -282,19 +308,23 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
         return formatCursor([[partition, { offset: offset + 1, seen }]]);
       };
     };
-    const hooks = { signal, onRecord };
-    const records = follow ? this.#follow(from ?? startAfter(after), hooks) : this.#readAll(first, hooks, saved);
+    const records = leavable((left) => {
+      const hooks = { signal, left, onRecord };
+      return follow ? this.#follow(from ?? startAfter(after), hooks) : this.#readAll(first, hooks, saved);
+    });
     return Object.defineProperty(records, 'cursor', { get: () => cursor() });
   }
 
-  /** Returns true after the record that closes or deletes the stream, and false if the client was closed. */
+  /** Returns true after the record that closes or deletes the stream, and false if the read was ended before. */
   async *#follow(
     from: StartAt | Cursor,
-    { signal, onRecord }: ReadHooks = {},
+    { signal, left, onRecord }: ReadHooks = {},
   ): AsyncGenerator<LogRecord<V, string>, boolean> {
     // This refuses a topic without streams.
-    await this.#partitionRef();
+    await unlessLeft(left, this.#partitionRef(signal));
+    if (left?.aborted === true) return false;
     const records = new TopicSubscription(this.#host, this.#topic, this.#decoder, { from, signal }, this.name);
+    if (left !== undefined) onAbort(left, () => records.end(undefined));
     for await (const record of records) {
       // A marker has no value for the codec.
       const marker = record.value === undefined ? markerOf({ value: NOTHING, headers: record.headers }) : undefined;
@@ -308,35 +338,32 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
 
   async *#readAll(
     from: number,
-    { signal, onRecord, onMarker }: ReadHooks,
+    { signal, left, complete = false, onRecord, onMarker }: ReadHooks,
     saved?: CursorParts,
   ): AsyncGenerator<LogRecord<V, string>> {
-    const { requests, directory, settings, platform, slicer } = this.#host;
+    const { slicer } = this.#host;
     let target: PartitionRef | undefined;
     let steps = 0;
     let [offset, seen] = [from, undefined as SeenLog | undefined];
     for (let unchecked = saved; ; unchecked = undefined) {
-      const read = (ref: PartitionRef): ReturnType<typeof requests.read> => {
+      const read = (ref: PartitionRef): Promise<Page> => {
         target = ref;
-        const { topic, topicId: id, partition } = ref;
+        const { topic, partition } = ref;
         checkStreamCursor(unchecked, topic, partition);
         if (unchecked !== undefined) ({ offset, seen } = unchecked.get(partition)!);
-        // Without a zone the connected node is asked: it forwards the read, and the replicas may be out of reach.
-        const prefer = { oneOf: settings.zone ? directory.known(topic)?.partitions[partition]?.replicas : undefined };
-        const start =
-          offset === 0 && seen === undefined ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
-        const where = { topic: { id }, partition, start, seen, stream: this.name, bytesMax: READ_BYTES, waitMs: 0 };
-        return requests.read({ kind: 'read', ...where, level: 'linearizable' }, { prefer, signal });
+        return this.#readPage(ref, { offset, seen }, READ_BYTES, signal);
       };
+      const isFirst = target === undefined;
       // All pages must come from the same topic.
-      const reading = target === undefined ? this.#withPartition(read) : read(target);
-      const { body, payload } = await reading.catch((error) => {
+      const reading = target === undefined ? this.#withPartition(signal, read) : read(target);
+      const page = await unlessLeft(left, reading).catch((error) => {
         throw withResumeCursor(error, seen && new Map([[target!.partition, { offset, seen }]]));
       });
+      if (page === undefined) return;
+      if (complete && isFirst) await this.#expectComplete(target!, page, signal);
+      const { body, batches } = page;
       seen = seenIn(body);
       if (unchecked !== undefined && seen === undefined) throw withoutCursors();
-      const data = { ...body, compacted: true, filtered: true };
-      const batches = checkData(data, payload, Math.max(offset, body.fromOffset), platform.crc32c);
       for (const batch of batches) {
         for (const record of decodeNew(batch, { endOffset: undefined, stream: this.name })) {
           const marker = markerOf(record);
@@ -351,6 +378,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
             ({ steps } = slicer);
           }
           steps -= 1;
+          if (signal?.aborted === true) throw abortedError(signal, 'none');
           const decoding = decodeRecord(record, batch, this.#topic, target!.partition, this.#decoder);
           // A record that cannot be decoded must not move the cursor.
           const decoded = isPromise(decoding) ? await decoding : decoding;
@@ -363,12 +391,48 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     }
   }
 
-  async fold<S>(
-    step: (state: S, value: V) => S,
-    initial: S,
-    options: Pick<StreamReadOptions, 'signal'> = {},
-  ): Promise<Folded<S>> {
+  async #readPage(
+    { topic, topicId: id, partition }: PartitionRef,
+    { offset, seen }: { readonly offset: number; readonly seen: SeenLog | undefined },
+    bytesMax: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Page> {
+    const { requests, directory, settings, platform } = this.#host;
+    // Without a zone the connected node is asked: it forwards the read, and the replicas may be out of reach.
+    const prefer = { oneOf: settings.zone ? directory.known(topic)?.partitions[partition]?.replicas : undefined };
+    const start =
+      offset === 0 && seen === undefined ? ({ kind: 'earliest' } as const) : ({ kind: 'offset', offset } as const);
+    const where = { topic: { id }, partition, start, seen, stream: this.name, bytesMax, waitMs: 0 };
+    const { body, payload } = await requests.read(
+      { kind: 'read', ...where, level: 'linearizable' },
+      { prefer, signal },
+    );
+    const data = { ...body, compacted: true, filtered: true };
+    return { body, batches: checkData(data, payload, Math.max(offset, body.fromOffset), platform.crc32c) };
+  }
+
+  /** @throws LogError TRIMMED if retention may have removed records before this first page. */
+  async #expectComplete(ref: PartitionRef, page: Page, signal: AbortSignal | undefined): Promise<void> {
+    const { topic, topicId: id, partition } = ref;
+    const { earliest, fromOffset } = page.body;
+    const firstOf = ({ batches: [batch] }: Page): DecodedRecord | undefined =>
+      batch && decodeNew(batch, { endOffset: undefined, stream: this.name })[0];
+    const tail = { kind: 'tail', topic: { id }, partition, level: 'linearizable' } as const;
+    const log = {
+      start: async () => (await this.#host.requests.send(tail, 'tail', { signal })).body.earliest,
+      resumed: async () => firstOf(await this.#readPage(ref, { offset: earliest, seen: seenIn(page.body) }, 1, signal)),
+    };
+    if (await isComplete({ earliest, fromOffset, first: firstOf(page) }, log)) return;
+    const what = `Stream "${this.name}" may be incomplete: topic "${topic}" has lost its records below offset ${earliest}.`;
+    const details = { topic, partition, earliest };
+    throw new LogError('TRIMMED', `${what} Keep such streams in a topic without retention.`, { details });
+  }
+
+  async fold<S>(step: (state: S, value: V) => S, initial: S, options: FoldOptions = {}): Promise<Folded<S>> {
     checkOptions('fold()', options, FOLD_OPTIONS);
+    const { complete = false, signal } = options;
+    if (typeof complete !== 'boolean')
+      throw new LogError('INVALID', `complete is true or false, not ${shown(complete)}.`);
     this.#host.checkOpen();
     let state = initial;
     let version: StreamVersion = 'new';
@@ -383,7 +447,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
       if (marker === 'clear') version = firstLeftBy(record) - 1;
       else version = marker === 'delete' ? 'new' : record.offset;
     };
-    for await (const record of this.#readAll(0, { signal: options.signal, onMarker })) {
+    for await (const record of this.#readAll(0, { signal, complete, onMarker })) {
       state = step(state, record.value as V);
       version = record.offset;
       hasValues = true;
@@ -394,11 +458,12 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
   writer(options: WriterOptions = {}): StreamWriter<In> {
     this.#host.checkOpen();
     const stream = {
+      label: `stream "${this.name}" of topic "${this.#topic}"`,
       end: this.#end,
       encode: (value: In) => this.#encoded(value, undefined),
       appendFirst: (records: readonly CheckedRecord[]) => this.#appendFirst(records),
     };
-    return new WriterOfStream(stream, this.#host.platform.timers, options);
+    return new WriterOfStream(this.#host, stream, options);
   }
 
   async close(): Promise<void> {
@@ -419,22 +484,23 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
   }
 
   /** Retries once with new metadata if the cached topic was deleted and another one has its name now. */
-  async #withPartition<T>(work: (target: PartitionRef) => Promise<T>): Promise<T> {
-    const target = await this.#partitionRef();
+  async #withPartition<T>(signal: AbortSignal | undefined, work: (target: PartitionRef) => Promise<T>): Promise<T> {
+    const { directory, pool } = this.#host;
+    const target = await this.#partitionRef(signal);
     try {
       return await work(target);
     } catch (error) {
       if (!LogError.is(error) || error.code !== 'TOPIC_NOT_FOUND' || error.outcome !== 'none') throw error;
-      if ((await this.#host.directory.refresh(this.#topic)).id === target.topicId) throw error;
-      return await work(await this.#partitionRef());
+      if ((await pool.untilAborted(signal, directory.refresh(this.#topic))).id === target.topicId) throw error;
+      return await work(await this.#partitionRef(signal));
     }
   }
 
-  async #partitionRef(): Promise<PartitionRef> {
-    const { directory } = this.#host;
-    let topic: TopicInfo = await directory.lookup(this.#topic);
+  async #partitionRef(signal?: AbortSignal): Promise<PartitionRef> {
+    const { directory, pool } = this.#host;
+    let topic: TopicInfo = await pool.untilAborted(signal, directory.lookup(this.#topic));
     // Streams may have been enabled since the topic was looked up.
-    if (topic.streams !== true) topic = await directory.refresh(this.#topic);
+    if (topic.streams !== true) topic = await pool.untilAborted(signal, directory.refresh(this.#topic));
     if (topic.streams !== true) {
       const what = `Topic "${this.#topic}" has no streams. To switch it: admin.enableStreams(), or logdrive topic set --streams`;
       throw new LogError('INVALID', what, { details: { topic: this.#topic } });

@@ -1,0 +1,139 @@
+/** fold() with `complete`: it returns the state of the whole stream, or fails. */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { json, type Stream } from '../../../src/client/index.ts';
+import { MARKER_HEADER, RELOCATED_HEADER } from '../../../src/protocol/index.ts';
+import { testBroker } from '../../../src/testing/index.ts';
+
+const DAY_MS = 86_400_000;
+
+interface Scene {
+  readonly account: Stream<number>;
+  /** Removes all records so far, of all streams. */
+  expire(): Promise<void>;
+  mark(marker: string): Promise<unknown>;
+}
+
+type Row = readonly [name: string, expected: readonly number[] | 'TRIMMED', history: (it: Scene) => Promise<unknown>];
+
+const ROWS: readonly Row[] = [
+  ['is new', [], async () => undefined],
+  ['has lost nothing', [1, 2], ({ account }) => account.appendBatch([1, 2])],
+  ['was trimmed by its owner', [2], async ({ account }) => account.trim((await account.appendBatch([1, 2])).offset!)],
+  [
+    'has lost its start',
+    'TRIMMED',
+    async ({ account, expire }) => {
+      await account.append(1);
+      await expire();
+      await account.append(2);
+    },
+  ],
+  [
+    'has lost all records, and looks new',
+    'TRIMMED',
+    async ({ account, expire }) => {
+      await account.append(1);
+      await expire();
+    },
+  ],
+  [
+    'has lost what its trim kept',
+    'TRIMMED',
+    async ({ account, expire }) => {
+      await account.trim((await account.appendBatch([1, 2])).offset!);
+      await expire();
+      await account.append(3);
+    },
+  ],
+  [
+    'was trimmed after the loss',
+    [3],
+    async ({ account, expire }) => {
+      await account.append(1);
+      await expire();
+      await account.trim((await account.appendBatch([2, 3])).offset!);
+    },
+  ],
+  [
+    'was deleted after the loss',
+    [],
+    async ({ account, expire }) => {
+      await expire();
+      await account.append(1);
+      await account.delete();
+    },
+  ],
+  [
+    'was deleted after the loss, and began again',
+    [2],
+    async ({ account, expire }) => {
+      await expire();
+      await account.append(1);
+      await account.delete();
+      await account.append(2);
+    },
+  ],
+  [
+    'has its create marker',
+    [1],
+    async ({ account, expire, mark }) => {
+      await expire();
+      await mark('create');
+      await account.append(1);
+    },
+  ],
+  [
+    'was relocated after the loss',
+    'TRIMMED',
+    async ({ account, expire }) => {
+      await expire();
+      const { offset } = await account.append(2);
+      await account.trim((await account.append(2, { headers: { [RELOCATED_HEADER]: `${offset} 1` } })).offset!);
+    },
+  ],
+];
+
+describe('a complete fold of a stream that', () => {
+  test.for(ROWS)('%s: %j, also after a restart', async ([, expected, history]) => {
+    const broker = await testBroker();
+    onTestFinished(() => broker.stop());
+    const client = broker.client();
+    await client.admin.createTopic({ name: 'accounts', streams: true, retention: { maxAgeMs: DAY_MS } });
+    const topic = client.topic('accounts', json<number>());
+    const account = topic.stream('account');
+    await topic.stream('other').append(0);
+    const expire = async (): Promise<void> => {
+      await broker.advance(3 * DAY_MS);
+      const { earliest, offset } = await topic.tail();
+      expect(earliest).toBe(offset);
+    };
+    const mark = (marker: string): Promise<unknown> =>
+      client
+        .topic('accounts')
+        .stream('account')
+        .append(new Uint8Array(0), { headers: { [MARKER_HEADER]: marker } });
+    await history({ account, expire, mark });
+    const fold = (): Promise<unknown> =>
+      account
+        .fold((all: number[], value) => [...all, value], [], { complete: true })
+        .then(
+          ({ state }) => state,
+          (error: { code: string }) => error.code,
+        );
+    expect(await fold()).toEqual(expected);
+    await broker.kill('n1');
+    await broker.restart();
+    expect(await fold()).toEqual(expected);
+    await account.fold(() => 0, 0);
+  });
+});
+
+test('`complete` is a boolean', async () => {
+  await using broker = await testBroker();
+  const folded = broker
+    .client()
+    .topic('accounts')
+    .stream('a')
+    .fold(() => 0, 0, { complete: 'yes' as never });
+  await expect(folded).rejects.toMatchObject({ code: 'INVALID' });
+});
