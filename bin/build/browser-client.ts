@@ -17,12 +17,17 @@ export interface BrowserBundle {
   readonly gzipBytes: number;
 }
 
-/** protobufjs requires a class for 64-bit integers. It is not needed, because wire.ts uses numbers. */
-export const withoutLong: Plugin = {
-  name: 'without-long',
+/**
+ * Leaves out what protobufjs requires and wire.ts never uses: a class for 64-bit integers, floating-point fields, bytes
+ * as base64, and services.
+ */
+export const leanProtobuf: Plugin = {
+  name: 'lean-protobuf',
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^long$/ }, () => ({ path: 'long', namespace: 'left-out' }));
-    onLoad({ filter: /^long$/, namespace: 'left-out' }, () => ({ contents: 'module.exports = undefined;' }));
+    onResolve({ filter: /^(long|\.\/(float|base64|rpc|aspromise|eventemitter))$/ }, ({ path, importer }) =>
+      importer.includes('protobufjs') ? { path, namespace: 'left-out' } : undefined,
+    );
+    onLoad({ filter: /./, namespace: 'left-out' }, () => ({ contents: 'module.exports = undefined;' }));
   },
 };
 
@@ -42,7 +47,7 @@ export async function buildBrowserClient(at: {
     minify: true,
     legalComments: 'none',
     metafile: true,
-    plugins: [withoutLong],
+    plugins: [leanProtobuf],
     logLevel: 'warning',
   });
   const output = Object.entries(result.metafile.outputs).find(([path]) => path.endsWith('.js'))?.[1];

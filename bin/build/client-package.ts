@@ -7,7 +7,7 @@ import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build } from 'esbuild';
-import { withoutLong } from './browser-client.ts';
+import { leanProtobuf } from './browser-client.ts';
 import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, NODE_GLOBALS } from './jsdom.ts';
 import { isMain } from './main-module.ts';
@@ -32,7 +32,7 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     keepNames: true,
     lineLimit: 120,
     legalComments: 'eof',
-    plugins: [withoutLong],
+    plugins: [leanProtobuf],
     logLevel: 'warning',
   };
   await build({
