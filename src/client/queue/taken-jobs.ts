@@ -90,8 +90,10 @@ export class TakenJobs<V, K> {
   #partitions: PartitionJobs[] = [];
   /** Jobs that were taken but have not started, oldest first. */
   readonly #waiting: ClientJob<V, K>[] = [];
-  /** The number of jobs whose value the codec is still converting. Each occupies a slot. */
-  #converting = 0;
+  /** The jobs whose value the codec is still converting. Each occupies a slot. */
+  readonly #converting = new Map<HeldJob, PartitionJobs>();
+  /** Resolves when all conversions that have begun have ended. Only a serial worker keeps it. */
+  #conversions: Promise<unknown> | undefined;
   #hasNew = false;
   #isScheduled = false;
   #lateTimer: TimerHandle | undefined;
@@ -136,7 +138,7 @@ export class TakenJobs<V, K> {
   }
 
   get converting(): number {
-    return this.#converting;
+    return this.#converting.size;
   }
 
   get hasBuffered(): boolean {
@@ -358,7 +360,7 @@ export class TakenJobs<V, K> {
     const able = this.#partitions.filter(({ mayAsk }) => mayAsk);
     if (able.length === 0) return;
     const reserved = this.#partitions.reduce((sum, each) => sum + each.reservedSince(nowMs - RESERVED_MS), 0);
-    const unused = wanted - this.#waiting.length - this.#converting;
+    const unused = wanted - this.#waiting.length - this.#converting.size;
     let free = Math.max(0, unused - reserved);
     let ahead = Math.min(free, Math.max(0, wanted - freeSlots));
     const isDue = (partition: PartitionJobs): boolean => this.#isDue(partition, nowMs);
@@ -433,11 +435,14 @@ export class TakenJobs<V, K> {
     try {
       if (held.problem !== undefined) throw new Error(held.problem);
       const decoded = decodeRecord(held.record, NO_BATCH, this.#ref.topic, number, this.#ref.codec, true);
-      const record = isPromise(decoded) ? await this.#converted(held, decoded) : decoded;
+      const mustWait = isPromise(decoded) || (this.#converting.size > 0 && this.#taker.isSerial());
+      const record = mustWait ? await this.#converted(partition, held, decoded) : decoded;
+      if (held.settled !== undefined) return;
       this.#waiting.push(new ClientJob(record, held, { host: this.#host, queue: this.#ref.queue }, partition));
       this.#hasNew = true;
       this.#changes.notify();
     } catch (error) {
+      if (held.settled !== undefined) return;
       this.#sharing?.onSkipped();
       // Another attempt would fail in the same way. If the settlement fails, the next worker repeats it.
       partition.settle(held, rejectionOf(error)).catch(() => undefined);
@@ -454,12 +459,17 @@ export class TakenJobs<V, K> {
     }
   }
 
-  async #converted<T>(held: HeldJob, value: Promise<T>): Promise<T> {
-    this.#converting += 1;
+  /** A serial worker also waits for the earlier jobs, and may return this one meanwhile. */
+  async #converted<T>(partition: PartitionJobs, held: HeldJob, value: T | Promise<T>): Promise<T> {
+    this.#converting.set(held, partition);
     try {
+      if (this.#taker.isSerial()) {
+        this.#conversions = Promise.allSettled([this.#conversions, value]).then(() => undefined);
+        await this.#conversions;
+      }
       return await value;
     } finally {
-      this.#converting -= 1;
+      this.#converting.delete(held);
       // The job's wait starts now, because it could not run before the conversion.
       held.receivedMs = this.#host.platform.clock.monotonicMs();
       this.#schedule();
@@ -500,6 +510,10 @@ export class TakenJobs<V, K> {
   #handBack(jobs: readonly ClientJob<V, K>[]): void {
     // If that fails, the job is redelivered when the worker's lease expires.
     for (const job of jobs) if (!job.isLost) job.returnSurplus().catch(() => undefined);
+    if (jobs.length === 0 || !this.#taker.isSerial()) return;
+    for (const [held, partition] of this.#converting) {
+      if (held.settled === undefined && !held.isLost) void partition.settle(held, { how: 'return', isSurplus: true });
+    }
   }
 }
 

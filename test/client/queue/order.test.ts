@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { type Job, json, type QueueOptions } from '../../../src/client/index.ts';
+import { type Job, json, type QueueOptions, type StandardSchema } from '../../../src/client/index.ts';
 import { disorderOf, type StartedJob } from '../../sim/queues/order-oracle.ts';
 import { eventually } from '../../support/eventually.ts';
 import { distantClient, listeningBroker } from '../support/distant.ts';
@@ -22,7 +22,7 @@ async function scene(options: QueueOptions, roundTripMs: number, backlog: Backlo
   for (let at = 0; at < count; at += 1) {
     await near.enqueue({
       key: keyOf(at),
-      value: 'x'.repeat(bytes),
+      value: `${at}`.padEnd(bytes),
       ...(priorityOf(at) && { priority: priorityOf(at) }),
     });
   }
@@ -36,7 +36,7 @@ async function scene(options: QueueOptions, roundTripMs: number, backlog: Backlo
     await eventually(() => started.length === count, { what: 'all jobs', timeoutMs: 60_000 });
     return started;
   };
-  return { near, queue: client.topic('updates', json<string>()).queue('updates'), sent, handle, order };
+  return { near, client, queue: client.topic('updates', json<string>()).queue('updates'), sent, handle, order };
 }
 
 const OWN_KEYS: Backlog = { keyOf: (at) => `user-${at}`, priorityOf: (at) => (at < 40 ? 0 : at % 2) };
@@ -62,6 +62,21 @@ describe.each([2, 46])('one handler, %i ms away', (roundTripMs) => {
     const takesTurns = (options.order ?? options.perKey ?? options.share) !== undefined;
     expect(disorderOf(await order(), takesTurns)).toBeUndefined();
     expect(JSON.stringify(sent)).toContain('"isSurplus":true');
+  });
+
+  test.each([
+    ['later values sooner', (at: number) => 4 - (at % 5)],
+    ['some values at once', (at: number) => (at % 2 === 0 ? 2 : undefined)],
+    ['a value while the job before it is late', (at: number) => (at % 30 === 12 ? 290 : undefined)],
+  ])('keeps the order with a schema that validates %s', async (_, delayMsOf) => {
+    const { client, handle, order } = await scene({}, roundTripMs, FEW_KEYS);
+    const validate = (value: unknown) => {
+      const [delayMs, result] = [delayMsOf(Number(value)), { value: String(value) }];
+      return delayMs === undefined ? result : sleep(delayMs, result);
+    };
+    const schema: StandardSchema<string, string> = { '~standard': { version: 1, vendor: 'test', validate } };
+    client.topic('updates', json(schema)).queue('updates').work(handle, { concurrency: 1 });
+    expect(disorderOf(await order(), false)).toBeUndefined();
   });
 
   test('keeps the order in a loop', async () => {

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import type { TakenRange } from '../../../src/protocol/index.ts';
 import { enqueue, poll, runAll, settle, type TestJob } from './enqueued-jobs.ts';
-import { A, acked, changeLeader, take, withQueue } from './workers.ts';
+import { A, acked, B, changeLeader, take, withQueue } from './workers.ts';
 
 const SURPLUS = { how: 'return', isSurplus: true } as const;
 const URGENT: TestJob = ['a urgent', { priority: 31 }];
@@ -58,18 +58,38 @@ describe('in an ordered queue', () => {
   });
 });
 
-test.each([
+describe.each([
   [{}, 0],
+  [{}, 1],
   [{ order: 'key' }, 0],
   [{ order: 'key' }, 1],
   [{ perKey: 1 }, 0],
-])('jobs that are returned in any order go oldest first, with %j and priority %i', async (settings, priority) => {
-  const values = ['a 1', 'b 2', 'c 3', 'd 4', 'e 5'];
+])('with %j and priority %i, jobs go oldest first', (settings, priority) => {
+  const values = ['a 1', 'keyless', 'c 3', 'd 4', 'e 5'];
   const jobs = values.map((value): TestJob => [value, { priority }]);
-  const { cluster, taken } = await withLeased(settings, jobs, 3);
-  const jobAt = (offset: number): TakenRange => ({ ...taken[0]!, first: offset, last: offset });
-  for (const offset of [2, 0, 1]) await settle(cluster, [jobAt(offset)], SURPLUS);
-  expect((await runAll(cluster)).flat()).toEqual(values);
+
+  test.each(['the same', 'the next'])('after they are returned in any order, under %s leader', async (leader) => {
+    const { cluster, taken } = await withLeased(settings, jobs, 3);
+    const jobAt = (offset: number): TakenRange => ({ ...taken[0]!, first: offset, last: offset });
+    for (const offset of [2, 0, 1]) await settle(cluster, [jobAt(offset)], SURPLUS);
+    if (leader === 'the next') await changeLeader(cluster);
+    expect((await runAll(cluster)).flat()).toEqual(values);
+  });
+
+  test('after a drain has overtaken their response', async () => {
+    const { cluster } = await withLeased(settings, jobs, 3);
+    await cluster.wait(take(cluster, A, { max: 0, isLeaving: true }));
+    expect((await runAll(cluster)).flat()).toEqual(values);
+  });
+});
+
+test('under the next leader, the returned jobs of a key precede its new ones', async () => {
+  const values = ['a 1', 'a 2', 'a 3', 'a 4'];
+  const { cluster, taken } = await withLeased({ perKey: 2 }, values, 2);
+  await settle(cluster, taken, SURPLUS);
+  await changeLeader(cluster);
+  const running = await poll(cluster, { max: 1 }, B);
+  expect([...running.values, ...(await runAll(cluster)).flat()]).toEqual(values);
 });
 
 test('the request that returns a job gets that one before newer ones', async () => {

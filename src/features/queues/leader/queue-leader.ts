@@ -254,7 +254,7 @@ export class QueueLeader {
     const poll = { worker, capacity, settings, signal };
     const deferred = missing.length === 0 && this.#mayDefer(request) ? this.#defer(request, poll) : undefined;
     const settled = deferred?.settled ?? this.#storeAndSettle(settle, settings, worker, request.reports);
-    const released = isLeaving ? this.#release(worker, settle) : undefined;
+    const released = isLeaving ? this.#release(worker, request) : undefined;
     const dispatching = isLeaving ? NOTHING : (deferred?.polled ?? this.#dispatchBeside(request, poll, settled));
     const revoked = revokedJobs(this.#log.state, request);
     // They are awaited together because several of them reject when this node loses the leadership.
@@ -590,14 +590,16 @@ export class QueueLeader {
     else if (how !== 'return' && kind !== 'postpone') this.stallTimer.noteSuccess();
   }
 
-  /** Returns the jobs of a leaving worker that its last request does not settle. */
-  async #release({ id, dispatches }: Worker, settled: readonly JobSettlement[]): Promise<void> {
+  /** Returns the jobs of a leaving worker that its last request does not settle. See UnlistedJobs for `mayResend`. */
+  async #release({ id, dispatches }: Worker, { settle, held, mayResend }: TakeRequest): Promise<void> {
     await Promise.allSettled(dispatches);
-    const isSettled = (offset: number): boolean => settled.some(({ first, last }) => first <= offset && offset <= last);
+    const isIn = (ranges: readonly OffsetRange[], offset: number): boolean =>
+      ranges.some(({ first, last }) => first <= offset && offset <= last);
     const { state, settings } = this.#log;
-    const leased = [...(state?.leasedBy(id) ?? [])].filter(([offset]) => !isSettled(offset));
+    const leased = [...(state?.leasedBy(id) ?? [])].filter(([offset]) => !isIn(settle, offset));
     const returns = leased.map(([offset, { grant }]) => {
-      return { first: offset, last: offset, grant, how: 'return' } as const;
+      const isSurplus = mayResend === true && !isIn(held, offset);
+      return { first: offset, last: offset, grant, how: 'return', isSurplus } as const;
     });
     if (settings !== undefined) await this.#settle(returns, settings, '');
     this.#leases.forget(id);

@@ -62,6 +62,8 @@ export class Candidates {
   readonly #leftOut = new Fifo<number>();
   /** Jobs without a lane that found no handler, or did not fit into a response. `order` is their offset. */
   readonly #unstarted = new DueQueue<Due>();
+  /** The unstarted jobs with a priority that an earlier leader has left, youngest first, until they are loaded. */
+  readonly #unloaded: number[] = [];
   /** Jobs that a worker has handed back or lost. */
   readonly #returned = new Fifo<number>();
   /** Jobs whose delay has ended. */
@@ -95,9 +97,14 @@ export class Candidates {
     });
     const queue = parts.queue();
     this.#mayMissUrgent = parts.hasOptions?.() === true || queue?.hasStandings === true;
-    for (const [offset, { worker, dueMs }] of queue?.open ?? []) {
-      if (worker === undefined) this.#addDelayed(offset, dueMs, queue?.priorityOf(offset) || undefined);
+    for (const [offset, record] of queue?.open ?? []) {
+      if (record.worker !== undefined) continue;
+      const lane = queue?.priorityOf(offset) || undefined;
+      if (!isUnstarted(record)) this.#addDelayed(offset, record.dueMs, lane);
+      else if (lane === undefined) this.#unstarted.push({ dueMs: 0, order: offset });
+      else this.#unloaded.push(offset);
     }
+    this.#unloaded.sort((a, b) => b - a);
   }
 
   /** Adds a job that needs another delivery, or that was chosen but not leased. */
@@ -518,11 +525,21 @@ export class Candidates {
       left -= 1;
       if (timeMs === 0 && this.isParkedRecord(offset)) continue;
       const lane = this.laneOf(offset);
+      this.#loadUnstarted(offset);
       // The rows come in log order, so a backlog of jobs without a delay needs no sorting.
       if (lane !== undefined && timeMs === 0) this.lanes.add(offset, lane);
       else this.#addDelayed(offset, timeMs, lane);
     }
+    this.#loadUnstarted(Number.POSITIVE_INFINITY);
     return undefined;
+  }
+
+  #loadUnstarted(before: number): void {
+    while ((this.#unloaded.at(-1) ?? before) < before) {
+      const offset = this.#unloaded.pop()!;
+      const lane = this.laneOf(offset);
+      if (lane !== undefined) this.lanes.add(offset, lane);
+    }
   }
 
   #from(): number {
@@ -539,4 +556,9 @@ export class Candidates {
       this.addDue(first.order);
     }
   }
+}
+
+/** Whether an open job is free and due, and no delivery of it has counted. That is all a new leader can know. */
+export function isUnstarted(record: OpenRecord): boolean {
+  return isFree(record) && record.deliveries + record.losses + record.dueMs === 0;
 }

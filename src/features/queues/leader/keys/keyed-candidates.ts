@@ -29,6 +29,7 @@ import {
   Candidates,
   type CandidatesParts,
   type IsWanted,
+  isUnstarted,
   type KeyPage,
   type MayTake,
   type Origin,
@@ -135,6 +136,7 @@ export class KeyedCandidates extends Candidates {
       onDeleted: (key) => this.#touched.add(key),
     });
     this.#openShares = new OpenShares(this.#limits.open);
+    for (const [, record] of parts.queue()?.open ?? []) if (isUnstarted(record)) this.#unstarted.add(record);
   }
 
   override readAhead(): Promise<void> | undefined {
@@ -417,7 +419,23 @@ export class KeyedCandidates extends Candidates {
     return offset;
   }
 
+  /** A returned job that has given up its key waits among the new records. It still precedes younger unstarted jobs. */
+  override nextUrgent(): LaneJob | 'unknown' | undefined {
+    let next = super.nextUrgent();
+    if (typeof next !== 'object' || next.priority > 0 || !this.#parts.rules.isOrdered) return next;
+    const before = next.offset;
+    this.takeNew(1, undefined, (offset) => {
+      if (offset < before && this.isParkedRecord(offset)) next = { offset, priority: 0, take: () => undefined };
+      return false;
+    });
+    return next;
+  }
+
   override takeUrgent(job: LaneJob, isWanted: IsWanted): boolean {
+    if (this.isParkedRecord(job.offset)) {
+      job.take();
+      return this.takeNew(1, undefined, (offset) => offset === job.offset).length > 0;
+    }
     const isChosen = super.takeUrgent(job, this.#unlessHeldBack(isWanted));
     if (isChosen) this.#chooseRetry(job.offset);
     return isChosen;
