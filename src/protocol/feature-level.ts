@@ -100,3 +100,6 @@ export const UNLEASE_LEVEL = 13;
 
 /** The feature level from which the name, record and attempts of a job last as long as the job is kept. */
 export const KEPT_JOBS_LEVEL = 13;
+
+/** The feature level from which nodes flush the history of a queue before they delete the queue or turn history off. */
+export const LINGER_LEVEL = 13;

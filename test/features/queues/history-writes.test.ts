@@ -5,6 +5,7 @@ import { Connection } from '../../../src/client/connection/connection.ts';
 import { utf8 } from '../../../src/client/index.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 import { listOf } from '../../support/copies.ts';
+import { foundClustersAt } from '../../support/initial-level.ts';
 
 test('a busy queue writes its history in few batches, and serves results meanwhile', async () => {
   await using broker = await testBroker();
@@ -62,6 +63,35 @@ test('the history of a job that has just ended outlasts its queue', async () => 
   await run();
   await worker.drain();
   await client.admin.deleteQueue('mails', 'mails');
+  expect(await written()).toBe(1);
+});
+
+test('the history of a job that has just ended outlasts a queue that expires', async () => {
+  const { client, worker, run, written } = await mailer();
+  await client.admin.setQueue('mails', 'mails', { expiresAfterMs: 100 });
+  await run();
+  // Only a worker with a request in flight says that it leaves.
+  await sleep(50);
+  await worker.drain();
+  await sleep(2_000);
+  expect([await listOf(client.admin.listQueues('mails')), await written()]).toEqual([[], 1]);
+});
+
+test('the result of a job that has just ended is back when history is turned off and on', async () => {
+  const { client, queue, run } = await mailer();
+  const id = await run();
+  for (const history of [false, true]) {
+    await client.admin.setQueue('mails', 'mails', { history });
+    await sleep(500);
+  }
+  expect(await queue.result(id)).toBe('hello');
+});
+
+test('history is written soon below feature level 13, where a node may delete a queue without a flush', async () => {
+  foundClustersAt(12);
+  const { run, written } = await mailer();
+  await run();
+  await sleep(70);
   expect(await written()).toBe(1);
 });
 

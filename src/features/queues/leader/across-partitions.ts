@@ -5,6 +5,7 @@ import type { AnswerOf } from '../../../cluster/index.ts';
 import type { CatalogPartition } from '../../../machines/index.ts';
 import type { QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
+import { flushHistory } from '../history/finished-jobs.ts';
 import { queueIn } from '../settings.ts';
 import { queueVersionOf } from '../versions.ts';
 import type { QueueLog, QueuePartition } from './queue-log.ts';
@@ -26,6 +27,7 @@ export async function deleteIfUnused(
   // This node may lack a demotion that keeps the workers away.
   await expectCurrentCatalog(context);
   if (log.isDemoted) return;
+  await flushHistory(context, topic, queue);
   const answers = await describeAll(context, topic.partitions, queue);
   const isUnused = answers.every(({ workers, usedAtMs = 0 }) => workers.length === 0 && usedAtMs <= sinceMs);
   if (!isUnused || log.isEnded) return;

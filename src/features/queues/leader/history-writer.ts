@@ -8,6 +8,7 @@
 import { onLogError } from '../../../base/background.ts';
 import type { TimerHandle } from '../../../base/env.ts';
 import { wait } from '../../../base/waits.ts';
+import { LINGER_LEVEL } from '../../../protocol/feature-level.ts';
 import { historyStreamOf, type LogError, stepsTopicOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { encodeEntry, fittingResult } from '../history/entries.ts';
@@ -33,6 +34,10 @@ interface Write {
  * full, or if a list or an export waits for it in flush(). Results never wait for a write.
  */
 const LINGER_MS = 1_000;
+/** Below LINGER_LEVEL, rows are collected only briefly, and a little longer after a write of BUSY_RECORDS jobs. */
+const SHORT_LINGER_MS = 50;
+const BUSY_LINGER_MS = 200;
+const BUSY_RECORDS = 50;
 const RETRY_MS = 500;
 const RECORDS_MAX = 2_000;
 const BYTES_MAX = 1024 * 1024;
@@ -51,6 +56,7 @@ export class HistoryWriter {
   /** The rows below this sequence number are written without delay. */
   #dueBelow = 0;
   #isWriting = false;
+  #isBusy = false;
   #write: Write | undefined;
   #failure: LogError | undefined;
 
@@ -74,8 +80,13 @@ export class HistoryWriter {
     if (this.#isWriting || this.#log.isEnded || outcomes === undefined || outcomes.pending.length === 0) return;
     const isHalfFull = 2 * outcomes.pending.length >= RECORDS_MAX || 2 * outcomes.pendingBytes >= BYTES_MAX;
     if (this.#failure === undefined && (isHalfFull || outcomes.recorded < this.#dueBelow)) return void this.#run();
-    const delayMs = this.#failure === undefined ? LINGER_MS : RETRY_MS;
+    const delayMs = this.#failure === undefined ? this.#lingerMs : RETRY_MS;
     this.#timer ??= this.#context.env.timers.after(delayMs, () => void this.#run());
+  }
+
+  get #lingerMs(): number {
+    if (this.#context.host.catalog.level >= LINGER_LEVEL) return LINGER_MS;
+    return this.#isBusy ? BUSY_LINGER_MS : SHORT_LINGER_MS;
   }
 
   end(): void {
@@ -128,6 +139,7 @@ export class HistoryWriter {
       // The rows that do not fit into this write follow it at once.
       this.#dueBelow = outcomes.recorded + outcomes.pending.length;
       this.#write = this.#nextWrite(outcomes);
+      this.#isBusy = this.#write.records.size >= BUSY_RECORDS;
     }
     const { records, before } = this.#write;
     await appendToStreams(this.#context, stepsTopicOf(topic), records, (appended) => {
