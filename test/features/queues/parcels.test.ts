@@ -1,7 +1,8 @@
 /** Where the records of carried jobs are stored: on every replica, as long as they are needed, and no longer. */
 // @module-tag slow
-import { expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { crc32c } from '../../../src/partition/index.ts';
+import { Reads } from '../../../src/partition/reads.ts';
 import { encodeRecordBatch, type FieldsOf, type OperationName } from '../../../src/protocol/index.ts';
 import { started, THREE } from '../../broker/support/clients.ts';
 import { damageFile, fileBytes, segmentsOf } from '../../broker/support/files.ts';
@@ -17,12 +18,12 @@ const OPTIONS = {
   queueLimits: new Map([['mails', { carryAfterMs: 500, repackAfterMs: 2_000 }]]),
 };
 
-async function mailer(retention: FieldsOf<'createTopic'>['retention'], streams = false) {
+async function mailer(retention: FieldsOf<'createTopic'>['retention'], streams = false, settings = {}) {
   const cluster = await started(THREE, OPTIONS);
   const run = <Name extends OperationName>(name: Name, fields: FieldsOf<Name>) =>
     cluster.wait(cluster.broker('n1').run(name, fields));
   await run('createTopic', { name: 'mails', retention, streams });
-  await run('createQueue', { topic: 'mails', queue: 'send', maxDeliveries: 1_000 });
+  await run('createQueue', { topic: 'mails', queue: 'send', maxDeliveries: 1_000, ...settings });
   /** Appends a job, and postpones it for a day if it has a key. @returns its offset. */
   const add = async (value: string, key?: string): Promise<number> => {
     const record = { value: Buffer.from(value), ...(key && { key: Buffer.from(key) }) };
@@ -59,7 +60,20 @@ async function mailer(retention: FieldsOf<'createTopic'>['retention'], streams =
     const settle = taken.map((range) => ({ ...range, how: 'retry', delayMs: 86_400_000, error }) as const);
     await cluster.wait(take(cluster, A, { settle, max: 0 }));
   };
-  return { cluster, run, add, expire, wake, repeat };
+  /** Damages a text on every replica. */
+  const damage = async (text: string): Promise<void> => {
+    for (const id of THREE) await cluster.stop(id);
+    for (const id of THREE) {
+      for (const { name } of await cluster.wait(cluster.node(id).disk.list('/data/logs'))) {
+        for (const path of await cluster.wait(segmentsOf(cluster, id, `/data/logs/${name}`))) {
+          const position = Buffer.from(await cluster.wait(fileBytes(cluster, id, path))).indexOf(text);
+          if (position >= 0) await cluster.wait(damageFile(cluster, id, path, position));
+        }
+      }
+    }
+    await cluster.startAll();
+  };
+  return { cluster, run, add, expire, wake, repeat, damage };
 }
 
 test('a replica that was down while a job was carried gets its record, also after a crash of all nodes', async () => {
@@ -146,18 +160,62 @@ test('a parcel that is damaged on every replica is reported, although its segmen
   for (const key of 'abcdefghij') await it.add(`reminder ${key}`.padEnd(20 * KIB), key);
   await cluster.time.advance(10_000);
   expect(await cluster.wait(cluster.broker('n1').tail({ name: 'mails' }, 0))).toMatchObject({ earliest: 10 });
-  for (const id of THREE) await cluster.stop(id);
-  for (const id of THREE) {
-    for (const { name } of await cluster.wait(cluster.node(id).disk.list('/data/logs'))) {
-      for (const path of await cluster.wait(segmentsOf(cluster, id, `/data/logs/${name}`))) {
-        const position = Buffer.from(await cluster.wait(fileBytes(cluster, id, path))).indexOf('reminder a');
-        if (position >= 0) await cluster.wait(damageFile(cluster, id, path, position));
-      }
-    }
-  }
-  await cluster.startAll();
+  await it.damage('reminder a');
   await cluster.time.advance(5_000);
   await it.wake().catch(() => undefined);
   await cluster.time.advance(20_000);
   expect(THREE.map((id) => cluster.damageOn(id)).join()).toContain('damaged or missing on every replica');
+});
+
+describe('damage', () => {
+  const KEEP_MS = 60_000;
+
+  /** Runs the jobs a to j at the given time. The first four fill a segment. */
+  async function ended(atMs: number) {
+    const it = await mailer({ maxAgeMs: KEEP_MS }, false, { history: true, maxCrashes: 5 });
+    for (const key of 'abcdefghij') await it.add(`reminder ${key}`.padEnd(14 * KIB), key);
+    await it.cluster.time.advance(atMs - 0.7 * KEEP_MS);
+    // Retention removes this record after the jobs have ended, so it must pass them.
+    const later = await it.add('later');
+    await it.cluster.time.advance(0.7 * KEEP_MS);
+    const { jobs } = await it.run('listJobs', { topic: 'mails', queue: 'send', state: 'postponed' });
+    await it.wake();
+    // A replica that has to replay a damaged entry would stop.
+    for (const to of THREE) {
+      await it.run('transferLeader', { topic: 'mails', partition: 0, to });
+      await it.run('takeSnapshot', { topic: 'mails', partition: 0 });
+    }
+    /** The keys of the jobs that have their records, once retention has passed them. */
+    const kept = async (): Promise<string> => {
+      await it.add('newer');
+      await it.cluster.time.advance(KEEP_MS / 2);
+      const { earliest } = await it.cluster.wait(it.cluster.broker('n1').tail({ name: 'mails' }, 0));
+      expect(earliest).toBeGreaterThan(later);
+      let keys = '';
+      for (const { job } of jobs) {
+        const { record } = await it.run('getJob', { topic: 'mails', queue: 'send', job });
+        keys += record?.key ?? '';
+      }
+      return keys;
+    };
+    return { ...it, kept };
+  }
+
+  test('to a batch costs only its own ended job', async () => {
+    const it = await ended(0.8 * KEEP_MS);
+    const { read } = Reads.prototype;
+    const failing = vi.spyOn(Reads.prototype, 'read').mockImplementation(async function (this: Reads, offset, bytes) {
+      const outcome = await read.call(this, offset, bytes);
+      const isHit = outcome.kind === 'batches' && Buffer.concat(outcome.batches).includes('reminder c');
+      return isHit ? { kind: 'damaged', file: undefined, position: undefined } : outcome;
+    });
+    onTestFinished(() => failing.mockRestore());
+    expect(await it.kept()).toBe('abdefghij');
+  });
+
+  test('to a parcel of ended jobs, on every replica, costs only those', async () => {
+    const it = await ended(1.8 * KEEP_MS);
+    await it.damage('reminder a');
+    expect(await it.kept()).toBe('efghij');
+  });
 });

@@ -75,6 +75,7 @@ export class Queues implements StateMachine {
     return this.#carried.parcels[0]?.id;
   }
 
+  /** Ended jobs do not count: a lost entry that is needed stops the partition, and they are not worth that. */
   needsEntryIn(first: number, last: number): boolean {
     return this.#carried.parcels.some(
       ({ id, offsets }) => first <= id && id <= last && offsets.some((offset) => this.isUnsettled(offset)),

@@ -71,6 +71,7 @@ const IMPORTED_RECORDS_MAX = PARCEL_JOBS + BATCH_RECORDS_MAX;
 /** The limits of one answer of read(). It has at least one record. */
 const READ_RECORDS_MAX = 1_000;
 const READ_BYTES_MAX = 256 * 1024;
+const NOT_CARRIED = 'the records of ended jobs cannot be carried';
 
 export class Carrier {
   readonly #records: CarriedRecords;
@@ -147,26 +148,35 @@ export class Carrier {
     const { earliest } = log.reads;
     const last = this.#segments.find(({ nextOffset }) => nextOffset >= earliest + RELEASED_MAX);
     const end = Math.min(before, last?.nextOffset ?? before);
-    await this.#unlessImpossible(topic, async () => {
-      for (let from = earliest; from < end; from += PARCEL_JOBS) {
-        const offsets = Array.from({ length: Math.min(PARCEL_JOBS, end - from) }, (_, at) => from + at);
+    let damaged = 0;
+    const onDamaged = (): void => {
+      damaged += 1;
+    };
+    for (let from = earliest; from < end; from += PARCEL_JOBS) {
+      const offsets = Array.from({ length: Math.min(PARCEL_JOBS, end - from) }, (_, at) => from + at);
+      await this.#unless(['STORAGE_FULL', 'STORAGE_CORRUPT'], topic, async () => {
         const kept = await this.#keptAmong(topic, offsets, keepMs);
         const uncarried = (): readonly number[] => kept.filter((offset) => !machine.carried.has(offset));
-        await this.#changes.run(() => this.#writer.write(this.#writer.recordsAt(uncarried())));
-        await this.#context.nextTick();
-      }
-    });
+        await this.#changes.run(() => this.#writer.write(this.#writer.recordsAt(uncarried(), onDamaged)));
+      });
+      await this.#context.nextTick();
+    }
+    if (damaged > 0) this.#context.env.logger.warn({ damaged, topic: topic.name }, NOT_CARRIED);
     return end;
   }
 
   /** Neither damage nor a full disk may stop retention for ended jobs. @returns whether the work is done. */
-  async #unlessImpossible(topic: CatalogTopic, work: () => Promise<void>): Promise<boolean> {
+  async #unless(
+    codes: readonly LogError['code'][],
+    topic: CatalogTopic,
+    work: () => Promise<unknown>,
+  ): Promise<boolean> {
     try {
       await work();
       return true;
     } catch (error) {
-      if (!LogError.is(error) || (error.code !== 'STORAGE_FULL' && error.code !== 'STORAGE_CORRUPT')) throw error;
-      this.#context.env.logger.warn({ err: error, topic: topic.name }, 'the records of ended jobs cannot be carried');
+      if (!LogError.is(error) || !codes.includes(error.code)) throw error;
+      this.#context.env.logger.warn({ err: error, topic: topic.name }, NOT_CARRIED);
       return false;
     }
   }
@@ -298,7 +308,7 @@ export class Carrier {
     }
     const end = await this.#carryBelow(topic, this.#expiredBelow(topic, machine.firstActive));
     const withEnded = (): Promise<void> => this.#repack(topic, end, (parcels) => this.#keptIn(topic, parcels));
-    if (keepMsOf(this.#context, topic) > 0 && (await this.#unlessImpossible(topic, withEnded))) return;
+    if (keepMsOf(this.#context, topic) > 0 && (await this.#unless(['STORAGE_FULL'], topic, withEnded))) return;
     await this.#repack(topic, end, () => (parcel) => this.#neededIn(parcel));
   }
 
@@ -398,7 +408,17 @@ export class Carrier {
       if (gain < GAIN_MIN * cost) return;
     }
     this.#declined = undefined;
-    await this.#writer.write(this.#writer.fromParcels(parcels, needed));
+    await this.#writer.write(this.#salvaged(topic, parcels, needed));
+  }
+
+  /** A damaged parcel is given up if it has only ended jobs. Its records are cached after the check. */
+  async *#salvaged(topic: CatalogTopic, parcels: readonly Parcel[], needed: JobSelector): AsyncGenerator<Piece> {
+    for (const parcel of parcels) {
+      const mayGiveUp = !isReadOnly(topic) && this.#neededIn(parcel).length === 0 && needed(parcel).length > 0;
+      const read = (): Promise<unknown> => this.#records.select(parcel.id, []);
+      const isLost = mayGiveUp && !(await this.#unless(['STORAGE_CORRUPT'], topic, read));
+      yield* this.#writer.fromParcels([parcel], isLost ? () => [] : needed);
+    }
   }
 
   /** Estimates what the needed jobs of some parcels would take in new ones. */

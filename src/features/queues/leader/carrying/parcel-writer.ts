@@ -58,8 +58,11 @@ export class ParcelWriter {
     }
   }
 
-  /** Reads the records at ascending offsets from the log. A piece has records of only one batch. */
-  async *recordsAt(offsets: readonly number[]): AsyncGenerator<Piece> {
+  /**
+   * Reads the records at ascending offsets from the log. A piece has records of only one batch.
+   * @param onDamaged Called for each record that is left out for damage. Without it, damage is an error.
+   */
+  async *recordsAt(offsets: readonly number[], onDamaged?: () => void): AsyncGenerator<Piece> {
     let at = 0;
     const takeBelow = (end: number): readonly number[] => {
       const first = at;
@@ -74,8 +77,15 @@ export class ParcelWriter {
         yield { offsets: takeBelow(reads.earliest), batches: [] };
         continue;
       }
-      const outcome = await reads.read(offsets[at]!, PARCEL_BYTES);
+      const many = await reads.read(offsets[at]!, PARCEL_BYTES);
+      // The damage may be in a later batch.
+      const outcome = many.kind === 'damaged' && onDamaged !== undefined ? await reads.read(offsets[at]!, 1) : many;
       if (outcome.kind === 'trimmed') continue;
+      if (outcome.kind === 'damaged' && onDamaged !== undefined) {
+        onDamaged();
+        at += 1;
+        continue;
+      }
       if (outcome.kind !== 'batches') throw unreadable(offsets[at]!, outcome.kind);
       for (const [number, batch] of outcome.batches.entries()) {
         const { baseOffset, lastOffsetDelta } = readBatchHeader(batch);
