@@ -39,6 +39,11 @@ test('create with one argument has the defaults of client.queue()', async () => 
   await using client = await connect(node.httpUrl!);
   expect((await client.admin.describeQueue('bills', 'bills')).maxCrashes).toBeUndefined();
   expect((await client.admin.describeTopic('bills.dead')).retention.maxAgeMs).toBe(30 * 86_400_000);
+  expect(await resultOf('create', 'bills', '--rate', '5')).toMatchObject({ ratePerSecond: 5 });
+  for (const flag of ['--rate', '--per-key']) {
+    const { stderr } = await queue('create', 'bills', flag, '9');
+    expect(JSON.parse(stderr)).toMatchObject({ code: 'QUEUE_EXISTS', message: expect.not.stringContaining('update:') });
+  }
   expect((await queue('create', 'letters', '--paused')).stderr).toContain('--paused needs both');
 });
 
