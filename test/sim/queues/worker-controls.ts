@@ -29,6 +29,8 @@ const TIMEOUT_MS = 200;
 const CONCURRENCY_MAX = 4;
 /** The values of jobs. The first attempt of an overrunning job outlasts its time limit and two leases. */
 const [CLIP, OVERRUNNING] = ['clip', 'overrunning'];
+/** A deployment interrupts the first attempt of these jobs, which then leaves a loop in its handler or step. */
+const [DEPLOYED, DEPLOYED_STEP] = ['deployed', 'deployed step'];
 const OVERRUN_MS = 2.5 * SESSION_MS;
 const PARTS = 3;
 /** What a handler does about its signal between two parts. */
@@ -63,6 +65,8 @@ class Transcoders implements WorkloadRun {
   readonly #whole = new Set<number>();
   /** The overrunning jobs whose handlers are at work. */
   readonly #overrunning = new Set<number>();
+  /** The values of the jobs that a deployment has yet to interrupt. */
+  readonly #undeployed = new Set([DEPLOYED, DEPLOYED_STEP]);
 
   constructor(context: WorkloadContext) {
     this.#context = context;
@@ -97,6 +101,11 @@ class Transcoders implements WorkloadRun {
     await settle();
     // Stalls of the workers end within two sessions.
     await it.sleep(2 * SESSION_MS);
+    await retry(it, [], () => it.sdk.admin.ensureTopic({ name: `${TOPIC}.steps`, streams: true }));
+    for (const value of [DEPLOYED, DEPLOYED_STEP]) {
+      await this.#append(it, [value]);
+      await settle();
+    }
     await this.#append(it, [OVERRUNNING, ...Array(4 * CONCURRENCY_MAX).fill(CLIP)]);
     await settle();
     await members.drain();
@@ -176,18 +185,14 @@ class Transcoders implements WorkloadRun {
     it.running += 1;
     // The worker may have chosen its next jobs already.
     if (random.chance(0.2)) this.#control(it, worker);
-    // A deployment.
-    if (!world.isHealed && random.chance(0.03))
-      random
-        .pick([worker, own.sdk])
-        .drain({ timeoutMs: random.below(50) })
-        .catch(none);
+    if (!world.isHealed && random.chance(0.03)) deploy(own, worker);
     try {
       if (value === OVERRUNNING && job.deliveries === 1) {
         this.#overrunning.add(offset);
         await own.sleep(OVERRUN_MS);
         this.#overrunning.delete(offset);
-      } else await this.#doParts(own, job);
+      } else if (value === DEPLOYED_STEP) await job.step('parts', () => this.#doParts(own, worker, job));
+      else await this.#doParts(own, worker, job);
       if ((job as ClientJob<string, string>).internalSignal.aborted) own.count('job kept after an abort');
     } finally {
       it.running -= 1;
@@ -195,10 +200,13 @@ class Transcoders implements WorkloadRun {
     }
   }
 
-  async #doParts(own: SimClient, job: Job<string, string>): Promise<void> {
+  async #doParts(own: SimClient, worker: Worker, job: Job<string, string>): Promise<void> {
     const { random, world } = own;
-    const stop = random.pick(STOPS);
-    const workMs = random.below(random.pick(world.isOver ? [2, 100] : [2, 2, 100, 2 * SESSION_MS]));
+    const isDeployed = this.#undeployed.delete(job.value);
+    if (isDeployed) deploy(own, worker);
+    const stop = isDeployed ? 'breaks' : random.pick(STOPS);
+    const limitsMs = world.isOver ? [2, 100] : [2, 2, 100, 2 * SESSION_MS];
+    const workMs = isDeployed ? TIMEOUT_MS : random.below(random.pick(limitsMs));
     for (let part = 0; part < PARTS; part += 1) {
       if (stop === 'throws') job.signal.throwIfAborted();
       if (stop === 'breaks' && job.signal.aborted) return own.count('job left after an abort');
@@ -210,4 +218,10 @@ class Transcoders implements WorkloadRun {
   #report({ name }: SimClient, text: string): void {
     this.#context.fail(new Violation(`worker ${name} of ${TOPIC} ${text}`));
   }
+}
+
+/** Drains the worker or its client, with a time limit that is shorter than a part of an interrupted job. */
+function deploy({ random, sdk }: SimClient, worker: Worker): void {
+  const drained = random.pick([worker, sdk]);
+  drained.drain({ timeoutMs: random.below(50) }).catch(none);
 }
