@@ -297,6 +297,7 @@ export class Broker {
       levels,
       mayLead,
       scrubber,
+      compactionLagMsMax: options.compactionLagMsMax,
       beforeSizeTrim: (groupId, before) => this.features.queues.beforeSizeTrim(groupId, before),
       release: async (partition, before) => {
         const { streams, queues } = this.features;

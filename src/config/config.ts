@@ -70,7 +70,7 @@ export interface Config {
     readonly rejectBelowPercent: number;
   };
   readonly scrub: { readonly periodMs: number; readonly ioBytesPerSecond: number };
-  readonly compaction: { readonly ioBytesPerSecond: number; readonly mapBytes: number };
+  readonly compaction: { readonly ioBytesPerSecond: number; readonly mapBytes: number; readonly lagMsMax: number };
   readonly streams: { readonly eraseMs: number; readonly memoryBytes: number };
   readonly attempts: { readonly retentionMs: number; readonly retentionBytes: number };
   readonly limits: {

@@ -178,6 +178,12 @@ const schema = group({
       4096 * MiB,
       'Memory for the key table of a compaction pass, 32 to 64 bytes per key. More keys need more passes.',
     ),
+    lagMsMax: integer(
+      12 * 3_600_000,
+      1_000,
+      3_650 * 24 * 3_600_000,
+      'Longest time that a new record of a compacted topic waits for a pass, which removes what it supersedes.',
+    ),
   }),
   streams: group({
     eraseMs: integer(

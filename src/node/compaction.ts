@@ -21,12 +21,19 @@ import {
 import { LogError } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
 import type { Host } from './host.ts';
-import { type BrokerDependencies, type BrokerOptions, type CompactionPeriods, ERASE_MS } from './options.ts';
+import {
+  type BrokerDependencies,
+  type BrokerOptions,
+  COMPACTION_LAG_MS_MAX,
+  type CompactionPeriods,
+  ERASE_MS,
+} from './options.ts';
 import { LIMIT_SHARE } from './retention.ts';
 
 export interface CompactionDriverParts extends Pick<NodeContext, 'nodeId' | 'env' | 'metrics' | 'peers' | 'host'> {
   readonly bytesPerSecond: number;
   readonly mapBytes: number;
+  readonly lagMsMax: number;
   readonly eraseMs: number;
   readonly gossip: Gossip;
   readonly periods: CompactionPeriods;
@@ -59,8 +66,9 @@ export class CompactionDriver {
   static of(options: BrokerOptions, dependencies: BrokerDependencies, host: Host, gossip: Gossip): CompactionDriver {
     const { nodeId, compactionBytesPerSecond: bytesPerSecond, compactionMapBytes: mapBytes } = options;
     const { compactionPeriods: periods = PERIODS, eraseMs = ERASE_MS } = options;
+    const { compactionLagMsMax: lagMsMax = COMPACTION_LAG_MS_MAX } = options;
     const { env, metrics, peers } = dependencies;
-    const parts = { nodeId, env, metrics, peers, host, gossip, bytesPerSecond, mapBytes, eraseMs, periods };
+    const parts = { nodeId, env, metrics, peers, host, gossip, bytesPerSecond, mapBytes, lagMsMax, eraseMs, periods };
     return new CompactionDriver(parts);
   }
 
@@ -192,7 +200,7 @@ export class CompactionDriver {
 
   /** Partitions of compacted topics, and of topics with streams. */
   *#cleaned(): Generator<{ readonly partition: Partition; readonly policy: Policy }> {
-    const { host, eraseMs } = this.#parts;
+    const { host, lagMsMax, eraseMs } = this.#parts;
     for (const { compaction, streams, partitions } of host.catalog.topics()) {
       if (compaction === undefined && streams !== true) continue;
       for (const { groupId } of partitions) {
@@ -200,7 +208,7 @@ export class CompactionDriver {
         if (partition === undefined || this.#isStopped) continue;
         // The topic was just switched to streams. A compactor would remove all but the last record of each.
         if (streams === true && partition.streams === undefined) continue;
-        yield { partition, policy: { tombstoneRetentionMs: 0, eraseMs, ...compaction } };
+        yield { partition, policy: { tombstoneRetentionMs: 0, lagMsMax, eraseMs, ...compaction } };
       }
     }
   }

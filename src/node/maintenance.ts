@@ -6,6 +6,7 @@ import { Background, onLogError } from '../base/background.ts';
 import { type CatalogPartition, type CatalogTopic, isReadOnly, isRetentionHeld } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
 import type { NodeContext } from './context.ts';
+import { COMPACTION_LAG_MS_MAX } from './options.ts';
 import type { ReadLevels } from './read-levels.ts';
 import { isSealDue, type SegmentView, trimTarget } from './retention.ts';
 import type { Scrubber } from './scrubber.ts';
@@ -14,6 +15,8 @@ import { SegmentTimes } from './segment-times.ts';
 export interface MaintenanceParts extends Pick<NodeContext, 'nodeId' | 'env' | 'metrics' | 'host'> {
   readonly levels: Pick<ReadLevels, 'catchUpWithCatalog'>;
   readonly scrubber: Pick<Scrubber, 'tick'>;
+  /** See BrokerOptions. */
+  readonly compactionLagMsMax?: number | undefined;
   /** Whether a peer takes leaderships. */
   mayLead(peer: string): boolean;
   /**
@@ -145,11 +148,12 @@ export class Maintenance {
 
   /** Each replica seals its own segments. Only the leader moves the log start, through the log. */
   #retainIn(partition: Partition): void {
-    const { env, host } = this.#parts;
+    const { env, host, compactionLagMsMax = COMPACTION_LAG_MS_MAX } = this.#parts;
     const nowMs = env.clock.nowMs();
     const { retention, compaction, wasSwitched } = host.catalog.topicOfGroup(partition.groupId) ?? CATALOG;
     const segments = this.#segmentsOf(partition);
-    const { sealAfterMs, housekeepingBytes } = host.internalTopicOf(partition.groupId) ?? {};
+    const internal = host.internalTopicOf(partition.groupId);
+    const { sealAfterMs = compaction && compactionLagMsMax, housekeepingBytes } = internal ?? {};
     // A failed seal or trim needs no handling, since the next round checks again.
     const { reads, hasSpentParcels } = partition;
     const logStart = reads.earliest;

@@ -10,6 +10,8 @@ import type { ScrubOptions } from './scrubber.ts';
 
 /** See BrokerOptions. */
 export const ERASE_MS: number = 24 * 3_600_000;
+/** Half the default retention of tombstones: a reader that got a value has the other half to reach its deletion. */
+export const COMPACTION_LAG_MS_MAX: number = 12 * 3_600_000;
 
 /** Periods of compaction, ms. */
 export interface CompactionPeriods {
@@ -77,6 +79,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly packAfterMs?: number | undefined;
   /** Memory for the table of keys of one pass. */
   readonly compactionMapBytes: number;
+  /** Longest time that a record of a compacted topic waits for a pass. Absent: 12 hours. */
+  readonly compactionLagMsMax?: number;
   /** The topic of the Durable Streams, which expire by themselves. It is absent if there is none. */
   readonly durableStreamsTopic?: string;
   /** Memory for the tables of streams. Absent: no limit. */

@@ -74,7 +74,7 @@ export interface SealRules {
   readonly logStart: number;
   readonly retention: Retention;
   readonly compaction?: Compaction | undefined;
-  /** See InternalTopic. */
+  /** See InternalTopic. For a compacted topic, the longest time that a record waits for a pass. */
   readonly sealAfterMs?: number | undefined;
   /** See InternalTopic. */
   readonly housekeepingBytes?: number | undefined;

@@ -18,7 +18,15 @@
  *   - after a batch whose records cannot be read because it is compressed: it may hold the key.
  */
 import assert from 'node:assert';
-import { crc32c, type Log, type LogEntry, type LogIndex, type Offset, StorageError } from '../../storage/index.ts';
+import {
+  crc32c,
+  type Log,
+  type LogEntry,
+  type LogIndex,
+  type Offset,
+  type SegmentInfo,
+  StorageError,
+} from '../../storage/index.ts';
 import { hasPlainRecords, type KeyedRecord, LogError, thinBatch, visitKeys } from '../protocol/index.ts';
 import type { Reads } from './reads.ts';
 import type { CleanPoint, CleanPointFile } from './state/clean-point.ts';
@@ -30,6 +38,8 @@ import { type CompactionOutcome, type PassRun, type SealedSegment, thinSegments 
 export interface CompactionPolicy {
   /** Shortest time that a tombstone stays after its append time. */
   readonly tombstoneRetentionMs: number;
+  /** A pass is due when a record has waited this long for one. Absent: the age of records does not matter. */
+  readonly lagMsMax?: number;
 }
 
 export interface CompactionRun extends PassRun {
@@ -64,6 +74,8 @@ export class Compactor {
   readonly #segmentBytes: number;
   readonly #file: Pick<CleanPointFile, 'save'>;
   #clean: CleanPoint;
+  /** Since when the records after a clean point have waited. */
+  #waiting: { readonly after: CleanPoint; readonly sinceMs: number } | undefined;
 
   constructor(
     log: Log,
@@ -105,7 +117,7 @@ export class Compactor {
     return this.cleanOffset > this.compactedByAll;
   }
 
-  /** Whether there is enough work for a pass. */
+  /** Whether there is enough work for a pass, or work that has waited long enough. */
   isDue(policy: CompactionPolicy, nowMs: number): boolean {
     const sealed = this.#sealed();
     // Retention may have removed every sealed segment, and with them the tombstone that the last pass kept.
@@ -117,9 +129,20 @@ export class Compactor {
       if (segment.lastIndex > this.#clean.index) dirtyBytes += segment.bytes;
     }
     if (dirtyBytes > 0 && dirtyBytes >= bytes * DIRTY_SHARE_MIN) return true;
+    if (this.#lagMs(sealed, nowMs) >= (policy.lagMsMax ?? Number.POSITIVE_INFINITY)) return true;
     const tombstone = this.#clean.firstTombstone;
     if (tombstone === undefined || tombstone.offset >= this.#state.compactedByAll) return false;
     return tombstone.appendTimeMs + policy.tombstoneRetentionMs < nowMs;
+  }
+
+  /** The age of the oldest segment with uncompacted records. An idle log has none: it gets only control entries. */
+  #lagMs(sealed: readonly SegmentInfo[], nowMs: number): number {
+    const after = this.#clean;
+    const oldest = sealed.find(({ lastIndex, nextOffset }) => lastIndex > after.index && nextOffset > after.nextOffset);
+    if (oldest === undefined) return 0;
+    // A clock that was ahead may have left an append time that is years in the future.
+    if (this.#waiting?.after !== after) this.#waiting = { after, sinceMs: Math.min(oldest.firstAppendTimeMs, nowMs) };
+    return nowMs - this.#waiting.sinceMs;
   }
 
   /** Runs one pass. Passes must not overlap. */
@@ -167,7 +190,7 @@ export class Compactor {
    * Sealed segments whose entries are all visible to readers: they are committed, and never truncated. A record that a
    * read barrier hides must not supersede a visible one, or readers would see neither.
    */
-  #sealed(): readonly SealedSegment[] {
+  #sealed(): readonly SegmentInfo[] {
     const { appliedIndex } = this.#reads;
     return this.#log.segments().filter(({ isSealed, lastIndex }) => isSealed && lastIndex <= appliedIndex);
   }

@@ -340,6 +340,27 @@ describe('a compaction pass', () => {
     await bench.close();
   });
 
+  test('is due when a record has waited for lagMsMax, even if its time is in the future', async () => {
+    const bench = await Bench.open();
+    const isDue = (nowMs: number): boolean =>
+      bench.compactor.isDue({ tombstoneRetentionMs: HOUR_MS, lagMsMax: 1_000 }, nowMs);
+    await bench.put(puts([['a', 'x'.repeat(40_000)]]));
+    await bench.log.roll();
+    await bench.compact();
+    await bench.compactedByAll(1);
+    await bench.log.roll();
+    expect(isDue(bench.nowMs + HOUR_MS)).toBe(false);
+
+    const { nowMs } = bench;
+    bench.nowMs += 100_000 * HOUR_MS;
+    await bench.put(puts([['a', 'y']]));
+    await bench.log.roll();
+    expect([isDue(nowMs), isDue(nowMs + 999), isDue(nowMs + 1_000)]).toEqual([false, false, true]);
+    await bench.compact();
+    expect(isDue(nowMs + HOUR_MS)).toBe(false);
+    await bench.close();
+  });
+
   test('does not rewrite unchanged segments, and is due only when half of the log is dirty', async () => {
     const disk = new MemoryDisk();
     const bench = await Bench.open(disk);

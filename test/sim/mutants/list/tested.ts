@@ -199,6 +199,13 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     ],
   },
   {
+    // No seed lasts as long as a record may wait.
+    id: 'quiet-topic-never-compacted',
+    mistake: 'A deleted value stays in the active segment of a quiet topic, where no pass reaches it.',
+    test: 'test/node/compaction-lag.test.ts',
+    edits: [{ file: 'src/node/maintenance.ts', from: '&& compactionLagMsMax,', to: '&& Infinity,' }],
+  },
+  {
     id: 'clean-point-outlives-repair',
     mistake: 'The stored progress of compaction still counts after a peer has supplied an entry.',
     test: 'test/partition/compacted-damage.test.ts',
