@@ -92,6 +92,7 @@ export type MetricName =
   | 'logdrive_topic_disk_bytes'
   | 'logdrive_operations_total'
   | 'logdrive_group_lag_records'
+  | 'logdrive_group_unsaved_records'
   | 'logdrive_group_changes_total'
   | 'logdrive_queue_waiting'
   | 'logdrive_queue_dead'
@@ -213,6 +214,7 @@ export const METRICS: Readonly<Record<MetricName, MetricRow>> = {
   logdrive_topic_disk_bytes: { kind: 'gauge', help: 'On-disk size of the replicas on this node.', labels: ['topic'] },
   logdrive_operations_total: { kind: 'counter', help: 'Operations on topics and nodes.', labels: ['operation', 'protocol', 'result'] },
   logdrive_group_lag_records: { kind: 'gauge', help: "Records between a consumer group's saved positions and the tail, reported by its coordinator.", labels: ['group', 'topic'] },
+  logdrive_group_unsaved_records: { kind: 'gauge', help: 'Records in the partitions for which a consumer group has saved no position.', labels: ['group', 'topic'] },
   logdrive_group_changes_total: { kind: 'counter', help: 'Joins and departures in the groups and locks that this node coordinates.', labels: [] },
   logdrive_queue_waiting: { kind: 'gauge', help: 'Jobs that are due and not running: new ones, and delayed jobs, retries and sleeps whose time has come. Scale workers by it.', labels: ['topic', 'queue'] },
   logdrive_queue_dead: { kind: 'gauge', help: 'Dead jobs that were neither redriven nor dropped.', labels: ['topic', 'queue'] },

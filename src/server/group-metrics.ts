@@ -6,7 +6,12 @@ import type { PrometheusMetrics } from './prometheus.ts';
 
 type Rows = Pick<PrometheusMetrics, 'setRows'>;
 
-export function reportLags(metrics: Rows, lags: readonly GroupLag[], rowsMax: number): void {
+export function reportLags(
+  metrics: Rows,
+  name: 'logdrive_group_lag_records' | 'logdrive_group_unsaved_records',
+  lags: readonly GroupLag[],
+  rowsMax: number,
+): void {
   const rows = limitRows(
     lags,
     rowsMax,
@@ -14,7 +19,7 @@ export function reportLags(metrics: Rows, lags: readonly GroupLag[], rowsMax: nu
     (others) => ({ group: OTHERS, topic: OTHERS, records: sumOf(others.map(({ records }) => records)) }),
   );
   metrics.setRows(
-    'logdrive_group_lag_records',
+    name,
     rows.map(({ group, topic, records }) => ({ labels: { group, topic }, value: records })),
   );
 }

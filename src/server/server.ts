@@ -161,7 +161,10 @@ export class NodeServer {
       if (this.#broker === undefined) return;
       topics.report(await this.#broker.topicUses());
       const rowsMax = config.metrics.topicsMax;
-      reportLags(this.#metrics, await this.#broker.features.groups.lags(), rowsMax);
+      const { groups } = this.#broker.features;
+      const [saved, unsaved] = await Promise.all([groups.lags(), groups.lags('unsaved')]);
+      reportLags(this.#metrics, 'logdrive_group_lag_records', saved, rowsMax);
+      reportLags(this.#metrics, 'logdrive_group_unsaved_records', unsaved, rowsMax);
       reportQueues(this.#metrics, await this.#broker.features.queues.uses(), rowsMax);
       reportSchedules(this.#metrics, await this.#broker.schedules.report(), rowsMax);
       reportMoves(this.#metrics, await this.#broker.balanceIfLeading());
@@ -536,6 +539,7 @@ export class NodeServer {
       scrub: { periodMs: scrub.periodMs, bytesPerSecond: scrub.ioBytesPerSecond },
       compactionBytesPerSecond: compaction.ioBytesPerSecond,
       compactionMapBytes: compaction.mapBytes,
+      compactionLagMsMax: compaction.lagMsMax,
       eraseMs: streams.eraseMs,
       attemptsRetention: { maxAgeMs: attempts.retentionMs, maxBytes: attempts.retentionBytes },
       streamsBytesMax: streams.memoryBytes,

@@ -13,6 +13,27 @@ beforeEach(async () => {
 afterEach(closeAll);
 
 describe('a consumer group', () => {
+  test('reports the records of partitions without a position apart from its lag', { tags: 'slow' }, async () => {
+    await call('POST /v1/topics/orders/records?partition=0', { records: [{ value: 'a' }] });
+    await call('POST /v1/topics/orders/records?partition=1', { records: [{ value: 'b' }, { value: 'c' }] });
+    const gauges = async (): Promise<unknown> => (await metrics()).match(/^logdrive_group_\w+_records.*/gm);
+    const [member, labels] = ['/v1/groups/billing/consumers/c1', '{group="billing",topic="orders"}'];
+    const { seen } = (await call(`POST ${member}`, { topics: ['orders'] })).json;
+    await call(`POST ${member}`, { topics: ['orders'], seen, waitMs: 3_000 });
+    expect(await gauges()).toEqual([`logdrive_group_unsaved_records${labels} 3`]);
+
+    await call(`DELETE ${member}`);
+    const save = (partition: number): Promise<unknown> =>
+      call('PUT /v1/groups/billing/positions', { positions: [{ topic: 'orders', partition, next: 0 }] });
+    await save(0);
+    expect(await gauges()).toEqual([
+      `logdrive_group_lag_records${labels} 1`,
+      `logdrive_group_unsaved_records${labels} 2`,
+    ]);
+    await save(1);
+    expect(await gauges()).toEqual([`logdrive_group_lag_records${labels} 3`]);
+  });
+
   test('names the partitions that a consumer waits for, on request', { tags: 'slow' }, async () => {
     const body = { topics: ['orders'], waitMs: 3_000 };
     await call('POST /v1/groups/billing/consumers/c1', body);

@@ -288,22 +288,27 @@ export class Groups implements Feature {
     return {};
   }
 
-  /** The lag of the groups that this node coordinates. */
-  async lags(): Promise<readonly GroupLag[]> {
+  /**
+   * The lag of the groups that this node coordinates.
+   * @param kind `unsaved`: the records of the partitions without a saved position, which `saved` leaves out.
+   */
+  async lags(kind: 'saved' | 'unsaved' = 'saved'): Promise<readonly GroupLag[]> {
     const wanted = new Map<number, CatalogPartition>();
+    const startOf = (row: GroupPartition | undefined): number | undefined => {
+      if (kind === 'saved') return row?.position?.next;
+      return row?.position === undefined ? 0 : undefined;
+    };
     await this.#eachTopic((_, { partitions }, rows) => {
-      for (const { partition, position } of rows) {
-        const found = partitions[partition];
-        if (position !== undefined && found !== undefined) wanted.set(found.groupId, found);
+      for (const found of partitions) {
+        if (startOf(rows.get(found.partition)) !== undefined) wanted.set(found.groupId, found);
       }
     });
     const known = await this.#context.topics.requestStatus(wanted.values());
     const lags: GroupLag[] = [];
     await this.#eachTopic((group, { name: topic, partitions }, rows) => {
       let records: number | undefined;
-      for (const { partition, position } of rows) {
-        const found = partitions[partition];
-        const lag = lagOf(position?.next, found && known.get(found.groupId));
+      for (const { partition, groupId } of partitions) {
+        const lag = lagOf(startOf(rows.get(partition)), known.get(groupId));
         if (lag !== undefined) records = (records ?? 0) + lag;
       }
       if (records !== undefined) lags.push({ group, topic, records });
@@ -312,14 +317,16 @@ export class Groups implements Feature {
   }
 
   /** Yields to the event loop, because hundreds of groups may read hundreds of partitions each. */
-  async #eachTopic(visit: (group: string, topic: CatalogTopic, rows: Iterable<GroupPartition>) => void): Promise<void> {
+  async #eachTopic(
+    visit: (group: string, topic: CatalogTopic, rows: ReadonlyMap<number, GroupPartition>) => void,
+  ): Promise<void> {
     let left = ROWS_AT_ONCE;
     for (const { machine } of [...this.#leaders.values()]) {
       for (const { name, topics } of machine.groups()) {
         for (const [topicId, rows] of topics) {
           const topic = this.#context.host.catalog.topicById(topicId);
-          if (topic !== undefined) visit(name, topic, rows.values());
-          left -= rows.size;
+          if (topic !== undefined) visit(name, topic, rows);
+          left -= topic?.partitions.length ?? 1;
           if (left > 0) continue;
           left = ROWS_AT_ONCE;
           await this.#nextTick();

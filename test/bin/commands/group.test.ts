@@ -157,3 +157,10 @@ test.each([
   expect(await refusalOf(...words)).toEqual({ exitCode, code });
   expect(await resultOf('info', 'known')).toMatchObject({ partitions: [{ next: 7 }, { next: 7 }] });
 });
+
+test('info counts the records of partitions without a position apart from the lag', async () => {
+  await save('stuck', [40]);
+  expect(await resultOf('info', 'stuck')).toMatchObject({ lag: 60, unsaved: 50 });
+  const { stdout } = await logdriveOk(['group', 'info', 'stuck', '-s', node.httpUrl!]);
+  expect(stdout.toString()).toContain('The lag omits 50 records in partitions without a saved position.');
+});
