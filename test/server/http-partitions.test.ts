@@ -105,3 +105,31 @@ test('a key in a topic that is not there is TOPIC_NOT_FOUND', async () => {
   const body = { records: [{ key: 'k', value: 'v' }] };
   expectProblem(await call('POST', '/v1/topics/nosuch/records', { body }), 404, 'TOPIC_NOT_FOUND');
 });
+
+describe('partition=any', () => {
+  test.each([
+    ['raw', 'records?partition=any', 'v', 'text/plain'],
+    ['JSON', 'records?partition=any', '{"records":[{"value":"a"},{"value":"b"}]}', 'application/json'],
+    ['NDJSON', 'records?partition=any', '{"value":"a"}\n{"value":"b"}\n', 'application/x-ndjson'],
+    ['job', 'jobs?partition=any', 'v', 'text/plain'],
+  ])('spreads %s requests without keys, each as one batch, and redirects none', async (_, path, body, type) => {
+    const headers = { 'content-type': type, 'logdrive-redirect': '1' };
+    for (let sent = 0; sent < 60; sent += 1) await call('POST', `/v1/topics/wide/${path}`, { body, headers });
+    expect(listener.broker.appends.map(({ redirect }) => redirect)).toEqual(new Array(60).fill(false));
+    expect(Object.keys(stored())).toHaveLength(PARTITIONS);
+  });
+
+  test('leaves records with a key in its partition, and delayed records with them', async () => {
+    for (const key of keys) {
+      expect((await json([{ key, value: 'v' }], '?partition=any')).json).toMatchObject({ partition: home(key) });
+      await json([{ value: 'v' }, { key, value: 'v' }], '?partition=any&deliverAfterMs=1000');
+      expect(listener.broker.appends.at(-1)).toMatchObject({ partition: home(key), later: { routing: 'key' } });
+    }
+  });
+
+  test.each(['records', 'jobs'])('is refused for %s of a producer, whose retry could be stored again', async (path) => {
+    const headers = { 'producer-id': 'p', 'producer-epoch': '0', 'producer-seq': '0' };
+    const answer = await call('POST', `/v1/topics/wide/${path}?partition=any`, { body: 'v', headers });
+    expect([answer.json, listener.broker.appends]).toMatchObject([{ code: 'INVALID', outcome: 'none' }, []]);
+  });
+});

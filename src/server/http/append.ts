@@ -19,11 +19,15 @@ import {
   partitionOfKey,
 } from '../../protocol/index.ts';
 import { type Tracing, withTrace } from './trace.ts';
+import { numberOf } from './values.ts';
 
 export interface AppendTarget {
   readonly topic: string;
-  /** undefined: each record goes where its key belongs, and to partition 0 without one. */
-  readonly partition: number | undefined;
+  /**
+   * undefined: each record goes where its key belongs, and to partition 0 without one. `any`: the same, but the records
+   * without a key go to one random partition.
+   */
+  readonly partition: number | 'any' | undefined;
   /** Its sequence counts the records of one partition, so that `partition` is given with it. */
   readonly producer: ProducerTuple | undefined;
   readonly redirect: boolean;
@@ -79,7 +83,8 @@ export interface Appended {
 export async function appendRaw(world: AppendDependencies, target: AppendTarget, value: Uint8Array): Promise<Appended> {
   const record = { value };
   checkRecord(world, record);
-  const sealed = { partition: target.partition ?? 0, before: 0, batch: encode(world, [record]) };
+  const partition = target.partition === 'any' ? (await partitioner(world, target))(record) : (target.partition ?? 0);
+  const sealed = { partition, indexes: [0], batch: encode(world, [record]) };
   return await appendBatches(world, target, [sealed]);
 }
 
@@ -111,19 +116,18 @@ async function appendTogether(
   records: readonly NewRecord[],
 ): Promise<Appended> {
   const partitionOf = await partitioner(world, target);
-  const groups = new Map<number, { readonly before: number; readonly records: NewRecord[] }>();
-  for (const [before, record] of records.entries()) {
+  const groups = new Map<number, number[]>();
+  for (const [index, record] of records.entries()) {
     checkRecord(world, record);
     const partition = partitionOf(record);
     const group = groups.get(partition);
-    if (group === undefined) groups.set(partition, { before, records: [record] });
-    else group.records.push(record);
+    if (group === undefined) groups.set(partition, [index]);
+    else group.push(index);
   }
-  const sealed = [...groups].map(([partition, { before, records }]) => ({
-    partition,
-    before,
-    batch: encode(world, records),
-  }));
+  const sealed = [...groups].map(([partition, indexes]) => {
+    const own = indexes.map((index) => records[index]!);
+    return { partition, indexes, batch: encode(world, own) };
+  });
   return await appendBatches(world, target, sealed);
 }
 
@@ -153,14 +157,23 @@ async function appendBatches(
   return appends.answer();
 }
 
+/** The query parameter `partition`. @throws LogError INVALID */
+export function partitionParameter(value: unknown, producer: ProducerTuple | undefined): AppendTarget['partition'] {
+  if (value !== 'any') return value === undefined ? undefined : numberOf(value, 'partition', 0);
+  if (producer === undefined) return value;
+  // A retry would reach another partition, which would store the records again.
+  throw new LogError('INVALID', 'a producer counts the records of one partition: give its number instead of "any"');
+}
+
 /** Chooses the partition of each record of a request. */
 export async function partitioner(
-  { broker }: AppendDependencies,
+  { broker, env }: AppendDependencies,
   { topic, partition }: AppendTarget,
 ): Promise<(record: NewRecord) => number> {
-  if (partition !== undefined) return () => partition;
+  if (typeof partition === 'number') return () => partition;
   const { partitions } = await broker.findTopic(topic);
-  return ({ key }) => (key === undefined ? 0 : partitionOfKey(key, partitions));
+  const keyless = partition === 'any' ? Math.floor(env.random.next() * partitions) : 0;
+  return ({ key }) => (key === undefined ? keyless : partitionOfKey(key, partitions));
 }
 
 /** @throws LogError TOO_LARGE */
@@ -171,8 +184,16 @@ export function checkRecord({ recordBytesMax }: Pick<AppendDependencies, 'record
 export interface SealedBatch {
   readonly partition: number;
   readonly batch: Uint8Array;
-  /** The number of records in the request before the first record of this batch. */
-  readonly before: number;
+  /** The position of each record in the request. */
+  readonly indexes: readonly number[];
+}
+
+/** Rethrows the error of one batch, with the positions that the refused records have in the request. */
+export function failInRequest(error: unknown, indexes: readonly number[]): never {
+  if (!LogError.is(error) || error.details.records === undefined) throw error;
+  const refused = error.details.records.split(',').flatMap((at) => (at === '' ? [] : (indexes[Number(at)] ?? [])));
+  const details = { ...error.details, records: refused.join() };
+  throw new LogError(error.code, error.message, { outcome: error.outcome, details, cause: error });
 }
 
 /** The appends of one request, and what became of them. */
@@ -198,7 +219,7 @@ export class RequestAppends {
     const [first] = batches;
     if (first !== undefined && batches.length === 1) {
       // Most requests have a single batch.
-      this.#leading = first.before;
+      this.#leading = first.indexes[0]!;
       this.#results.push(await this.#appendOne(first, true));
       this.#leading = this.count;
       return;
@@ -212,7 +233,7 @@ export class RequestAppends {
         continue;
       }
       failures.push(outcome.reason);
-      leading = Math.min(leading, (batches[at] as SealedBatch).before);
+      leading = Math.min(leading, batches[at]!.indexes[0]!);
     }
     this.#leading = failures.length === 0 ? this.count : leading;
     if (failures.length === 0) return;
@@ -253,17 +274,17 @@ export class RequestAppends {
     };
   }
 
-  #appendOne({ partition, batch, before }: SealedBatch, isAlone: boolean): Promise<AppendResult> {
+  #appendOne({ partition, batch, indexes }: SealedBatch, isAlone: boolean): Promise<AppendResult> {
     const { topic, producer } = this.#target;
     const request: AppendRequest = {
       topic: { name: topic },
       partition,
       batch,
-      producer: producer && { ...producer, sequence: producer.sequence + before },
-      // No node leads all partitions of a body.
-      redirect: this.#target.redirect && isAlone,
+      producer: producer && { ...producer, sequence: producer.sequence + indexes[0]! },
+      // No node leads all partitions of a body, and after a redirect the next node would choose again.
+      redirect: this.#target.redirect && isAlone && this.#target.partition !== 'any',
     };
-    return appendBatch(this.#world, request);
+    return appendBatch(this.#world, request).catch((error: unknown) => failInRequest(error, indexes));
   }
 }
 

@@ -27,7 +27,9 @@ import {
   appendBatch,
   checkRecord,
   encode,
+  failInRequest,
   partitioner,
+  partitionParameter,
   recordsIn,
 } from './append.ts';
 import { expectUtf8Names, type HttpRequest } from './exchange.ts';
@@ -56,10 +58,11 @@ export async function enqueueJobs(
   expectNoVersion(method, headers);
   checkNames(query, [...JOB_OPTION_NAMES, 'partition'], 'parameter');
   expectUtf8Names(request);
-  const target = {
+  const producer = producerOf(headers);
+  const target: AppendTarget = {
     topic: params.topic as string,
-    partition: query.partition === undefined ? undefined : numberOf(query.partition, 'partition', 0),
-    producer: producerOf(headers),
+    partition: partitionParameter(query.partition, producer),
+    producer,
     redirect: false,
   };
   const bytes = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
@@ -151,7 +154,8 @@ async function enqueueList(
   const sending = [...groups].map(async ([partition, group]) => {
     const batch = encodeList(world, group);
     const request = { ...target, topic: { name: target.topic }, partition, batch, isJobList: true };
-    const result = await appendBatch(world, request).catch((error: unknown) => failInList(error, group));
+    const indexes = group.map(({ index }) => index);
+    const result = await appendBatch(world, request).catch((error: unknown) => failInRequest(error, indexes));
     for (const [at, { id = null, isNew }] of result.jobs!.entries()) answers[group[at]!.index] = { id, isNew };
   });
   const outcomes = await Promise.allSettled(sending);
@@ -175,12 +179,4 @@ function encodeList(world: AppendDependencies, jobs: readonly ListedJob[]): Uint
     jobs.map(({ record }) => record),
   ).map((record, at) => ({ ...record, headers: [...(record.headers ?? []), enqueueHeaderOf(jobs[at]!.options)] }));
   return encodeRecordBatch(records, { nowMs: world.env.clock.nowMs(), crc32c: world.crc32c, isStored: true });
-}
-
-/** Rethrows the error of one partition, with the positions that its jobs have in the request. */
-function failInList(error: unknown, group: readonly ListedJob[]): never {
-  if (!LogError.is(error) || error.details.records === undefined) throw error;
-  const indexes = error.details.records.split(',').flatMap((at) => (at === '' ? [] : (group[Number(at)]?.index ?? [])));
-  const details = { ...error.details, records: indexes.join() };
-  throw new LogError(error.code, error.message, { outcome: error.outcome, details, cause: error });
 }

@@ -48,11 +48,13 @@ export async function appendLater(
 ): Promise<AcceptedLater> {
   const records: readonly NewRecord[] = isJson ? recordsOfJson(body) : [{ value: body }];
   for (const record of records) checkRecord(world, record);
-  const [partition, ...others] = new Set(records.map(await partitioner(world, target)));
+  // With `any`, the records without a key join the others.
+  const keyed = target.partition === 'any' ? records.filter(({ key }) => key !== undefined) : [];
+  const [partition, ...others] = new Set((keyed.length > 0 ? keyed : records).map(await partitioner(world, target)));
   if (others.length > 0) throw new LogError('INVALID', 'delayed records of a request must share one partition');
   const { topic: name, producer } = target;
   const batch = encode(world, records);
-  const later = { ...when, routing: target.partition === undefined ? 'key' : 'explicit' };
+  const later = { ...when, routing: typeof target.partition === 'number' ? 'explicit' : 'key' };
   const request = { topic: { name }, partition: partition!, batch, producer, redirect: false, later };
   const { topic, baseOffset, dueMs } = await appendBatch(world, request);
   const id = laterId(partition!, baseOffset!, dueMs!);

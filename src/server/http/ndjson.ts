@@ -78,7 +78,7 @@ export async function appendNdjson(world: AppendDependencies, target: AppendTarg
 /** Records that wait to be appended: an open batch for each partition. */
 class WaitingLines {
   readonly #world: AppendDependencies;
-  #open = new Map<number, { readonly before: number; readonly builder: RecordBatchBuilder }>();
+  #open = new Map<number, { readonly indexes: number[]; readonly builder: RecordBatchBuilder }>();
   #bytes = 0;
   /** Records taken so far, of the whole request. */
   #taken = 0;
@@ -94,7 +94,7 @@ class WaitingLines {
   tryAdd(record: NewRecord, partition: number): boolean {
     if (this.#bytes >= BATCH_BYTES) return false;
     const { clock } = this.#world.env;
-    const open = this.#open.get(partition) ?? { before: this.#taken, builder: this.#newBuilder(record) };
+    const open = this.#open.get(partition) ?? { indexes: [], builder: this.#newBuilder(record) };
     const { builder } = open;
     const bytesBefore = builder.bytes;
     if (!builder.tryAdd(record, clock.nowMs())) return false;
@@ -102,14 +102,14 @@ class WaitingLines {
     this.#bytes += builder.bytes - bytesBefore;
     if (this.count === 0) this.sinceMs = clock.monotonicMs();
     this.count++;
-    this.#taken++;
+    open.indexes.push(this.#taken++);
     return true;
   }
 
   take(): SealedBatch[] {
-    const batches = [...this.#open].map(([partition, { before, builder }]) => ({
+    const batches = [...this.#open].map(([partition, { indexes, builder }]) => ({
       partition,
-      before,
+      indexes,
       batch: builder.build(this.#world.crc32c),
     }));
     this.#open = new Map();

@@ -12,7 +12,7 @@ import type { PrometheusMetrics } from '../prometheus.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import { WS_PATH } from '../websocket/listener.ts';
-import { type AppendDependencies, type AppendTarget, appendJson, appendRaw } from './append.ts';
+import { type AppendDependencies, type AppendTarget, appendJson, appendRaw, partitionParameter } from './append.ts';
 import type { AtHalfClose } from './connection.ts';
 import { enqueueJobs } from './enqueue.ts';
 import { EVENT_HEADERS } from './events.ts';
@@ -39,7 +39,7 @@ import { streamRecords } from './stream.ts';
 import { takeJobs } from './take.ts';
 import { TakeLatencies } from './take-latencies.ts';
 import { traceOf } from './trace.ts';
-import { acceptedOf, numberOf, producerOf } from './values.ts';
+import { acceptedOf, producerOf } from './values.ts';
 import { numberWarning, Warnings } from './warnings.ts';
 
 const FACE = { face: 'http' };
@@ -219,10 +219,9 @@ export class Routes {
     const query = request.query;
     checkNames(query, ['partition', 'deliverAfterMs', 'deliverAtMs'], 'parameter');
     const producer = producerOf(request.headers);
-    const isByKey = query.partition === undefined && producer === undefined;
     return {
       topic: topicOf(request),
-      partition: isByKey ? undefined : numberOf(query.partition, 'partition', 0),
+      partition: partitionParameter(query.partition, producer) ?? (producer === undefined ? undefined : 0),
       producer,
       redirect: request.headers['logdrive-redirect'] === '1',
     };

@@ -85,6 +85,9 @@ const PRODUCER = [
     'The number of earlier records in this partition, or of earlier requests to this stream.',
   ),
 ];
+/** The type of the parameter stays a number, because programs pass one to generated clients. */
+const ANY_PARTITION =
+  'Without the producer headers, the node also accepts `any`, and then picks a random partition instead of 0.';
 const FROM = query('from', TEXT, 'A saved `cursor`, `earliest` or `latest`. It excludes the other starts.');
 const PAGING = [
   query('limit', COUNT, `The number of records, capped at ${protocol.READ_RECORDS_MAX}.`),
@@ -164,7 +167,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         query(
           'partition',
           NUMBER,
-          'Default: the partition of each key, or 0 without a key or with the producer headers.',
+          `Default: the partition of each key, or 0 without a key or with the producer headers. ${ANY_PARTITION}`,
         ),
         query('deliverAfterMs', NUMBER, 'Delays the records by this time.'),
         query('deliverAtMs', TEXT, `Delays the records until this time: ${TIME}.`),
@@ -213,7 +216,7 @@ function recordEndpoints({ requests, responses }: Schemas): readonly Endpoint[] 
         query('maxDeliveries', NUMBER, 'Overrides the setting of the queue.'),
         query('backoffMs', TEXT, 'Overrides the setting of the queue: delays with commas between them.'),
         query('replace', FLAG, 'Replaces the job that has this name.'),
-        query('partition', NUMBER, 'Default: the partition of the key, or else of the name.'),
+        query('partition', NUMBER, `Default: the partition of the key, or else of the name. ${ANY_PARTITION}`),
         ...PRODUCER,
       ],
       body: { ...json(requests.jobs), ...RAW },
