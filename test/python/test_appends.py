@@ -10,7 +10,7 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from logdrive import NewRecord, _producers, _records, _topics
+from logdrive import LogError, NewRecord, _producers, _records, _topics
 from logdrive._partitioning import murmur2, partition_of_key
 from support.calls import create_topic, fails_with, giving_up_after, values
 from support.processes import ROOT, eventually
@@ -315,3 +315,14 @@ def test_an_append_leaves_the_global_random_generator_alone(client):
     state = random.getstate()
     client.append(create_topic(client, partitions=2), 1)
     assert random.getstate() == state
+
+
+def test_a_refusal_names_records_by_their_index_in_the_call(client):
+    topic = create_topic(client, partitions=2, streams=True)
+    first, second = (next(key for key in "abcdefgh" if partition_of_key(key, 2) == number) for number in range(2))
+    client.stream(topic, second).append(0, close=True)
+    # The second round uses the cached layout.
+    for _ in range(2):
+        with pytest.raises(LogError) as refusal:
+            client.append_batch(topic, [NewRecord(1, first), NewRecord(2, first), NewRecord(3, second)])
+        assert (refusal.value.code, refusal.value.details["records"]) == ("CLOSED_STREAM", "2")

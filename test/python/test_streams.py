@@ -1,6 +1,7 @@
 """Streams and their versions."""
 
 import contextlib
+import itertools
 
 import pytest
 
@@ -158,3 +159,15 @@ def test_a_follower_that_resumes_at_the_last_record_ends_when_its_stream_is_dele
     [last] = stream.read(follow=False)
     client.request("DELETE", f"/v1/topics/{topic}/streams/chat")
     assert values(stream.read(from_=last.cursor, timeout_ms=DEADLINE * 1_000)) == []
+
+
+def test_readers_of_the_whole_topic_see_the_kind_of_a_marker(client):
+    topic = create_topic(client, streams=True)
+    stream = client.stream(topic, "chat")
+    stream.append_batch(["a", b""])
+    stream.close()
+    client.request("DELETE", f"/v1/topics/{topic}/streams/chat")
+    expected = [("a", None), (None, None), (None, "close"), (None, "delete")]
+    assert [(record.value, record.marker) for record in client.read(topic, on_undecodable="skip")] == expected
+    with client.subscribe(topic, group=topic) as records:
+        assert [(record.value, record.marker) for record in itertools.islice(records, 4)] == expected

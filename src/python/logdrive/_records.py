@@ -104,6 +104,11 @@ class Record:
         return headers if isinstance(headers, dict) else {row["key"]: _get_content(row, "value") for row in headers}
 
     @property
+    def marker(self) -> Key | None:
+        """What a marker does to the stream of its key, such as "close" or "delete". None for any other record."""
+        return None if self.data else self.headers.get("logdrive.stream")
+
+    @property
     def timestamp(self) -> int:
         """The producer's time, in milliseconds since the epoch."""
         return int(self._fields["timestamp"])

@@ -1,10 +1,11 @@
 """Appends to the partitions of topics."""
 
+import contextlib
 import math
 import time
 import warnings
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, NamedTuple, TypeVar
@@ -67,6 +68,8 @@ class BaseLater:
 
 _Later = TypeVar("_Later", bound=BaseLater)
 _Item = TypeVar("_Item")
+#: The records for one partition, each with its index in the call.
+_Batch = list[tuple[int, Json]]
 
 
 class _Layout(NamedTuple):
@@ -109,18 +112,22 @@ class Topics:
         """Append one batch to each partition that the records belong to."""
         if not records:
             return []
+        numbered = [(key, (index, record)) for index, (key, record) in enumerate(records)]
         if partition is not None:
-            return await self._append_batches(topic, None, {partition: [record for _, record in records]}, [])
+            return await self._append_batches(topic, None, {partition: [item for _, item in numbered]}, [])
         if layout := self._cached_layout(topic):
-            batches = layout.split(records)
+            batches = layout.split(numbered)
             target = next(iter(batches))
-            request = _append_request(topic, target, batches.pop(target))
+            first = batches.pop(target)
+            request = _append_request(topic, target, first)
             scope = ("records", topic, layout.topic_id, target)
-            if result := await self._try_cached_layout(scope, request, len(request.body["records"])):
+            with _naming_records(first):
+                result = await self._try_cached_layout(scope, request, len(first))
+            if result:
                 ack = self._acknowledge(topic, layout.topic_id, result)
                 return await self._append_batches(topic, layout.topic_id, batches, [ack])
         layout = await self.load_layout(topic)
-        return await self._append_batches(topic, layout.topic_id, layout.split(records), [])
+        return await self._append_batches(topic, layout.topic_id, layout.split(numbered), [])
 
     async def append_later(
         self,
@@ -200,13 +207,14 @@ class Topics:
             return None
 
     async def _append_batches(
-        self, topic: str, topic_id: int | None, batches: dict[int, list[Json]], acks: list[Ack]
+        self, topic: str, topic_id: int | None, batches: dict[int, _Batch], acks: list[Ack]
     ) -> list[Ack]:
         """Append the batches in turn, and add to the `acks` of the same call."""
         for partition, batch in batches.items():
             request = _append_request(topic, partition, batch)
             try:
-                result = await self._producers.send(("records", topic, topic_id, partition), request, len(batch))
+                with _naming_records(batch):
+                    result = await self._producers.send(("records", topic, topic_id, partition), request, len(batch))
             except LogError as error:
                 if acks:
                     error.outcome = "unknown"
@@ -263,8 +271,22 @@ def _enqueued(result: Json) -> Enqueued:
     return Enqueued(result["id"], result["isNew"])
 
 
-def _append_request(topic: str, partition: int, batch: list[Json]) -> Request:
-    return Request("POST", route("topics", topic, "records", partition=partition), {"records": batch})
+def _append_request(topic: str, partition: int, batch: _Batch) -> Request:
+    body = {"records": [record for _, record in batch]}
+    return Request("POST", route("topics", topic, "records", partition=partition), body)
+
+
+@contextlib.contextmanager
+def _naming_records(batch: _Batch) -> Iterator[None]:
+    """Make an error name its refused records by their indexes in the call, not in the batch of one partition."""
+    try:
+        yield
+    except LogError as error:
+        if "records" in error.details:
+            # The end of a long list is cut.
+            refused = [int(at) for at in error.details["records"].split(",") if at.isdigit()]
+            error.details["records"] = ",".join(str(batch[at][0]) for at in refused)
+        raise
 
 
 def topic_id_of(result: Json) -> int | None:
