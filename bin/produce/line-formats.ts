@@ -99,3 +99,13 @@ export function jsonFormat({ recordBytesMax, onSeconds, ...common }: JsonOptions
 function commonOf({ headers, partition }: CommonParts): Partial<CommonParts> & Pick<LineRecord, 'partition'> {
   return { ...(headers.length > 0 && { headers }), ...(partition !== undefined && { partition }) };
 }
+
+/** The format for a compacted topic, in which a line without a key is not a valid record. */
+export function requiringKeys(format: LineFormat): LineFormat {
+  const recordOf = (line: Buffer, lineNumber: number): LineRecord | undefined => {
+    const record = format.recordOf(line, lineNumber);
+    if (record === undefined || record.key !== undefined) return record;
+    throw new LogError('INVALID', 'it has no key, and the topic is compacted');
+  };
+  return { ...format, recordOf };
+}

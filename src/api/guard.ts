@@ -235,7 +235,11 @@ export class Guard implements BrokerApi {
   #expectAppender(request: AppendRequest): void {
     const topics = [request.topic];
     if (!hasJobs(request)) {
-      this.#permissions.expect(NEEDED.append, { topics, streams: () => streamsIn(request.batch) });
+      try {
+        this.#permissions.expect(NEEDED.append, { topics, streams: () => streamsIn(request.batch) });
+      } catch (error) {
+        throw this.#permissions.withForeignRecords(error, request.topic, request.batch);
+      }
       return;
     }
     const keys = (): readonly (Uint8Array | undefined)[] => keysOfJobs(request, this.#context.env.clock.nowMs());

@@ -61,13 +61,28 @@ export function checkDeferredBatch(route: Route, batch: Uint8Array, limits: Batc
 
 /** Refuses records without a key. Compaction keeps the latest record of each key, so they would be kept forever. */
 function expectKeys(route: Route, batch: Uint8Array): void {
-  let keyless = 0;
+  const { count, details } = refusedKeysIn(batch, (key) => key === undefined);
+  if (count === 0) return;
+  const what = `Topic "${route.topic.name}" is compacted: every record needs a key, and ${count} of these have none.`;
+  throw new LogError('INVALID', what, { details: { topic: route.topic.name, ...details } });
+}
+
+/**
+ * Counts the records with a refused key. If the batch has others, `details` names the refused ones, so that a producer
+ * can send the others again.
+ */
+export function refusedKeysIn(
+  batch: Uint8Array,
+  isRefused: (key: Uint8Array | undefined) => boolean,
+): { readonly count: number; readonly details: { readonly records?: string } } {
+  const refused: number[] = [];
+  let index = 0;
   visitKeys(batch, ({ key }) => {
-    if (key === undefined) keyless += 1;
+    if (isRefused(key)) refused.push(index);
+    index += 1;
   });
-  if (keyless === 0) return;
-  const what = `Topic "${route.topic.name}" is compacted: every record needs a key, and ${keyless} of these have none.`;
-  throw new LogError('INVALID', what, { details: { topic: route.topic.name } });
+  const count = refused.length;
+  return { count, details: count === 0 || count === index ? {} : { records: refused.join() } };
 }
 
 /** Refuses records whose key hashes to another partition, because they would belong to no stream. */

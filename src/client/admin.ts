@@ -57,6 +57,7 @@ import { requiringFractions, requiringNewFields, withNewFields } from './connect
 import type { NodePool } from './connection/node-pool.ts';
 import { withOutcome } from './connection/operation.ts';
 import { checkOptions, type OptionNames } from './connection/options.ts';
+import type { Platform } from './connection/platform.ts';
 import type { RequestOptions, Requests } from './connection/requests.ts';
 import type { TopicDirectory } from './connection/topic-directory.ts';
 import { type JobName, KEY_FIELDS, keyFieldsOf, nameFieldsOf } from './enqueue.ts';
@@ -622,8 +623,10 @@ export class ClientAdmin implements Admin {
   readonly #requests: Requests;
   readonly #directory: TopicDirectory;
   readonly #pool: NodePool;
+  readonly #platform: Platform;
 
-  constructor(requests: Requests, directory: TopicDirectory, pool: NodePool) {
+  constructor(requests: Requests, directory: TopicDirectory, pool: NodePool, platform: Platform) {
+    this.#platform = platform;
     this.#requests = requests;
     this.#directory = directory;
     this.#pool = pool;
@@ -741,7 +744,8 @@ export class ClientAdmin implements Admin {
   ): Promise<StoredSchedule> {
     const times = { cron: true, everyMs: true, timeZone: true, missed: true } as const;
     checkOptions('storeSchedule()', options, { ...times, maxRuns: true, ...CALL_OPTIONS });
-    return await this.#run('storeSchedule', await storeFieldsOf(name, options, record), { signal: options.signal });
+    const fields = await storeFieldsOf({ platform: this.#platform, directory: this.#directory }, name, options, record);
+    return await this.#run('storeSchedule', fields, { signal: options.signal });
   }
 
   async *listSchedules(options: ScheduleFilter = {}): AsyncGenerator<StoredSchedule> {

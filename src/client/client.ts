@@ -196,7 +196,7 @@ class PooledClient implements Client {
     const breaker = settings.breaker ? new CircuitBreaker(platform.clock) : undefined;
     const sending = { platform, settings, pool, directory, leaderless, breaker };
     const oneShots = new OneShotAppends(sending);
-    this.admin = new ClientAdmin(requests, directory, pool);
+    this.admin = new ClientAdmin(requests, directory, pool, platform);
     this.#core = {
       admin: this.admin,
       platform,

@@ -26,6 +26,7 @@ import { type Enqueued, type EnqueueOptions, jobOptionsOf, type NewJob } from '.
 import type { MergeKind } from './producer/merging.ts';
 import type { OneShotAppends } from './producer/one-shot.ts';
 import type { SenderHost } from './producer/partition-sender.ts';
+import { warnIfAstray } from './records/astray.ts';
 import type { Encoder } from './records/codec.ts';
 import {
   checkRecordBytes,
@@ -90,6 +91,7 @@ export class JobList<V, K> {
   /** Encodes the jobs at once, because the caller may reuse its buffers. @throws LogError INVALID, TOO_LARGE */
   constructor(
     host: ListHost,
+    topic: string,
     given: NewJob<V, K> | readonly NewJob<V, K>[],
     codec: Encoder<V, K>,
     common: EnqueueOptions,
@@ -104,6 +106,7 @@ export class JobList<V, K> {
     }
     // Unlike map(), this visits the holes of a sparse array.
     this.#jobs = Array.from(list, (job, index) => this.#about(index, () => encodeJob(host, job, index, codec, common)));
+    for (const { index, record } of this.#jobs) warnIfAstray(host, topic, list[index]!, record.value);
     this.#results = this.#jobs.map(() => undefined);
   }
 

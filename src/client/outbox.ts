@@ -28,6 +28,7 @@ import type { Requests } from './connection/requests.ts';
 import { jobOptionsOf, type NewJobOptions, withNameRule } from './enqueue.ts';
 import type { Failures } from './failures.ts';
 import { randomProducerId } from './producer/producer-options.ts';
+import { type WarningHost, warnIfAstray } from './records/astray.ts';
 import { base64Of, type CheckedRecord, encodeContent, newScratch, whenChecked } from './records/record.ts';
 import { type KeyOf, type TopicOrName, typedTopicOf, type ValueOf } from './topic-record.ts';
 import { activeTrace, withoutTrace } from './trace.ts';
@@ -102,7 +103,7 @@ export interface Outbox extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-export interface OutboxHost {
+export interface OutboxHost extends WarningHost {
   readonly platform: Platform;
   readonly settings: Pick<Settings, 'requestTimeoutMs' | 'baggage'>;
   readonly requests: Requests;
@@ -163,7 +164,7 @@ export class ClientOutbox implements Outbox {
         { outbox: this.name, id, ref, records: json, checkAfterMs: this.#checkAfterMs },
         { signal },
       );
-    const { plain, encoded } = jsonOf(list, platform.clock.nowMs());
+    const { plain, encoded } = jsonOf(this.#host, list, platform.clock.nowMs());
     const traced = plain.map((record) => tracedJson(record, this.#host.settings.baggage));
     await whenChecked(encoded);
     await requiringNewFields(JOB_OPTION_NAMES, send(traced)).catch((error: LogError) => {
@@ -286,6 +287,7 @@ export class ClientOutbox implements Outbox {
  * @throws LogError INVALID, TOO_LARGE
  */
 function jsonOf(
+  host: WarningHost,
   records: readonly AnyRecord[],
   nowMs: number,
 ): { plain: readonly object[]; encoded: readonly CheckedRecord[] } {
@@ -295,6 +297,7 @@ function jsonOf(
     if (typed === undefined) return record;
     const scratch = newScratch();
     encodeContent(scratch, record, typed.codec);
+    warnIfAstray(host, typed.name, record, scratch.value);
     encoded.push(scratch);
     return {
       ...(typed.isQueue ? withNameRule(record) : record),

@@ -42,6 +42,7 @@ import { type ProducerOptions, producerIdOf, producerSettings } from './producer
 import { type ProducerHost, TopicProducer } from './producer/topic-producer.ts';
 import type { AwaitedResults } from './queue/awaited-results.ts';
 import { ClientQueue, TEN_MINUTES, type WorkQueue } from './queue/work-queue.ts';
+import { warnIfAstray } from './records/astray.ts';
 import type { Codec, Encoder } from './records/codec.ts';
 import { decodeNew, decodeRecord, inOrder } from './records/decode.ts';
 import {
@@ -308,7 +309,7 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     checkOptions('enqueue()', options, { afterMs: true, replace: true, signal: true });
     this.#host.checkOpen();
     const { oneShots, directory, pool } = this.#host;
-    const list = new JobList(this.#host, given, this.#codec, options);
+    const list = new JobList(this.#host, this.name, given, this.#codec, options);
     const router: Router = {
       lookup: () => pool.untilAborted(options.signal, directory.lookup(this.name)),
       refresh: () => pool.untilAborted(options.signal, directory.refresh(this.name)),
@@ -475,6 +476,7 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
   #encode(record: NewRecord<In, K>): RecordScratch {
     const encoded = newScratch();
     encodeInto(encoded, record, this.#codec, this.#host);
+    warnIfAstray(this.#host, this.name, record, encoded.value);
     const limits = this.#host.pool.limits;
     if (limits !== undefined) checkRecordBytes(encoded, limits.recordBytesMax);
     return encoded;

@@ -6,6 +6,7 @@
 import type { ReadResult } from '../../broker/api.ts';
 import { failAsUnknown } from '../../broker/leader-requests.ts';
 import { withoutStreams } from '../../broker/produce.ts';
+import { refusedKeysIn } from '../../broker/record-check.ts';
 import type { CatalogTopic } from '../../machines/index.ts';
 import type { CatalogLag, Routes } from '../../node/index.ts';
 import {
@@ -143,6 +144,19 @@ export class Permissions {
     }
     // Only a mistake in the row of an operation leaves it without a topic.
     if (topics.length + newTopics.length === 0) throw this.deny('admin');
+  }
+
+  /** Adds to the refusal of a batch which of its records are outside the streams that the caller may append to. */
+  withForeignRecords(error: unknown, ref: TopicRef, batch: Uint8Array): unknown {
+    if (!LogError.is(error) || error.code !== 'FORBIDDEN' || !hasPlainRecords(batch)) return error;
+    const { rights } = this.principal;
+    const topic = this.#nameOf(ref, rights);
+    if (isCovered(rights.append, topic) || streamPatterns(rights.append, topic).length === 0) return error;
+    const { details } = refusedKeysIn(batch, (key) => {
+      const stream = key && nameOfKey(key);
+      return stream === undefined || !isStreamCovered(rights.append, topic, stream);
+    });
+    return new LogError(error.code, error.message, { details });
   }
 
   /** Audits a refusal, and returns its error. */

@@ -69,7 +69,7 @@ export class OpenBatch {
   }
 
   /**
-   * Rejects the records of closed streams, which the error names.
+   * Rejects the records that the error names, such as those of closed streams.
    * @param bytes The batch as it was refused.
    * @returns the others; undefined: there are none, and nothing was rejected.
    */

@@ -438,6 +438,11 @@ export class PartitionSender {
       const rest = head.batch.without?.(failure, head.batch.bytes);
       this.#queue.dropHead(rest);
       if (rest === undefined) head.batch.onFailure(failure);
+      else {
+        // An error names only about 200 records, so a batch may need many refusals. Each of them is progress.
+        this.#lastProgressMs = this.#nowMs();
+        this.#backoff.reset();
+      }
       this.#onProgress();
     }
     if (this.#state === 'settling' && this.#queue.inFlight === 0) this.#onSettled();

@@ -26,6 +26,7 @@ import { onAbort } from '../connection/on-abort.ts';
 import { abortedError, closedError } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
+import { warnIfAstray } from '../records/astray.ts';
 import type { Encoder } from '../records/codec.ts';
 import {
   type Ack,
@@ -307,6 +308,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     this.#checkOpen();
     const scratch = this.#scratch;
     encodeInto(scratch, record, this.#codec, this.#host);
+    warnIfAstray(this.#host, this.#topicName, record, scratch.value);
     this.#checkBytes(scratch);
     const stalledBytes = this.#stalledBytes;
     const isStalled = stalledBytes > 0 && this.#isStalled(scratch, record.partition);
@@ -481,6 +483,10 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
 
   #add(record: RecordScratch, partition: number | undefined, waiter: Waiter | undefined): void {
     const state = this.#choose(record, partition);
+    if (record.key === undefined && this.#topic!.compaction !== undefined) {
+      this.#refuseKeyless(waiter);
+      return;
+    }
     let open = state.open !== undefined && state.open.recordCount > 0 ? state.open : this.#openBatch(state, record);
     let before = open.bytes;
     if (!open.tryAdd(record, waiter)) {
@@ -496,6 +502,15 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     if (open.recordCount >= this.#settings.maxBatchRecords || open.bytes >= this.#settings.maxBatchBytes) {
       this.#seal(state);
     } else if (open.recordCount === 1) this.#planSeal(state);
+  }
+
+  /** Fails the record as a node would. In a batch, it would cost the others a round trip and their sequence numbers. */
+  #refuseKeyless(waiter: Waiter | undefined): void {
+    const topic = this.#topicName;
+    const what = `Topic "${topic}" is compacted: every record needs a key, and this one has none.`;
+    const error = new LogError('INVALID', what, { details: { topic } });
+    this.#fail(error);
+    waiter?.reject(error);
   }
 
   #choose(record: RecordScratch, partition: number | undefined): PartitionState {
@@ -615,6 +630,8 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
         open.rejectAll(error);
       },
       without: (error, all) => {
+        // Permissions are checked before duplicates. A next epoch would repeat what an earlier run has stored.
+        if (error.code === 'FORBIDDEN' && this.#settings.id !== undefined) return undefined;
         const rest = open.without(error, all, this.#host.platform.crc32c);
         if (rest === undefined) return undefined;
         this.#fail(error);

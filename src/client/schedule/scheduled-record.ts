@@ -7,6 +7,7 @@ import { epochOf, newTarget, optionsOfRun, type Target } from '../../protocol/sc
 import { jobOptionsOf, type NewJobOptions } from '../enqueue.ts';
 import { encodeJobList } from '../job-list.ts';
 import { PartitionSender, type SenderHost } from '../producer/partition-sender.ts';
+import { type WarningHost, warnIfAstray } from '../records/astray.ts';
 import {
   encodeContent,
   encodeHeaders,
@@ -50,7 +51,7 @@ const TEXT = new TextEncoder();
  */
 export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecord): Promise<EncodedRecord> {
   const { platform, pool } = host;
-  const { topic, record } = contentOf(given);
+  const { topic, record } = contentOf(host, given);
   record.ownHeaders = record.headers.length;
   record.timestampMs = platform.clock.nowMs();
   const options = optionsOfRun(jobOptionsOf(given, record.key, record.timestampMs));
@@ -68,12 +69,17 @@ export async function encodeScheduled(host: SenderHost, given: AnyScheduledRecor
 }
 
 /** @throws LogError INVALID */
-export function contentOf(given: AnyScheduledRecord): { readonly topic: string; readonly record: RecordScratch } {
+export function contentOf(
+  host: WarningHost,
+  given: AnyScheduledRecord,
+): { readonly topic: string; readonly record: RecordScratch } {
   const { key, value, headers } = given;
   const typed = typedTopicOf(given.topic);
   const record = newScratch();
-  if (typed !== undefined) encodeContent(record, given, typed.codec);
-  else if (typeof value === 'string' || isBytes(value)) {
+  if (typed !== undefined) {
+    encodeContent(record, given, typed.codec);
+    warnIfAstray(host, typed.name, given, record.value);
+  } else if (typeof value === 'string' || isBytes(value)) {
     record.value = typeof value === 'string' ? TEXT.encode(value) : value;
     record.key = key === undefined || key === null ? undefined : TEXT.encode(key as string);
   } else {

@@ -3,6 +3,7 @@ import { type FieldsOf, JOB_OPTION_NAMES, LogError, shown, TIME_MS_MAX } from '.
 import type { Times } from '../../protocol/schedule/index.ts';
 import { checkOptions, type OptionNames } from '../connection/options.ts';
 import { jobOptionsOf } from '../enqueue.ts';
+import type { WarningHost } from '../records/astray.ts';
 import { base64Of } from '../records/record.ts';
 import { type AnyScheduledRecord, contentOf } from './scheduled-record.ts';
 
@@ -15,6 +16,7 @@ export interface StoredScheduleOptions extends Partial<Times> {
 
 /** @throws LogError INVALID */
 export async function storeFieldsOf(
+  host: WarningHost,
   schedule: string,
   { cron, everyMs, timeZone, missed, maxRuns }: StoredScheduleOptions,
   given: AnyScheduledRecord,
@@ -23,7 +25,7 @@ export async function storeFieldsOf(
     ['topic', 'key', 'value', 'headers', ...JOB_OPTION_NAMES].map((name) => [name, true]),
   );
   checkOptions('The record of storeSchedule()', given, names as OptionNames<AnyScheduledRecord>);
-  const { topic, record } = contentOf(given);
+  const { topic, record } = contentOf(host, given);
   if (typeof topic !== 'string') throw new LogError('INVALID', `The topic of a record is ${shown(topic)}.`);
   const { key, value, headers } = record;
   const json = {

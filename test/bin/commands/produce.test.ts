@@ -161,3 +161,14 @@ test.each([
   const { code, stderr } = await logdrive([...words.split(' '), ...server], { stdin: 'b:c\n' });
   expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
 });
+
+test.each([
+  [['-k', ':'], 'a:1\n2\nc:3\n'],
+  [['--json'], '{"key":"a","value":"1"}\n{"value":"2"}\n{"key":"c","value":"3"}\n'],
+])('with %j, a line without a key is skipped on a compacted topic', async (flags, stdin) => {
+  const topic = `topic-${topics++}`;
+  await logdriveOk(['topic', 'create', topic, '--compact', ...server]);
+  const { code, stderr } = await logdrive(['produce', topic, ...flags, ...server], { stdin });
+  expect([code, stderr]).toEqual([2, expect.stringContaining('line 2 is not a valid record: it has no key')]);
+  expect(await recordsOf(topic)).toBe('1\n3\n');
+});

@@ -1,0 +1,38 @@
+/** Warnings about valid records that may not do what their sender expects. Each comes once per client and topic. */
+import { isBytes } from '../../protocol/index.ts';
+import type { Platform } from '../connection/platform.ts';
+import type { TopicDirectory } from '../connection/topic-directory.ts';
+
+export interface WarningHost {
+  readonly platform: Pick<Platform, 'warn'>;
+  readonly directory: TopicDirectory;
+}
+
+/** The lines that were written, by the directory of their client. */
+const WARNED = new WeakMap<TopicDirectory, Set<string>>();
+
+/** @param encoded The bytes of `given.value`. */
+export function warnIfAstray(
+  host: WarningHost,
+  topic: string,
+  given: { readonly value: unknown; readonly topic?: unknown; readonly partition?: number | undefined },
+  encoded: Uint8Array,
+): void {
+  if (typeof given.partition === 'number' && typeof given.topic === 'string' && given.topic !== topic) {
+    warnOnce(host, topic, 'keeps the partition that it had in another topic. Pass only its key, value and headers.');
+  }
+  if (encoded.length > 0 || (given.value ?? '') === '' || isBytes(given.value)) return;
+  host.directory.lookup(topic).then(
+    ({ compaction }) =>
+      compaction && warnOnce(host, topic, 'deletes its key, because its codec has returned no bytes.'),
+    // The append itself reports a topic that cannot be reached.
+    () => undefined,
+  );
+}
+
+function warnOnce({ platform, directory }: WarningHost, topic: string, what: string): void {
+  const line = `logdrive: A record for topic "${topic}" ${what}`;
+  const warned = WARNED.get(directory) ?? new Set();
+  if (!warned.has(line)) platform.warn(line);
+  WARNED.set(directory, warned.add(line));
+}
