@@ -28,6 +28,11 @@ export const rawFormat: RecordFormat = (record, write) => {
 
 export const jsonFormat: RecordFormat = (record, write) => write(Buffer.from(`${JSON.stringify(jsonOf(record))}\n`));
 
+/** Writes a marker as it is stored: with an empty value, and its kind in a header. */
+export function withMarkers(format: RecordFormat): RecordFormat {
+  return (record, write) => format(record.marker === undefined ? record : { ...record, value: NOTHING }, write);
+}
+
 /** The document has the same fields as in the HTTP API, so that a line can be posted there. */
 function jsonOf(record: ConsumedRecord): Record<string, unknown> {
   const place = {

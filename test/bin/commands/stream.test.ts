@@ -136,3 +136,13 @@ test.each([
   const { code, stderr } = await logdrive(['stream', ...words, '-s', node.httpUrl!]);
   expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
 });
+
+test.each([['-e'], ['--group', 'index', '-n', '2']])('consume %s --markers prints a deletion', async (...flags) => {
+  const name = `deleted${flags[0]}`;
+  await client.admin.createTopic({ name, streams: true });
+  const chat = client.topic(name, utf8).stream('ann');
+  await chat.append('hello');
+  await chat.delete();
+  const words = ['consume', name, ...flags, '--markers', '-f', '%k %S %h\\n', '-s', node.httpUrl!];
+  expect((await logdriveOk(words)).stdout.toString()).toBe('ann 5 \nann 0 logdrive.stream=delete\n');
+});
