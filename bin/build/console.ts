@@ -27,6 +27,7 @@ const UNUSED: Readonly<Record<string, readonly string[]>> = {
   'src/client/queue/worker.ts': ['HandlerWorker', 'JobLoop'],
   'src/client/schedule/runner.ts': ['Runner'],
   'src/client/schedule/schedule.ts': ['openSchedule'],
+  'src/client/schedule/stored.ts': ['storeFieldsOf'],
   'src/client/stream/closing.ts': ['closingOf'],
   'src/client/stream/completeness.ts': ['isComplete'],
   'src/client/stream/writer.ts': ['WriterOfStream'],
