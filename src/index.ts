@@ -32,6 +32,7 @@ export {
   type LogRecord,
   type NewRecord,
   type Producer,
+  type RunningBatch,
   type Subscription,
   type Topic,
   utf8,

@@ -216,6 +216,7 @@ class PooledClient implements Client {
       checkOpen: () => this.#checkOpen(),
       buffers: new BatchBuffers(),
       locks: new Set(),
+      members: new Set(),
       failures: new Failures(platform, hub),
       onProducerOpened: (producer) => this.#producers.add(producer),
       onProducerClosed: (producer) => this.#producers.delete(producer),

@@ -92,10 +92,14 @@ export type { ReceivedBatch } from './connection/received-data.ts';
 export type { SocketLike } from './connection/socket.ts';
 export type { Cursor, SavedPosition, StartAt } from './connection/start-at.ts';
 export type {
+  BatchHandler,
+  BatchOptions,
   GroupSubscribeOptions,
   GroupSubscription,
   OnUndecodable,
   Position,
+  RunningBatch,
+  RunOptions,
   SubscribeOptions,
   Subscription,
 } from './consumer/subscription.ts';

@@ -1,7 +1,7 @@
 /**
- * Reports failures that no call of the application receives: those of jobs, schedules, outbox checks, workers and
- * skipped records. They are client events. If nobody listens, they are written to stderr or to the browser's console,
- * so that no failure goes unnoticed.
+ * Reports failures that no call of the application receives: those of jobs, batches, schedules, outbox checks, workers
+ * and skipped records. They are client events. If nobody listens, they are written to stderr or to the browser's
+ * console, so that no failure goes unnoticed.
  */
 import { escapeControls, escapeForTerminal } from '../base/control-characters.ts';
 import { captureError, formatError, summarizeError } from '../base/error-info.ts';
@@ -11,7 +11,7 @@ import type { Platform } from './connection/platform.ts';
 
 export type Failure = Extract<
   ClientEvent,
-  { readonly kind: 'job-failed' | 'worker-ended' | 'schedule-failed' | 'check-failed' | 'undecodable' }
+  { readonly kind: 'job-failed' | 'worker-ended' | 'schedule-failed' | 'check-failed' | 'undecodable' | 'batch-failed' }
 >;
 
 /** An identical line is written at most once in this period. */
@@ -46,10 +46,9 @@ export class Failures {
     const error = captureError(failure.error);
     const line = escapeControls(`logdrive: ${whatFailed(failure)}: ${summarizeError(error)}`);
     if (!this.#admit(line)) return;
-    const where = failure.kind === 'job-failed' ? ` (job ${failure.job}, delivery ${failure.deliveries})` : '';
     // The indentation keeps a message with line breaks from passing for a log line of its own.
     const stack = escapeForTerminal(formatError(error)).replaceAll(/^/gm, '  ');
-    this.#platform.warn(`${line}${where}\n${stack}`);
+    this.#platform.warn(`${line}${whereOf(failure)}\n${stack}`);
   }
 
   /** Counts the line against the limits. Returns false if it must be suppressed. */
@@ -65,7 +64,14 @@ export class Failures {
   }
 }
 
+function whereOf(failure: Failure): string {
+  if (failure.kind === 'job-failed') return ` (job ${failure.job}, delivery ${failure.deliveries})`;
+  if (failure.kind !== 'batch-failed') return '';
+  return ` (partition ${failure.partition}, offset ${failure.offset}, attempt ${failure.attempt})`;
+}
+
 function whatFailed(failure: Failure): string {
+  if (failure.kind === 'batch-failed') return `A batch of topic "${failure.topic}" failed in group "${failure.group}"`;
   if (failure.kind === 'schedule-failed') return `A run of schedule "${failure.schedule}" failed`;
   if (failure.kind === 'check-failed') return `A check of outbox "${failure.outbox}" failed`;
   if (failure.kind === 'undecodable') {

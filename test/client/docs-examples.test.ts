@@ -99,13 +99,19 @@ describe('the example under', () => {
   under('Consumer groups', async () => {
     const stop: (() => Promise<void>)[] = [];
     const process = { once: (_: string, drain: () => Promise<void>) => stop.push(drain) };
-    const running = example('Consumer groups', { process });
+    const insert = (records: readonly LogRecord<Order>[]) => handled.push(...records.map(({ value }) => value.id));
+    const running = example('Consumer groups', { process, insert });
     await eventually(() => handled.length === 6, { what: 'all orders to be handled' });
     await stop[0]!();
     await running;
     client = await connect(broker.url!);
-    const { partitions, consumers } = await client.admin.describeGroup('billing');
+    const { partitions, consumers } = await client.admin.describeGroup('warehouse');
     expect([partitions.map(({ next }) => next), consumers]).toEqual([[3, 3], []]);
+  });
+
+  under('A group in a loop', async () => {
+    await example('A group in a loop', {}, () => handled.length === 6);
+    expect(handled.sort()).toEqual([0, 1, 2, 3, 4, 5]);
   });
 
   under('Save positions yourself', async () => {
@@ -122,15 +128,17 @@ describe('the example under', () => {
   test('Save positions yourself survives a rebalance that does not wait for the insert', async () => {
     const other = await connect(broker.url!);
     const subscribe = (options: GroupSubscribeOptions) => orders.subscribe({ ...options, revokeMs: 1 });
-    const insert = async ([first]: readonly LogRecord<Order, string>[]): Promise<void> => {
+    const insert = async (records: readonly LogRecord<Order, string>[]): Promise<void> => {
       // The second consumer gets the last partition.
-      if (first!.partition === 1)
+      if (records[0]!.partition === 1) {
         await new Promise((onGained) => other.topic('orders').subscribe({ group: 'warehouse', onGained }));
-      handled.push(first!.value.id);
+        await orders.append({ value: { id: 6 }, partition: 0 });
+      }
+      handled.push(...records.map(({ value }) => value.id));
     };
-    await example('Save positions yourself', { insert, orders: { subscribe } }, () => handled.length === 4);
+    await example('Save positions yourself', { insert, orders: { subscribe } }, () => handled.includes(6));
     await other.close();
-    expect(handled.sort()).toEqual([0, 1, 2, 4]);
+    expect(handled.sort()).toEqual([0, 1, 2, 3, 4, 5, 6]);
   });
 
   under('Pipe a group through streams', async () => {
@@ -138,13 +146,13 @@ describe('the example under', () => {
     const insert = async (records: readonly { readonly value: Order }[]): Promise<void> => {
       // Longer than the default interval between saves.
       await sleep(1_500);
-      if (++calls === 3) throw new Error('the database is down');
+      if (++calls === 2) throw new Error('the database is down');
       handled.push(...records.map(({ value }) => value.id));
     };
     const piped = example('Pipe a group through streams', { insert, pipeline, Writable });
     await expect(piped).rejects.toThrow('the database is down');
     const { partitions } = await client.admin.describeGroup('warehouse');
-    expect([handled.length, partitions.reduce((sum, { next = 0 }) => sum + next, 0)]).toEqual([2, 2]);
+    expect([handled.length, partitions.reduce((sum, { next = 0 }) => sum + next, 0)]).toEqual([3, 3]);
   });
 
   under('Locks', async () => {

@@ -2,7 +2,12 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { CONNECT_DEFAULTS } from '../../src/client/connection/options.ts';
-import { GROUP_SUBSCRIBE_DEFAULTS, SUBSCRIBE_DEFAULTS } from '../../src/client/consumer/subscription.ts';
+import {
+  BATCH_DEFAULTS,
+  GROUP_SUBSCRIBE_DEFAULTS,
+  RUN_DEFAULTS,
+  SUBSCRIBE_DEFAULTS,
+} from '../../src/client/consumer/subscription.ts';
 import { PRODUCER_DEFAULTS } from '../../src/client/producer/producer-options.ts';
 import { READ_DEFAULTS } from '../../src/client/topic.ts';
 
@@ -35,10 +40,12 @@ describe.each([
   { name: 'ProducerOptions', file: 'producer/producer-options.ts', defaults: PRODUCER_DEFAULTS },
   { name: 'SubscribeOptions', file: 'consumer/subscription.ts', defaults: SUBSCRIBE_DEFAULTS },
   { name: 'GroupSubscribeOptions', file: 'consumer/subscription.ts', defaults: GROUP_SUBSCRIBE_DEFAULTS },
+  { name: 'BatchOptions', file: 'consumer/subscription.ts', defaults: BATCH_DEFAULTS },
+  { name: 'RunOptions', file: 'consumer/subscription.ts', defaults: RUN_DEFAULTS },
   { name: 'ReadOptions', file: 'topic.ts', defaults: READ_DEFAULTS },
 ])('the table of $name', ({ name, file, defaults }) => {
   test('lists the options of the code, in the same order', () => {
-    expect(declared(file, name).length).toBeGreaterThan(2);
+    expect(declared(file, name)).not.toEqual([]);
     expect([...documented(name).keys()]).toEqual(declared(file, name));
   });
 

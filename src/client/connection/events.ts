@@ -37,6 +37,16 @@ export type ClientEvent =
       readonly waitedMs: number;
       readonly error: LogError;
     }
+  /** The handler of a consumer's run() has thrown. The batch, which begins at `offset`, comes again. */
+  | {
+      readonly kind: 'batch-failed';
+      readonly group: string;
+      readonly topic: string;
+      readonly partition: number;
+      readonly offset: number;
+      readonly attempt: number;
+      readonly error: Error;
+    }
   /** A handler of work() has failed, or the value of a record cannot be read. The queue decides what comes next. */
   | {
       readonly kind: 'job-failed';

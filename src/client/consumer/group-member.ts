@@ -1,36 +1,42 @@
 /**
- * A consumer's membership in its group: it joins, sends heartbeats, and learns its assignment. One long poll is always
- * in flight; it returns when something changes, or after a fraction of the session timeout.
+ * A client's membership in a group: it joins, sends heartbeats, and learns its assignment. One long poll is always in
+ * flight; it returns when something changes, or after a fraction of the session timeout.
+ *
+ * Subscriptions to different topics share a member, so that the group can spread small topics over its processes.
  */
 
-import { wait } from '../../base/waits.ts';
-import type { AssignedPartition, GrantedPartition, LogError, PositionUpdate } from '../../protocol/index.ts';
+import { wait, withDeadline } from '../../base/waits.ts';
+import {
+  type AssignedPartition,
+  type Assignment,
+  type GrantedPartition,
+  LogError,
+  type PositionUpdate,
+} from '../../protocol/index.ts';
+import { Changes } from '../changes.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { withNewFields } from '../connection/new-fields.ts';
 import { asLogError } from '../connection/requests.ts';
 import { memberName, REQUESTS_PER_SESSION, Session } from '../session.ts';
-import type { SubscriptionHost } from './topic-subscription.ts';
+import { MemberTopics, type Seat } from './member-topics.ts';
+import type { ReaderHost } from './partition-reader.ts';
+
+export interface MemberHost extends ReaderHost {
+  /** The client's members of groups. */
+  readonly members: Set<GroupMember>;
+}
 
 export interface MemberOptions {
   readonly group: string;
-  readonly topic: string;
   readonly instance: string | undefined;
   readonly sessionMs: number;
   readonly revokeMs: number;
-  readonly expiresAfterMs: number | undefined;
-}
-
-export interface MemberEvents {
-  /** @param awaited See Assignment. It is undefined if the group has not rebalanced since the consumer joined. */
-  onAssignment(partitions: readonly AssignedPartition[], awaited: readonly number[] | undefined): void;
-  /** Called when the session has expired, so that other consumers may own its partitions. */
-  onSessionLost(): void;
-  /** Called when the membership has failed permanently. */
-  onFailure(error: LogError): void;
 }
 
 /** The limit of positions in one request. */
 const ROWS_MAX = 400;
+/** The group evicts a member whose requests it refuses within this many sessions. Saves can renew the first one. */
+const EVICTION_SESSIONS = 3;
 
 export class GroupMember {
   readonly id: string;
@@ -38,47 +44,73 @@ export class GroupMember {
   readonly #startedAtMs: number;
   /** The start time by the monotonic clock. */
   readonly #startedMs: number;
-  readonly #host: SubscriptionHost;
+  readonly #host: MemberHost;
   readonly #options: MemberOptions;
-  readonly #events: MemberEvents;
+  readonly #topics: MemberTopics;
   readonly #backoff: Backoff;
+  /** The subscriptions for which the group has not rebalanced yet. */
+  readonly #joining = new Set<Seat>();
+  /** The subscriptions whose `expiresAfterMs` the group has stored. */
+  #expirySetBy = new WeakSet<Seat>();
+  /** The topics that the cluster may list for this member, or of which the member may own partitions. */
+  #held = new Set<string>();
+  readonly #changes = new Changes();
   /** The `seen` of the last response. */
   #seen = 0;
   /** Partitions that the consumer has released. They are sent until a response confirms the release. */
   #released: readonly GrantedPartition[] = [];
   /** Whether the next request must return at once instead of long-polling. */
-  #isHurried = false;
+  #isHurried: boolean;
   /** Aborts the long poll in flight. */
   #request = new AbortController();
   readonly #session: Session;
   #hasAsked = false;
-  /** Whether the group's expiry has been set, or none was requested. */
-  #isSet: boolean;
+  #hasAnswer = false;
   #waitingSinceMs: number | undefined;
   /** Ends the delay before the next attempt. */
   #endDelay: () => void = () => undefined;
   #isOver = false;
+  /** The request that removes the member from the group. */
+  #removal: Promise<unknown> | undefined;
 
-  constructor(host: SubscriptionHost, options: MemberOptions, events: MemberEvents) {
+  /** Adds the subscription to a member with the same options that lacks its topic, or else to a new one. */
+  static join(host: MemberHost, options: MemberOptions, seat: Seat): GroupMember {
+    const names = Object.keys(options) as (keyof MemberOptions)[];
+    const fits = (each: GroupMember): boolean =>
+      names.every((name) => each.#options[name] === options[name]) && each.#topics.seatOf(seat.topic) === undefined;
+    const member = [...host.members].find(fits) ?? new GroupMember(host, options);
+    member.#topics.add(seat);
+    member.#joining.add(seat);
+    member.#request.abort();
+    return member;
+  }
+
+  private constructor(host: MemberHost, options: MemberOptions) {
     const { platform, settings } = host;
+    const isStatic = options.instance !== undefined;
     this.#host = host;
     this.#options = options;
-    this.#isSet = options.expiresAfterMs === undefined;
-    this.#events = events;
+    this.#topics = new MemberTopics(platform.clock, isStatic ? options.sessionMs : 0);
+    // An instance must learn the topics of its previous process before the group gives them to others.
+    this.#isHurried = isStatic;
     this.#backoff = new Backoff(platform.random, settings.backoff);
     this.#session = new Session(platform, () => {
-      events.onSessionLost();
+      this.#onSessionLost();
       this.refresh();
     });
     this.#startedAtMs = platform.clock.nowMs();
     this.#startedMs = platform.clock.monotonicMs();
     this.id = memberName(settings.clientId ?? 'consumer', platform.random.bytes(8));
-    void this.#run();
+    host.members.add(this);
+    // Subscriptions that start together join with one request.
+    void Promise.resolve().then(() => this.#run());
   }
 
   /** Releases partitions on which the consumer has stopped working, so that others can get them. */
   release(partitions: readonly GrantedPartition[]): void {
-    this.#released = [...this.#released, ...partitions];
+    if (partitions.length === 0) return;
+    const grants = partitions.map(({ topic, partition, grant }) => ({ topic, partition, grant }));
+    this.#released = [...this.#released, ...grants];
     this.refresh();
   }
 
@@ -97,49 +129,80 @@ export class GroupMember {
     }
   }
 
-  /** Ends the membership. A consumer with an instance keeps its partitions for a session: it may be restarted. */
-  async leave(): Promise<void> {
-    if (this.#isOver) return;
-    this.end();
+  /** Ends a subscription's membership. An instance keeps its partitions for a session: it may be restarted. */
+  async leave(seat: Seat): Promise<void> {
+    const { requests, platform, settings } = this.#host;
     const { group, instance } = this.#options;
-    if (instance === undefined) await this.#host.requests.run('removeConsumer', { group, consumer: this.id });
+    const { topic } = seat;
+    if (!this.#topics.has(seat)) return;
+    this.end(seat);
+    if (instance !== undefined) return;
+    if (this.#isOver) this.#removal = requests.run('removeConsumer', { group, consumer: this.id });
+    else {
+      const hasLeft = (): boolean => this.#isOver || !this.#held.has(topic) || this.#topics.seatOf(topic) !== undefined;
+      const late = (): LogError => new LogError('TIMEOUT', `Group "${group}" has not released "${topic}" in time.`);
+      await withDeadline(platform.timers, settings.requestTimeoutMs, this.#changes.until(hasLeft), late);
+    }
+    await this.#removal;
   }
 
-  /** Stops without notifying the cluster. */
-  end(): void {
+  /** Like leave(), but it waits for nothing. The last subscription stops the member without notifying the cluster. */
+  end(seat: Seat): void {
+    if (!this.#topics.has(seat)) return;
+    this.#remove(seat.topic);
+    this.#topics.keep(seat.topic);
+  }
+
+  #remove(topic: string): void {
+    this.#joining.delete(this.#topics.seatOf(topic)!);
+    this.#topics.remove(topic);
+    this.refresh();
+    if (this.#topics.seats.length > 0) return;
     this.#isOver = true;
+    this.#host.members.delete(this);
     this.#session.end();
-    this.#request.abort();
     this.#endDelay();
+    this.#changes.notify();
+  }
+
+  #fail(topic: string, error: LogError): void {
+    const seat = this.#topics.seatOf(topic);
+    this.#remove(topic);
+    seat?.onFailure(error);
+  }
+
+  #onSessionLost(): void {
+    for (const seat of this.#topics.seats) seat.onSessionLost();
   }
 
   async #run(): Promise<void> {
     const { platform, settings, hub } = this.#host;
     while (!this.#isOver) {
       const sentMs = platform.clock.monotonicMs();
+      const topics = this.#topics.names();
       try {
-        await this.#sync(sentMs);
+        await this.#sync(topics, sentMs);
       } catch (caught) {
         const error = asLogError(caught);
-        if (this.#isOver) return;
-        // refresh() ended the wait.
+        // The wait was ended, also by the end of the member.
         if (this.#request.signal.aborted) continue;
         if (error.code === 'CONSUMER_FENCED' && error.details.owner === undefined) {
           this.#seen = 0;
           // The group may have expired meanwhile, and its setting with it.
-          this.#isSet = this.#options.expiresAfterMs === undefined;
-          this.#events.onSessionLost();
+          this.#expirySetBy = new WeakSet();
+          this.#onSessionLost();
           continue;
         }
-        if (!error.retriable || !settings.retries) {
-          this.end();
-          this.#events.onFailure(error);
-          return;
-        }
         this.#waitingSinceMs ??= sentMs;
-        const { topic } = this.#options;
         const waitedMs = platform.clock.monotonicMs() - this.#waitingSinceMs;
-        hub.emit({ kind: 'waiting', topic, partition: undefined, waitedMs, error });
+        if (!error.retriable || !settings.retries) {
+          const refused = await this.#refusedTopics(topics, error, waitedMs);
+          for (const [topic, why] of refused) this.#fail(topic, why);
+          if (refused.size > 0 || this.#isOver) continue;
+        }
+        for (const { topic } of this.#topics.seats) {
+          hub.emit({ kind: 'waiting', topic, partition: undefined, waitedMs, error });
+        }
         // The next response must arrive before the session expires.
         this.#isHurried = true;
         const delayMs = retryDelayMs(this.#backoff, error, settings);
@@ -150,11 +213,44 @@ export class GroupMember {
     }
   }
 
-  async #sync(sentMs: number): Promise<void> {
-    const { group, topic, instance, sessionMs, revokeMs } = this.#options;
+  /** Finds out which topics a refusal concerns, because it does not name them. If none, the request is repeated. */
+  async #refusedTopics(topics: readonly string[], error: LogError, waitedMs: number): Promise<Map<string, LogError>> {
+    const all = (some: readonly string[]): Map<string, LogError> => new Map(some.map((topic) => [topic, error]));
+    if (error.retriable || error.code === 'CONSUMER_FENCED') return all(topics);
+    if (topics.length > 1 && (error.code === 'FORBIDDEN' || error.code === 'TOPIC_NOT_FOUND')) {
+      const refusals = (await Promise.all(topics.map((topic) => this.#refusalToRead(topic)))).flat();
+      if (refusals.length > 0) return new Map(refusals);
+    }
+    // Dropping a topic needs the permission for it. Without that, the member can only rejoin after its eviction.
+    const isDropping = error.code === 'FORBIDDEN' && [...this.#held].some((topic) => !topics.includes(topic));
+    if (isDropping && waitedMs < EVICTION_SESSIONS * this.#options.sessionMs) return new Map();
+    const joining = topics.filter((topic) => this.#joining.has(this.#topics.seatOf(topic)!));
+    return all(joining.length > 0 ? joining : topics);
+  }
+
+  async #refusalToRead(name: string): Promise<[topic: string, error: LogError][]> {
+    const where = { topic: { name }, partition: 0, start: { kind: 'latest' } } as const;
+    const timeoutMs = this.#stepMs;
+    try {
+      await this.#host.requests.read({ kind: 'read', ...where, bytesMax: 1, waitMs: 0, level: 'any' }, { timeoutMs });
+      return [];
+    } catch (caught) {
+      const error = asLogError(caught);
+      return error.code === 'FORBIDDEN' || error.code === 'TOPIC_NOT_FOUND' ? [[name, error]] : [];
+    }
+  }
+
+  get #stepMs(): number {
+    return Math.floor(this.#options.sessionMs / REQUESTS_PER_SESSION);
+  }
+
+  async #sync(topics: readonly string[], sentMs: number): Promise<void> {
+    const { group, instance, sessionMs, revokeMs } = this.#options;
+    const { seats } = this.#topics;
     const released = this.#released;
-    const stepMs = Math.floor(sessionMs / REQUESTS_PER_SESSION);
-    const waitMs = this.#isHurried ? 0 : stepMs;
+    const waitMs = this.#isHurried ? 0 : this.#stepMs;
+    // With 0, the response says whether the group has rebalanced.
+    const seen = this.#joining.size > 0 ? 0 : this.#seen;
     this.#isHurried = false;
     this.#request = new AbortController();
     const { signal } = this.#request;
@@ -163,13 +259,14 @@ export class GroupMember {
     const startedAtMs = this.#hasAsked ? this.#startedAtMs : undefined;
     const startedAgoMs = this.#hasAsked ? Math.round(sentMs - this.#startedMs) : undefined;
     this.#hasAsked = true;
-    const fields = { group, consumer: this.id, topics: [topic], instance, startedAtMs };
+    for (const topic of topics) this.#held.add(topic);
+    const fields = { group, consumer: this.id, topics, instance, startedAtMs };
     const assignment = await withNewFields({ startedAgoMs }, (added) =>
       this.#host.requests.run(
         'syncConsumer',
-        { ...fields, ...added, seen: this.#seen, released, sessionMs, revokeMs, waitMs },
+        { ...fields, ...added, seen, released, sessionMs, revokeMs, waitMs },
         // With this timeout, an unresponsive node costs only a fraction of the session.
-        { signal, timeoutMs: waitMs + stepMs, urgency: 'background' },
+        { signal, timeoutMs: waitMs + this.#stepMs, urgency: 'background' },
       ),
     );
     if (this.#isOver) return;
@@ -181,25 +278,53 @@ export class GroupMember {
       return;
     }
     this.#seen = assignment.seen;
-    const grants = new Set(assignment.partitions.map(({ grant, partition }) => `${partition}/${grant}`));
-    this.#released = this.#released.filter(({ partition, grant }) => grants.has(`${partition}/${grant}`));
-    const isReleased = (row: AssignedPartition): boolean =>
-      this.#released.some(({ partition, grant }) => partition === row.partition && grant === row.grant);
-    this.#events.onAssignment(
-      assignment.partitions.filter((row) => !isReleased(row)),
-      assignment.seen > 0 ? (assignment.awaited ?? []).map(({ partition }) => partition) : undefined,
-    );
-    if (!this.#isSet) await this.#set(stepMs);
+    this.#held = new Set([...topics, ...assignment.partitions.map(({ topic }) => topic)]);
+    this.#changes.notify();
+    this.#distribute(assignment, seats);
+    for (const seat of seats) await this.#setExpiry(seat);
   }
 
-  async #set(timeoutMs: number): Promise<void> {
-    const { group, expiresAfterMs } = this.#options;
-    try {
-      await this.#host.requests.run('setGroup', { group, expiresAfterMs }, { timeoutMs, urgency: 'background' });
-      this.#isSet = true;
-    } catch (error) {
-      // A node is too old or down. Until it is upgraded, the group works but does not expire.
-      if (asLogError(error).code !== 'UNSUPPORTED') throw error;
+  /** @param seats The subscriptions at the time of the request. A later one might get an outdated position. */
+  #distribute({ seen, partitions, awaited = [] }: Assignment, seats: readonly Seat[]): void {
+    const granted = new Set(partitions.map(keyOf));
+    this.#released = this.#released.filter((row) => granted.has(keyOf(row)));
+    const released = new Set(this.#released.map(keyOf));
+    const rowsByTopic = new Map<string, AssignedPartition[]>();
+    for (const row of partitions) {
+      if (!rowsByTopic.has(row.topic)) rowsByTopic.set(row.topic, []);
+      if (!released.has(keyOf(row))) rowsByTopic.get(row.topic)!.push(row);
+    }
+    if (!this.#hasAnswer) {
+      for (const topic of rowsByTopic.keys()) if (this.#topics.seatOf(topic) === undefined) this.#topics.keep(topic);
+    }
+    this.#hasAnswer = true;
+    const read = this.#topics.names();
+    for (const [topic, rows] of rowsByTopic)
+      if (!read.includes(topic)) this.release(rows.filter((row) => row.isLeaving));
+    for (const seat of seats) {
+      if (!this.#topics.has(seat)) continue;
+      if (seen > 0) this.#joining.delete(seat);
+      const own = awaited.filter(({ topic }) => topic === seat.topic).map(({ partition }) => partition);
+      seat.onAssignment(rowsByTopic.get(seat.topic) ?? [], seen > 0 ? own : undefined);
     }
   }
+
+  async #setExpiry(seat: Seat): Promise<void> {
+    const { topic, expiresAfterMs } = seat;
+    if (expiresAfterMs === undefined || this.#expirySetBy.has(seat) || !this.#topics.has(seat)) return;
+    const options = { timeoutMs: this.#stepMs, urgency: 'background' } as const;
+    try {
+      await this.#host.requests.run('setGroup', { group: this.#options.group, expiresAfterMs }, options);
+      this.#expirySetBy.add(seat);
+    } catch (caught) {
+      const error = asLogError(caught);
+      if (error.retriable) throw error;
+      // With UNSUPPORTED, a node is too old or down. Until it is upgraded, the group works but does not expire.
+      if (error.code !== 'UNSUPPORTED' && this.#topics.has(seat)) this.#fail(topic, error);
+    }
+  }
+}
+
+function keyOf({ topic, partition, grant }: GrantedPartition): string {
+  return `${topic}/${partition}/${grant}`;
 }

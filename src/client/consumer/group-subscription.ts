@@ -9,7 +9,6 @@
 import { orAfter } from '../../base/waits.ts';
 import {
   type AssignedPartition,
-  type GrantedPartition,
   type GroupPosition,
   LogError,
   nameProblem,
@@ -26,14 +25,18 @@ import type { WantedLevel } from '../connection/read-level.ts';
 import { asLogError } from '../connection/requests.ts';
 import { type SavedPosition, type StartAt, savedPosition, wireStartAt } from '../connection/start-at.ts';
 import { type DrainOptions, type Ending, isEnding } from '../ending.ts';
+import { asError } from '../queue/failure.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { Work } from '../shutdown-waits.ts';
 import { warnIfSlow } from '../slow-callback.ts';
 import { batchIterator } from './batch-iterator.ts';
+import { BatchRunner, type RunSource } from './batch-runner.ts';
+import type { Batcher } from './batcher.ts';
 import { EarlySeeks } from './early-seeks.ts';
 import { GroupMember } from './group-member.ts';
+import type { Seat } from './member-topics.ts';
 import { MergedRecords } from './merged-records.ts';
 import { type InFlight, OwnedPartition } from './owned-partition.ts';
 import { PartitionReader } from './partition-reader.ts';
@@ -41,17 +44,17 @@ import { PositionSaver } from './position-saver.ts';
 import { type ReaderSettings, readerSettings } from './reader-settings.ts';
 import { RecordIterator } from './record-iterator.ts';
 import {
+  type BatchHandler,
   GROUP_SUBSCRIBE_DEFAULTS,
   GROUP_SUBSCRIBE_OPTIONS,
   type GroupSubscribeOptions,
   type GroupSubscription,
+  type RunOptions,
 } from './subscription.ts';
 import type { OpenSubscription, SubscriptionHost } from './topic-subscription.ts';
 import { passOverFor } from './undecodable.ts';
 
-interface LoopState extends InFlight {
-  readonly site: LoopSite;
-}
+type LoopState = Required<InFlight>;
 
 const SAVE_MS_MAX = 3_600_000;
 /** How long the last save of a partition waits for a node to resolve its start. */
@@ -59,19 +62,22 @@ const START_MS = 2_000;
 
 export class ConsumerSubscription<V, K>
   extends MergedRecords<V, K>
-  implements GroupSubscription<V, K>, OpenSubscription
+  implements GroupSubscription<V, K>, OpenSubscription, RunSource<V, K>
 {
   readonly #host: SubscriptionHost;
   readonly #options: GroupSubscribeOptions;
   readonly #settings: ReaderSettings;
   readonly #member: GroupMember;
+  readonly #seat: Seat;
   readonly #saver: PositionSaver;
   #offSignal: (() => void) | undefined;
   /** The owned partitions, by number. */
   readonly #owned = new Map<number, OwnedPartition>();
   /** The partitions that the consumer owned when its session expired. */
   #interrupted: readonly OwnedPartition[] = [];
-  readonly #loopStates = new Set<LoopState>();
+  /** What each loop and each running handler has in flight. */
+  readonly #inFlight = new Set<InFlight>();
+  #hasRun = false;
   #topicId: number | undefined;
   #hasAssignment = false;
   /** Whether other consumers must still release partitions to this one. */
@@ -86,7 +92,7 @@ export class ConsumerSubscription<V, K>
   #end: Promise<void> | undefined;
 
   constructor(host: SubscriptionHost, topicName: string, codec: Decoder<V, K>, options: GroupSubscribeOptions) {
-    super(host.slicer, topicName, codec);
+    super(host, topicName, codec);
     checkOptions('subscribe()', options, GROUP_SUBSCRIBE_OPTIONS);
     const defaults = GROUP_SUBSCRIBE_DEFAULTS;
     const { group, instance, from = defaults.from, signal, expiresAfterMs } = options;
@@ -103,8 +109,9 @@ export class ConsumerSubscription<V, K>
     this.#options = options;
     this.#settings = readerSettings(options, () => this.readers.length);
     host.onSubscriptionOpened(this);
-    const member = { group, topic: topicName, instance, sessionMs, revokeMs, expiresAfterMs };
-    this.#member = new GroupMember(host, member, {
+    this.#seat = {
+      topic: topicName,
+      expiresAfterMs,
       onAssignment: (rows, awaited) => this.#assigned(rows, awaited),
       onSessionLost: () => {
         this.#hasAssignment = false;
@@ -116,7 +123,8 @@ export class ConsumerSubscription<V, K>
         this.#lose([...this.#owned.values()]);
         this.fail(error);
       },
-    });
+    };
+    this.#member = GroupMember.join(host, { group, instance, sessionMs, revokeMs }, this.#seat);
     this.#saver = new PositionSaver({
       host,
       member: this.#member,
@@ -151,6 +159,7 @@ export class ConsumerSubscription<V, K>
     if (chosen === undefined && position !== undefined) {
       throw new LogError('INVALID', 'A position has an offset for each partition.');
     }
+    for (const owned of this.#owned.values()) owned.chosen = chosen?.get(owned.partition) ?? owned.chosen;
     await this.#saver.save(chosen);
   }
 
@@ -176,6 +185,26 @@ export class ConsumerSubscription<V, K>
     this.#host.platform.warn(`logdrive: seek() did nothing: ${why}. Call it in onGained.`);
   }
 
+  protected mayPause(partition: number): boolean {
+    if (this.#owned.has(partition)) return true;
+    const why = `this consumer of "${this.#options.group}" does not own partition ${partition}`;
+    this.#host.failures.warn(`pause() did nothing: ${why}. Call it in onGained.`);
+    return false;
+  }
+
+  async run(handler: BatchHandler<V, K>, options: RunOptions = {}): Promise<void> {
+    if (this.#hasRun || this.#inFlight.size > 0) throw besideRun();
+    const runner = new BatchRunner(this, this.decoding, handler, options);
+    this.#hasRun = true;
+    try {
+      await runner.run();
+    } finally {
+      // After a failure, the process may exit as soon as this call rejects.
+      await Promise.allSettled([this.#end]);
+      await this.waitFor(() => runner.isIdle || this.#isOverdue);
+    }
+  }
+
   // Partitions.
 
   #assigned(rows: readonly AssignedPartition[], awaited: readonly number[] | undefined): void {
@@ -198,7 +227,7 @@ export class ConsumerSubscription<V, K>
     if (gained.length > 0) void this.#gain(gained);
     this.#interrupted = [];
     if (leaving.length > 0) void this.#giveUp(leaving);
-    if (unwanted.length > 0) this.#member.release(unwanted.map(grantOf));
+    this.#member.release(unwanted);
     this.#hasAssignment ||= awaited !== undefined;
     this.#isAwaiting = awaited?.length !== 0;
     if (awaited !== undefined && this.#earlySeeks.keepFor(awaited)) this.#warnOfSeek();
@@ -237,12 +266,14 @@ export class ConsumerSubscription<V, K>
 
   #newOwned(row: AssignedPartition): OwnedPartition {
     const before = this.#interrupted.find(({ partition, grant }) => partition === row.partition && grant === row.grant);
+    // A pause ends with its grant.
+    if (before === undefined) this.pausedPartitions.delete(row.partition);
     // A partition that is still owned after the session expired resumes where it was, so no handled record is repeated.
     const position = before?.handled === undefined ? row.position : { next: before.handled, term: before.term };
     const saved = position === undefined ? this.#defaultStart : ({ kind: 'offset', offset: position.next } as const);
     // The application may have chosen a start that no node has resolved yet.
     const start = before !== undefined && before.handled === undefined ? before.reader.resumeAt : saved;
-    return new OwnedPartition(row, this.#newReader({ ...row, position }, start), this.#loopStates, before);
+    return new OwnedPartition(row, this.#newReader({ ...row, position }, start), this.#inFlight, before);
   }
 
   #newReader({ topic, topicId, partition, grant, position }: AssignedPartition, start: WireStartAt): PartitionReader {
@@ -295,7 +326,7 @@ export class ConsumerSubscription<V, K>
       this.#owned.delete(owned.partition);
       owned.abort(new LogError('CONSUMER_FENCED', `Partition ${owned.partition} was handed over to another consumer.`));
     }
-    if (kept.length > 0) this.#member.release(kept.map(({ row }) => grantOf(row)));
+    this.#member.release(kept.map(({ row }) => row));
   }
 
   /**
@@ -308,9 +339,8 @@ export class ConsumerSubscription<V, K>
       if (!one.isStarting) one.reader.stop();
     }
     this.onChange();
-    const isHandled = (one: OwnedPartition): boolean =>
-      (one.isReady && !one.hasRecordInFlight) || one.isLost || this.#endings.some(({ over }) => over.aborted);
-    await this.waitFor(() => this.isClosed || awaited.every(isHandled));
+    const isHandled = (one: OwnedPartition): boolean => (one.isReady && !one.hasRecordInFlight) || one.isLost;
+    await this.waitFor(() => this.isClosed || this.#isOverdue || awaited.every(isHandled));
     // Otherwise a seek would be lost, and the next consumer would start at a later 'latest'.
     const haveStarted = (): boolean => awaited.every(({ isStarting, signal }) => !isStarting || signal.aborted);
     if (!haveStarted()) await orAfter(this.#host.platform.timers, START_MS, this.waitFor(haveStarted), undefined);
@@ -362,8 +392,14 @@ export class ConsumerSubscription<V, K>
   }
 
   waitsFor(): string {
-    const what = this.workInFlight().length > 0 ? 'the current record' : 'the callbacks and the last requests';
+    const current = this.#hasRun ? 'the running batches' : 'the current record';
+    const what = this.workInFlight().length > 0 ? current : 'the callbacks and the last requests';
     return `${what} of group "${this.#options.group}"`;
+  }
+
+  /** Whether a drain has given up on the work in flight. */
+  get #isOverdue(): boolean {
+    return this.#endings.some(({ over }) => over.aborted);
   }
 
   #limit(ending: Ending): void {
@@ -378,7 +414,8 @@ export class ConsumerSubscription<V, K>
 
   workInFlight(): readonly Work[] {
     const readers = new Set<unknown>([...this.#owned.values()].map(({ reader }) => reader));
-    return [...this.#loopStates].filter(({ reader, isBusy }) => isBusy && readers.has(reader)).map(({ site }) => site);
+    const busy = [...this.#inFlight].filter(({ reader, isBusy }) => isBusy && readers.has(reader));
+    return busy.map(({ site }) => site ?? 'other');
   }
 
   flush(): Promise<void> {
@@ -398,7 +435,7 @@ export class ConsumerSubscription<V, K>
   endWithClient(): void {
     this.isClosed = true;
     this.#isDraining = true;
-    this.#member.end();
+    this.#member.end(this.#seat);
     this.#abort(closedError('client'));
     this.#end ??= Promise.resolve();
     this.#release();
@@ -408,7 +445,7 @@ export class ConsumerSubscription<V, K>
   fail(error: LogError): void {
     if (this.#isDraining) return;
     this.failure = error;
-    for (const { site } of this.#loopStates) site.end();
+    for (const { site } of this.#inFlight) site?.end();
     void this.#finish();
   }
 
@@ -430,18 +467,18 @@ export class ConsumerSubscription<V, K>
       await this.#close(staying, all);
     } catch (error) {
       // No node answered within the request timeout. Waiting again would only delay the exit of the process.
-      if (asLogError(error).retriable) this.#member.end();
+      if (asLogError(error).retriable) this.#member.end(this.#seat);
       throw error;
     } finally {
       this.#abort(closedError('subscription'));
-      await this.#member.leave();
+      await this.#member.leave(this.#seat);
     }
   }
 
   #release(): void {
     this.isClosed = true;
     this.#saver.stop();
-    for (const { site } of this.#loopStates) site.end();
+    for (const { site } of this.#inFlight) site?.end();
     this.#offSignal?.();
     for (const off of this.#offEnding) off();
     for (const { reader } of this.#owned.values()) reader.stop();
@@ -457,7 +494,20 @@ export class ConsumerSubscription<V, K>
     return this.#end;
   }
 
-  // The methods below serve the iterators.
+  // The methods below serve run() and the iterators.
+
+  async whileInFlight(batch: RecordBatch<V, K>, work: (owned: OwnedPartition) => Promise<void>): Promise<void> {
+    const owned = this.#owned.get(batch.partition)!;
+    const inFlight = { reader: owned.reader, offset: batch.offset, isBusy: true };
+    this.#inFlight.add(inFlight);
+    owned.show(batch.records.at(-1)!.offset);
+    await work(owned).finally(() => this.#inFlight.delete(inFlight));
+  }
+
+  onBatchFailed({ topic, partition, offset }: RecordBatch<V, K>, attempt: number, thrown: unknown): void {
+    const [{ group }, error] = [this.#options, asError(thrown)];
+    this.#host.failures.report({ kind: 'batch-failed', group, topic, partition, offset, attempt, error });
+  }
 
   override [Symbol.asyncIterator](): AsyncIterator<LogRecord<V, K>> {
     const loopState = this.#newLoopState();
@@ -465,10 +515,10 @@ export class ConsumerSubscription<V, K>
     return new ConsumerIterator(this, this.topicName, this.codec, loopState);
   }
 
-  protected override batchIterator(): AsyncIterator<RecordBatch<V, K>> {
+  protected override batchIterator(batcher: Batcher<V, K>): AsyncIterator<RecordBatch<V, K>> {
     const loopState = this.#newLoopState();
     loopState.site.onIterator(2);
-    const batches = batchIterator(this, this.decoding, (reader, { offset, records }) =>
+    const batches = batchIterator(this, batcher, (reader, { offset, records }) =>
       this.hand(loopState, reader, offset, records.at(-1)!.offset),
     );
     return {
@@ -486,8 +536,9 @@ export class ConsumerSubscription<V, K>
   }
 
   #newLoopState(): LoopState {
+    if (this.#hasRun) throw besideRun();
     const loopState = { reader: undefined, offset: 0, isBusy: false, site: new LoopSite() };
-    this.#loopStates.add(loopState);
+    this.#inFlight.add(loopState);
     return loopState;
   }
 
@@ -570,8 +621,8 @@ function isLoopExit(error: unknown): boolean {
   return code === 'ABORT_ERR' && cause === undefined;
 }
 
-function grantOf({ topic, partition, grant }: AssignedPartition): GrantedPartition {
-  return { topic, partition, grant };
+function besideRun(): LogError {
+  return new LogError('INVALID', 'A subscription has either one run() or loops. Subscribe again for another reader.');
 }
 
 function callbackError(name: string, cause: unknown): LogError {

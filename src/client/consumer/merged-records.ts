@@ -9,34 +9,40 @@
 import { type CursorParts, formatCursor, type LogError } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { closedError } from '../connection/operation.ts';
+import { checkOptions } from '../connection/options.ts';
+import { checkedCount } from '../connection/start-at.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { RecordBatch } from '../records/decode.ts';
 import type { LogRecord } from '../records/record.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
 import { batchIterator } from './batch-iterator.ts';
-import type { PartitionReader } from './partition-reader.ts';
+import { Batcher, batchSizeOf } from './batcher.ts';
+import type { PartitionReader, ReaderHost } from './partition-reader.ts';
 import type { Decoding } from './pending-records.ts';
 import { RecordIterator } from './record-iterator.ts';
 import type { RecordSource } from './record-source.ts';
-import type { Position } from './subscription.ts';
+import { BATCH_OPTIONS, type BatchOptions, type Position } from './subscription.ts';
 import type { PassOver } from './undecodable.ts';
 
 export abstract class MergedRecords<V, K> implements RecordSource {
   protected readonly topicName: string;
   protected readonly codec: Decoder<V, K>;
+  readonly platform: RecordSource['platform'];
   readonly slicer: TimeSlicer;
   passOver: PassOver | undefined;
   protected readers: PartitionReader[] = [];
   protected isClosed = false;
   /** The error that the iteration throws. */
   protected failure: LogError | undefined;
+  protected readonly pausedPartitions: Set<number> = new Set();
   readonly #changes = new Changes();
   /** The index of the reader that is checked first for the next batch, so that partitions are served round robin. */
   #turn = 0;
   #isPaused = false;
   #readable: ReadableStream<LogRecord<V, K>> | undefined;
 
-  constructor(slicer: TimeSlicer, topicName: string, codec: Decoder<V, K>) {
+  constructor({ platform, slicer }: ReaderHost, topicName: string, codec: Decoder<V, K>) {
+    this.platform = platform;
     this.slicer = slicer;
     this.topicName = topicName;
     this.codec = codec;
@@ -48,6 +54,8 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   protected abstract onIterationEnd(): Promise<void> | undefined;
   /** Whether the partitions and their start positions are known. */
   protected abstract hasStarted(): boolean;
+  /** Whether the subscription reads the partition. If not, it warns or throws. */
+  protected abstract mayPause(partition: number): boolean;
   abstract close(): Promise<void>;
   abstract fail(error: LogError): void;
 
@@ -110,12 +118,14 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     return new RecordIterator(this, this.topicName, this.codec);
   }
 
-  batches(): AsyncIterable<RecordBatch<V, K>> {
-    return { [Symbol.asyncIterator]: () => this.batchIterator() };
+  batches(options: BatchOptions = {}): AsyncIterable<RecordBatch<V, K>> {
+    checkOptions('batches()', options, BATCH_OPTIONS);
+    const size = (options.maxRecords ?? options.waitMs) === undefined ? undefined : batchSizeOf(options);
+    return { [Symbol.asyncIterator]: () => this.batchIterator(new Batcher(this, this.decoding, size)) };
   }
 
-  protected batchIterator(): AsyncIterator<RecordBatch<V, K>> {
-    return batchIterator(this, this.decoding);
+  protected batchIterator(batcher: Batcher<V, K>): AsyncIterator<RecordBatch<V, K>> {
+    return batchIterator(this, batcher);
   }
 
   protected get decoding(): Decoding<V, K> {
@@ -136,12 +146,18 @@ export abstract class MergedRecords<V, K> implements RecordSource {
     return this.hasStarted() && this.readers.every(({ isCaughtUp, isFinished }) => isCaughtUp || isFinished);
   }
 
-  pause(): void {
-    this.#isPaused = true;
+  // A method that is registered as a listener gets an event, or the name of a signal, instead of a partition.
+  pause(partition?: number): void {
+    if (typeof partition !== 'number') this.#isPaused = true;
+    else if (this.mayPause(checkedCount(partition, 'A partition'))) this.pausedPartitions.add(partition);
   }
 
-  resume(): void {
-    this.#isPaused = false;
+  resume(partition?: number): void {
+    if (typeof partition === 'number') this.pausedPartitions.delete(partition);
+    else {
+      this.#isPaused = false;
+      this.pausedPartitions.clear();
+    }
     this.onChange();
   }
 
@@ -151,14 +167,14 @@ export abstract class MergedRecords<V, K> implements RecordSource {
 
   // Methods that the iterators call.
 
-  mayDeliver(): boolean {
-    return !this.#isPaused && !this.isClosed && this.failure === undefined;
+  mayDeliver({ partition }: PartitionReader): boolean {
+    return !this.#isPaused && !this.isClosed && this.failure === undefined && !this.pausedPartitions.has(partition);
   }
 
   nextReader(isReady: (reader: PartitionReader) => boolean): PartitionReader | undefined {
     for (let tried = 0; tried < this.readers.length; tried++) {
       const reader = this.readers[(this.#turn + tried) % this.readers.length]!;
-      if (!this.mayDeliver() || !isReady(reader)) continue;
+      if (!this.mayDeliver(reader) || !isReady(reader)) continue;
       this.#turn = (this.#turn + tried + 1) % this.readers.length;
       return reader;
     }
@@ -166,7 +182,8 @@ export abstract class MergedRecords<V, K> implements RecordSource {
   }
 
   async untilReady(isReady: (reader: PartitionReader) => boolean): Promise<boolean> {
-    await this.until(() => this.isOver() || this.readers.some((reader) => this.mayDeliver() && isReady(reader)), true);
+    const isNext = (reader: PartitionReader): boolean => this.mayDeliver(reader) && isReady(reader);
+    await this.until(() => this.isOver() || this.readers.some(isNext), true);
     if (!this.isOver()) return true;
     await this.onIterationEnd();
     return false;

@@ -1,15 +1,18 @@
 /** A partition that a consumer in a group owns, and the position that the consumer may save for it. */
 import type { AssignedPartition, LogError } from '../../protocol/index.ts';
+import type { LoopSite } from '../awaiters.ts';
 import type { PartitionReader, ReaderStart } from './partition-reader.ts';
 import type { Savable } from './position-saver.ts';
 
-/** The record or batch that one loop of the application has in flight. */
+/** The record or batch that one loop or handler of the application has in flight. */
 export interface InFlight {
   /** The reader of its partition. Undefined if the loop has nothing in flight. */
   reader: PartitionReader | undefined;
   offset: number;
   /** False if the application has left the loop, so that this consumer never handles the record. */
   isBusy: boolean;
+  /** Identifies a loop. A handler of run() has none. */
+  readonly site?: LoopSite;
 }
 
 type Progress = Pick<Savable, 'handled' | 'term'>;
@@ -27,6 +30,8 @@ export class OwnedPartition implements Savable {
   /** The offset after the last record that the application has got since the last seek. */
   #shownBelow = 0;
   saved: number | undefined;
+  /** The position that the application has last passed to save(). */
+  chosen: number | undefined;
   isRewound: boolean;
   /** Whether the application has been told that it owns the partition. */
   isReady = false;

@@ -126,6 +126,8 @@ export class PartitionReader {
   readonly #events: ReaderEvents;
   readonly #backoff: Backoff;
   readonly #queue = new Fifo<ReceivedBatch>();
+  /** The monotonic time at which each batch in #queue arrived. */
+  readonly #arrivals = new Fifo<number>();
   #state: 'connecting' | 'open' | 'waiting' | 'stopped' = 'stopped';
   #start!: WireStartAt;
   /** The log of the received records. A node checks it when the reader resumes. */
@@ -150,7 +152,7 @@ export class PartitionReader {
   #begun: BegunBatch[] = [];
   /** The last batch taken. */
   #taken: BegunBatch | undefined;
-  /** The batch that was taken before it. */
+  /** The batch that was taken before it, or before the batches that were taken together with it. */
   #takenBefore: ReceivedBatch | undefined;
   #tail: number | undefined;
   /** Number of the current attempt; messages for earlier ones are ignored. */
@@ -268,12 +270,16 @@ export class PartitionReader {
     if (this.#state === 'stopped') this.#connect();
   }
 
-  /** Removes the oldest batch from the buffer, and lets the node send more. */
-  take(): ReceivedBatch | undefined {
+  /**
+   * Removes the oldest batch from the buffer, and lets the node send more.
+   * @param isFirst False if the application gets it together with the previous one.
+   */
+  take(isFirst = true): ReceivedBatch | undefined {
     const batch = this.#queue.shift();
     if (batch === undefined) return undefined;
     this.#queuedBytes -= batch.bytes.length;
-    this.#takenBefore = this.#taken?.batch;
+    this.#arrivals.shift();
+    if (isFirst) this.#takenBefore = this.#taken?.batch;
     this.#taken = { batch, next: batch.fromOffset, term: this.#taken?.batch.term };
     this.#begun.push(this.#taken);
     this.#grantCredit();
@@ -282,6 +288,21 @@ export class PartitionReader {
 
   get hasBatch(): boolean {
     return this.#queue.length > 0;
+  }
+
+  /** The monotonic time at which the oldest batch in the buffer arrived. */
+  get arrivedMs(): number | undefined {
+    return this.#arrivals.peek();
+  }
+
+  /** The number of offsets that the buffer spans. Markers and compacted records count too. */
+  get bufferedOffsets(): number {
+    return this.hasBatch ? this.#received! - this.#queue.peek()!.fromOffset : 0;
+  }
+
+  /** Whether no more records arrive until some are taken, or at all. */
+  get isFull(): boolean {
+    return this.isStopped || (this.#state === 'open' && this.#grantedBytes <= 0);
   }
 
   /** Records that the application has read a taken batch up to `offset`. */
@@ -300,7 +321,11 @@ export class PartitionReader {
     if (begun === undefined) return;
     begun.next = offset;
     begun.term = batch.term;
-    if (offset >= batch.nextOffset) this.#begun.splice(this.#begun.indexOf(begun), 1);
+    if (offset >= batch.nextOffset) {
+      // shift() does not move the other items, of which a large batch of single appends has thousands.
+      if (begun === first) this.#begun.shift();
+      else this.#begun.splice(this.#begun.indexOf(begun), 1);
+    }
     const { next, term } = this.#begun[0] ?? this.#taken!;
     // The last batch may extend beyond the end; those records were not delivered.
     const end = Math.min(next, this.endOffset ?? next);
@@ -347,6 +372,7 @@ export class PartitionReader {
     this.#generation++;
     this.#disconnect();
     this.#queue.takeAll();
+    this.#arrivals.takeAll();
     this.#queuedBytes = 0;
     this.#state = 'stopped';
   }
@@ -539,6 +565,7 @@ export class PartitionReader {
       this.#onFault(asLogError(error));
       return;
     }
+    const arrivedMs = this.#host.platform.clock.monotonicMs();
     for (const batch of batches) {
       if (this.#sinceMs !== undefined && (batch.appendTime ?? this.#sinceMs) < this.#sinceMs) {
         this.#startOffset = batch.nextOffset;
@@ -547,6 +574,7 @@ export class PartitionReader {
       }
       this.#sinceMs = undefined;
       this.#queue.push(batch);
+      this.#arrivals.push(arrivedMs);
       this.#queuedBytes += batch.bytes.length;
     }
     this.#received = message.nextOffset;

@@ -18,10 +18,18 @@ export interface Decoding<V, K> {
   readonly passOver: PassOver | undefined;
 }
 
+export interface BatchSize {
+  readonly maxRecords: number;
+  /** How long a smaller batch waits for more records, from the arrival of its first one. */
+  readonly waitMs: number;
+}
+
 export class PendingRecords<V, K> implements Taken {
   readonly reader: PartitionReader;
   readonly generation: number;
   readonly #decoding: Decoding<V, K>;
+  /** Without a size, each stored batch is a batch. */
+  readonly #size: BatchSize | undefined;
   /** The stored batches that are not passed completely. */
   readonly #batches: ReceivedBatch[] = [];
   /** Their records. Those before the index `#at` are passed. */
@@ -29,35 +37,55 @@ export class PendingRecords<V, K> implements Taken {
   #at = 0;
   /** The offset up to which they are passed. */
   #offset = 0;
+  /** The monotonic time at which the last stored batch arrived. Only its records can be left over. */
+  #arrivedMs = 0;
   /** The offsets of the undecodable records that are already skipped or parked. */
   readonly #refused = new Set<number>();
 
-  constructor(reader: PartitionReader, decoding: Decoding<V, K>) {
+  constructor(reader: PartitionReader, decoding: Decoding<V, K>, size: BatchSize | undefined) {
     this.reader = reader;
     this.generation = reader.generation;
     this.#decoding = decoding;
+    this.#size = size;
   }
 
   get isEmpty(): boolean {
     return this.#batches.length === 0;
   }
 
-  /** Takes a stored batch from the reader, unless one is left. @throws LogError INVALID */
+  get #count(): number {
+    return this.#records.length - this.#at;
+  }
+
+  /** The monotonic time at which a batch is due: 0 for at once, and Infinity without records. */
+  get dueMs(): number {
+    const { reader } = this;
+    const arrivedMs = this.isEmpty ? reader.arrivedMs : this.#arrivedMs;
+    if (arrivedMs === undefined) return Number.POSITIVE_INFINITY;
+    const { maxRecords = 0, waitMs = 0 } = this.#size ?? {};
+    return reader.isFull || this.#count + reader.bufferedOffsets >= maxRecords ? 0 : arrivedMs + waitMs;
+  }
+
+  /** Takes the stored batches for one batch from the reader's buffer. @throws LogError INVALID */
   fill(): void {
-    if (!this.isEmpty) return;
-    const batch = this.reader.take()!;
-    this.#records = decodeNew(batch, this.reader);
-    this.#at = 0;
-    this.#batches.push(batch);
+    const { reader } = this;
+    const { maxRecords = 0 } = this.#size ?? {};
+    for (let isFirst = true; reader.hasBatch && (this.isEmpty || this.#count < maxRecords); isFirst = false) {
+      if (this.#at > 0) [this.#records, this.#at] = [this.#records.slice(this.#at), 0];
+      this.#arrivedMs = reader.arrivedMs!;
+      const batch = reader.take(isFirst)!;
+      for (const record of decodeNew(batch, reader)) this.#records.push(record);
+      this.#batches.push(batch);
+    }
   }
 
   /**
-   * Returns the records as a batch, which may be empty. It ends before a record that fails the subscription.
+   * Returns the first records as a batch, which may be empty. It ends before a record that fails the subscription.
    * @throws LogError if that is the first record; or rejects with it.
    */
   peek(): RecordBatch<V, K> | Promise<RecordBatch<V, K>> {
     const { topic, codec } = this.#decoding;
-    const sources = this.#records.slice(this.#at);
+    const sources = this.#records.slice(this.#at, this.#at + (this.#size?.maxRecords ?? this.#count));
     let index = 0;
     const records = sources.map((source) => {
       while (source.offset >= this.#batches[index]!.nextOffset) index++;

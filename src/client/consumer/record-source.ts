@@ -1,5 +1,6 @@
 /** What the iterators of a subscription need from it. */
 import type { LogError } from '../../protocol/index.ts';
+import type { Platform } from '../connection/platform.ts';
 import type { TimeSlicer } from '../time-slicer.ts';
 import type { PartitionReader } from './partition-reader.ts';
 import type { PassOver } from './undecodable.ts';
@@ -12,6 +13,7 @@ export interface Taken {
 }
 
 export interface RecordSource {
+  readonly platform: Pick<Platform, 'clock' | 'timers'>;
   readonly slicer: TimeSlicer;
   /** Handles a record that the codec refuses. Without it, such a record fails the iteration. */
   readonly passOver: PassOver | undefined;

@@ -127,13 +127,45 @@ export const GROUP_SUBSCRIBE_OPTIONS: OptionNames<GroupSubscribeOptions> = {
   signal: true,
 };
 
+/** The size of the batches that a reader gets. */
+export interface BatchOptions {
+  /** The largest number of records in a batch. Default: 1000. */
+  readonly maxRecords?: number;
+  /** How long a smaller batch waits for more records, from the arrival of its first one. Default: 0. */
+  readonly waitMs?: number;
+}
+
+export const BATCH_DEFAULTS: Required<BatchOptions> = { maxRecords: 1_000, waitMs: 0 };
+export const BATCH_OPTIONS: OptionNames<BatchOptions> = { maxRecords: true, waitMs: true };
+
+export interface RunOptions extends BatchOptions {
+  /** How many partitions are handled at the same time. Default: 1. */
+  readonly concurrency?: number;
+}
+
+export const RUN_DEFAULTS: Required<RunOptions> = { ...BATCH_DEFAULTS, concurrency: 1 };
+export const RUN_OPTIONS: OptionNames<RunOptions> = { ...BATCH_OPTIONS, concurrency: true };
+
+/** A batch that run() passes to its handler. It has at least one record. */
+export interface RunningBatch<V, K = Uint8Array> extends RecordBatch<V, K> {
+  /** The signalOf() of its partition. Once it has aborted, the batch does not count as handled. */
+  readonly signal: AbortSignal;
+  /** 1, plus the number of batches that have just failed at the same `offset` in this consumer. */
+  readonly attempt: number;
+}
+
+export type BatchHandler<V, K = Uint8Array> = (batch: RunningBatch<V, K>) => unknown;
+
 /** Offsets by partition. JSON.stringify() turns it into an object, which `from` accepts. */
 export type Position = ReadonlyMap<number, number>;
 
 /** A continuous read of a topic. Iterate over it with `for await`. */
 export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord<V, K>>, AsyncDisposable {
-  /** Iterates over whole batches, which is the fastest way to read. Leaving the loop closes the subscription. */
-  batches(): AsyncIterable<RecordBatch<V, K>>;
+  /**
+   * Iterates over batches, which is the fastest way to read. Without options, each has the records that were appended
+   * together. Leaving the loop closes the subscription.
+   */
+  batches(options?: BatchOptions): AsyncIterable<RecordBatch<V, K>>;
   /** The records as a web stream. Canceling it closes the subscription. */
   readonly readable: ReadableStream<LogRecord<V, K>>;
   /**
@@ -161,10 +193,10 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
   readonly lag: number;
   /** Continues at another position, in one partition or all. Without a group, it also works after an error. */
   seek(at: StartAt, partition?: number): void;
-  /** Delivers nothing until resume(). The buffer fills, then the nodes stop sending. */
-  pause(): void;
-  /** Resumes delivery after pause(). */
-  resume(): void;
+  /** Delivers nothing until resume(), from one partition or all. The buffer fills, then the nodes stop sending. */
+  pause(partition?: number): void;
+  /** Ends the pause of one partition, or all pauses. */
+  resume(partition?: number): void;
   /** Closes the subscription, and ends the iteration. */
   close(): Promise<void>;
 }
@@ -178,6 +210,12 @@ export interface GroupSubscription<V, K = Uint8Array> extends Subscription<V, K>
   readonly consumer: string;
   /** The partitions that the consumer owns now. */
   readonly partitions: readonly number[];
+  /**
+   * Calls the handler with batches until the subscription ends: partitions in parallel, each in order and one batch at
+   * a time. A batch is handled when the handler returns. If it throws, the batch comes again after a backoff.
+   * @throws the failure of the subscription, after the running handlers have ended.
+   */
+  run(handler: BatchHandler<V, K>, options?: RunOptions): Promise<void>;
   /** Returns a signal that aborts when this consumer no longer owns the partition, also after a handover. */
   signalOf(partition: number): AbortSignal;
   /**

@@ -24,6 +24,7 @@ import { checkedCount, type SavedPosition, type StartAt, savedPosition, wireStar
 import type { Ending } from '../ending.ts';
 import type { Decoder } from '../records/codec.ts';
 import type { ShutdownWaits, Work } from '../shutdown-waits.ts';
+import type { MemberHost } from './group-member.ts';
 import { MergedRecords } from './merged-records.ts';
 import { PartitionReader, type ReadEnd, type ReaderStart, wireEndAt } from './partition-reader.ts';
 import { type ReaderSettings, readerSettings } from './reader-settings.ts';
@@ -36,7 +37,7 @@ import {
 } from './subscription.ts';
 import { type ParkingHost, passOverFor } from './undecodable.ts';
 
-export interface SubscriptionHost extends ParkingHost {
+export interface SubscriptionHost extends ParkingHost, MemberHost {
   readonly shutdowns: ShutdownWaits;
   onSubscriptionOpened(subscription: OpenSubscription): void;
   onSubscriptionClosed(subscription: OpenSubscription): void;
@@ -87,7 +88,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
     options: SubscribeOptions,
     stream?: string,
   ) {
-    super(host.slicer, topicName, codec);
+    super(host, topicName, codec);
     checkOptions('subscribe()', options, SUBSCRIBE_OPTIONS);
     this.passOver = passOverFor(host, topicName, options);
     this.#stream = stream;
@@ -117,11 +118,7 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
 
   seek(at: StartAt, partition?: number): void {
     const start = wireStartAt(at);
-    if (partition !== undefined) {
-      checkedCount(partition, 'A partition');
-      const isRead = this.readers.some((reader) => reader.partition === partition);
-      if (this.#isOpen && !isRead) throw this.#notRead(partition);
-    }
+    if (partition !== undefined) this.#expectRead(checkedCount(partition, 'A partition'));
     this.#register();
     if (this.isClosed) throw closedError('subscription');
     const hadFailed = this.failure !== undefined;
@@ -189,6 +186,15 @@ export class TopicSubscription<V, K> extends MergedRecords<V, K> implements Subs
       else parts.set(partition, cursor);
     }
     return parts;
+  }
+
+  protected mayPause(partition: number): boolean {
+    this.#expectRead(partition);
+    return true;
+  }
+
+  #expectRead(partition: number): void {
+    if (this.#isOpen && !this.readers.some((reader) => reader.partition === partition)) throw this.#notRead(partition);
   }
 
   protected hasStarted(): boolean {

@@ -5,7 +5,7 @@ import type { Decoder } from './codec.ts';
 import type { LogRecord } from './record.ts';
 import { isPromise, SchemaError } from './schema.ts';
 
-/** Records that were appended together. */
+/** Consecutive records of one partition. */
 export interface RecordBatch<V, K = Uint8Array> {
   readonly topic: string;
   readonly partition: number;

@@ -18,15 +18,19 @@ test('a consumer sets again when its group expires, once the group may have expi
     return { partitions: [], ...answer };
   };
   const settings = { backoff: { minDelayMs: 1, maxDelayMs: 1, factor: 1 } };
-  const host = { platform, settings, requests: { run } } as unknown as ConstructorParameters<typeof GroupMember>[0];
-  const times = { sessionMs: 10_000, revokeMs: 10_000, expiresAfterMs: 60_000 };
-  const handlers = {
+  const host = { platform, settings, requests: { run }, members: new Set() } as unknown as Parameters<
+    typeof GroupMember.join
+  >[0];
+  const times = { sessionMs: 10_000, revokeMs: 10_000 };
+  const seat = {
+    topic: 'orders',
+    expiresAfterMs: 60_000,
     onAssignment: () => undefined,
     onSessionLost: () => void events.push('lost'),
     onFailure: (error: LogError) => void events.push(error.code),
   };
-  const member = new GroupMember(host, { group: 'g', topic: 'orders', instance: undefined, ...times }, handlers);
+  const member = GroupMember.join(host, { group: 'g', instance: undefined, ...times }, seat);
   await eventually(() => answers.length === 0, { what: 'the last response' });
   expect(events).toEqual(['syncConsumer', 'setGroup', 'syncConsumer', 'lost', 'syncConsumer', 'setGroup']);
-  member.end();
+  member.end(seat);
 });

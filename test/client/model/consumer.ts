@@ -6,7 +6,19 @@ import {
   LogError,
 } from '../../../src/client/index.ts';
 import { GROUP, type GroupModel, type Owner, type Ownership } from './group-model.ts';
-import { type Delivery, drawShared, drawTopic, read, WAYS, type Way, work } from './reading.ts';
+import {
+  checkBatch,
+  type Delivery,
+  drawShared,
+  drawSize,
+  drawTopic,
+  Pauses,
+  read,
+  WAYS,
+  type Way,
+  work,
+} from './reading.ts';
+import { PARKED } from './topic-model.ts';
 import { exactly, hull, type Rules } from './track.ts';
 import { sleep, someOf, type World } from './world.ts';
 
@@ -43,14 +55,17 @@ export class Consumer implements Owner {
   /** The last ownership of each partition, also after its end. */
   readonly #owned = new Map<number, Ownership>();
   readonly #notReady = new Set<number>();
-  #isPaused = false;
+  readonly #pauses = new Pauses();
+  /** A subscription to another topic, which shares the member. */
+  #other: GroupSubscription<Uint8Array> | undefined;
   #mustBreak = false;
 
   constructor(world: World, group: GroupModel, plan: ConsumerPlan) {
     const { random } = world;
     const { name, saving, instance, isLast } = plan;
     // With two loops, a record's offset says nothing about those before it.
-    const way = isLast ? 'batches' : random.pick(WAYS.filter((each) => each !== 'two loops' || saving !== 'positions'));
+    const ways = WAYS.filter((each) => each !== 'two loops' || saving !== 'positions');
+    const way = random.pick<Way | 'run'>(isLast ? ['batches', 'run'] : [...ways, 'run', 'run']);
     this.#world = world;
     this.#group = group;
     this.plan = plan;
@@ -76,12 +91,13 @@ export class Consumer implements Owner {
     this.ended = this.#run(way);
   }
 
-  async #run(way: Way): Promise<void> {
+  async #run(way: Way | 'run'): Promise<void> {
     const { random, check, note } = this.#world;
     const { name, saving, isLast } = this.plan;
     try {
       if (this.savesByHand && saving !== 'never' && (isLast || random.chance(0.5))) await this.#save();
-      await read(this.#world, this.#subscription, way, (delivery) => this.#handle(delivery));
+      if (way === 'run') await this.#runBatches();
+      else await read(this.#world, this.#subscription, way, (delivery) => this.#handle(delivery));
       check(this.isStopping, () => `the loop of ${name} has ended`);
     } catch (error) {
       if (!LogError.is(error)) throw error;
@@ -93,8 +109,66 @@ export class Consumer implements Owner {
     }
     this.isStopping = true;
     await this.#subscription.drain().catch((error) => check(this.isAbrupt, () => `${name} failed to drain: ${error}`));
+    await this.#leaveOther();
     const kept = [...this.#group.owners.values()].filter(({ owner }) => owner === this);
     check(kept.length === 0, () => `${name} has ended, but not all of its signals have aborted`);
+  }
+
+  async #runBatches(): Promise<void> {
+    const { random, check, drawn } = this.#world;
+    const { name, isLast } = this.plan;
+    const options = drawn('run', { ...drawSize(this.#world), ...someOf(this.#world, { concurrency: 2 }) });
+    const running = new Set<number>();
+    await this.#subscription.run(async (batch) => {
+      const { partition } = batch;
+      checkBatch(this.#world, batch, options.maxRecords ?? 1_000);
+      const isFree = !running.has(partition) && running.size < (options.concurrency ?? 1);
+      check(isFree, () => `${name} runs partition ${partition} beside ${[...running]}`);
+      running.add(partition);
+      try {
+        if (!isLast && batch.attempt < 3 && random.chance(0.1)) await this.#failHalfway(batch);
+        await this.#handle(batch, false);
+      } finally {
+        running.delete(partition);
+      }
+    }, options);
+  }
+
+  /** Handles some records of a batch, may save that progress, and throws. */
+  async #failHalfway({ partition, offset, records }: Delivery): Promise<never> {
+    const { random, note } = this.#world;
+    const ownership = this.#owned.get(partition)!;
+    const { track } = ownership;
+    const next = this.plan.saving !== 'never' && random.chance(0.5) ? random.pick(records).offset : undefined;
+    note(`${this.plan.name} throws at ${partition}/${offset}, with ${next} saved`);
+    for (const record of records) track.receive(record);
+    ownership.unhandled.add(offset);
+    await work(this.#world);
+    for (const record of records) if (record.offset < (next ?? 0)) track.handled.add(record.offset);
+    if (next !== undefined) await this.#save(ownership, next);
+    track.repeatFrom(next ?? offset);
+    ownership.unhandled.delete(offset);
+    throw new Error('The batch has failed.');
+  }
+
+  /** Subscribes to a second topic in the group, or drains that subscription. The topic may not exist. */
+  toggleOther(): void {
+    const { random, note } = this.#world;
+    const { sessionMs, revokeMs, instance } = this.#options;
+    note(`${this.plan.name} ${this.#other === undefined ? 'joins' : 'leaves'} another topic`);
+    if (this.#other !== undefined) return void this.#leaveOther();
+    const shared = JSON.parse(JSON.stringify({ group: GROUP, sessionMs, revokeMs, instance }));
+    const other = this.#client
+      .topic(random.pick([PARKED, PARKED, 'missing']))
+      .subscribe(shared as GroupSubscribeOptions);
+    this.#other = other;
+  }
+
+  async #leaveOther(): Promise<void> {
+    const other = this.#other;
+    const isRight = () => this.isAbrupt || this.#client.state !== 'ready';
+    await other?.drain().catch((error) => this.#world.check(isRight(), () => `${this.plan.name}: ${error}`));
+    if (this.#other === other) this.#other = undefined;
   }
 
   async #onGained(partitions: readonly number[]): Promise<void> {
@@ -104,6 +178,7 @@ export class Consumer implements Owner {
       const ownership = this.#group.gain(this, partition);
       this.#owned.set(partition, ownership);
       this.#notReady.add(partition);
+      this.#pauses.partitions.delete(partition);
       this.#subscription.signalOf(partition).addEventListener('abort', () => this.#group.lose(ownership));
     }
     if (random.chance(0.2)) await sleep(random.below(100));
@@ -121,18 +196,18 @@ export class Consumer implements Owner {
     }
   }
 
-  async #handle({ partition, offset, nextOffset, records }: Delivery): Promise<boolean> {
+  async #handle({ partition, offset, nextOffset, records }: Delivery, isInLoop = true): Promise<boolean> {
     const { random, check } = this.#world;
     const { name, saving, isLast } = this.plan;
     const ownership = this.#owned.get(partition)!;
     const { track } = ownership;
     const signal = this.#subscription.signalOf(partition);
-    const mayGet = !this.#isPaused && !this.#notReady.has(partition) && !signal.aborted;
+    const mayGet = !this.#pauses.has(partition) && !this.#notReady.has(partition) && !signal.aborted;
     check(mayGet, () => `${name} got ${partition}/${offset} at the wrong time`);
     for (const record of records) track.receive(record);
     ownership.unhandled.add(offset);
     await work(this.#world);
-    if (this.#mustBreak) return false;
+    if (isInLoop && this.#mustBreak) return false;
     if (isLast || random.chance(records.length > 1 ? 0.7 : 0.2)) {
       if (saving === 'positions') await this.#save(ownership, nextOffset);
       if (saving === 'handled') await this.#save();
@@ -172,10 +247,9 @@ export class Consumer implements Owner {
   }
 
   togglePause(): void {
-    this.#isPaused = !this.#isPaused;
-    this.#world.note(`${this.plan.name} ${this.#isPaused ? 'pauses' : 'resumes'}`);
-    if (this.#isPaused) this.#subscription.pause();
-    else this.#subscription.resume();
+    const { random, note } = this.#world;
+    const partition = random.pick([undefined, ...this.#subscription.partitions]);
+    note(`${this.plan.name} ${this.#pauses.toggle(this.#subscription, partition)}`);
   }
 
   seek(): void {

@@ -6,7 +6,7 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from '../../../src/client/index.ts';
-import { type Delivery, drawShared, drawTopic, read, WAYS, type Way, work } from './reading.ts';
+import { type Delivery, drawShared, drawTopic, Pauses, read, WAYS, type Way, work } from './reading.ts';
 import { type Rules, Track } from './track.ts';
 import { sleep, someOf, until, type World } from './world.ts';
 
@@ -25,7 +25,7 @@ export class LoneReader {
   #from: StartAt;
   #loop: Promise<void>;
   #state: 'reading' | 'finished' | LogError = 'reading';
-  #isPaused = false;
+  readonly #pauses = new Pauses();
 
   /** Nothing may be appended until started() has resolved. */
   constructor(world: World, before?: LoneReader) {
@@ -86,7 +86,10 @@ export class LoneReader {
   async #handle({ partition, records }: Delivery): Promise<boolean> {
     const { check } = this.#world;
     const track = this.#tracks.get(partition);
-    check(track !== undefined && !this.#isPaused, () => `the reader got a record of partition ${partition}`);
+    check(
+      track !== undefined && !this.#pauses.has(partition),
+      () => `the reader got a record of partition ${partition}`,
+    );
     for (const record of records) {
       check(record.offset < this.#endOf(partition), () => `the reader got ${partition}/${record.offset} after its end`);
       track?.receive(record);
@@ -121,10 +124,9 @@ export class LoneReader {
   }
 
   togglePause(): void {
-    this.#isPaused = !this.#isPaused;
-    this.#world.note(`the reader ${this.#isPaused ? 'pauses' : 'resumes'}`);
-    if (this.#isPaused) this.#subscription.pause();
-    else this.#subscription.resume();
+    const { random, note } = this.#world;
+    const partition = random.pick([undefined, ...this.#subscription.tail.keys()]);
+    note(`the reader ${this.#pauses.toggle(this.#subscription, partition)}`);
   }
 
   /** After an error, this continues past it, as the manual offers. */
@@ -161,7 +163,7 @@ export class LoneReader {
   /** Waits until the reader has got everything, or has failed. */
   async finish(): Promise<void> {
     const { check } = this.#world;
-    if (this.#isPaused) this.togglePause();
+    this.#pauses.resume(this.#subscription);
     const lacks = (at: string) => this.#state === 'reading' || Number.parseInt(at, 10) < this.#tails.length;
     const isDone = () => typeof this.#state === 'object' || !this.#missing().some(lacks);
     check(await until(isDone), () => `the reader never got ${this.#missing()}`);

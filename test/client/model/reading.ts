@@ -1,5 +1,6 @@
 /** The ways to read a subscription, and the options that all subscriptions have. */
 import {
+  type BatchOptions,
   type Client,
   json,
   type LogRecord,
@@ -11,7 +12,7 @@ import {
 import { PARKED, TOPIC } from './topic-model.ts';
 import { sleep, someOf, type World } from './world.ts';
 
-export const WAYS = ['records', 'batches', 'readable', 'two loops'] as const;
+export const WAYS = ['records', 'batches', 'sized batches', 'readable', 'two loops'] as const;
 export type Way = (typeof WAYS)[number];
 
 /** One record or one batch. */
@@ -44,6 +45,36 @@ export function drawTopic({ random }: World, client: Client): Topic<unknown, str
   return client.topic(TOPIC, random.chance(0.3) ? json(schema) : json());
 }
 
+/** The pauses that an application has asked for. */
+export class Pauses {
+  readonly partitions: Set<number> = new Set();
+  #isAll = false;
+
+  has(partition: number): boolean {
+    return this.#isAll || this.partitions.has(partition);
+  }
+
+  /** Pauses or resumes one partition, or all. Returns what it has done. */
+  toggle(source: Subscription<unknown, string>, partition: number | undefined): string {
+    const isPaused = partition === undefined ? this.#isAll : this.partitions.has(partition);
+    if (isPaused) return this.resume(source, partition);
+    source.pause(partition);
+    if (partition === undefined) this.#isAll = true;
+    else this.partitions.add(partition);
+    return `pauses ${partition ?? 'all'}`;
+  }
+
+  resume(source: Subscription<unknown, string>, partition?: number): string {
+    source.resume(partition);
+    if (partition !== undefined) this.partitions.delete(partition);
+    else {
+      this.#isAll = false;
+      this.partitions.clear();
+    }
+    return `resumes ${partition ?? 'all'}`;
+  }
+}
+
 /** The time that a delivery takes. */
 export async function work({ random }: World): Promise<void> {
   if (random.chance(0.1)) await sleep(random.pick([1, 1, 10, 10, 50, 300]));
@@ -67,15 +98,22 @@ export async function read(
     const ends = await Promise.allSettled([loop(source), loop(source)]);
     for (const end of ends) if (end.status === 'rejected') throw end.reason;
   } else {
-    for await (const batch of source.batches()) {
-      checkBatch(world, batch);
+    const size = way === 'batches' ? undefined : world.drawn('batches', drawSize(world));
+    for await (const batch of source.batches(size)) {
+      checkBatch(world, batch, size?.maxRecords);
       if (!(await handle(batch))) break;
     }
   }
 }
 
-function checkBatch({ check }: World, { partition, offset, nextOffset, records }: Delivery): void {
+export function drawSize(world: World): BatchOptions {
+  const { random } = world;
+  return someOf(world, { maxRecords: random.pick([3, 50, 100_000]), waitMs: random.pick([0, 20, 400]) });
+}
+
+export function checkBatch({ check }: World, batch: Delivery, maxRecords: number = Number.POSITIVE_INFINITY): void {
+  const { partition, offset, nextOffset, records } = batch;
   const isInside = records.every((record) => record.offset >= offset && record.offset < nextOffset);
   const what = () => `the batch ${partition}/${offset} to ${nextOffset} has ${records.map((each) => each.offset)}`;
-  check(records.length > 0 && isInside, what);
+  check(records.length > 0 && records.length <= maxRecords && isInside, what);
 }

@@ -94,6 +94,7 @@ class Scenario {
       [3, () => consumer?.stop()],
       [1.5, () => consumer?.seek()],
       [1, () => consumer?.togglePause()],
+      [1.5, () => consumer?.toggleOther()],
       [1, () => this.#letSave()],
     ];
     let left = random.next() * steps.reduce((sum, [weight]) => sum + weight, 0);

@@ -113,6 +113,12 @@ export class Track {
     this.delivered.add(offset);
   }
 
+  /** Expects the records from this offset on again. */
+  repeatFrom(offset: number): void {
+    for (const each of this.delivered) if (each >= offset) this.delivered.delete(each);
+    this.#last = offset - 1;
+  }
+
   /** Checks an error that has ended the iteration at this partition. */
   checkFailure(code: string, offset: number | undefined): void {
     const { check, topic } = this.#world;

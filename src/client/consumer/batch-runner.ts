@@ -1,0 +1,105 @@
+/**
+ * Serves run() of a consumer: it calls a handler with the batches of several partitions at once, and with those of each
+ * partition one at a time.
+ *
+ * The reader's position passes a batch only when its handler has returned. So no save covers a batch that is running or
+ * has failed, whatever is killed.
+ */
+import { LogError, shown } from '../../protocol/index.ts';
+import { checkOptions, integer } from '../connection/options.ts';
+import type { RecordBatch } from '../records/decode.ts';
+import { Batcher, batchSizeOf } from './batcher.ts';
+import type { OwnedPartition } from './owned-partition.ts';
+import type { Decoding, PendingRecords } from './pending-records.ts';
+import type { RecordSource } from './record-source.ts';
+import { type BatchHandler, RUN_DEFAULTS, RUN_OPTIONS, type RunOptions } from './subscription.ts';
+
+/** The consumer, as run() uses it. */
+export interface RunSource<V, K> extends RecordSource {
+  /** Makes a drain or handover wait until `work` has ended. */
+  whileInFlight(batch: RecordBatch<V, K>, work: (owned: OwnedPartition) => Promise<void>): Promise<void>;
+  onBatchFailed(batch: RecordBatch<V, K>, attempt: number, error: unknown): void;
+}
+
+/** A batch whose handler has thrown. */
+interface Failed {
+  readonly offset: number;
+  readonly attempt: number;
+  /** The monotonic time of the next attempt. */
+  readonly retryMs: number;
+}
+
+const CONCURRENCY_MAX = 10_000;
+/** The delay after a first failure. It doubles with each attempt. */
+const BACKOFF_MS_MIN = 250;
+const BACKOFF_MS_MAX = 30_000;
+
+export class BatchRunner<V, K> {
+  readonly #source: RunSource<V, K>;
+  readonly #handler: BatchHandler<V, K>;
+  readonly #batcher: Batcher<V, K>;
+  /** The partitions with a running batch. They are numbers, because a lost partition may return with a new reader. */
+  readonly #running = new Set<number>();
+  /** A seek or a new grant replaces the pending records, and so ends their backoff. */
+  readonly #failed = new WeakMap<PendingRecords<V, K>, Failed>();
+
+  /** @throws LogError INVALID */
+  constructor(source: RunSource<V, K>, decoding: Decoding<V, K>, handler: BatchHandler<V, K>, options: RunOptions) {
+    if (typeof handler !== 'function') throw new LogError('INVALID', `run() needs a function, not ${shown(handler)}.`);
+    checkOptions('run()', options, RUN_OPTIONS);
+    const { concurrency = RUN_DEFAULTS.concurrency } = options;
+    integer('concurrency', concurrency, 1, CONCURRENCY_MAX);
+    this.#source = source;
+    this.#handler = handler;
+    this.#batcher = new Batcher(source, decoding, batchSizeOf(options), (pending) => {
+      const isFree = this.#running.size < concurrency && !this.#running.has(pending.reader.partition);
+      return isFree ? (this.#failed.get(pending)?.retryMs ?? pending.dueMs) : Number.POSITIVE_INFINITY;
+    });
+  }
+
+  get isIdle(): boolean {
+    return this.#running.size === 0;
+  }
+
+  /** Starts batches until the subscription ends. @throws its failure. */
+  async run(): Promise<void> {
+    for (;;) {
+      await this.#source.slicer.next();
+      const pending = this.#batcher.next();
+      if (pending !== undefined) void this.#start(pending);
+      else if (!(await this.#batcher.untilDue())) return;
+    }
+  }
+
+  async #start(pending: PendingRecords<V, K>): Promise<void> {
+    const { partition } = pending.reader;
+    this.#running.add(partition);
+    // A retry gets the same records. If this fails, so does the subscription, and run() throws the error.
+    const batch = await this.#batcher.build(pending, !this.#failed.has(pending)).catch(() => undefined);
+    if (this.#batcher.mayDeliver(pending, batch)) {
+      await this.#source.whileInFlight(batch, (owned) => this.#attempt(pending, batch, owned));
+    }
+    if (pending.isEmpty) this.#failed.delete(pending);
+    this.#running.delete(partition);
+    this.#source.onChange();
+  }
+
+  async #attempt(pending: PendingRecords<V, K>, batch: RecordBatch<V, K>, owned: OwnedPartition): Promise<void> {
+    const { offset, nextOffset } = batch;
+    const { signal } = owned;
+    const before = this.#failed.get(pending);
+    const attempt = before?.offset === offset ? before.attempt + 1 : 1;
+    owned.chosen = undefined;
+    try {
+      await this.#handler({ ...batch, signal, attempt });
+      this.#failed.delete(pending);
+      pending.pass(nextOffset);
+    } catch (error) {
+      if (signal.aborted) return;
+      pending.pass(Math.max(offset, Math.min(owned.chosen ?? offset, nextOffset)));
+      const delayMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** (attempt - 1));
+      this.#failed.set(pending, { offset, attempt, retryMs: this.#source.platform.clock.monotonicMs() + delayMs });
+      this.#source.onBatchFailed(batch, attempt, error);
+    }
+  }
+}

@@ -1,0 +1,158 @@
+/** A client's subscriptions to several topics as one member of their group. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { type Admin, type Client, type GroupSubscribeOptions, utf8 } from '../../../src/client/index.ts';
+import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
+import { eventually } from '../../support/eventually.ts';
+
+let broker: TestBroker;
+let admin: Admin;
+
+beforeEach(async () => {
+  broker = await testBroker();
+  admin = broker.client().admin;
+  for (const name of ['orders', 'refunds']) await admin.createTopic({ name, partitions: 2 });
+});
+afterEach(() => broker.stop());
+
+function consume(client: Client, topic: string, options: Partial<GroupSubscribeOptions> = {}) {
+  const events: string[] = [];
+  const subscription = client.topic(topic, utf8).subscribe({
+    group: 'shop',
+    sessionMs: 4_000,
+    onGained: (partitions) => void events.push(`+${partitions}`),
+    onLost: (partitions) => void events.push(`-${partitions}`),
+    ...options,
+  });
+  const ended = subscription
+    .run(({ records }) => events.push(...records.map(({ value }) => value)))
+    .catch(({ code }) => code as string);
+  return { subscription, events, ended };
+}
+
+const members = async () => (await admin.describeGroup('shop')).consumers.map(({ topics }) => `${topics}`);
+
+async function expectUndisturbed({ events }: ReturnType<typeof consume>): Promise<void> {
+  await sleep(15_000);
+  await broker.client().topic('orders', utf8).append({ value: 'book' });
+  await eventually(() => events.includes('book'), { what: 'the order' });
+  expect([events, await members()]).toEqual([['+0,1', 'book'], ['orders']]);
+}
+
+describe.each([false, true])('with an instance: %s', (isStatic) => {
+  const named = (instance: string) => (isStatic ? { instance } : {});
+
+  test('twelve topics of one partition spread evenly over three processes', async () => {
+    const names = Array.from({ length: 12 }, (_, at) => `event-${at}`);
+    for (const name of names) await admin.createTopic({ name });
+    const processes: ReturnType<typeof consume>[][] = [];
+    for (const instance of ['a', 'b', 'c']) {
+      const [client, own] = [broker.client(), [] as ReturnType<typeof consume>[]];
+      processes.push(own);
+      for (const name of names) await own[own.push(consume(client, name, named(instance))) - 1]!.subscription.started();
+    }
+    await sleep(2_000);
+    expect(processes.map((own) => own.flatMap(({ subscription }) => subscription.partitions).length)).toEqual([
+      4, 4, 4,
+    ]);
+  });
+
+  test('a topic that joins, drains, is missing or is deleted affects only its subscription', async () => {
+    const client = broker.client();
+    const [orders, missing] = [consume(client, 'orders', named('a')), consume(client, 'missing', named('a'))];
+    expect(await missing.ended).toBe('TOPIC_NOT_FOUND');
+    const drained = consume(client, 'refunds', named('a'));
+    expect([...(await drained.subscription.started()).keys()]).toEqual([0, 1]);
+    expect(await members()).toEqual(['orders,refunds']);
+    await drained.subscription.drain();
+    const deleted = consume(client, 'refunds', named('a'));
+    await deleted.subscription.started();
+    await admin.deleteTopic('refunds');
+    expect(await deleted.ended).toBe('TOPIC_NOT_FOUND');
+    await expectUndisturbed(orders);
+  });
+
+  async function userOf(read: readonly string[]): Promise<Client> {
+    await admin.setUser({ name: 'root', admin: true });
+    await admin.createToken('root');
+    await admin.setUser({ name: 'shop', read: [...read], append: ['refunds'], names: ['shop'] });
+    return broker.client({ auth: { token: (await admin.createToken('shop')).token } });
+  }
+
+  test('a forbidden topic affects only its subscription', async () => {
+    const client = await userOf(['orders']);
+    const orders = consume(client, 'orders', named('a'));
+    expect(await consume(client, 'refunds', named('a')).ended).toBe('FORBIDDEN');
+    await orders.subscription.started();
+    expect(await consume(client, 'refunds', named('a')).ended).toBe('FORBIDDEN');
+    await expectUndisturbed(orders);
+  });
+
+  test('the other topics continue after the permission for one is revoked', async () => {
+    const client = await userOf(['orders', 'refunds']);
+    const [orders, refunds] = [consume(client, 'orders', named('a')), consume(client, 'refunds', named('a'))];
+    await refunds.subscription.started();
+    await admin.setUser({ name: 'shop', read: ['orders'], append: ['refunds'], names: ['shop'] });
+    expect(await refunds.ended).toBe('FORBIDDEN');
+    await sleep(15_000);
+    await broker.client().topic('orders', utf8).append({ value: 'book' });
+    await eventually(() => orders.events.includes('book'), { what: 'the order' });
+    expect(await members()).toEqual(['orders']);
+  });
+});
+
+test('a drained topic is free when drain() resolves', async () => {
+  const client = broker.client();
+  const [orders, refunds] = [consume(client, 'orders'), consume(client, 'refunds')];
+  await refunds.subscription.started();
+  await refunds.subscription.drain();
+  await admin.savePositions('shop', [{ topic: 'refunds', partition: 0, next: 0 }]);
+  await expectUndisturbed(orders);
+  await client.drain();
+  expect(await members()).toEqual([]);
+});
+
+test('subscriptions to one topic, or with other times, are members of their own', async () => {
+  const client = broker.client();
+  const all = [
+    consume(client, 'orders'),
+    consume(client, 'orders'),
+    consume(client, 'refunds', { sessionMs: 5_000 }),
+    consume(client, 'refunds', { revokeMs: 5_000 }),
+    consume(client, 'refunds', { instance: 'a' }),
+  ];
+  await Promise.all(all.map(({ subscription }) => subscription.started()));
+  expect((await members()).sort()).toEqual(['orders', 'orders', 'refunds', 'refunds', 'refunds']);
+});
+
+describe('an instance that restarts with one topic', () => {
+  async function restart() {
+    const start = (instance: string, client = broker.client()) =>
+      ({ client, all: ['orders', 'refunds'].map((topic) => consume(client, topic, { instance })) }) as const;
+    const [first, other] = [start('a'), start('b')];
+    await sleep(2_000);
+    const refunds = other.all[1]!;
+    const before = { partitions: first.all[1]!.subscription.partitions, events: [...refunds.events] };
+    await first.client.drain();
+    const client = broker.client();
+    await consume(client, 'orders', { instance: 'a' }).subscription.started();
+    await sleep(2_000);
+    return { client, refunds, before };
+  }
+
+  test('keeps its partitions of the others', async () => {
+    const { client, refunds, before } = await restart();
+    const again = consume(client, 'refunds', { instance: 'a' });
+    await sleep(10_000);
+    expect({ partitions: again.subscription.partitions, events: refunds.events }).toEqual(before);
+    expect(before.partitions).toHaveLength(1);
+  });
+
+  test('releases them after a session', async () => {
+    const { refunds } = await restart();
+    expect(refunds.subscription.partitions).toHaveLength(1);
+    await sleep(5_000);
+    expect(refunds.subscription.partitions).toEqual([0, 1]);
+  });
+});
