@@ -20,7 +20,7 @@ const STALL_MS = 2_000;
 /** The result of loadHistory() in page.js. */
 interface Loaded {
   readonly values: readonly string[];
-  readonly isAckedMeanwhile: boolean;
+  readonly bytesBeforeAck: number;
 }
 
 export function describeSlowPage(bytesPerMs: number): void {
@@ -66,7 +66,8 @@ export function describeSlowPage(bytesPerMs: number): void {
         const page = await newPage(browser);
         await page.goto(`${site.origin}/?servers=ws://127.0.0.1:${relay.port}`);
         const call = `globalThis.loadHistory('${way}', ${VALUES.length})`;
-        const { values, isAckedMeanwhile } = (await page.evaluate(call)) as Loaded;
+        const { values, bytesBeforeAck } = (await page.evaluate(call)) as Loaded;
+        const isAckedMeanwhile = bytesBeforeAck < 1_000_000;
         return { isWhole: values.join() === VALUES.join(), isAckedMeanwhile, connections: relay.taken };
       };
       const results = await Promise.allSettled(['read', 'fold', 'subscribe'].map(load));

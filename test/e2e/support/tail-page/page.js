@@ -46,10 +46,14 @@ globalThis.tryEval = () =>
 
 /** Called when a message with more than a few records arrives. */
 let onLongMessage;
+let receivedBytes = 0;
 globalThis.WebSocket = class extends WebSocket {
   constructor(...parameters) {
     super(...parameters);
-    this.addEventListener('message', ({ data }) => data.byteLength > 10_000 && onLongMessage?.());
+    this.addEventListener('message', ({ data }) => {
+      receivedBytes += data.byteLength;
+      if (data.byteLength > 10_000) onLongMessage?.();
+    });
   }
 };
 const connected = Promise.withResolvers();
@@ -59,10 +63,9 @@ globalThis.loadHistory = async (way, count) => {
   await connected.promise;
   const feed = globalThis.client.topic('feed', utf8);
   const values = [];
-  let isAcked = false;
   const appended = new Promise((resolve) => (onLongMessage = resolve))
     .then(() => globalThis.topic.append({ value: way }))
-    .then(() => (isAcked = true));
+    .then(() => receivedBytes);
   if (way === 'fold') await feed.stream('history').fold((_, value) => values.push(value), 0);
   else if (way === 'subscribe') for await (const { value } of feed.subscribe({ to: 'tail' })) values.push(value);
   else {
@@ -70,9 +73,7 @@ globalThis.loadHistory = async (way, count) => {
       for (const { value } of (await feed.read({ from: { offset: values.length } })).records) values.push(value);
     }
   }
-  const isAckedMeanwhile = isAcked;
-  await appended;
-  return { values, isAckedMeanwhile };
+  return { values, bytesBeforeAck: await appended };
 };
 
 async function watch(events) {
