@@ -1,6 +1,7 @@
 /** Runs the test file of a mutant, which must fail with the mistake and pass without it. */
 import { relative } from 'node:path';
 import { startVitest } from 'vitest/node';
+import { needsRealTime } from '../../support/real-time.ts';
 import { type Mutant, patch, type TestedMutant } from './mutant.ts';
 
 export async function isFoundByTest(root: string, mutant: TestedMutant): Promise<boolean> {
@@ -18,12 +19,10 @@ async function passes(root: string, test: string, mutant: Mutant | undefined): P
       return files.has(file) ? patch(code, file, mutant) : undefined;
     },
   };
-  const vitest = await startVitest(
-    'test',
-    [],
-    { root, config: false, include: [test], watch: false, strictTags: false, reporters: [{}], testTimeout: 120_000 },
-    { plugins: [patching] },
-  );
+  // As in vitest.config.ts, where the simulator has its own clock.
+  const setupFiles = needsRealTime(test) || test.startsWith('test/sim/') ? [] : ['test/support/virtual-time.ts'];
+  const options = { root, include: [test], setupFiles, watch: false, strictTags: false, testTimeout: 120_000 };
+  const vitest = await startVitest('test', [], { ...options, config: false, reporters: [{}] }, { plugins: [patching] });
   const modules = vitest.state.getTestModules();
   const isPassed = modules.length === 1 && modules.every((module) => module.ok());
   await vitest.close();
