@@ -156,8 +156,6 @@ export interface BatchReadResult extends ReadStamp {
   readonly tail: number;
 }
 
-type WithMarkers = { readonly markers: true };
-
 /**
  * A handle for appending to and reading from a topic. `V` is the type of its values, `K` that of its keys, and `In` the
  * type to append if the codec's schema transforms it.
@@ -194,13 +192,11 @@ export interface Topic<V, K = Uint8Array, In = V> {
   readBatches(options?: Omit<ReadOptions, 'maxRecords'>): Promise<BatchReadResult>;
   /** Creates an appender that appends encoded batches to one partition, in order. */
   batchAppender(partition: number, options?: BatchAppenderOptions): Promise<BatchAppender>;
-  /** With `markers`, some records have no value. */
-  subscribe(options: GroupSubscribeOptions & WithMarkers): GroupSubscription<V | undefined, K>;
-  subscribe(options: SubscribeOptions & WithMarkers): Subscription<V | undefined, K>;
-  /**
-   * Reads continuously, optionally in a consumer group. With `group`, the consumers divide the partitions and resume
-   * from the saved positions.
-   */
+  /** Reads continuously, optionally in a consumer group. With `markers`, some records have no value. */
+  subscribe(options: GroupSubscribeOptions & { readonly markers: true }): GroupSubscription<V | undefined, K>;
+  /** The same without a group. */
+  subscribe(options: SubscribeOptions & { readonly markers: true }): Subscription<V | undefined, K>;
+  /** With `group`, the consumers divide the partitions and resume from the saved positions. */
   subscribe(options: GroupSubscribeOptions): GroupSubscription<V, K>;
   /** Without `group`, the subscription reads on its own, and saves no positions. */
   subscribe(options?: SubscribeOptions): Subscription<V, K>;

@@ -1,6 +1,8 @@
 /** A consumer in a group, as applications use it. */
-import type { GroupSubscription } from '../../../src/client/consumer/subscription.ts';
+import type { GroupSubscribeOptions, GroupSubscription } from '../../../src/client/consumer/subscription.ts';
 import { utf8 } from '../../../src/client/records/codec.ts';
+import type { RecordBatch } from '../../../src/client/records/decode.ts';
+import type { LogRecord } from '../../../src/client/records/record.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import type { SimClient } from '../clients/client-world.ts';
 import type { SimCluster } from '../world/cluster.ts';
@@ -12,6 +14,7 @@ export interface ConsumerParts {
   readonly oracle: GroupOracle;
   readonly group: string;
   readonly topic: string;
+  readonly sideTopic: string;
   readonly instance: string | undefined;
   readonly sessionMs: number;
   /** The feature level at which the cluster started. */
@@ -22,6 +25,7 @@ export interface ConsumerParts {
 const WORK_MS = [10, 10, 10, 10, 10, 10, 10, 200] as const;
 /** Shorter than many faults. */
 const HURRIED_MS = 100;
+const WAYS = ['records', 'batches', 'run'] as const;
 
 export class Consumer implements Work {
   readonly #parts: ConsumerParts;
@@ -38,12 +42,10 @@ export class Consumer implements Work {
     const revokeMs = random.pick([HURRIED_MS, 60_000]);
     const levelAtStart = Math.max(initialLevel, featureLevelOf(it.world.cluster));
     let hasGained = false;
+    const member = { group, sessionMs, revokeMs, ...(instance !== undefined && { instance }) };
     const subscription = sdk.topic(topic, utf8).subscribe({
-      group,
-      sessionMs,
-      revokeMs,
+      ...member,
       saveMs: random.pick([50, 300, 1_000]),
-      ...(instance !== undefined && { instance }),
       onGained: (partitions) => {
         hasGained = true;
         for (const partition of partitions) {
@@ -55,17 +57,14 @@ export class Consumer implements Work {
     });
     const { consumer } = subscription;
     this.#subscription = subscription;
+    // The first request is issued in a microtask.
+    await Promise.resolve();
     oracle.started(consumer, revokeMs === HURRIED_MS, it.process.scheduler);
     void this.#watch(consumer);
     if (this.#isDraining) this.drain();
+    if (random.chance(0.5)) void this.#visitSideTopic(member, subscription);
     try {
-      for await (const { partition, offset } of subscription) {
-        const signal = subscription.signalOf(partition);
-        await it.sleep(random.below(random.pick(WORK_MS)));
-        if (random.chance(0.02)) await subscription.save().catch(ignore);
-        // A record is handled when the loop asks for the next one.
-        if (!signal.aborted) oracle.handled(consumer, partition, offset);
-      }
+      await this.#read(subscription);
     } catch (error) {
       // In an upgraded cluster, the first group raises the level, which needs every node. The slot gets a new consumer.
       if (!hasGained && isLevelBlocked(error, levelAtStart)) return;
@@ -74,6 +73,47 @@ export class Consumer implements Work {
       // Otherwise the last save failed.
       if (owner !== undefined && partition === undefined) oracle.replaced(consumer, owner);
     }
+  }
+
+  async #read(subscription: GroupSubscription<string, string>): Promise<void> {
+    const { random } = this.#parts.it;
+    const way = random.pick(WAYS);
+    const size = { maxRecords: random.pick([1, 3, 1_000]), waitMs: random.pick([0, 100]) };
+    if (way === 'records') for await (const record of subscription) await this.#handle(subscription, [record]);
+    else if (way === 'batches') {
+      for await (const { records } of subscription.batches(size)) await this.#handle(subscription, records);
+    } else {
+      const handle = async ({ records }: RecordBatch<string, string>): Promise<void> => {
+        if (random.chance(0.1)) throw new Error('The batch has failed.');
+        await this.#handle(subscription, records);
+      };
+      await subscription.run(handle, { ...size, concurrency: random.pick([1, 2, 10_000]) });
+    }
+  }
+
+  /** The records count as handled when this returns. */
+  async #handle(subscription: GroupSubscription<string, string>, records: readonly LogRecord<string, string>[]) {
+    const { it, oracle } = this.#parts;
+    const { random } = it;
+    const { partition } = records[0]!;
+    const signal = subscription.signalOf(partition);
+    if (random.chance(0.02)) {
+      subscription.pause(partition);
+      void it.sleep(random.below(500)).then(() => subscription.resume(partition));
+    }
+    await it.sleep(random.below(random.pick(WORK_MS)));
+    if (random.chance(0.02)) await subscription.save().catch(ignore);
+    if (!signal.aborted) for (const { offset } of records) oracle.handled(subscription.consumer, partition, offset);
+  }
+
+  /** Joins and leaves a second topic while the first subscription runs. */
+  async #visitSideTopic(member: GroupSubscribeOptions, main: GroupSubscription<string, string>): Promise<void> {
+    const { it, sideTopic } = this.#parts;
+    await it.sleep(it.random.below(500));
+    if (this.#isDraining || main.partitions.length === 0 || it.sdk.state === 'closed') return;
+    const side = it.sdk.topic(sideTopic).subscribe(member);
+    await it.sleep(it.random.below(1_500));
+    await side.drain().catch(ignore);
   }
 
   drain(): void {

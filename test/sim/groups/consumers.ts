@@ -11,6 +11,8 @@ import { Members, SESSION_MS } from './members.ts';
 
 /** Keeps all its records, so that each of them has to be handled. */
 export const TOPIC = 'work';
+/** Some consumers also subscribe to it for a while, as the same member. */
+const SIDE_TOPIC = 'side';
 /** At first, and in the end. */
 const PARTITIONS = [3, 4] as const;
 export const GROUP = 'workers';
@@ -22,6 +24,9 @@ export async function useGroup(
   newClient: (name: string) => SimClient,
 ): Promise<void> {
   await retry(it, ['TOPIC_EXISTS'], () => it.sdk.admin.createTopic({ name: TOPIC, partitions: PARTITIONS[0] }));
+  await retry(it, [], async () => {
+    oracle.sideTopicId = (await it.sdk.admin.ensureTopic({ name: SIDE_TOPIC })).id;
+  });
   const written = write(it);
   const reset = resetPositions(it);
   /** The instance of the last consumer in each slot, which the next one may take over. */
@@ -38,6 +43,7 @@ export async function useGroup(
         oracle,
         group: GROUP,
         topic: TOPIC,
+        sideTopic: SIDE_TOPIC,
         instance,
         sessionMs: SESSION_MS,
         initialLevel,

@@ -43,6 +43,8 @@ export class GroupOracle {
   readonly #instances = new InstanceOracle();
   /** Those that lose a partition when they do not release it in time, as the leader then does. */
   readonly #hurried = new Set<string>();
+  /** The id of a second topic that the consumers join and leave. It has no records. */
+  sideTopicId: number | undefined;
   readonly counts: { handled: number; again: number } = { handled: 0, again: 0 };
   readonly invariant: Invariant = {
     coordinated: ({ id }, step) => this.#coordinated(id, step),
@@ -125,7 +127,7 @@ export class GroupOracle {
     const isOutside = decoded.kind === 'save' && decoded.consumer === '';
     for (const [key, row] of rowsOf(machine).partitions) {
       const old = before.partitions.get(key);
-      if (!this.#isOwn(key) || old === row) continue;
+      if (!this.#isOwn(key) || old === row || row.topicId === this.sideTopicId) continue;
       const partition = Number(key.slice(key.lastIndexOf('/') + 1));
       const next = row.position?.next ?? 0;
       if (next > this.endOf(partition)) {

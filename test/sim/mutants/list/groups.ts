@@ -2,6 +2,7 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const COORDINATOR = 'src/features/groups/machine/coordinator.ts';
+const MODEL = 'test/client/model/model.test.ts';
 const OWNED = 'src/client/consumer/owned-partition.ts';
 
 export const GROUP_MUTANTS: readonly Mutant[] = [
@@ -44,6 +45,11 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
+    id: 'failed-batch-passed',
+    mistake: 'run() moves the position past a batch whose handler has thrown.',
+    edits: [{ file: 'src/client/consumer/batch-runner.ts', from: 'owned.chosen ?? offset', to: 'nextOffset' }],
+  },
+  {
     id: 'parked-without-waiting',
     mistake: 'A consumer passes an undecodable record before its copy is durable.',
     edits: [
@@ -58,6 +64,18 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
 
 /** Those that a test finds. */
 export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'start-not-saved',
+    mistake: 'A consumer that saves by hand does not store where its other partitions began.',
+    test: MODEL,
+    edits: [{ file: 'src/client/consumer/position-saver.ts', from: 'this.#hasSavedByHand = true;', to: '' }],
+  },
+  {
+    id: 'unsaved-record-taken-for-hidden',
+    mistake: 'A saved position is moved past a record that the application has got, and not saved.',
+    test: MODEL,
+    edits: [{ file: OWNED, from: 'Math.max(this.#shownBelow, offset + 1)', to: '0' }],
+  },
   {
     id: 'renewed-while-evicted',
     mistake: 'The leader confirms a session whose eviction is proposed and not applied yet.',
