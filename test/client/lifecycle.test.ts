@@ -208,6 +208,10 @@ const ITERATORS: Readonly<Record<string, Open>> = {
     silence();
     return topic.stream('s').read({ follow: false, signal });
   },
+  'jobs()': async ({ client, topic }, signal) => {
+    await client.admin.ensureQueue({ topic: topic.name, name: 'q' });
+    return topic.queue('q').jobs({ signal });
+  },
   'events()': ({ client }, signal) => client.events({ signal }),
 };
 
@@ -219,14 +223,7 @@ const LISTS: Readonly<Record<string, Open>> = {
   },
 };
 
-const JOB_LOOPS: Readonly<Record<string, Open>> = {
-  'jobs()': async ({ client, topic }, signal) => {
-    await client.admin.ensureQueue({ topic: topic.name, name: 'q' });
-    return topic.queue('q').jobs({ signal });
-  },
-};
-
-const ALL_ITERATORS = { ...ITERATORS, ...LISTS, ...JOB_LOOPS };
+const ALL_ITERATORS = { ...ITERATORS, ...LISTS };
 
 async function waiting(name: string) {
   const [it, controller] = [await scene(), new AbortController()];

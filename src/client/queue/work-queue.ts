@@ -37,6 +37,7 @@ import {
   withNameRule,
 } from '../enqueue.ts';
 import type { Codec, Encoder } from '../records/codec.ts';
+import { leavable } from '../stream/leaving.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { Handle, type TypedTopic, typedTopicOf } from '../topic-record.ts';
 import { continueTrace } from '../trace.ts';
@@ -290,7 +291,7 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
 
   jobs(options: JobsOptions = {}): AsyncGenerator<Job<V, K>, void, undefined> {
     const site = new LoopSite();
-    const jobs = this.#jobs(options, site);
+    const jobs = leavable((left) => this.#jobs(options, site, left));
     jobs[Symbol.asyncIterator] = () => {
       site.onIterator(1);
       return jobs;
@@ -298,11 +299,12 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
     return jobs;
   }
 
-  async *#jobs(options: JobsOptions, site: LoopSite): AsyncGenerator<Job<V, K>, void, undefined> {
+  async *#jobs(options: JobsOptions, site: LoopSite, left: AbortSignal): AsyncGenerator<Job<V, K>, void, undefined> {
     site.onNext(2);
     checkOptions('jobs()', options, { inHand: true, signal: true });
     const inHand = integer('inHand', options.inHand ?? CONCURRENCY_DEFAULT, 1, CONCURRENCY_MAX);
     const loop = new JobLoop(this.#host, this.#ref, { inHand, signal: options.signal, site });
+    left.addEventListener('abort', () => loop.endWait());
     try {
       for (let job = await loop.next(); job !== undefined; job = await loop.next()) yield job;
     } finally {

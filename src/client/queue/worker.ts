@@ -147,6 +147,11 @@ export class JobLoop<V, K> implements OpenSubscription {
     return job;
   }
 
+  /** Ends a pending next() without a job, because the application has left the loop. */
+  endWait(): void {
+    if (this.#isWaiting) this.#jobs.end();
+  }
+
   /** Ends the loop. The jobs that the application has in flight stay leased for a grace period. */
   async leave(): Promise<void> {
     this.#isLeft = true;
