@@ -76,9 +76,10 @@ export class GroupMember {
   /** Adds the subscription to a member with the same options that lacks its topic, or else to a new one. */
   static join(host: MemberHost, options: MemberOptions, seat: Seat): GroupMember {
     const names = Object.keys(options) as (keyof MemberOptions)[];
-    const fits = (each: GroupMember): boolean =>
-      names.every((name) => each.#options[name] === options[name]) && each.#topics.seatOf(seat.topic) === undefined;
-    const member = [...host.members].find(fits) ?? new GroupMember(host, options);
+    const alike = [...host.members].filter((each) => names.every((name) => each.#options[name] === options[name]));
+    for (const each of alike) each.#giveWayTo(seat);
+    const member =
+      alike.find((each) => each.#topics.seatOf(seat.topic) === undefined) ?? new GroupMember(host, options);
     member.#topics.add(seat);
     member.#joining.add(seat);
     member.#request.abort();
@@ -104,6 +105,14 @@ export class GroupMember {
     host.members.add(this);
     // Subscriptions that start together join with one request.
     void Promise.resolve().then(() => this.#run());
+  }
+
+  /** A second member with this instance would replace this one, with all its topics. So only one topic is replaced. */
+  #giveWayTo({ topic }: Seat): void {
+    const { group, instance } = this.#options;
+    if (instance === undefined || this.#topics.seats.length === 1 || this.#topics.seatOf(topic) === undefined) return;
+    const what = `A later subscription to "${topic}" took over the instance "${instance}" of group "${group}".`;
+    this.#fail(topic, new LogError('CONSUMER_FENCED', what, { details: { group, topic, owner: this.id } }));
   }
 
   /** Releases partitions on which the consumer has stopped working, so that others can get them. */
@@ -213,13 +222,17 @@ export class GroupMember {
     }
   }
 
-  /** Finds out which topics a refusal concerns, because it does not name them. If none, the request is repeated. */
+  /** Finds out which topics a refusal concerns. If none, the request is repeated. */
   async #refusedTopics(topics: readonly string[], error: LogError, waitedMs: number): Promise<Map<string, LogError>> {
     const all = (some: readonly string[]): Map<string, LogError> => new Map(some.map((topic) => [topic, error]));
+    const { topic: named = '' } = error.details;
     if (error.retriable || error.code === 'CONSUMER_FENCED') return all(topics);
-    if (topics.length > 1 && (error.code === 'FORBIDDEN' || error.code === 'TOPIC_NOT_FOUND')) {
-      const refusals = (await Promise.all(topics.map((topic) => this.#refusalToRead(topic)))).flat();
-      if (refusals.length > 0) return new Map(refusals);
+    if (topics.includes(named)) return all([named]);
+    // This refusal names no topic.
+    if (topics.length > 1 && error.code === 'FORBIDDEN') {
+      const failures = (await Promise.all(topics.map((topic) => this.#tryToRead(topic)))).flat();
+      const refused = new Map(failures.filter(([, { code }]) => code === 'FORBIDDEN' || code === 'TOPIC_NOT_FOUND'));
+      if (refused.size > 0 || failures.some(([, { retriable }]) => retriable)) return refused;
     }
     // Dropping a topic needs the permission for it. Without that, the member can only rejoin after its eviction.
     const isDropping = error.code === 'FORBIDDEN' && [...this.#held].some((topic) => !topics.includes(topic));
@@ -228,15 +241,15 @@ export class GroupMember {
     return all(joining.length > 0 ? joining : topics);
   }
 
-  async #refusalToRead(name: string): Promise<[topic: string, error: LogError][]> {
+  /** Returns the failure, if there is one. */
+  async #tryToRead(name: string): Promise<[topic: string, error: LogError][]> {
     const where = { topic: { name }, partition: 0, start: { kind: 'latest' } } as const;
     const timeoutMs = this.#stepMs;
     try {
       await this.#host.requests.read({ kind: 'read', ...where, bytesMax: 1, waitMs: 0, level: 'any' }, { timeoutMs });
       return [];
-    } catch (caught) {
-      const error = asLogError(caught);
-      return error.code === 'FORBIDDEN' || error.code === 'TOPIC_NOT_FOUND' ? [[name, error]] : [];
+    } catch (error) {
+      return [[name, asLogError(error)]];
     }
   }
 

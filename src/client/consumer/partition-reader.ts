@@ -371,7 +371,8 @@ export class PartitionReader {
   stop(): void {
     this.#generation++;
     this.#disconnect();
-    this.#queue.takeAll();
+    // A batch that is still running must not pass the dropped records as a gap.
+    this.#received = this.#queue.takeAll()[0]?.fromOffset ?? this.#received;
     this.#arrivals.takeAll();
     this.#queuedBytes = 0;
     this.#state = 'stopped';
@@ -631,6 +632,7 @@ export class PartitionReader {
       this.#host.hub.emit({ kind: 'trimmed', topic, partition, from: position, to: earliest });
     }
     this.#disconnect();
+    this.#startOffset ??= position ?? earliest;
     // Records received before the gap are still delivered.
     this.#received = earliest;
     this.#seen = undefined;

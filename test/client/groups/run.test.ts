@@ -227,6 +227,24 @@ test('a lost partition that returns waits for its old handler, whose late return
   ]);
 });
 
+describe.each([1_000, false] as const)('with saveMs %s, the records behind a running batch stay unsaved', (saveMs) => {
+  test.each(['drain', 'handover', 'failure'])('at a %s', async (cause) => {
+    const { client, subscription, append, saved, join } = await setUp([0, 0], { saveMs });
+    for (let count = 0; count < 6; count++) await append(1);
+    const handle = async ({ nextOffset }: Batch): Promise<void> => {
+      if (cause === 'drain') void subscription.drain();
+      else if (cause === 'handover') join().pause();
+      else await client.topic('orders', utf8).append({ partition: 0, value: '{broken' });
+      await sleep(1_000);
+      if (saveMs === false) await subscription.save({ 1: nextOffset });
+    };
+    const running = subscription.run(handle, { maxRecords: 2, concurrency: 2 }).catch(({ code }) => code);
+    await sleep(5_000);
+    await subscription.drain();
+    expect([await saved(), await running]).toEqual([[0, 2], cause === 'failure' ? 'INVALID' : undefined]);
+  });
+});
+
 test('partitions take turns in the slots', async () => {
   const { subscription } = await setUp([4, 4, 4]);
   await subscription.started();

@@ -2,7 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type Admin, type Client, type GroupSubscribeOptions, utf8 } from '../../../src/client/index.ts';
+import { type Admin, type Client, type GroupSubscribeOptions, json, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
@@ -100,6 +100,24 @@ describe.each([false, true])('with an instance: %s', (isStatic) => {
     await eventually(() => orders.events.includes('book'), { what: 'the order' });
     expect(await members()).toEqual(['orders']);
   });
+});
+
+test('an instance that subscribes again at once after an error keeps its other topics', async () => {
+  const client = broker.client();
+  const orders = consume(client, 'orders', { instance: 'a' });
+  await client.topic('refunds', utf8).appendBatch([{ value: '1' }, { value: '{broken' }, { value: '2' }]);
+  const values = new Set<unknown>();
+  for (const onUndecodable of ['error', 'skip'] as const) {
+    const options = { group: 'shop', instance: 'a', sessionMs: 4_000, onUndecodable };
+    try {
+      for await (const { value } of client.topic('refunds', json()).subscribe(options))
+        if (values.add(value).has(2)) break;
+    } catch (error) {
+      expect(error).toMatchObject({ code: 'INVALID' });
+    }
+  }
+  expect([...values]).toEqual([1, 2]);
+  await expectUndisturbed(orders);
 });
 
 test('a drained topic is free when drain() resolves', async () => {

@@ -12,11 +12,11 @@ import {
   drawShared,
   drawSize,
   drawTopic,
+  drawWork,
   Pauses,
   read,
   WAYS,
   type Way,
-  work,
 } from './reading.ts';
 import { PARKED } from './topic-model.ts';
 import { exactly, hull, type Rules } from './track.ts';
@@ -49,6 +49,7 @@ export class Consumer implements Owner {
   readonly #world: World;
   readonly #group: GroupModel;
   readonly #client: Client;
+  readonly #work: () => Promise<void>;
   readonly #options: GroupSubscribeOptions;
   readonly #subscription: GroupSubscription<unknown, string>;
   readonly #stop = new AbortController();
@@ -67,6 +68,7 @@ export class Consumer implements Owner {
     const ways = WAYS.filter((each) => each !== 'two loops' || saving !== 'positions');
     const way = random.pick<Way | 'run'>(isLast ? ['batches', 'run'] : [...ways, 'run', 'run']);
     this.#world = world;
+    this.#work = drawWork(world);
     this.#group = group;
     this.plan = plan;
     this.savesByHand = saving !== 'automatic';
@@ -143,9 +145,9 @@ export class Consumer implements Owner {
     note(`${this.plan.name} throws at ${partition}/${offset}, with ${next} saved`);
     for (const record of records) track.receive(record);
     ownership.unhandled.add(offset);
-    await work(this.#world);
+    await this.#work();
     for (const record of records) if (record.offset < (next ?? 0)) track.handled.add(record.offset);
-    if (next !== undefined) await this.#save(ownership, next);
+    if (next !== undefined && this.#group.owners.get(partition) === ownership) await this.#save(ownership, next);
     track.repeatFrom(next ?? offset);
     ownership.unhandled.delete(offset);
     throw new Error('The batch has failed.');
@@ -206,9 +208,9 @@ export class Consumer implements Owner {
     check(mayGet, () => `${name} got ${partition}/${offset} at the wrong time`);
     for (const record of records) track.receive(record);
     ownership.unhandled.add(offset);
-    await work(this.#world);
+    await this.#work();
     if (isInLoop && this.#mustBreak) return false;
-    if (isLast || random.chance(records.length > 1 ? 0.7 : 0.2)) {
+    if (!signal.aborted && (isLast || random.chance(records.length > 1 ? 0.7 : 0.2))) {
       if (saving === 'positions') await this.#save(ownership, nextOffset);
       if (saving === 'handled') await this.#save();
     }

@@ -6,7 +6,8 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from '../../../src/client/index.ts';
-import { type Delivery, drawShared, drawTopic, Pauses, read, WAYS, type Way, work } from './reading.ts';
+import { cursorIn } from '../../../src/protocol/index.ts';
+import { type Delivery, drawShared, drawTopic, drawWork, Pauses, read, WAYS, type Way } from './reading.ts';
 import { type Rules, Track } from './track.ts';
 import { sleep, someOf, until, type World } from './world.ts';
 
@@ -14,6 +15,7 @@ export class LoneReader {
   readonly #world: World;
   readonly #client: Client;
   readonly #way: Way;
+  readonly #work: () => Promise<void>;
   readonly #options: SubscribeOptions;
   readonly #rules: Rules;
   readonly #subscription: Subscription<unknown, string>;
@@ -33,6 +35,7 @@ export class LoneReader {
     const all = topic.partitions.map((_, partition) => partition);
     const { cursor, position } = before === undefined ? { position: undefined } : before.#subscription;
     this.#world = world;
+    this.#work = drawWork(world);
     this.#client = world.broker.client();
     this.#way = random.pick(WAYS);
     this.#from = position === undefined ? topic.drawStart() : 'earliest';
@@ -49,7 +52,8 @@ export class LoneReader {
     world.note(`the reader starts: ${this.#way} ${JSON.stringify(this.#options)}`);
     this.#tails = topic.partitions.map(({ acknowledged }) => acknowledged);
     for (const partition of this.#options.partitions ?? all) {
-      const offset = position?.get(partition);
+      // A cursor keeps the partitions that the last reader did not read.
+      const offset = cursorIn(this.#options.from)?.get(partition)?.offset ?? position?.get(partition);
       this.#startAt(offset === undefined ? this.#from : { offset }, partition);
     }
     this.#subscription = drawTopic(world, this.#client).subscribe(this.#options);
@@ -95,7 +99,7 @@ export class LoneReader {
       track?.receive(record);
       track?.handled.add(record.offset);
     }
-    await work(this.#world);
+    await this.#work();
     return true;
   }
 

@@ -75,9 +75,13 @@ export class Pauses {
   }
 }
 
-/** The time that a delivery takes. */
-export async function work({ random }: World): Promise<void> {
-  if (random.chance(0.1)) await sleep(random.pick([1, 1, 10, 10, 50, 300]));
+/** Returns the work of a delivery. A slow application has a backlog in its buffer when it is disturbed. */
+export function drawWork({ random }: World): () => Promise<void> {
+  let slowDeliveries = random.pick([0, 0, 20]);
+  return async () => {
+    if (slowDeliveries-- > 0) await sleep(100);
+    else if (random.chance(0.1)) await sleep(random.pick([1, 1, 10, 10, 50, 300]));
+  };
 }
 
 export async function read(
@@ -108,7 +112,7 @@ export async function read(
 
 export function drawSize(world: World): BatchOptions {
   const { random } = world;
-  return someOf(world, { maxRecords: random.pick([3, 50, 100_000]), waitMs: random.pick([0, 20, 400]) });
+  return someOf(world, { maxRecords: random.pick([1, 3, 50, 100_000]), waitMs: random.pick([0, 20, 400]) });
 }
 
 export function checkBatch({ check }: World, batch: Delivery, maxRecords: number = Number.POSITIVE_INFINITY): void {

@@ -133,7 +133,7 @@ class Scenario {
 
   /** Waits for the automatic saves, and checks them. */
   async #letSave(): Promise<void> {
-    const owned = [...this.#group.owners.values()].filter(({ track }) => track.hasStarted);
+    const owned = [...this.#group.owners.values()].filter(({ owner, track }) => !owner.savesByHand && track.hasStarted);
     const positions = owned.map(({ position }) => position);
     await sleep(SAVED_MS);
     for (const [at, ownership] of owned.entries()) ownership.savedSince(positions[at]!);

@@ -65,6 +65,18 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
 /** Those that a test finds. */
 export const TESTED_GROUP_MUTANTS: readonly TestedMutant[] = [
   {
+    id: 'dropped-buffer-passed',
+    mistake: 'A batch that ends during a drain moves the position past the records that were buffered behind it.',
+    test: 'test/client/groups/run.test.ts',
+    edits: [
+      {
+        file: 'src/client/consumer/partition-reader.ts',
+        from: '[0]?.fromOffset ?? this.#received;',
+        to: ' && this.#received;',
+      },
+    ],
+  },
+  {
     id: 'start-not-saved',
     mistake: 'A consumer that saves by hand does not store where its other partitions began.',
     test: MODEL,
