@@ -60,6 +60,8 @@ export class Consumer implements Owner {
   /** A subscription to another topic, which shares the member. */
   #other: GroupSubscription<Uint8Array> | undefined;
   #mustBreak = false;
+  /** Whether one handler may end while another one calls save(). */
+  #isConcurrent: boolean;
 
   constructor(world: World, group: GroupModel, plan: ConsumerPlan) {
     const { random } = world;
@@ -87,6 +89,7 @@ export class Consumer implements Owner {
       onLost: (partitions: readonly number[]) => this.#onLost(partitions),
     });
     this.isAbrupt = this.#options.revokeMs === HURRIED_MS;
+    this.#isConcurrent = way === 'two loops';
     this.rules = { ...this.#options, name, isOrdered: way !== 'two loops' };
     world.note(`${name} starts: ${way}, ${saving}, ${JSON.stringify(this.#options)}`);
     this.#subscription = drawTopic(world, this.#client).subscribe(this.#options);
@@ -121,6 +124,7 @@ export class Consumer implements Owner {
     const { name, isLast } = this.plan;
     const options = drawn('run', { ...drawSize(this.#world), ...someOf(this.#world, { concurrency: 2 }) });
     const running = new Set<number>();
+    this.#isConcurrent = options.concurrency !== undefined;
     await this.#subscription.run(async (batch) => {
       const { partition } = batch;
       checkBatch(this.#world, batch, options.maxRecords ?? 1_000);
@@ -238,7 +242,7 @@ export class Consumer implements Owner {
     this.saves.resolved++;
     for (const { each, track, position } of before) {
       if (group.owners.get(track.partition) !== each) continue;
-      const isExact = only !== undefined || (started.includes(each) && each.track === track && this.rules.isOrdered);
+      const isExact = only !== undefined || (started.includes(each) && each.track === track && !this.#isConcurrent);
       if (isExact) group.saved.set(track.partition, { ...hull(position, positionOf(each)), isCertain: true });
       else group.mayHaveSaved(track.partition, each.positions);
     }
