@@ -214,6 +214,7 @@ class PooledClient implements Client {
       shutdowns: new ShutdownWaits(platform),
       appendBytes: (topic, record) => new ClientTopic(this.#core, topic, bytes).append(record),
       checkOpen: () => this.#checkOpen(),
+      hasDrainBegun: () => this.#drained !== undefined,
       buffers: new BatchBuffers(),
       locks: new Set(),
       members: new Set(),

@@ -220,6 +220,7 @@ export interface TopicHost extends ProducerHost, SubscriptionHost {
   readonly laterAppends: OneShotAppends;
   readonly results: AwaitedResults;
   checkOpen(): void;
+  hasDrainBegun(): boolean;
 }
 
 const READ_BYTES_LIMIT = 4 * 1024 * 1024;

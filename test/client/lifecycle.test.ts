@@ -150,6 +150,26 @@ describe.for(Object.keys(HOLDERS))('what %s holds', (name) => {
   });
 });
 
+describe("each write that is queued in a producer's writable", () => {
+  test.for([
+    ['at once', 0, {}],
+    ['after the first write', 1, {}],
+    ['while the buffer is full', 1, { maxBufferedBytes: 1_024 }],
+  ] as const)('is stored or rejects if drain() is called %s', async ([, awaited, options]) => {
+    const { client, topic, timers } = await scene();
+    const writer = topic.producer({ lingerMs: 5_000, ...options }).writable.getWriter();
+    const values = Array.from({ length: 200 }, (_, at) => String(at).padEnd(100));
+    const writes = values.map((value) => outcomeOf(writer.write({ value })));
+    const closed = outcomeOf(writer.close());
+    await Promise.all(writes.slice(0, awaited));
+    await client.drain();
+    const [outcomes, stored] = [await Promise.all(writes), await storedIn(topic)];
+    expect(stored).toEqual(values.slice(0, stored.length));
+    expect(outcomes).toEqual(values.map((_, at) => (at < stored.length ? 'resolved' : 'CLOSED')));
+    expect([await closed, timers.size]).toEqual(['CLOSED', 0]);
+  });
+});
+
 describe('a writer', () => {
   async function failedWriter(): Promise<Scene & { readonly writer: { write(value: string): void } }> {
     const it = await scene();
@@ -160,16 +180,36 @@ describe('a writer', () => {
     return { ...it, writer };
   }
 
-  test('whose timer fails to append warns, and fails drain()', async () => {
+  test('whose timer fails to append warns, and does not fail a later drain()', async () => {
     const { client, warnings } = await failedWriter();
     expect(warnings).toEqual([expect.stringMatching(/The writer of stream "s" of topic ".*" could not store/)]);
-    expect(await outcomeOf(client.drain())).toBe('CLOSED_STREAM');
+    expect(await outcomeOf(client.drain())).toBe('resolved');
   });
 
-  test('that has thrown its failure does not fail drain()', async () => {
-    const { client, writer } = await failedWriter();
+  test.for([
+    ['fails a drain() that was waiting for a handler', false, 'CLOSED_STREAM'],
+    ['does not fail that drain() if write() has thrown the failure', true, 'resolved'],
+  ] as const)('whose timer fails to append %s', async ([, writesAgain, expected]) => {
+    const { client, topic } = await scene();
+    await topic.stream('s').append('last', { close: true });
+    await client.admin.ensureQueue({ topic: topic.name, name: 'q', from: 'earliest' });
+    const writer = topic.stream('s').writer();
+    await new Promise<void>((started) => {
+      topic.queue('q').work(() => {
+        started();
+        return pass(2_000);
+      });
+    });
+    writer.write('lost');
+    const drained = outcomeOf(client.drain());
+    await pass(1_000);
+    if (writesAgain) expect(() => writer.write('more')).toThrow(expect.objectContaining({ code: 'CLOSED_STREAM' }));
+    expect(await drained).toBe(expected);
+  });
+
+  test('throws the failure of its timer at the next call', async () => {
+    const { writer } = await failedWriter();
     expect(() => writer.write('more')).toThrow(expect.objectContaining({ code: 'CLOSED_STREAM' }));
-    await client.drain();
   });
 
   test('leaves its stream open after drain(), and takes no more values', async () => {

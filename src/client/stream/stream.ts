@@ -138,7 +138,9 @@ export interface Stream<V, In = V> {
   info(): Promise<StreamInfo>;
 }
 
-export interface StreamHost extends SubscriptionHost, Pick<WriterHost, 'onProducerOpened' | 'onProducerClosed'> {
+export interface StreamHost
+  extends SubscriptionHost,
+    Pick<WriterHost, 'onProducerOpened' | 'onProducerClosed' | 'hasDrainBegun'> {
   readonly oneShots: OneShotAppends;
   readonly laterAppends: OneShotAppends;
   readonly results: AwaitedResults;

@@ -46,6 +46,8 @@ export interface WrittenStream<V, R> {
 export interface WriterHost extends Pick<ProducerHost, 'platform' | 'onProducerOpened' | 'onProducerClosed'> {
   readonly failures: Failures;
   checkOpen(): void;
+  /** Whether drain() was called, even if it still waits for handlers. */
+  hasDrainBegun(): boolean;
 }
 
 export class WriterOfStream<V, R> implements StreamWriter<V> {
@@ -53,8 +55,8 @@ export class WriterOfStream<V, R> implements StreamWriter<V> {
   readonly #stream: WrittenStream<V, R>;
   readonly #lingerMs: number;
   /**
-   * The client knows the writer while it holds values, or a failure that no call has received. So drain() stores the
-   * values or fails, and a writer that is dropped without close() can be collected as garbage.
+   * The client knows the writer while it holds values, and after a failure during drain() that no call has received. So
+   * drain() stores the values or fails, and a writer that is dropped without close() can be collected as garbage.
    */
   readonly #producer: OpenProducer = {
     flush: () => this.flush(),
@@ -120,6 +122,7 @@ export class WriterOfStream<V, R> implements StreamWriter<V> {
     this.#sendNext().catch((error: LogError) => {
       if (this.#flushes > 0) return;
       this.#host.failures.warn(`The writer of ${this.#stream.label} could not store its values: ${error.message}`);
+      if (!this.#host.hasDrainBegun()) this.#host.onProducerClosed(this.#producer);
     });
   }
 
