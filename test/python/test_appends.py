@@ -326,3 +326,10 @@ def test_a_refusal_names_records_by_their_index_in_the_call(client):
         with pytest.raises(LogError) as refusal:
             client.append_batch(topic, [NewRecord(1, first), NewRecord(2, first), NewRecord(3, second)])
         assert (refusal.value.code, refusal.value.details["records"]) == ("CLOSED_STREAM", "2")
+
+
+@pytest.mark.parametrize(("records", "named"), [("0,2", "10,12"), ("0,2,…", "10,12,…"), ("0,2,1…", "10,12,…")])
+def test_a_cut_list_of_refused_records_keeps_its_mark(records, named):
+    with pytest.raises(LogError) as refusal, _topics._naming_records([(10, {}), (11, {}), (12, {})]):
+        raise LogError("CLOSED_STREAM", "The stream is closed.", details={"records": records})
+    assert refusal.value.details["records"] == named

@@ -283,9 +283,10 @@ def _naming_records(batch: _Batch) -> Iterator[None]:
         yield
     except LogError as error:
         if "records" in error.details:
-            # The end of a long list is cut.
-            refused = [int(at) for at in error.details["records"].split(",") if at.isdigit()]
-            error.details["records"] = ",".join(str(batch[at][0]) for at in refused)
+            # A long list is cut, possibly within a number, and then ends with the mark.
+            refused = error.details["records"].split(",")
+            named = ("…" if at.endswith("…") else str(batch[int(at)][0]) for at in refused if at)
+            error.details["records"] = ",".join(named)
         raise
 
 
