@@ -128,8 +128,7 @@ export function isPermanent({ code }: LogError): boolean {
 
 /** Whether the target has refused certain records because of their streams. `details.records` names them. */
 export function isStreamRefusal({ details }: LogError): boolean {
-  // With `topic`, the records lack a key. That check precedes the one for duplicates.
-  return details.records !== undefined && details.topic === undefined;
+  return details.records !== undefined;
 }
 
 export class Sender<Batch> {

@@ -69,12 +69,13 @@ function expectKeys(route: Route, batch: Uint8Array): void {
 
 /**
  * Counts the records with a refused key. If the batch has others, `details` names the refused ones, so that a producer
- * can send the others again.
+ * can send the others again. The detail is not `records`: producers up to 0.6.0 answer that in a next epoch, which is
+ * safe only after the check for duplicates.
  */
 export function refusedKeysIn(
   batch: Uint8Array,
   isRefused: (key: Uint8Array | undefined) => boolean,
-): { readonly count: number; readonly details: { readonly records?: string } } {
+): { readonly count: number; readonly details: { readonly refusedRecords?: string } } {
   const refused: number[] = [];
   let index = 0;
   visitKeys(batch, ({ key }) => {
@@ -82,7 +83,7 @@ export function refusedKeysIn(
     index += 1;
   });
   const count = refused.length;
-  return { count, details: count === 0 || count === index ? {} : { records: refused.join() } };
+  return { count, details: count === 0 || count === index ? {} : { refusedRecords: refused.join() } };
 }
 
 /** Refuses records whose key hashes to another partition, because they would belong to no stream. */

@@ -183,6 +183,8 @@ export interface ErrorDetails {
   readonly version?: number;
   /** The zero-based indexes of the refused records, such as `0,4`. */
   readonly records?: string;
+  /** Replaces `records` in a refusal that precedes the check for duplicates. Clients and HTTP show it as `records`. */
+  readonly refusedRecords?: string;
   /** The id of the job that has the name already. */
   readonly job?: string;
   /** The offset at which to continue after a fork. Records that were read at or after it are lost. */

@@ -38,6 +38,7 @@ export const DETAIL_TYPES: { readonly [Name in keyof Required<ErrorDetails>]: 's
   owner: 'string',
   version: 'number',
   records: 'string',
+  refusedRecords: 'string',
   job: 'string',
   resumeOffset: 'number',
   resumeFrom: 'string',
@@ -54,6 +55,11 @@ export function failureOf(error: LogError): Failure {
 
 export function errorOf(failure: Failure): LogError {
   return new LogError(failure.code, failure.message, { outcome: failure.outcome, details: failure.details });
+}
+
+/** The details as applications get them, with one name for both lists of refused records. */
+export function shownDetails({ refusedRecords, ...details }: ErrorDetails): ErrorDetails {
+  return refusedRecords === undefined ? details : { ...details, records: refusedRecords };
 }
 
 /** A failure of a peer, whose code this version may not know. */

@@ -71,6 +71,7 @@ describe('an error between processes', () => {
       unknownField: 'partial',
       obstacle: 'old',
       records: '0,2',
+      refusedRecords: '1,3',
       line: 14,
     };
     expect(travel(new LogError('INTERNAL', undefined, { details })).details).toEqual(details);

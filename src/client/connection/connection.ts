@@ -34,6 +34,7 @@ import {
   type ResponseBody,
   type ResponseMessage,
   type SubscribeMessage,
+  shownDetails,
   type WelcomeMessage,
 } from '../../protocol/index.ts';
 import type { When } from '../producer/send-queue.ts';
@@ -487,7 +488,7 @@ export class Connection {
    * token, this is a lost connection to the caller.
    */
   #errorOf(failure: Failure): LogError {
-    const error = errorOf(failure);
+    const error = errorOf({ ...failure, details: shownDetails(failure.details) });
     const hasNextToken = error.code === 'UNAUTHENTICATED' && this.#token.refused();
     return hasNextToken ? this.#lost(`refused a request (${error.code})`, error.outcome) : error;
   }

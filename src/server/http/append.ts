@@ -17,6 +17,7 @@ import {
   objectOf,
   type ProducerTuple,
   partitionOfKey,
+  shownDetails,
 } from '../../protocol/index.ts';
 import { type Tracing, withTrace } from './trace.ts';
 import { numberOf } from './values.ts';
@@ -190,9 +191,12 @@ export interface SealedBatch {
 
 /** Rethrows the error of one batch, with the positions that the refused records have in the request. */
 export function failInRequest(error: unknown, indexes: readonly number[]): never {
-  if (!LogError.is(error) || error.details.records === undefined) throw error;
-  const refused = error.details.records.split(',').flatMap((at) => (at === '' ? [] : (indexes[Number(at)] ?? [])));
-  const details = { ...error.details, records: refused.join() };
+  if (!LogError.is(error)) throw error;
+  const { records, ...others } = shownDetails(error.details);
+  if (records === undefined) throw error;
+  const refused = records.split(',').flatMap((at) => (at === '' ? [] : (indexes[Number(at)] ?? [])));
+  // A long list from another node is cut, possibly within a number, and then ends with the mark.
+  const details = { ...others, records: (records.endsWith('…') ? [...refused, '…'] : refused).join() };
   throw new LogError(error.code, error.message, { outcome: error.outcome, details, cause: error });
 }
 

@@ -2,7 +2,7 @@
  * Errors as HTTP responses: application/problem+json (RFC 9457) with the code, outcome and details that all protocols
  * share. No stack, no path, no payload.
  */
-import { ERROR_TABLE, type ErrorCode, LogError, type Outcome } from '../../protocol/index.ts';
+import { ERROR_TABLE, type ErrorCode, LogError, type Outcome, shownDetails } from '../../protocol/index.ts';
 
 export const PROBLEM_TYPE = 'application/problem+json';
 
@@ -31,7 +31,7 @@ export function problemOf(error: LogError, status?: number, extra: Readonly<Reco
   const row = ERROR_TABLE[error.code];
   const shown = status ?? row.httpStatus;
   // Clients that were generated from the OpenAPI document of 0.5.0 fail on fields that it lacks.
-  const { unknownField: _unknownField, obstacle: _obstacle, ...details } = error.details;
+  const { unknownField: _unknownField, obstacle: _obstacle, ...details } = shownDetails(error.details);
   const { retryAfterMs } = details;
   const retry = retryAfterMs === undefined ? {} : { 'retry-after': String(Math.ceil(retryAfterMs / 1_000)) };
   const body = JSON.stringify({

@@ -22,7 +22,7 @@ test('a record without a key fails alone on a compacted topic, and flush() repor
   await expect(producer.flush()).rejects.toMatchObject({ code: 'INVALID', outcome: 'none' });
   expect((await prices.read()).records.map(({ key }) => key)).toEqual(['a', 'b', 'c', 'd']);
 
-  // Producers of earlier releases rely on the node's list.
+  // An atomic batch is checked by the node.
   const batch = prices.appendBatch(['e', undefined, 'f', undefined].map((key) => ({ key, value: 'v' })));
   await expect(batch).rejects.toMatchObject({ code: 'INVALID', details: { records: '1,3' } });
 });

@@ -250,7 +250,7 @@ interface Version {
   node_js: string;
 }
 
-interface ErrorResponse extends Omit<ErrorDetails, 'unknownField' | 'obstacle'> {
+interface ErrorResponse extends Omit<ErrorDetails, 'unknownField' | 'obstacle' | 'refusedRecords'> {
   type: string;
   title: string;
   status: number;
