@@ -27,6 +27,7 @@ const REAL_TIME: readonly string[] = [
   'test/releases/killed-nodes.test.ts',
   'test/releases/merged-calls.test.ts',
   'test/releases/programs.test.ts',
+  'test/releases/shared-groups.test.ts',
   'test/releases/types.test.ts',
   'test/server/http-examples.test.ts',
   'test/storage/lock.test.ts',

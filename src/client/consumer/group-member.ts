@@ -78,8 +78,10 @@ export class GroupMember {
     const names = Object.keys(options) as (keyof MemberOptions)[];
     const alike = [...host.members].filter((each) => names.every((name) => each.#options[name] === options[name]));
     for (const each of alike) each.#giveWayTo(seat);
+    // Of several members with one instance, only the last one stays.
+    const staying = options.instance === undefined ? alike : alike.slice(-1);
     const member =
-      alike.find((each) => each.#topics.seatOf(seat.topic) === undefined) ?? new GroupMember(host, options);
+      staying.find((each) => each.#topics.seatOf(seat.topic) === undefined) ?? new GroupMember(host, options);
     member.#topics.add(seat);
     member.#joining.add(seat);
     member.#request.abort();

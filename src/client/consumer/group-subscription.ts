@@ -104,7 +104,14 @@ export class ConsumerSubscription<V, K>
     integer('revokeMs', revokeMs, 1, REVOKE_MS_MAX);
     if (saveMs !== false) integer('saveMs', saveMs, 1, SAVE_MS_MAX);
     if (expiresAfterMs !== undefined) integer('expiresAfterMs', expiresAfterMs, 1, Number.MAX_SAFE_INTEGER);
-    this.passOver = passOverFor(host, topicName, options);
+    const passOver = passOverFor(host, topicName, options);
+    if (passOver !== undefined) {
+      this.passOver = (bad, partition, isWanted) => {
+        // With saveMs: false, the application decides whether its position passes this record too.
+        if (isWanted()) this.#owned.get(partition)?.show(bad.record.offset);
+        return passOver(bad, partition, isWanted);
+      };
+    }
     this.#host = host;
     this.#options = options;
     this.#settings = readerSettings(options, () => this.readers.length);
@@ -159,7 +166,7 @@ export class ConsumerSubscription<V, K>
     if (chosen === undefined && position !== undefined) {
       throw new LogError('INVALID', 'A position has an offset for each partition.');
     }
-    for (const owned of this.#owned.values()) owned.chosen = chosen?.get(owned.partition) ?? owned.chosen;
+    for (const [partition, offset] of chosen ?? []) this.#owned.get(partition)?.choose(offset);
     await this.#saver.save(chosen);
   }
 
@@ -269,7 +276,7 @@ export class ConsumerSubscription<V, K>
     // A pause ends with its grant.
     if (before === undefined) this.pausedPartitions.delete(row.partition);
     // A partition that is still owned after the session expired resumes where it was, so no handled record is repeated.
-    const position = before?.handled === undefined ? row.position : { next: before.handled, term: before.term };
+    const position = before?.resumeAfter(row.position) ?? row.position;
     const saved = position === undefined ? this.#defaultStart : ({ kind: 'offset', offset: position.next } as const);
     // The application may have chosen a start that no node has resolved yet.
     const start = before !== undefined && before.handled === undefined ? before.reader.resumeAt : saved;
@@ -327,6 +334,7 @@ export class ConsumerSubscription<V, K>
       owned.abort(new LogError('CONSUMER_FENCED', `Partition ${owned.partition} was handed over to another consumer.`));
     }
     this.#member.release(kept.map(({ row }) => row));
+    this.onChange();
   }
 
   /**
@@ -465,6 +473,8 @@ export class ConsumerSubscription<V, K>
     const staying = all.filter(({ isLeaving }) => !isLeaving);
     try {
       await this.#close(staying, all);
+      const isHandedOver = (): boolean => ![...this.#owned.values()].some(({ isLeaving }) => isLeaving);
+      await this.waitFor(() => this.isClosed || this.#isOverdue || isHandedOver());
     } catch (error) {
       // No node answered within the request timeout. Waiting again would only delay the exit of the process.
       if (asLogError(error).retriable) this.#member.end(this.#seat);

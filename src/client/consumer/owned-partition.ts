@@ -1,5 +1,5 @@
 /** A partition that a consumer in a group owns, and the position that the consumer may save for it. */
-import type { AssignedPartition, LogError } from '../../protocol/index.ts';
+import { type AssignedPartition, type GroupPosition, LogError } from '../../protocol/index.ts';
 import type { LoopSite } from '../awaiters.ts';
 import type { PartitionReader, ReaderStart } from './partition-reader.ts';
 import type { Savable } from './position-saver.ts';
@@ -27,7 +27,7 @@ export class OwnedPartition implements Savable {
   #isDiscarded = false;
   /** The start from before the session expired. The reader begins later, after the handled records. */
   #earlierStart: number | undefined;
-  /** The offset after the last record that the application has got since the last seek. */
+  /** The offset after the last record that the application has got or skipped since the last seek. */
   #shownBelow = 0;
   saved: number | undefined;
   /** The position that the application has last passed to save(). */
@@ -83,10 +83,33 @@ export class OwnedPartition implements Savable {
     this.isRewound = true;
     this.#earlierStart = undefined;
     this.#shownBelow = 0;
+    this.chosen = undefined;
     this.reader.seek(start);
   }
 
-  /** Notes that the application gets the record at this offset. */
+  /** Notes a position that the application saves. @throws LogError CONSUMER_FENCED */
+  choose(offset: number): void {
+    const { topic, partition } = this.row;
+    // A handler from before the partition was lost would undo the progress of other consumers.
+    const isStale = ({ reader, site }: InFlight): boolean =>
+      site === undefined && reader?.partition === partition && reader !== this.reader;
+    if (offset < (this.saved ?? 0) && [...this.#loops].some(isStale)) {
+      const what = `Partition ${partition} of topic "${topic}" has moved on since this consumer lost it.`;
+      throw new LogError('CONSUMER_FENCED', what, { details: { topic, partition } });
+    }
+    this.chosen = offset;
+  }
+
+  /** Where the same grant continues after an expired session, if that is not the position that the group has. */
+  resumeAfter(saved: GroupPosition | undefined): GroupPosition | undefined {
+    const { handled, term, chosen = -1 } = this;
+    if (handled === undefined) return undefined;
+    // The application has saved its progress within the batch that was in flight.
+    if (saved !== undefined && saved.next > handled && saved.next <= chosen) return undefined;
+    return { next: handled, term };
+  }
+
+  /** Notes that the application gets or skips the record at this offset. */
   show(offset: number): void {
     this.#shownBelow = Math.max(this.#shownBelow, offset + 1);
   }

@@ -4,7 +4,7 @@
  *
  * An application that saves by hand knows only the records that it gets. So two positions are saved for it, neither of
  * which passes such a record: the start of a partition without a position, because 'latest' moves on, and the end of
- * markers and skipped records that follow a saved position, because the lag would never reach zero.
+ * the markers that follow a saved position, because the lag would never reach zero.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
@@ -23,7 +23,7 @@ export interface Savable {
   readonly term: number | undefined;
   /** The offset at which reading began, or to which the last seek moved. Undefined if that is not known yet. */
   readonly start: number | undefined;
-  /** `handled`, if it is after the saved position and the application has got no record in between. */
+  /** `handled`, if it is after the saved position and only markers lie in between. */
   readonly pastHidden: number | undefined;
   /** The position that the cluster has saved, if any. */
   saved: number | undefined;

@@ -63,6 +63,15 @@ test('drain() waits for the record of a partition that is being handed over', as
   expect(await saved()).toEqual([0, 1]);
 });
 
+test("drain() waits for a handover's onLost, which can still save", async () => {
+  const onLost = async (partitions: readonly number[]): Promise<void> => {
+    if (partitions.includes(1)) await sleep(1_000).then((): Promise<void> => first.save({ 1: 1 }));
+  };
+  const { first, records, saved } = await beginHandover({ saveMs: false, onLost });
+  await Promise.all([records.next(), first.drain()]);
+  expect((await saved())[1]).toBe(1);
+});
+
 test('the signal also aborts if revokeMs passes during drain()', async () => {
   const lost: number[] = [];
   const onLost = (partitions: readonly number[]) => void lost.push(...partitions);

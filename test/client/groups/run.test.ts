@@ -227,6 +227,35 @@ test('a lost partition that returns waits for its old handler, whose late return
   ]);
 });
 
+test('a handler from before a loss cannot save its older position under the new grant', async () => {
+  const { subscription, join, saved } = await setUp([0, 5], { revokeMs: 100, saveMs: false });
+  const { open, opened } = gate();
+  let late: Promise<unknown> | undefined;
+  void subscription.run(() => (late ??= opened.then(() => subscription.save({ 1: 2 })).catch(({ code }) => code)));
+  await eventually(() => late !== undefined, { what: 'the first batch' });
+  const other = join();
+  void other.run(() => undefined);
+  await other.caughtUp();
+  await other.drain();
+  await eventually(() => subscription.partitions.length === 2, { what: 'the partition to return' });
+  open();
+  expect([await late, (await saved())[1]]).toEqual(['CONSUMER_FENCED', 5]);
+});
+
+test('after an expired session, a batch continues at the position that its handler has saved', async () => {
+  const { subscription } = await setUp([5], { sessionMs: 1_000 });
+  const calls: string[] = [];
+  void subscription.run(async (batch) => {
+    if (calls.push(`${valuesOf(batch)}`) > 1) return;
+    await subscription.save({ 0: 3 });
+    await broker.kill('n1');
+    await eventually(() => batch.signal.aborted, { what: 'the session to expire' });
+    await broker.restart();
+  });
+  await eventually(() => calls.length === 2, { what: 'the second attempt' });
+  expect(calls).toEqual(['0,1,2,3,4', '3,4']);
+});
+
 describe.each([1_000, false] as const)('with saveMs %s, the records behind a running batch stay unsaved', (saveMs) => {
   test.each(['drain', 'handover', 'failure'])('at a %s', async (cause) => {
     const { client, subscription, append, saved, join } = await setUp([0, 0], { saveMs });
@@ -271,6 +300,15 @@ test('with saveMs: false, only save() saves', async () => {
   await sleep(3_000);
   await Promise.all([subscription.drain(), running]);
   expect(await saved()).toEqual([0, 2]);
+});
+
+test('with saveMs: false, skipped records are not saved either', async () => {
+  const { client, subscription, saved } = await setUp([0], { saveMs: false, onUndecodable: 'skip' });
+  void subscription.run(() => undefined);
+  await subscription.save();
+  await client.topic('orders', utf8).append({ value: '{broken' });
+  await sleep(3_000);
+  expect([subscription.position.get(0), await saved()]).toEqual([1, [0]]);
 });
 
 describe('run() ends', () => {

@@ -120,6 +120,15 @@ test('an instance that subscribes again at once after an error keeps its other t
   await expectUndisturbed(orders);
 });
 
+test('an instance that replaces its only subscription, and adds another at once, keeps both', async () => {
+  const client = broker.client();
+  const first = consume(client, 'orders', { instance: 'a' });
+  await first.subscription.started();
+  const both = ['orders', 'refunds'].map((topic) => consume(client, topic, { instance: 'a' }).subscription.started());
+  await Promise.all(both);
+  expect([await first.ended, await members()]).toEqual(['CONSUMER_FENCED', ['orders,refunds']]);
+});
+
 test('a drained topic is free when drain() resolves', async () => {
   const client = broker.client();
   const [orders, refunds] = [consume(client, 'orders'), consume(client, 'refunds')];

@@ -126,8 +126,8 @@ export class GroupModel {
     if (called > 0 && saved?.isCertain !== true) {
       saved = { ...hull(saved, ownership.starts), isCertain: isFinal && resolved > 0 };
     }
-    // The client itself saves past the records that the application never gets.
-    return saved && { ...saved, high: track.firstDue(saved.high) };
+    // The client itself saves past markers.
+    return saved && { ...saved, high: track.firstShown(saved.high) };
   }
 
   mayHaveSaved(partition: number, range: Range): void {

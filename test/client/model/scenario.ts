@@ -150,7 +150,9 @@ class Scenario {
   /** A last consumer handles the rest. Then the group has no lag. */
   async #finishGroup(): Promise<void> {
     const { topic, check } = this.#world;
-    const consumer = this.#start(this.#saving === 'positions' ? 'positions' : 'automatic', true);
+    // Saves by hand pass a skipped record only with a later one.
+    const hasUndecodable = topic.partitions.some(({ entries }) => entries.some((entry) => entry.isUndecodable));
+    const consumer = this.#start(this.#saving === 'positions' && !hasUndecodable ? 'positions' : 'automatic', true);
     const lags = async () =>
       (await this.#report()).partitions.filter((row) => row.topic === TOPIC).map((row) => row.lag);
     const isDone = async () =>

@@ -1,5 +1,6 @@
 /** What one reader must get from one partition, from a start or seek on. */
 import type { LogRecord, StartAt, SubscribeOptions } from '../../../src/client/index.ts';
+import type { Entry } from './topic-model.ts';
 import type { World } from './world.ts';
 
 /** An offset that the manual determines only within bounds, both inclusive. */
@@ -80,6 +81,15 @@ export class Track {
     let offset = from;
     while (offset < tail && (passed.has(offset) || this.#mayPass(offset))) offset++;
     return offset;
+  }
+
+  /** Like firstDue(), but it also stops at a record that the reader skips or parks. */
+  firstShown(from: number): number {
+    const { entries, oldBelow } = this.#world.topic.partitions[this.partition]!;
+    const due = this.firstDue(from);
+    const isSkipped = ({ isUndecodable, isObsolete }: Entry, offset: number) =>
+      offset >= Math.max(from, oldBelow) && offset < due && isUndecodable === true && isObsolete !== true;
+    return entries.some(isSkipped) ? entries.findIndex(isSkipped) : due;
   }
 
   /** The position of a reader that has passed these records. */

@@ -38,14 +38,23 @@ test('markers say their kind, and other records have no such field', async () =>
   expect(() => world.chats.subscribe({ markers: 'yes' as never })).toThrow('markers is true or false');
 });
 
-test("the guide's search index forgets a deleted stream", async () => {
+test("the guide's search index forgets what is deleted or trimmed", async () => {
   await using world = await setUp();
   const { code } = examplesOf('docs/streams.md').find(({ heading }) => heading === 'Consumers of the whole topic')!;
-  const entries = new Map<string, string>();
-  const index = { add: entries.set.bind(entries), remove: entries.delete.bind(entries) };
+  await world.chats.stream('cy').appendBatch(['old', 'new']);
+  await world.chats.stream('cy').trim((await world.chats.stream('cy').info())!.version as number);
+  let entries: [key: string, offset: number, value: string][] = [];
+  let removals = 0;
+  const index = {
+    add: (...entry: (typeof entries)[number]) => entries.push(entry),
+    removeBelow(name: string, below: number): void {
+      entries = entries.filter(([key, offset]) => key !== name || offset >= below);
+      removals++;
+    },
+  };
   const running = runExample(code, { chats: world.chats, index });
-  await eventually(() => entries.has('bob') && !entries.has('ann'), { what: 'the deletion' });
+  await eventually(() => removals === 4, { what: 'the markers' });
   await world.client.drain();
   await running;
-  expect([...entries]).toEqual([['bob', 'hello']]);
+  expect(entries.map(([, , value]) => value)).toEqual(['hello', 'new']);
 });
