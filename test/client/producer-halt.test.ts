@@ -1,6 +1,7 @@
 /** An unknown outcome in one partition, and its effect on the other partitions of the producer. */
 import { describe, expect, test } from 'vitest';
 import type { Producer } from '../../src/client/producer/producer.ts';
+import type { ProducerOptions } from '../../src/client/producer/producer-options.ts';
 import { utf8 } from '../../src/client/records/codec.ts';
 import { outcomeOf, type Scene, scene } from './support/setup.ts';
 
@@ -46,9 +47,9 @@ test('if no node can be reached, an append reports that instead of a timeout', a
 });
 
 describe('resume()', () => {
-  async function halted(): Promise<Scene & { readonly producer: Producer<string, string> }> {
+  async function halted(options?: ProducerOptions): Promise<Scene & { readonly producer: Producer<string, string> }> {
     const it = await scene();
-    const producer = it.client.topic('orders', utf8).producer();
+    const producer = it.client.topic('orders', utf8).producer(options);
     await it.world.run(producer.send({ value: 'before' }));
     it.cluster.incoming = (_, { message }) => message.kind === 'append';
     expect(await it.world.run(outcomeOf(producer.send({ value: 'lost' })))).toBe('TIMEOUT unknown');
@@ -63,7 +64,25 @@ describe('resume()', () => {
     expect(await world.run(outcomeOf(producer.close()))).toBe('ok');
   });
 
-  test('is required for that: without it close() throws', async () => {
+  test('is named by the error of a stopped producer, and so is autoResume where it is allowed', async () => {
+    const [anonymous, named] = [await halted(), await halted({ id: 'loader', epoch: 1 })];
+    expect(() => anonymous.producer.enqueue({ value: 'a' })).toThrow(/call resume\(\), or .* autoResume: true\.$/);
+    expect(() => named.producer.enqueue({ value: 'a' })).toThrow(/call resume\(\)\.$/);
+    const topic = named.client.topic('orders', utf8);
+    expect(() => topic.producer({ id: 'loader', epoch: 1, autoResume: true })).toThrow(/cannot have autoResume/);
+    expect(() => topic.producer({ autoResume: 'yes' as never })).toThrow(/true or false/);
+  });
+
+  test('is called by autoResume, which sends no failed record again, and leaves the failure to flush()', async () => {
+    const { world, producer, partition } = await halted({ autoResume: true });
+    await world.run(producer.send({ value: 'after' }));
+    expect(partition.values()).toEqual(['before', 'after']);
+    expect(partition.producers.size).toBe(1);
+    expect(await world.run(outcomeOf(producer.flush()))).toBe('TIMEOUT unknown');
+    expect(await world.run(outcomeOf(producer.close()))).toBe('ok');
+  });
+
+  test('is required to clear the failure: without it close() throws', async () => {
     const { world, producer } = await halted();
     expect(await world.run(outcomeOf(producer.close()))).toBe('TIMEOUT unknown');
   });

@@ -169,8 +169,11 @@ export class TopicDirectory {
 
 /** @throws LogError TOPIC_NOT_FOUND when the name now belongs to another topic. */
 export function checkTopicId(topic: TopicInfo, ref: PartitionRef): void {
-  if (topic.id === ref.topicId) return;
-  throw new LogError('TOPIC_NOT_FOUND', `The topic "${ref.topic}" was deleted; another one of that name exists now.`, {
-    details: { topic: ref.topic },
+  if (topic.id !== ref.topicId) throw recreatedError(ref.topic);
+}
+
+export function recreatedError(topic: string): LogError {
+  return new LogError('TOPIC_NOT_FOUND', `The topic "${topic}" was deleted; another one of that name exists now.`, {
+    details: { topic },
   });
 }

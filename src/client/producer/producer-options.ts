@@ -32,6 +32,11 @@ export interface ProducerOptions {
   readonly maxBufferedBytes?: number;
   /** Whether send() waits or fails with OVERLOADED while the buffer is full. Default: `'wait'`. */
   readonly onFull?: 'wait' | 'reject';
+  /**
+   * Calls resume() when a record is sent after a failure has stopped the producer. Failed records are not sent again,
+   * so later ones can be stored without them. Not with `id`. Default: false.
+   */
+  readonly autoResume?: boolean;
 }
 
 export const PRODUCER_DEFAULTS: Required<Omit<ProducerOptions, 'id' | 'epoch'>> = {
@@ -42,6 +47,7 @@ export const PRODUCER_DEFAULTS: Required<Omit<ProducerOptions, 'id' | 'epoch'>> 
   maxInFlight: 5,
   maxBufferedBytes: 32 * 1024 * 1024,
   onFull: 'wait',
+  autoResume: false,
 };
 
 const PRODUCER_OPTIONS: OptionNames<ProducerOptions> = {
@@ -53,6 +59,7 @@ const PRODUCER_OPTIONS: OptionNames<ProducerOptions> = {
   maxInFlight: true,
   maxBufferedBytes: true,
   onFull: true,
+  autoResume: true,
 };
 
 export interface ProducerSettings {
@@ -64,6 +71,7 @@ export interface ProducerSettings {
   readonly maxInFlight: number;
   readonly maxBufferedBytes: number;
   readonly onFull: 'wait' | 'reject';
+  readonly autoResume: boolean;
 }
 
 /** The limit is below 2^32, so that the producer can increment the epoch. */
@@ -89,6 +97,11 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
   if (problem !== undefined) throw new LogError('INVALID', `The id of a producer ${problem}.`);
   const onFull = options.onFull ?? PRODUCER_DEFAULTS.onFull;
   if (onFull !== 'wait' && onFull !== 'reject') throw new LogError('INVALID', "onFull is 'wait' or 'reject'.");
+  const autoResume = options.autoResume ?? PRODUCER_DEFAULTS.autoResume;
+  if (typeof autoResume !== 'boolean') throw new LogError('INVALID', 'autoResume is true or false.');
+  if (autoResume && id !== undefined) {
+    throw new LogError('INVALID', 'A producer with an id cannot have autoResume. Call resume() after a failure.');
+  }
   const { maxBatchRecords, maxBatchBytes, maxInFlight, maxBufferedBytes } = PRODUCER_DEFAULTS;
   return {
     id,
@@ -104,6 +117,7 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
       BUFFERED_BYTES_MAX,
     ),
     onFull,
+    autoResume,
   };
 }
 

@@ -27,7 +27,10 @@ export interface Producer<V, K = Uint8Array> extends AsyncDisposable {
    * the last flush().
    */
   flush(): Promise<void>;
-  /** Continues after an unknown outcome, in the next epoch. Does nothing if the producer is not stopped. */
+  /**
+   * Continues after an unknown outcome, in the next epoch. After TOPIC_NOT_FOUND, a producer without `id` continues in
+   * the topic that has the name now. Otherwise it does nothing.
+   */
   resume(): void;
   /** Records written to it are enqueued, with back-pressure. Closing it flushes. */
   readonly writable: WritableStream<NewRecord<V, K>>;

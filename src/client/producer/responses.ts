@@ -44,6 +44,13 @@ export function timeoutError(lastError: LogError | undefined, timeoutMs: number)
   });
 }
 
+/** Adds to an error how a producer can continue after it. */
+export function withResumeAdvice(error: LogError, isNamed: boolean): LogError {
+  const advice = `To continue, call resume()${isNamed ? '' : ', or create the producer with autoResume: true'}.`;
+  const { code, message, outcome, details, cause } = error;
+  return new LogError(code, `${message} ${advice}`, { outcome, details, cause });
+}
+
 /** The error for records that were never sent because an earlier batch failed. */
 export function notSent(cause: LogError): LogError {
   return new LogError(cause.code, `Not sent, because an earlier batch failed: ${cause.message}`, {

@@ -26,6 +26,7 @@ import { onAbort } from '../connection/on-abort.ts';
 import { abortedError, closedError } from '../connection/operation.ts';
 import { checkOptions } from '../connection/options.ts';
 import { asLogError } from '../connection/requests.ts';
+import { recreatedError } from '../connection/topic-directory.ts';
 import { warnIfAstray } from '../records/astray.ts';
 import type { Encoder } from '../records/codec.ts';
 import {
@@ -47,7 +48,7 @@ import { PartitionSender, type SenderHost } from './partition-sender.ts';
 import type { AppendOptions, Producer } from './producer.ts';
 import { type ProducerOptions, type ProducerSettings, producerIdOf, producerSettings } from './producer-options.ts';
 import { AckFeed, recordSink } from './producer-streams.ts';
-import { notSent } from './responses.ts';
+import { notSent, withResumeAdvice } from './responses.ts';
 import type { SealedBatch } from './send-queue.ts';
 import { StickyPartition } from './sticky-partition.ts';
 
@@ -114,6 +115,10 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   readonly #scratch: RecordScratch = newScratch();
   #topic: TopicInfo | undefined;
   #isOpening = false;
+  /** Records wait for a lookup of the topic: at first, and after resume() if the topic is gone. */
+  #needsLookup = true;
+  /** The topic of a producer without `id` seems to be deleted, and resume() has not been called since. */
+  #isTopicGone = false;
   readonly #partitions: PartitionState[] = [];
   /** A second state per partition, with the same sender, for records that may go to any partition. */
   readonly #free: PartitionState[] = [];
@@ -237,6 +242,9 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     if (halt?.code === 'PRODUCER_FENCED' && this.#settings.id !== undefined) throw notSent(halt);
     this.#haltFailure = undefined;
     for (const { sender } of this.#partitions) sender.resume();
+    this.#needsLookup ||= this.#isTopicGone;
+    this.#isTopicGone = false;
+    if (this.#needsLookup && this.#waiting.length > 0) this.#openTopic();
   }
 
   close(): Promise<void> {
@@ -263,19 +271,28 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     const error = closedError('producer', cause);
     const isDropping = this.#waiting.length > 0 || this.#states().some(({ open }) => open !== undefined);
     const isCutShort = isDropping || this.#unanswered.size > 0;
-    for (const state of this.#states()) {
-      state.linger?.cancel();
-      state.sender.close(error);
-      state.open?.rejectAll(notSent(error));
-      state.open = undefined;
-    }
+    this.#closePartitions(error);
     this.#dropWaiting(notSent(error));
     // A waiting flush() must fail, not end as if all were acknowledged.
     if (isDropping) this.#fail(notSent(error));
     this.#acks?.close(isCutShort ? error : undefined);
-    this.#stopWatching?.();
     this.#host.onProducerClosed(this);
     this.#changes.notify();
+  }
+
+  /** Fails the records of all batches. */
+  #closePartitions(error: LogError): void {
+    this.#stopWatching?.();
+    for (const { sender } of this.#partitions) sender.close(error);
+    for (const state of this.#states()) {
+      state.linger?.cancel();
+      const { open } = state;
+      state.open = undefined;
+      if (open === undefined || open.recordCount === 0) continue;
+      this.#bufferedBytes -= open.bytes;
+      this.#fail(notSent(error));
+      open.rejectAll(notSent(error));
+    }
   }
 
   // Accepting records.
@@ -318,7 +335,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     if (!isPaced) this.#host.breaker?.enter(this.#topicName);
     this.#isLastStalled = isStalled;
     const isChecked = scratch.checked === undefined;
-    if (isChecked && this.#topic !== undefined && this.#waiting.length === 0 && this.#hasSpace) {
+    if (isChecked && !this.#needsLookup && this.#waiting.length === 0 && this.#hasSpace) {
       this.#add(scratch, record.partition, waiter);
       return;
     }
@@ -359,7 +376,14 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   #checkOpen(): void {
     if (this.#isClosed || this.#closing !== undefined) throw closedError('producer');
     const halt = this.#halt();
-    if (halt !== undefined) throw notSent(halt);
+    if (this.#settings.autoResume && (halt !== undefined || this.#isTopicGone)) {
+      // The application has not seen the failure of records without a promise, so flush() must still report it.
+      this.#failure ??= this.#haltFailure;
+      this.resume();
+    } else if (halt !== undefined) {
+      const isNamed = this.#settings.id !== undefined;
+      throw isNamed && halt.code === 'PRODUCER_FENCED' ? notSent(halt) : withResumeAdvice(notSent(halt), isNamed);
+    }
   }
 
   #halt(): LogError | undefined {
@@ -375,7 +399,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     this.#waiting.push(waiting);
     this.#waitingBytes += bytes;
     if (record.checked !== undefined) void this.#check(waiting, record.checked);
-    if (this.#topic === undefined) this.#openTopic();
+    if (this.#needsLookup) this.#openTopic();
   }
 
   /** Awaits the codec's check of a record. Later records wait for it, so that they keep their order. */
@@ -409,11 +433,11 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
       ([topic, producerId]) => {
         this.#isOpening = false;
         if (this.#isClosed) return;
-        this.#topic = topic;
-        this.#sticky = new StickyPartition(Math.floor(platform.random.next() * topic.partitions.length));
-        this.#openPartitions(topic, producerId);
-        this.#stopWatching = directory.watch(this.#topicName, (current) => this.#openPartitions(current, producerId));
-        this.#admitWaiting();
+        // If the topic was not gone after all, the senders stay: only their ids can fence late copies of their batches.
+        if (topic.id !== this.#topic?.id) this.#useTopic(topic, producerId);
+        this.#needsLookup = false;
+        this.#isTopicGone = false;
+        this.#admitOrNotify();
       },
       (error: unknown) => {
         this.#isOpening = false;
@@ -425,9 +449,25 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
     );
   }
 
+  #useTopic(topic: TopicInfo, producerId: string): void {
+    const { platform, directory } = this.#host;
+    if (this.#topic !== undefined) {
+      this.#closePartitions(recreatedError(topic.name));
+      this.#partitions.length = 0;
+      this.#free.length = 0;
+    }
+    this.#topic = topic;
+    this.#sticky = new StickyPartition(Math.floor(platform.random.next() * topic.partitions.length));
+    this.#openPartitions(topic, producerId);
+    this.#stopWatching = directory.watch(this.#topicName, (current) => this.#openPartitions(current, producerId));
+  }
+
   /** Opens the partitions that are not open yet: at first all, later those that were added to the topic. */
   #openPartitions(topic: TopicInfo, producerId: string): void {
-    if (topic.id !== this.#topic?.id) return;
+    if (topic.id !== this.#topic?.id) {
+      this.#isTopicGone = this.#settings.id === undefined;
+      return;
+    }
     const identity = { producerId, epoch: this.#settings.epoch, isAnonymous: this.#settings.id === undefined };
     for (const { partition } of topic.partitions.slice(this.#partitions.length)) {
       const ref = { topic: topic.name, topicId: topic.id, partition };
@@ -617,7 +657,10 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
         state.bytes -= bytes.length;
         this.#onAck(batch, open, bytes.length, ack);
       },
-      onFailure: (error) => {
+      onFailure: (failure) => {
+        const isGone = failure.code === 'TOPIC_NOT_FOUND' && this.#settings.id === undefined;
+        this.#isTopicGone ||= isGone;
+        const error = isGone && !this.#settings.autoResume ? withResumeAdvice(failure, false) : failure;
         state.bytes -= bytes.length;
         this.#unanswered.delete(batch);
         this.#release(bytes.length);
@@ -672,7 +715,7 @@ export class TopicProducer<V, K> implements Producer<V, K>, OpenProducer {
   }
 
   #admitOrNotify(): void {
-    if (this.#waiting.length > 0 && this.#topic !== undefined && this.#halt() === undefined) this.#admitWaiting();
+    if (this.#waiting.length > 0 && !this.#needsLookup && this.#halt() === undefined) this.#admitWaiting();
     else this.#changes.notify();
   }
 

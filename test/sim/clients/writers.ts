@@ -14,11 +14,14 @@ export async function produce(it: SimClient, simTopic: SimTopic, paceMs: number)
   const { world, random, process } = it;
   const { recorder } = world;
   const { name: topic } = simTopic;
-  const producer = it.sdk.topic(topic, utf8).producer({
+  const options = {
     maxBatchRecords: random.pick([1, 3, 10]),
     maxInFlight: 1 + random.below(5),
     lingerMs: random.pick([0, 0, 3]),
-  });
+  };
+  // Not a draw of its own, which would change the runs of all seeds.
+  const autoResume = options.maxInFlight % 2 === 1;
+  const producer = it.sdk.topic(topic, utf8).producer({ ...options, autoResume });
   const unanswered = new Set<Promise<void>>();
   for (let order = 0; !world.isOver; ) {
     await it.sleep(random.below(2 * paceMs));
@@ -34,7 +37,7 @@ export async function produce(it: SimClient, simTopic: SimTopic, paceMs: number)
         },
         (error: unknown) => {
           recorder.end(op, failure(error));
-          producer.resume();
+          if (!autoResume) producer.resume();
         },
       );
       unanswered.add(answered);

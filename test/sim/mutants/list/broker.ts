@@ -21,6 +21,18 @@ export const BROKER_MUTANTS: readonly Mutant[] = [
     edits: [{ file: 'src/client/producer/slot-pool.ts', from: 'first += wanted.recordCount;', to: '' }],
   },
   {
+    id: 'auto-resume-resends',
+    mistake: 'A producer with autoResume sends a batch whose outcome is unknown again, in its next epoch.',
+    edits: [
+      {
+        file: 'src/client/producer/topic-producer.ts',
+        from: 'open.rejectAll(error);',
+        to: `if (!this.#settings.autoResume || error.outcome === 'none' || this.#isClosed) open.rejectAll(error);
+          else queueMicrotask(() => { sender.resume(); this.#submit([partition!], sent); });`,
+      },
+    ],
+  },
+  {
     id: 'timeout-reported-as-refused',
     mistake: 'An append that timed out is reported as surely not done.',
     edits: [
