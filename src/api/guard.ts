@@ -251,7 +251,10 @@ export class Guard implements BrokerApi {
   #produce(request: AppendRequest): Promise<AppendResult> {
     const { produce, routes, features } = this.#context;
     const { producer, sequencedStream: stream } = request;
-    if (hasJobs(request)) return features.queues.enqueue(request, (each) => produce.append(each, this.caller));
+    if (hasJobs(request)) {
+      const turn = produce.takeTurn(request, this.caller);
+      return features.queues.enqueue(request, (each) => produce.append(each, this.caller, turn)).finally(turn.end);
+    }
     if (producer === undefined || stream === undefined) return produce.append(request, this.caller);
     const log = {
       append: (each: AppendRequest) => produce.append(each, this.caller),

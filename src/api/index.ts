@@ -28,6 +28,7 @@ export {
   type PeerHandler,
   type PeerMethod,
   type Peers,
+  type SendOptions,
   wrongNodeOf,
 } from '../cluster/index.ts';
 export type { GroupLag } from '../features/groups/index.ts';

@@ -1,6 +1,7 @@
 /** The appends that the leader of a partition checks against the names of its jobs. */
 import type { AppendOutcome, Partition } from '../partition/index.ts';
 import { type BatchHeader, JOB_HEADER, OPTIONS_HEADER, type ProducerTuple } from '../protocol/index.ts';
+import type { Turn } from './append-turns.ts';
 
 export interface JobAppend {
   /** One enqueued job, a list of them, or delayed and outbox records that are due. */
@@ -9,6 +10,8 @@ export interface JobAppend {
   readonly header: BatchHeader;
   readonly producer: ProducerTuple | undefined;
   readonly demands: NonNullable<Parameters<Partition['append']>[3]>;
+  /** Holds back the sender's later appends. The leader ends it when it proposes the batch. */
+  readonly turn: Turn | undefined;
 }
 
 /** What became of the jobs of a batch, if that differs from a plain append. */

@@ -26,6 +26,7 @@ import {
 } from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
 import type { AppendRequest, AppendResult, Caller } from './api.ts';
+import { AppendTurns, type Turn } from './append-turns.ts';
 import { isClusterProducer } from './cluster-producers.ts';
 import { type JobAppend, type JobGate, mayHaveMarks, mayHaveOptions } from './job-appends.ts';
 import { asUnknown, failAsUnknown } from './leader-requests.ts';
@@ -55,6 +56,7 @@ interface Attempt {
   readonly jobOrigin: string | undefined;
   readonly redirect: boolean;
   readonly caller: Caller;
+  readonly turn: Turn | undefined;
   /** The deadline of the append, in monotonic time. */
   readonly deadlineMs: number;
   /** The monotonic time until which an unsent batch waits for a leader. */
@@ -84,12 +86,20 @@ export class Produce {
   readonly #parts: ProduceParts;
   /** The catalog index that this node knew of at the first append of its latest term as leader, by replica. */
   readonly #floors = new WeakMap<Partition, { readonly term: number; readonly index: number }>();
+  readonly #turns: AppendTurns;
 
   constructor(parts: ProduceParts) {
     this.#parts = parts;
+    this.#turns = new AppendTurns(parts.env.timers);
   }
 
-  async append(request: AppendRequest, caller: Caller): Promise<AppendResult> {
+  /** Reserves the place of an append that is not ready for append() yet. The caller ends the turn if it fails. */
+  takeTurn({ topic, partition }: AppendRequest, caller: Caller): Turn {
+    return this.#turns.take(caller, this.#parts.routes.partition(topic, partition).partition.groupId);
+  }
+
+  /** @param reserved The result of takeTurn(). */
+  async append(request: AppendRequest, caller: Caller, reserved?: Turn): Promise<AppendResult> {
     const { routes, admission, shedding, scheduler } = this.#parts;
     const { batch, producer, ifVersion, isAnywhere, isFence, mirrorEpoch, redirect } = request;
     const route = routes.partition(request.topic, request.partition);
@@ -103,6 +113,7 @@ export class Produce {
     const timeoutMs = Math.min(request.timeoutMs ?? APPEND_TIMEOUT_MS, APPEND_TIMEOUT_MS);
     const nowMs = this.#parts.env.clock.monotonicMs();
     const isRetriedByClient = producer !== undefined && request.timeoutMs !== undefined;
+    admission.admit(caller, batch.length, route.topic.id);
     const attempt: Attempt = {
       route,
       batch,
@@ -115,13 +126,13 @@ export class Produce {
       jobOrigin: request.jobOrigin,
       redirect,
       caller,
+      turn: reserved ?? this.#turns.takeIfBehind(caller, route.partition.groupId),
       deadlineMs: nowMs + timeoutMs,
       leaderByMs: nowMs + (isRetriedByClient ? Math.min(timeoutMs, LEADER_WAIT_MS) : timeoutMs),
       isSent: false,
       isFrozen: false,
       hasTimedOut: false,
     };
-    admission.admit(caller, batch.length, route.topic.id);
     scheduler.onAppend();
     try {
       const answer = await withDeadline(this.#parts.env.timers, timeoutMs, this.#appendWithRetries(attempt), () =>
@@ -136,6 +147,7 @@ export class Produce {
         ...answer,
       };
     } finally {
+      attempt.turn?.end();
       admission.release(caller, batch.length, route.topic.id);
       scheduler.onAnswered();
     }
@@ -143,6 +155,26 @@ export class Produce {
 
   /** Appends a batch that another node forwarded. It is never forwarded again. */
   async onForwarded(head: CallOf<'append'>, bytes: Uint8Array): Promise<AnswerOf<'append'>> {
+    // A forwarded call does not name its client, so all of them count as one sender. The cluster's own are not ordered.
+    const turn =
+      head.jobOrigin !== undefined
+        ? this.#turns.take(this, head.groupId)
+        : isClusterProducer(head.producer)
+          ? undefined
+          : this.#turns.takeIfBehind(this, head.groupId);
+    try {
+      if (turn?.ready !== undefined) await turn.ready;
+      return await this.#appendForwarded(head, bytes, turn);
+    } finally {
+      turn?.end();
+    }
+  }
+
+  async #appendForwarded(
+    head: CallOf<'append'>,
+    bytes: Uint8Array,
+    turn: Turn | undefined,
+  ): Promise<AnswerOf<'append'>> {
     const check = head.mirrorEpoch === undefined ? checkProducedBatch : checkCopiedBatch;
     const header = check(bytes, this.#limitsOf(head.producer), crc32c);
     const { host, lag } = this.#parts;
@@ -163,7 +195,8 @@ export class Produce {
     const demands = { ...conditionsOf(head), layout };
     const origin = jobOriginOf(head, bytes);
     if (origin !== undefined)
-      return await this.#appendJobs(partition, { origin, batch: bytes, header, producer, demands });
+      return await this.#appendJobs(partition, { origin, batch: bytes, header, producer, demands, turn });
+    turn?.end();
     return answerOf(await partition.append(bytes, header, producer, demands), producer, bytes);
   }
 
@@ -204,9 +237,15 @@ export class Produce {
   async #appendWithRetries(attempt: Attempt): Promise<AnswerOf<'append'>> {
     const { nodeId, routes, env, lag } = this.#parts;
     const { groupId } = attempt.route.partition;
+    if (attempt.turn?.ready !== undefined) {
+      await attempt.turn.ready;
+      if (attempt.hasTimedOut) throw this.#timeoutError(attempt, 0);
+    }
     for (;;) {
       const topic = this.#expectTopic(attempt);
       const leader = routes.leader(groupId);
+      // Later appends continue after this synchronous step, which forwards the batch or finds no leader.
+      if (leader !== nodeId) attempt.turn?.end();
       if (leader === undefined && this.#leaderWaitMs(attempt) <= 0) throw this.#timeoutError(attempt, 0);
       const wasSent = attempt.isSent;
       try {
@@ -267,9 +306,11 @@ export class Produce {
     attempt.isSent = true;
     attempt.isFrozen = true;
     const demands = conditionsOf(attempt);
-    const { header, producer } = attempt;
+    const { header, producer, turn } = attempt;
     const origin = jobOriginOf(attempt, batch);
-    if (origin !== undefined) return await this.#appendJobs(partition, { origin, batch, header, producer, demands });
+    if (origin !== undefined)
+      return await this.#appendJobs(partition, { origin, batch, header, producer, demands, turn });
+    turn?.end();
     return answerOf(await partition.append(batch, header, producer, demands), producer, batch);
   }
 
@@ -299,7 +340,7 @@ export class Produce {
     const timeoutMs = Math.max(1, attempt.deadlineMs - env.clock.monotonicMs());
     attempt.isSent = true;
     attempt.isFrozen = true;
-    const asked = ask(peers, leader, 'append', call, { timeoutMs, bytes: [attempt.batch] });
+    const asked = ask(peers, leader, 'append', call, { timeoutMs, groupId, bytes: [attempt.batch] });
     // Only a batch that may be resent stops waiting when another node takes over.
     return (await (attempt.producer === undefined ? asked : routes.unlessLedByOther(groupId, leader, asked))).head;
   }

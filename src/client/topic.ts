@@ -259,7 +259,8 @@ export class ClientTopic<V, K, In = V> extends Handle implements Topic<V, K, In>
     const { oneShots } = this.#host;
     const { batch, targets, encoded } = this.#sealed(records);
     return await oneShots.run(this.name, async () => {
-      await whenChecked(encoded);
+      // A needless await would let an enqueue() that begins after this call pass it.
+      if (encoded.some(({ checked }) => checked !== undefined)) await whenChecked(encoded);
       return await this.#withTopic(options.signal, async (topic) => {
         const topicId = topic.id;
         const isForStream = topic.streams === true && encoded.some(({ key }) => key !== undefined);

@@ -97,16 +97,16 @@ export interface CallSender {
    * sent, CONNECTION 'unknown' when the link broke after, TIMEOUT 'unknown', or the error the peer's handler threw,
    * code, outcome and details intact.
    */
-  call(
-    to: string,
-    method: PeerMethod,
-    body: readonly Uint8Array[],
-    options: { readonly timeoutMs: number },
-  ): Promise<Uint8Array>;
+  call(to: string, method: PeerMethod, body: readonly Uint8Array[], options: SendOptions): Promise<Uint8Array>;
 }
 
-export interface CallOptions {
+export interface SendOptions {
   readonly timeoutMs: number;
+  /** Sends the call like the entries of this group, so that a small call does not overtake a large one. */
+  readonly groupId?: number | undefined;
+}
+
+export interface CallOptions extends SendOptions {
   /** Raw bytes that follow the head of the request. */
   readonly bytes?: readonly Uint8Array[];
 }
@@ -117,9 +117,9 @@ export async function sendCall<Of extends Call>(
   to: string,
   call: Of,
   request: RequestType<Of>,
-  { timeoutMs, bytes }: CallOptions,
+  { timeoutMs, groupId, bytes }: CallOptions,
 ): Promise<Decoded<AnswerType<Of>>> {
-  return readAnswer(await peers.call(to, call.method, encodeCall(request, bytes), { timeoutMs }), call);
+  return readAnswer(await peers.call(to, call.method, encodeCall(request, bytes), { timeoutMs, groupId }), call);
 }
 
 /** @throws LogError INTERNAL with the outcome 'unknown': the peer may have carried out the request. */

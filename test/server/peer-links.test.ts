@@ -147,6 +147,21 @@ describe('two nodes', () => {
 });
 
 describe('questions', () => {
+  test('of one group arrive in order whatever their size, and small ones of another group pass them', async () => {
+    const [first, second] = await pair();
+    const arrived: number[] = [];
+    second.handler.answer = async (_, body) => {
+      arrived.push(body.length);
+      return [];
+    };
+    const append = (groupId: number, bytes: number): Promise<Uint8Array> =>
+      first.links.call('n2', 'append', [Buffer.alloc(bytes)], { timeoutMs: 5_000, groupId });
+    await Promise.all([append(1, 1), append(1, 200_000), append(1, 2)]);
+    expect(arrived.splice(0)).toEqual([1, 200_000, 2]);
+    await Promise.all([append(1, 4_000_000), append(1, 3), append(2, 4)]);
+    expect(arrived).toEqual([4, 4_000_000, 3]);
+  });
+
   test('of any size return their responses to the right callers', async () => {
     const [first, second] = await pair();
     second.handler.answer = async (method, body) => [Buffer.from(method), body];

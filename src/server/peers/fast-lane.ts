@@ -26,7 +26,7 @@ export class FastLane {
   #current: Period = newPeriod();
   #previous: Period = newPeriod();
 
-  /** The connection for a message that its group has assigned to the bulk lane. */
+  /** The connection for a forwarded append, or for a message that its group has assigned to the bulk lane. */
   laneFor(groupId: number, bytes: number, controlBacklogBytes: number): Lane {
     const current = this.#current;
     const previous = this.#previous;

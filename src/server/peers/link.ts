@@ -5,7 +5,7 @@
  * reconnects.
  */
 
-import type { PeerHandler, PeerMethod } from '../../api/index.ts';
+import type { PeerHandler, PeerMethod, SendOptions } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Lane } from '../../partition/index.ts';
@@ -131,9 +131,10 @@ export class PeerLink {
     return this.#sockets[channel].queuedBytes;
   }
 
-  call(method: PeerMethod, body: readonly Uint8Array[], timeoutMs: number): Promise<Uint8Array> {
+  call(method: PeerMethod, body: readonly Uint8Array[], { timeoutMs, groupId }: SendOptions): Promise<Uint8Array> {
     const bytes = byteLength(body);
-    const channel = channelFor(bytes);
+    const channel =
+      groupId === undefined ? channelFor(bytes) : this.#fastLane.laneFor(groupId, bytes, this.queuedBytes('control'));
     if (bytes + 6 > PEER_FRAME_BYTES_MAX) {
       return Promise.reject(new LogError('TOO_LARGE', `a ${method} request of ${bytes} bytes is larger than a frame`));
     }

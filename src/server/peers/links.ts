@@ -20,6 +20,7 @@ import {
   type PeerHandler,
   type PeerMethod,
   type Peers,
+  type SendOptions,
 } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import type { Metrics } from '../../base/metrics.ts';
@@ -223,14 +224,9 @@ export class PeerLinks implements Peers {
     return isTaken;
   }
 
-  call(
-    to: string,
-    method: PeerMethod,
-    body: readonly Uint8Array[],
-    options: { readonly timeoutMs: number },
-  ): Promise<Uint8Array> {
+  call(to: string, method: PeerMethod, body: readonly Uint8Array[], options: SendOptions): Promise<Uint8Array> {
     const link = this.#peers.get(to)?.link;
-    if (link !== undefined) return link.call(method, body, options.timeoutMs);
+    if (link !== undefined) return link.call(method, body, options);
     return Promise.reject(new LogError('CONNECTION', `there is no link to node ${to}`, { outcome: 'none' }));
   }
 

@@ -1,6 +1,6 @@
 /**
  * Appends jobs with options, on the leader of their partition. It leaves out those whose names are taken, and answers
- * once the others are admitted. A call waits for another one only if they share a name or a producer.
+ * once the others are admitted. A call waits for the commit of another one only if they share a name or a producer.
  *
  * Uniqueness does not rest on this check: `admit` skips a duplicate that is appended anyway, as an outbox does.
  *
@@ -243,6 +243,7 @@ export class Enqueuer {
 
   async #appendNew(call: Call, duplicates: readonly Duplicate[]): Promise<JobAppendOutcome> {
     const { partition, producer, origin, records } = call;
+    call.turn?.end();
     const count = records.length;
     const isRemembered = producer !== undefined && origin === 'list';
     if (duplicates.length === count) {
@@ -359,11 +360,14 @@ export class Enqueuer {
     return { kind: 'appended', baseOffset: undefined, index: 0, term, appendTimeMs, isDuplicate: false };
   }
 
-  async #appendAll(partition: Partition, { batch, header, producer, demands }: JobAppend): Promise<JobAppendOutcome> {
+  async #appendAll(partition: Partition, append: JobAppend): Promise<JobAppendOutcome> {
+    const { batch, header, producer, demands, turn } = append;
+    turn?.end();
     return { outcome: await partition.append(batch, header, producer, demands) };
   }
 
-  #appendBatch({ partition, producer, demands }: Call, batch: Uint8Array): Promise<AppendOutcome> {
+  #appendBatch({ partition, producer, demands, turn }: Call, batch: Uint8Array): Promise<AppendOutcome> {
+    turn?.end();
     return partition.append(batch, readBatchHeader(batch), producer, demands);
   }
 
