@@ -4,6 +4,7 @@ One task keeps the membership and saves positions, so the body of the caller's l
 owned partition has a task that fetches one page ahead.
 """
 
+import math
 import os
 import secrets
 import threading
@@ -11,8 +12,9 @@ import time
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Literal, NamedTuple
+from typing import Literal
 
+from ._batches import Batches, BatchSize, Page
 from ._errors import LogError, milliseconds
 from ._readers import POLL_MS, FollowingPager, Limits, Start, try_to_pass_over
 from ._records import Json, Record
@@ -66,11 +68,7 @@ class _Claim:
             self.fetcher.interrupt()
 
 
-class _Page(NamedTuple):
-    claim: _Claim
-    #: The records that have not been delivered yet.
-    records: deque[Record]
-    next_offset: int
+_Page = Page[_Claim]
 
 
 def failed_earlier() -> LogError:
@@ -117,6 +115,8 @@ class Member:
         self._inbox: Mailbox[_Page | Exception | None] = self._runtime.mailbox()
         #: The page that is being delivered.
         self._page: _Page | None = None
+        #: None in a loop over records.
+        self._batches: Batches[_Claim] | None = None
         self._page_permits: Mailbox[None] = self._runtime.mailbox()
         for _ in range(_PAGES_AHEAD):
             self._page_permits.put(None)
@@ -127,19 +127,20 @@ class Member:
         #: The process that joined. A forked child must not act for it.
         self._pid: int | None = None
 
-    def join(self) -> None:
+    def join(self, size: BatchSize | None) -> None:
         if self._is_closed or self._membership is not None:
             raise LogError("CLOSED", "A subscription can be iterated only once. Subscribe again.")
+        self._batches = None if size is None else Batches(size)
         self._pid = os.getpid()
         self._membership = self._runtime.spawn("logdrive-group", self._keep_membership())
 
-    async def next_records(self) -> Iterator[Record] | None:
-        """Wait for more records. Return None at the end."""
+    async def next_items(self) -> Iterator[Record | list[Record]] | None:
+        """Wait for more records, or for a batch if the member has joined with a size. Return None at the end."""
         if self._pid != os.getpid():
             raise LogError("CLOSED", "The subscription belongs to the parent process. Subscribe again.")
         self._limits.begin_wait()
         while not self._is_ending():
-            page = self._page = self._page or await self._receive()
+            page = self._page = self._page or await self._next_page()
             if page is None:
                 self._limits.check_timeout()
             elif page.claim.is_revoked or not page.records:
@@ -151,7 +152,7 @@ class Member:
                 self._limits.check_timeout()
                 await self._runtime.sleep(_SHORT_WAIT_MS / 1000)
             elif self._screen is None or self._screen.accepts(page.records[0]):
-                return self._deliver(page)
+                return self._deliver(page) if self._batches is None else self._deliver_batch(page)
             elif await try_to_pass_over(self._transport, self._screen, page.records[0], self._limits):
                 with self._lock:
                     if not page.claim.is_revoked:
@@ -190,8 +191,22 @@ class Member:
     def _is_ending(self) -> bool:
         return self._is_draining or self._limits.is_stopped()
 
-    async def _receive(self) -> _Page | None:
-        page = await self._inbox.get(self._limits.wait_ms() / 1000)
+    async def _next_page(self) -> _Page | None:
+        if self._batches is None:
+            return await self._receive(math.inf)
+        while (due := self._batches.take_due()) is None and not self._is_ending():
+            wait = self._batches.wait()
+            if wait < math.inf:
+                # Records have arrived, so `timeout_ms` does not apply.
+                self._limits.begin_wait()
+            if (page := await self._receive(wait)) is not None:
+                self._batches.add(page)
+            elif wait == math.inf:
+                break
+        return due
+
+    async def _receive(self, wait: float) -> _Page | None:
+        page = await self._inbox.get(min(wait, self._limits.wait_ms() / 1000))
         if isinstance(page, Exception):
             raise page
         if page is not None:
@@ -203,7 +218,7 @@ class Member:
         return page
 
     def _deliver(self, page: _Page) -> Iterator[Record]:
-        claim, records, _ = page
+        claim, records = page.claim, page.records
         # Once the session has run out, another consumer may own the partition.
         while records and time.monotonic() <= self._session_end and not self._is_ending():
             if self._screen is not None and not self._screen.accepts(records[0]):
@@ -217,6 +232,22 @@ class Member:
             yield record
             claim.position = record.offset + 1
             claim.is_busy = False
+
+    def _deliver_batch(self, page: _Page) -> Iterator[list[Record]]:
+        claim, records = page.claim, page.records
+        batch = []
+        while records and (self._screen is None or self._screen.accepts(records[0])):
+            batch.append(records.popleft())
+        # The caller may change the list.
+        next_offset = batch[-1].offset + 1
+        with self._lock:
+            if claim.is_revoked:
+                return
+            claim.is_busy = True
+            claim.position = batch[0].offset
+        yield batch
+        claim.position = next_offset
+        claim.is_busy = False
 
     async def _fetch(self, claim: _Claim, topic_id: int, start: Start) -> None:
         pager = FollowingPager(self._transport, self._topic, claim.partition, start)
@@ -259,7 +290,7 @@ class Member:
             # The loop may be busy until the partition moves. Its next owner must not begin at a later "latest".
             if self._start == "latest" and claim.position is None and not claim.is_revoked:
                 claim.position = records[0].offset if records else page["nextOffset"]
-        self._inbox.put(_Page(claim, records, page["nextOffset"]))
+        self._inbox.put(Page(claim, records, page["nextOffset"], request.response_size))
         await claim.demand.get()
         return bool(page["nextOffset"] < page["tail"])
 

@@ -2,10 +2,14 @@
 
 import atexit
 from collections.abc import Generator, Iterator
+from typing import Any, TypeVar
 
+from ._batches import BatchSize, batch_size
 from ._blocking import run
 from ._member import Member, failed_earlier
 from ._records import Record
+
+_Item = TypeVar("_Item")
 
 
 class Subscription:
@@ -25,21 +29,29 @@ class Subscription:
         self.close()
 
     def __iter__(self) -> Iterator[Record]:
-        return _Loop(self._records())
+        return _Loop(self._items(None))
 
-    def _records(self) -> Generator[Record, None, None]:
-        self._member.join()
+    def batches(self, *, max_records: int = 1_000, wait_ms: float = 0) -> Iterator[list[Record]]:
+        """Iterate over lists of consecutive records of one partition, instead of over records.
+
+        A list has 1 to `max_records` records, and a smaller one waits up to `wait_ms` for more. It counts as handled
+        when the loop asks for the next one.
+        """
+        return _Loop(self._items(batch_size(max_records, wait_ms)))
+
+    def _items(self, size: BatchSize | None) -> Generator[Any, None, None]:
+        self._member.join(size)
         # An unfinished iterator is closed too late in the interpreter's shutdown to wait for a thread.
         atexit.register(self.close)
         try:
-            while (records := run(self._member.next_records())) is not None:
-                yield from records
+            while (items := run(self._member.next_items())) is not None:
+                yield from items
         finally:
             self.close()
             atexit.unregister(self.close)
 
     def drain(self) -> None:
-        """End the loop after the current record. Any thread or signal handler may call this."""
+        """End the loop after the current record or batch. Any thread or signal handler may call this."""
         self._member.drain()
 
     def close(self) -> None:
@@ -47,16 +59,16 @@ class Subscription:
         run(self._member.leave())
 
 
-class _Loop(Iterator[Record]):
+class _Loop(Iterator[_Item]):
     """Unlike its generator, this does not report a normal end after an exception."""
 
-    def __init__(self, records: Generator[Record, None, None]) -> None:
-        self._records = records
+    def __init__(self, items: Generator[_Item, None, None]) -> None:
+        self._items = items
         self._has_failed = False
 
-    def __next__(self) -> Record:
+    def __next__(self) -> _Item:
         try:
-            return next(self._records)
+            return next(self._items)
         except StopIteration:
             if self._has_failed:
                 raise failed_earlier() from None
@@ -66,4 +78,4 @@ class _Loop(Iterator[Record]):
             raise
 
     def close(self) -> None:
-        self._records.close()
+        self._items.close()

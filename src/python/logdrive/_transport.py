@@ -62,6 +62,8 @@ class Request:
     sent_at: float = 0.0
     #: The number of attempts so far, set by the transport.
     attempts: int = 0
+    #: The size in bytes of the latest response, set by the transport.
+    response_size: int = 0
 
     @property
     def is_repeatable(self) -> bool:
@@ -207,6 +209,7 @@ class Transport:
 
 def _parse(response: Response, request: Request) -> Any:
     status, content_type, body, cursor = response
+    request.response_size = len(body)
     try:
         content = json.loads(body) if body and "json" in content_type else body.decode(errors="replace") or None
     except ValueError as error:

@@ -3,10 +3,15 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Iterator
+from typing import Any, TypeVar
 
+from .._batches import BatchSize, batch_size
+from .._errors import LogError
 from .._member import Member, failed_earlier
 from .._records import Record
 from ._handover import Handover
+
+_Item = TypeVar("_Item")
 
 
 class Subscription:
@@ -20,9 +25,11 @@ class Subscription:
         self._member = member
         self._membership: Handover | None = None
         self._closing = asyncio.Event()
-        self._page: Iterator[Record] = iter(())
-        #: A record that was taken from the page, but has not reached the caller.
-        self._ready: Record | None = None
+        #: None in a loop over records.
+        self._size: BatchSize | None = None
+        self._page: Iterator[Record | list[Record]] = iter(())
+        #: A record or batch that was taken from the page, but has not reached the caller.
+        self._ready: Record | list[Record] | None = None
         #: The number of the latest loop. An earlier one may be garbage collected at any time.
         self._latest_loop = 0
         self._is_in_block = False
@@ -40,10 +47,18 @@ class Subscription:
         await self.close()
 
     def __aiter__(self) -> AsyncIterator[Record]:
-        return _Loop(self)
+        return _Loop(self, None)
+
+    def batches(self, *, max_records: int = 1_000, wait_ms: float = 0) -> AsyncIterator[list[Record]]:
+        """Iterate over lists of consecutive records of one partition, instead of over records.
+
+        A list has 1 to `max_records` records, and a smaller one waits up to `wait_ms` for more. It counts as handled
+        when the loop asks for the next one.
+        """
+        return _Loop(self, batch_size(max_records, wait_ms))
 
     def drain(self) -> None:
-        """End the loop after the current record."""
+        """End the loop after the current record or batch."""
         self._member.drain()
 
     async def close(self) -> None:
@@ -59,13 +74,16 @@ class Subscription:
         await self._closing.wait()
         await self._member.hand_over()
 
-    def _begin_loop(self, owner: asyncio.Task[object] | None) -> int:
+    def _begin_loop(self, owner: asyncio.Task[object] | None, size: BatchSize | None) -> int:
         if self._closing.is_set() or not (self._is_in_block and self._was_wait_canceled):
-            self._member.join()
+            self._member.join(size)
+            self._size = size
             self._membership = Handover("logdrive-leave", self._leave_when_closed, self._closing.set)
             if owner is not None and not self._is_in_block:
                 owner.add_done_callback(self._on_owner_done)
                 self._membership.task.add_done_callback(lambda _: owner.remove_done_callback(self._on_owner_done))
+        elif size != self._size:
+            raise LogError("INVALID", "A loop that continues a canceled one must ask for the same records or batches.")
         self._latest_loop += 1
         return self._latest_loop
 
@@ -83,7 +101,7 @@ class Subscription:
             with contextlib.suppress(RuntimeError):
                 self._membership.task.get_loop().call_soon_threadsafe(leave)
 
-    async def _next(self) -> Record:
+    async def _next(self) -> Any:
         if self._has_failed:
             raise failed_earlier()
         if self._is_waiting:
@@ -101,36 +119,38 @@ class Subscription:
         finally:
             self._is_waiting = False
 
-    async def _receive(self) -> Record:
+    async def _receive(self) -> Record | list[Record]:
         while not self._closing.is_set():
-            record = self._ready = self._ready or next(self._page, None)
-            if record is not None:
+            item = self._ready = self._ready or next(self._page, None)
+            if item is not None:
                 # A loop whose body never suspends would otherwise keep the session from being renewed.
                 await asyncio.sleep(0)
                 self._ready = None
-                return record
-            if (page := await self._member.next_records()) is None:
+                return item
+            if (page := await self._member.next_items()) is None:
                 break
             self._page = page
         raise StopAsyncIteration
 
 
-class _Loop(AsyncIterator[Record]):
+class _Loop(AsyncIterator[_Item]):
     """One loop over a subscription. As with a generator, it has ended when nothing refers to it."""
 
-    def __init__(self, subscription: Subscription) -> None:
+    def __init__(self, subscription: Subscription, size: BatchSize | None) -> None:
         self._subscription = subscription
+        self._size = size
         self._number: int | None = None
         self._owner: asyncio.Task[object] | None = None
         # An iterator may be created outside the event loop.
         with contextlib.suppress(RuntimeError):
             self._owner = asyncio.current_task()
 
-    async def __anext__(self) -> Record:
+    async def __anext__(self) -> _Item:
         if self._number is None:
-            self._number = self._subscription._begin_loop(self._owner)
+            self._number = self._subscription._begin_loop(self._owner, self._size)
         try:
-            return await self._subscription._next()
+            item: _Item = await self._subscription._next()
+            return item
         finally:
             # The traceback of a cancellation must not keep the loop alive.
             del self
