@@ -1,7 +1,7 @@
 /** Checks the permission before each result, ends a wait when the caller loses it, and applies the read quota. */
 
 import { sleep } from '../base/sleep.ts';
-import type { Reader, ReadResult, ReadStamp } from '../broker/api.ts';
+import type { Reader, ReadResult, ReadStamp, Reserve } from '../broker/api.ts';
 import type { NodeContext } from '../node/index.ts';
 import { type Permissions, refusalOf } from './access/permissions.ts';
 import { visibleStates } from './access/schedule-secrets.ts';
@@ -57,7 +57,7 @@ export class GuardedReader implements Reader {
     return this.#reader.stamp();
   }
 
-  async next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult> {
+  async next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult> {
     const { principal, quota } = this.#permissions;
     this.#expectAllowed();
     const stop = principal.watch(() => {
@@ -65,7 +65,7 @@ export class GuardedReader implements Reader {
     });
     try {
       await this.#pause(quota?.waitMs('readBytesPerSecond'));
-      const result = await this.#reader.next(bytesMax, onWaiting);
+      const result = await this.#reader.next(bytesMax, onWaiting, reserve);
       if (!this.#context.lag.isCurrent) await this.#context.lag.wait();
       this.#expectAllowed();
       this.#permissions.chargeRead(result);

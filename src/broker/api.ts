@@ -163,6 +163,9 @@ export interface SubscribeRequest extends WantedLevel, Pick<StreamView, 'isConti
   readonly stream?: string | undefined;
 }
 
+/** Reserves memory for a read. Returns undefined if that is done at once. */
+export type Reserve = () => Promise<void> | undefined;
+
 /** The reader of a subscription. It is pull-based: nothing is read or buffered until next() is called. */
 export interface Reader {
   readonly topicId: number;
@@ -184,8 +187,10 @@ export interface Reader {
    * after close().
    * @param bytesMax A soft limit: at least one whole batch is returned.
    * @param onWaiting Called when no record is available, which can also happen below the tail after compaction.
+   * @param reserve Called by the reader of a whole partition when it has found records. If that returns a promise, the
+   * reader keeps none of them in memory until it resolves.
    */
-  next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult>;
+  next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult>;
   /** Ends a waiting next() with CLOSED. */
   close(): void;
 }

@@ -6,7 +6,7 @@
 import type { Route } from '../node/index.ts';
 import type { FeedWaiter, Replica, StreamView } from '../partition/index.ts';
 import { LogError, type ReadLevel, type SeenLog, seenIn } from '../protocol/index.ts';
-import type { Caller, Reader, ReadResult, ReadStamp } from './api.ts';
+import type { Caller, Reader, ReadResult, ReadStamp, Reserve } from './api.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 
 /** The local replica that serves a read, and its route. */
@@ -111,7 +111,7 @@ export class LocalReader implements Reader {
     return this.#fetch.stamp(this.#source, this.#level);
   }
 
-  async next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult> {
+  async next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult> {
     for (;;) {
       if (this.#isClosed) throw closedReader();
       if (this.#stream !== undefined && this.#isAtTail) {
@@ -146,6 +146,7 @@ export class LocalReader implements Reader {
       }
       onWaiting?.();
       await this.#advance(result.nextOffset);
+      await reserve?.();
     }
   }
 
@@ -235,10 +236,17 @@ export class RemoteReader implements Reader {
     return { level, node, appliedOffset, term, lineage };
   }
 
-  async next(bytesMax: number, onWaiting?: () => void): Promise<ReadResult> {
+  async next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult> {
     for (;;) {
       if (this.#isClosed) throw closedReader();
       this.#last = await this.#unlessClosed(this.#ask(this.#position, bytesMax, seenIn(this.#last)));
+      const reserving = this.#last.batches.length > 0 && !this.#isStreamReader ? reserve?.() : undefined;
+      if (reserving !== undefined) {
+        // The records are requested again.
+        this.#last = { ...this.#last, batches: [] };
+        await reserving;
+        continue;
+      }
       if (this.#last.batches.length > 0) {
         this.#position = this.#last.nextOffset;
         return this.#last;

@@ -36,10 +36,10 @@ export const TOPIC_NAME_BYTES_MAX = 200;
 export const STREAM_NAME_BYTES_MAX = 512;
 export const PARTITIONS_PER_TOPIC_MAX = 256;
 export const TOPICS_MAX = 10_000;
-/** Subscriptions to whole partitions. */
-export const SUBSCRIPTIONS_PER_CONNECTION_MAX = 256;
 /** Subscriptions to single streams: a server has one for each user who follows a conversation. */
 export const STREAM_READERS_PER_CONNECTION_MAX = 10_000;
+/** Subscriptions to whole partitions: the last consumer of a group gets all partitions of its topics. */
+export const SUBSCRIPTIONS_PER_CONNECTION_MAX: number = STREAM_READERS_PER_CONNECTION_MAX;
 export const CHANNEL_MAX = 0xffff_ffff;
 export const CREDIT_BYTES_MAX: number = 64 * MiB;
 export const CLIENT_ID_BYTES_MAX = 128;

@@ -4,6 +4,7 @@ import { Agent, get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { type Client, connect, utf8 } from '../../src/client/index.ts';
+import { SUBSCRIPTIONS_PER_CONNECTION_MAX } from '../../src/protocol/index.ts';
 import type { NodeServer } from '../../src/server/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { closeAll, closeLater } from './support/closing.ts';
@@ -153,14 +154,14 @@ test('long polls over HTTP that use all connections leave a reserve to workers',
   expect(await Promise.all(polls)).toContain('200 close');
 });
 
-test('subscriptions at their limit and with a backlog leave a worker of their connection its lease', async () => {
+test('hundreds of subscriptions with a backlog leave a worker of their connection its lease', async () => {
   const node = await openNode();
   const client = await clientOf(node);
   await setUp(client);
   await client.admin.createTopic({ name: 'events', partitions: 1 });
   const events = client.topic('events', utf8);
   await events.append({ value: 'x'.repeat(100_000) });
-  for (let at = 0; at < 256; at++) await events.subscribe({ from: 'earliest' })[Symbol.asyncIterator]().next();
-  expect(await used(node, 'connection-subscriptions')).toBe(1);
+  for (let at = 0; at < 300; at++) await events.subscribe({ from: 'earliest' })[Symbol.asyncIterator]().next();
+  expect(await used(node, 'connection-subscriptions')).toBe(300 / SUBSCRIPTIONS_PER_CONNECTION_MAX);
   await runLongJob(client);
 });

@@ -103,7 +103,7 @@ describe('subscriptions', () => {
     expect(client.closeCode).toBeUndefined();
   });
 
-  test('are bounded in number and in credit', async () => {
+  test('are bounded in number and in credit', { tags: 'slow' }, async () => {
     const { listener } = await room();
     const client = await welcomed(listener);
     for (let i = 1; i <= SUBSCRIPTIONS_PER_CONNECTION_MAX + 1; i++) client.send(subscribe(), i);

@@ -18,6 +18,8 @@ import {
 
 /** The approximate size of a DATA frame: large enough to amortize it, small enough not to delay the acks after it. */
 const DATA_BYTES = 1024 * 1024;
+/** A read of a partition counts at least this much, because it returns a whole batch however low the credit is. */
+const READ_BYTES_MIN = 32 * 1024;
 
 /** What a subscription needs of its session. */
 export interface SubscriptionHost {
@@ -125,28 +127,32 @@ export class Subscription {
 
   async #deliver(reader: Reader): Promise<void> {
     this.#sendPosition(reader);
+    const leastBytes = this.isOfStream ? 0 : READ_BYTES_MIN;
     for (;;) {
-      while (this.#ending === undefined && (this.#credit <= 0 || !this.#host.canSend()) && reader.isRefused !== true) {
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-        });
-        this.#wake = undefined;
-      }
+      while (this.#mustWait(reader)) await this.#woken();
       if (this.#ending !== undefined) return;
       const { readBytesMax } = this.#host;
       const bytes = Math.min(this.#credit, DATA_BYTES, readBytesMax);
       // A read returns at least one batch, so small reads for a slow link must not begin in all partitions at once.
-      const expectedBytes = readBytesMax < DATA_BYTES ? DATA_BYTES : bytes;
+      const expectedBytes = readBytesMax < DATA_BYTES ? DATA_BYTES : Math.max(bytes, leastBytes);
       // A read that waits at the tail has no bytes yet, and must not block other reads.
       let begunBytes = reader.position < reader.tail ? expectedBytes : 0;
       const onReadEnded = (): void => {
         this.#host.onReadEnded(this.#channel, begunBytes);
         begunBytes = 0;
       };
+      // Thousands of partitions can get records at once, and their reads must also fit into the send queue.
+      const reserve = (): Promise<void> | undefined => {
+        if (begunBytes > 0) return undefined;
+        if (this.#mustWait(reader)) return this.#woken().then(reserve);
+        begunBytes = expectedBytes;
+        this.#host.onReadBegun(begunBytes);
+        return undefined;
+      };
       this.#host.onReadBegun(begunBytes);
       let result: ReadResult;
       try {
-        result = await reader.next(bytes, onReadEnded);
+        result = await reader.next(bytes, onReadEnded, reserve);
         if (this.#ending !== undefined) return;
         // The client's cursor needs a term and a lineage that cover these records.
         if (this.#isOutdated(reader.stamp())) this.#sendPosition(reader, this.#sentPosition);
@@ -160,6 +166,20 @@ export class Subscription {
       // Subscriptions that were woken by the end of this read go first.
       await Promise.resolve();
     }
+  }
+
+  /** Whether the credit or the send queue forbids a read now. */
+  #mustWait(reader: Reader): boolean {
+    return this.#ending === undefined && (this.#credit <= 0 || !this.#host.canSend()) && reader.isRefused !== true;
+  }
+
+  #woken(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wake = () => {
+        this.#wake = undefined;
+        resolve();
+      };
+    });
   }
 
   #isOutdated({ term, lineage }: ReadStamp): boolean {
