@@ -1,10 +1,10 @@
 /**
  * The measurements of docs/performance.md, most important first, and the table rows that they fill. Sizes are chosen so
- * that the plan takes about 45 minutes on two cores.
+ * that the plan takes about 50 minutes on two cores.
  */
 
 /** The marked sections of the page. Each shows the rows of its steps, and then their ratios to other systems. */
-export const SECTIONS = ['queues', 'delays', 'log', 'jobs', 'scale', 'operations'] as const;
+export const SECTIONS = ['queues', 'delays', 'log', 'pipelines', 'jobs', 'scale', 'operations'] as const;
 
 /** The label of a row, and the names of the figures that it shows. */
 export type Row = readonly [label: string, ...figures: string[]];
@@ -136,6 +136,19 @@ export const PLAN: readonly Step[] = [
   ),
   own('scale', 35, 'idle --seconds 10', ['1,000 idle partitions: share of a core per node', 'of one core, a node']),
   peer('Kafka, not flushed', 500, 'peers --only kafka --seconds 1 --repeats 2 --kills 1'),
+  own(
+    'pipelines',
+    240,
+    'pipelines',
+    ['A sink whose call takes 5 ms: `run()`; plain `batches()` with a `save()` for each', 'sink, run()', 'sink, loop'],
+    ['Ratio of the two', 'sink, ratio'],
+    [
+      'Eight partitions, 10 ms per record: `concurrency` 8; 1',
+      'slow records, concurrency 8',
+      'slow records, concurrency 1',
+    ],
+    ['Ratio of the two', 'slow records, ratio'],
+  ),
   own('log', 20, 'tls --repeats 3', ['Throughput with TLS, relative to plaintext', 'share']),
   own('scale', 20, 'fanout --records 5000 --repeats 3', [
     'Deliveries to 1,000 subscribers',

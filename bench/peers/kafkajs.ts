@@ -22,16 +22,21 @@ interface Producer {
   disconnect(): Promise<void>;
   send(request: { topic: string; acks: number; messages: readonly Message[] }): Promise<unknown>;
 }
+export interface Batch {
+  readonly partition: number;
+  readonly messages: readonly { readonly offset: string }[];
+}
 interface Consumer {
   readonly events: { readonly GROUP_JOIN: string };
   on(event: string, listener: () => void): void;
   connect(): Promise<void>;
   disconnect(): Promise<void>;
   subscribe(request: { topics: readonly string[]; fromBeginning: boolean }): Promise<void>;
+  seek(request: { topic: string; partition: number; offset: string }): void;
   run(request: {
     autoCommit?: boolean;
     autoCommitInterval?: number;
-    eachBatch?(payload: { batch: { readonly messages: readonly unknown[] } }): Promise<void>;
+    eachBatch?(payload: { batch: Batch }): Promise<void>;
     eachMessage?(payload: { readonly partition: number }): Promise<void>;
   }): Promise<void>;
 }
@@ -49,7 +54,7 @@ interface Kafka {
   producer(options?: object): Producer;
   consumer(options: object): Consumer;
 }
-interface Library {
+export interface Library {
   readonly default: {
     readonly Kafka: new (options: object) => Kafka;
     readonly logLevel: { readonly NOTHING: number };
@@ -164,7 +169,7 @@ async function readAll(consumer: Consumer, topic: string, records: number): Prom
   let timer: NodeJS.Timeout | undefined;
   const ended = new Promise<number>((resolve, reject) => {
     timer = setTimeout(() => reject(new Error(`${topic} gave ${read} of ${records} records`)), READ_MS_MAX);
-    const eachBatch = async ({ batch }: { batch: { readonly messages: readonly unknown[] } }): Promise<void> => {
+    const eachBatch = async ({ batch }: { batch: Batch }): Promise<void> => {
       read += batch.messages.length;
       if (read >= records) resolve(performance.now());
     };

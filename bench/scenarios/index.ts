@@ -30,6 +30,7 @@ import { mixed } from './mixed.ts';
 import { names } from './names.ts';
 import { pack } from './pack.ts';
 import { peers } from './peers.ts';
+import { pipelines } from './pipelines.ts';
 import { produce } from './produce.ts';
 import { raftCore } from './raft-core.ts';
 import { rate } from './rate.ts';
@@ -90,5 +91,6 @@ export const SCENARIOS: readonly Scenario[] = [
   peers,
   delays,
   takeover,
+  pipelines,
   jobList,
 ];

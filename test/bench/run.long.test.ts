@@ -9,6 +9,8 @@ import { BenchCluster } from '../../bench/bench-cluster.ts';
 import { BenchNode } from '../../bench/bench-node.ts';
 import { Cleanup } from '../../bench/cleanup.ts';
 import { describeMachine } from '../../bench/machine.ts';
+import { missingFigures } from '../../bench/manual/page.ts';
+import { PLAN } from '../../bench/manual/plan.ts';
 import { PEERS } from '../../bench/peers/index.ts';
 import { checkResult } from '../../bench/result.ts';
 import { freePorts } from '../support/free-ports.ts';
@@ -108,6 +110,16 @@ test('a small run of `groups` measures every part and leaves no files', { timeou
   expect(medianOf('one of 4 leaves')).toBeLessThan(3_000);
   // A follower may not have counted the last ones yet.
   expect(Math.round(medianOf('saving 100 positions: log entries'))).toBeGreaterThanOrEqual(1);
+  expect(await readdir(dir)).toEqual(['results']);
+});
+
+test('a small run of `pipelines` skips Kafka if it is missing, and leaves no files', { timeout: 120_000 }, async () => {
+  const sizes = ['--records', '20', '--seconds', '0.3', '--repeats', '1', '--peers-dir', join(dir, 'no-peers')];
+  const { code, stdout, stderr } = await bench(['pipelines', '--json', ...sizes, ...inDir(dir)]);
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+  const result = checkResult(JSON.parse(stdout), 'stdout');
+  expect(missingFigures({ step: PLAN.find(({ command }) => command === 'pipelines')!, result })).toEqual([]);
+  expect(result.notes).toContainEqual(expect.stringMatching(/^Kafka is skipped/));
   expect(await readdir(dir)).toEqual(['results']);
 });
 

@@ -1,0 +1,120 @@
+/**
+ * Measures a group's run() on backlogs whose records were appended singly. Each load has two sides, which take turns at
+ * going first. Kafka starts only for the last load, so that it does not disturb the others.
+ */
+import { mkdir } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { BenchCluster, durabilityOf } from '../bench-cluster.ts';
+import { connectTo, VALUES } from '../load.ts';
+import { makeValues } from '../payload.ts';
+import { PEER_TEXTS } from '../peers/index.ts';
+import { type KafkaSettings, kafka } from '../peers/kafka.ts';
+import { PeersDir } from '../peers/peers-dir.ts';
+import { ratioOf } from '../peers/ratios.ts';
+import { fillKafka, readWithEachBatch } from '../pipelines/kafka.ts';
+import { fill, readInLoop, readWithRun } from '../pipelines/logdrive.ts';
+import { type Backlog, Meter } from '../pipelines/meter.ts';
+import { type Figure, figureOf } from '../result.ts';
+import { defineScenario, nameOfRepeat, type Scenario } from '../scenario.ts';
+
+const NODES = 3;
+const SIZE = 100;
+const SINK_MS = 5;
+const RECORD_MS = 10;
+const PARTITIONS = 8;
+/** The slow handlers need ten seconds for this many records of a partition. */
+const SLOW_RECORDS_MAX = 1_000;
+const TARGET_RATIOS = { sink: 50, 'slow records': 7, 'empty handler': 1 } as const;
+const RATE = { unit: 'records/s', better: 'higher' } as const;
+
+interface Side {
+  readonly name: string;
+  read(meter: Meter): Promise<void>;
+}
+
+interface Load {
+  readonly name: keyof typeof TARGET_RATIOS;
+  readonly backlog: Backlog;
+  readonly sides: readonly [Side, Side];
+}
+
+/** The rates of both sides, one for each repeat. */
+type Rates = readonly [number[], number[]];
+
+export const pipelines: Scenario = defineScenario({
+  name: 'pipelines',
+  description: 'run() on a backlog of single appends: a slow sink, parallel partitions, and beside kafkajs.',
+  options: {
+    records: { default: 100_000, least: 2, description: 'records in the backlog' },
+    seconds: { default: 3, least: 0.1, description: 'seconds of one measurement' },
+    repeats: { default: 5, least: 1, description: 'repeats, after one that is not counted' },
+  },
+  texts: { 'peers-dir': PEER_TEXTS['peers-dir'] },
+  async run(context, { records, seconds, repeats }, texts) {
+    async function measure({ name, backlog, sides }: Load): Promise<Rates> {
+      const rates: Rates = [[], []];
+      for (let repeat = 0; repeat <= repeats; repeat++) {
+        for (const at of repeat % 2 === 0 ? ([0, 1] as const) : ([1, 0] as const)) {
+          const meter = new Meter(backlog, seconds);
+          await sides[at].read(meter);
+          context.log(`${nameOfRepeat(repeat)}, ${name}, ${sides[at].name}: ${Math.round(meter.perSecond)} records/s`);
+          if (repeat > 0) rates[at].push(meter.perSecond);
+        }
+      }
+      return rates;
+    }
+
+    const cluster = await BenchCluster.start(context, { nodes: NODES, name: 'logdrive' });
+    const client = await connectTo(context, cluster);
+    const values = makeValues(VALUES, SIZE);
+    const deep: Backlog = { topic: 'deep', partitions: 1, records };
+    const wide: Backlog = { topic: 'wide', partitions: PARTITIONS, records: Math.min(records, SLOW_RECORDS_MAX) };
+    for (const backlog of [deep, wide]) {
+      await cluster.createTopic(backlog.topic, backlog.partitions);
+      await fill(client, backlog, values);
+      await cluster.checkTail(backlog.topic, backlog.records);
+    }
+    context.log('the backlogs are appended');
+
+    const run = (callMs: number): Side => ({
+      name: 'run()',
+      read: (meter) => readWithRun(client, deep, meter, { callMs }),
+    });
+    const loop: Side = { name: 'loop', read: (meter) => readInLoop(client, deep, meter, SINK_MS) };
+    const parallel = (concurrency: number): Side => ({
+      name: `concurrency ${concurrency}`,
+      read: (meter) => readWithRun(client, wide, meter, { callMs: RECORD_MS, maxRecords: 1, concurrency }),
+    });
+    const loads: readonly Load[] = [
+      { name: 'sink', backlog: deep, sides: [run(SINK_MS), loop] },
+      { name: 'slow records', backlog: wide, sides: [parallel(PARTITIONS), parallel(1)] },
+    ];
+    const figures: Figure[] = [];
+    for (const load of loads) figures.push(...figuresOf(load, await measure(load)));
+
+    const durability = durabilityOf(NODES, context.machine.fileSystem);
+    const tools = new PeersDir(resolve(texts['peers-dir']!));
+    const notes = (await kafka.missing(tools)).map((each) => `Kafka is skipped; missing: ${each}.`);
+    if (notes.length > 0) return { durability, figures, notes };
+    const dir = join(context.dir, 'kafka');
+    await mkdir(dir);
+    const { label: peer, clients } = await kafka.start(context, tools, dir);
+    const { label, settings } = clients.find(({ driver }) => driver === 'kafkajs')!;
+    const side = { settings: settings as KafkaSettings, tools };
+    await fillKafka(context, side, deep, SIZE);
+    context.log('the backlog of Kafka is appended');
+    const eachBatch: Side = { name: label, read: (meter) => readWithEachBatch(side, deep, meter) };
+    const name = 'empty handler';
+    const [logdrive, theirs] = await measure({ name, backlog: deep, sides: [run(0), eachBatch] });
+    const spec = { name, ...RATE, target: TARGET_RATIOS[name] };
+    return { durability, figures, ratios: [ratioOf({ spec, peer, client: label, logdrive, theirs })] };
+  },
+});
+
+function figuresOf({ name, sides }: Load, rates: Rates): Figure[] {
+  const ratios = rates[0].map((perSecond, at) => perSecond / rates[1][at]!);
+  return [
+    ...sides.map((side, at) => figureOf({ name: `${name}, ${side.name}`, ...RATE }, rates[at]!)),
+    figureOf({ name: `${name}, ratio`, unit: 'x', better: 'higher', target: TARGET_RATIOS[name] }, ratios),
+  ];
+}
