@@ -264,6 +264,8 @@ test('every example is run, and listed in the README', () => {
     .map((name) => (files.includes(`${name}.ts`) ? `${name}.ts` : `${name}.mjs`));
   // openapi-generator.test.ts runs these.
   tested.push('mails.go', 'Mails.java');
+  // other-runtimes.long.test.ts runs this one.
+  tested.push('nestjs.ts');
   expect([...covered, ...tested].sort()).toEqual(files.sort());
   const readme = readFileSync(join(EXAMPLES, 'README.md'), 'utf8');
   for (const name of files) expect(readme).toMatch(new RegExp(`^\\| .*\\[${name}\\]\\(${name}\\).* \\|`, 'm'));

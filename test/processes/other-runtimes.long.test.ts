@@ -16,8 +16,10 @@ import { createBroker } from '../../src/index.ts';
 import { testCertificates } from '../support/certificates.ts';
 import { eventually } from '../support/eventually.ts';
 import { freePorts } from '../support/free-ports.ts';
+import { HAS_POSTGRES, startPostgres, whileLocked } from '../support/postgres.ts';
 import { HANG_MS } from '../support/real-time.ts';
 import { skipWithout } from '../support/tools.ts';
+import { ExampleProcess } from './support/example-process.ts';
 import { APP, APP_RESULT, RUNTIMES } from './support/runtimes.ts';
 
 const INSTALLERS = {
@@ -256,6 +258,54 @@ test("the tutorial's NestJS worker stops before the pool of an imported module c
   };
   const project = await installed(files, { '@nestjs/common': '12.6.3', '@nestjs/core': '12.6.3' });
   expect(await run(project, [process.execPath, 'main.mjs'])).toBe('inserted\npool closed');
+});
+
+test.skipIf(!HAS_POSTGRES)('the NestJS example shares its topics, and stops consuming before its pool', async () => {
+  const { client, port } = await startBroker();
+  const topics = ['orders', 'payments', 'shipments'];
+  for (const name of topics) await client.admin.ensureTopic({ name });
+  await using postgres = await startPostgres();
+  const { pool } = postgres;
+  const tsconfigRaw = { compilerOptions: { experimentalDecorators: true } };
+  const { code } = transformSync(readFileSync('docs/examples/nestjs.ts', 'utf8'), { loader: 'ts', tsconfigRaw });
+  const libraries = { '@nestjs/common': '12.6.3', '@nestjs/core': '12.6.3', pg: '8.23.1' };
+  const program = join(await installed({ 'main.mjs': code }, libraries), 'main.mjs');
+  const start = () => new ExampleProcess(program, { ...postgres.env, LOGDRIVE_SERVER: `127.0.0.1:${port}` });
+  const appendTo = (names: string[]) =>
+    Promise.all(names.map((name) => client.topic(name, json()).append({ value: 1 })));
+  const stored = async () => (await pool.query('SELECT FROM audit')).rows.length;
+  const group = () => client.admin.describeGroup('audit');
+  const owners = async () => new Set((await group()).partitions.flatMap(({ owner }) => owner ?? [])).size;
+
+  const [first, ...others] = [start(), start(), start()];
+  await appendTo(topics);
+  await eventually(async () => (await owners()) === 3 && (await stored()) === 3, { what: 'a topic for each process' });
+  for (const other of others) expect(await other.stop('SIGTERM')).toEqual([null, 'SIGTERM']);
+
+  await whileLocked(pool, 'audit', async (blocked) => {
+    await eventually(async () => (await group()).partitions.every(({ owner }) => owner), { what: 'the handover' });
+    await appendTo(['orders', 'payments']);
+    await blocked(2);
+    first!.signal('SIGTERM');
+    // A pool that closed first would wait for the blocked batches, and the idle subscription would stay.
+    const isIdleGone = async () =>
+      (await group()).partitions.some(({ topic, owner }) => topic === 'shipments' && !owner);
+    await eventually(isIdleGone, { what: 'the end of the idle subscription' });
+    await appendTo(topics);
+  });
+  expect(await first!.ended).toEqual([null, 'SIGTERM']);
+  const { consumers, partitions } = await group();
+  expect(consumers).toEqual([]);
+  expect(partitions.reduce((sum, { next }) => sum + next!, 0)).toBe(5);
+  expect(await stored()).toBe(5);
+  expect([first!, ...others].map(({ output }) => output).join('')).not.toMatch(/error|warn|failed/i);
+
+  const last = start();
+  await eventually(async () => (await stored()) === 8, { what: 'the remaining events' });
+  await client.admin.deleteTopic('payments');
+  expect(await last.ended).toEqual([null, 'SIGTERM']);
+  expect(last.output).toContain('payments');
+  expect((await group()).consumers).toEqual([]);
 });
 
 test.each(['esm', 'cjs'] as const)('a broker that esbuild has bundled as %s serves /openapi.json', async (format) => {

@@ -22,6 +22,8 @@ export interface Postgres extends AsyncDisposable {
   readonly pool: Pool;
   /** The settings with which another process creates a pool. */
   readonly settings: object;
+  /** The same settings as environment variables. */
+  readonly env: Readonly<Record<string, string>>;
 }
 
 /** Debian keeps the server's programs out of PATH. */
@@ -62,5 +64,24 @@ export async function startPostgres(): Promise<Postgres> {
     await stop();
     throw error;
   }
-  return { pool, settings, [Symbol.asyncDispose]: () => pool.end().finally(stop) };
+  const env = { PGHOST: folder, PGPORT: '5432', PGUSER: 'test', PGDATABASE: 'postgres', PGSSLMODE: 'disable' };
+  return { pool, settings, env, [Symbol.asyncDispose]: () => pool.end().finally(stop) };
+}
+
+/** Holds back all writes to a table while `work` runs. `blocked` waits until this many statements are held back. */
+export async function whileLocked(
+  pool: Pool,
+  table: string,
+  work: (blocked: (count: number) => Promise<unknown>) => Promise<void>,
+): Promise<void> {
+  const waiting = async (): Promise<number> =>
+    (await pool.query('SELECT FROM pg_locks WHERE relation = $1::regclass AND NOT granted', [table])).rows.length;
+  const connection = await pool.connect();
+  try {
+    await connection.query(`BEGIN; LOCK TABLE ${table} IN EXCLUSIVE MODE`);
+    await work((count) => eventually(async () => (await waiting()) >= count, { what: `${count} writes to ${table}` }));
+  } finally {
+    await connection.query('ROLLBACK');
+    connection.release();
+  }
 }
