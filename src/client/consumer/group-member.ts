@@ -2,7 +2,8 @@
  * A client's membership in a group: it joins, sends heartbeats, and learns its assignment. One long poll is always in
  * flight; it returns when something changes, or after a fraction of the session timeout.
  *
- * Subscriptions to different topics share a member, so that the group can spread small topics over its processes.
+ * Subscriptions to different topics share a member, so that the group can spread small topics over its processes. A
+ * change of its topics is a request of its own, which returns at once. Nothing aborts or overtakes that request.
  */
 
 import { wait, withDeadline } from '../../base/waits.ts';
@@ -60,12 +61,15 @@ export class GroupMember {
   /** Partitions that the consumer has released. They are sent until a response confirms the release. */
   #released: readonly GrantedPartition[] = [];
   /** Whether the next request must return at once instead of long-polling. */
-  #isHurried: boolean;
-  /** Aborts the long poll in flight. */
-  #request = new AbortController();
+  #isHurried = false;
+  /** The last request: it changes the topics, asks without waiting, or is a long poll. */
+  #request: { readonly kind: 'change' | 'check' | 'poll'; readonly ended: AbortController } | undefined;
+  /** The topics of the last request that was answered. */
+  #answered: readonly string[] | undefined;
+  /** Resolves when the member has sent its last request. */
+  readonly #requests: Promise<void>;
   readonly #session: Session;
   #hasAsked = false;
-  #hasAnswer = false;
   #waitingSinceMs: number | undefined;
   /** Ends the delay before the next attempt. */
   #endDelay: () => void = () => undefined;
@@ -84,18 +88,15 @@ export class GroupMember {
       staying.find((each) => each.#topics.seatOf(seat.topic) === undefined) ?? new GroupMember(host, options);
     member.#topics.add(seat);
     member.#joining.add(seat);
-    member.#request.abort();
+    member.refresh();
     return member;
   }
 
   private constructor(host: MemberHost, options: MemberOptions) {
     const { platform, settings } = host;
-    const isStatic = options.instance !== undefined;
     this.#host = host;
     this.#options = options;
-    this.#topics = new MemberTopics(platform.clock, isStatic ? options.sessionMs : 0);
-    // An instance must learn the topics of its previous process before the group gives them to others.
-    this.#isHurried = isStatic;
+    this.#topics = new MemberTopics(platform.clock, options.instance === undefined ? 0 : options.sessionMs);
     this.#backoff = new Backoff(platform.random, settings.backoff);
     this.#session = new Session(platform, () => {
       this.#onSessionLost();
@@ -106,7 +107,7 @@ export class GroupMember {
     this.id = memberName(settings.clientId ?? 'consumer', platform.random.bytes(8));
     host.members.add(this);
     // Subscriptions that start together join with one request.
-    void Promise.resolve().then(() => this.#run());
+    this.#requests = Promise.resolve().then(() => this.#run());
   }
 
   /** A second member with this instance would replace this one, with all its topics. So only one topic is replaced. */
@@ -128,7 +129,7 @@ export class GroupMember {
   /** Requests the current assignment at once. */
   refresh(): void {
     this.#isHurried = true;
-    this.#request.abort();
+    if (this.#request?.kind === 'poll') this.#request.ended.abort();
   }
 
   /** @throws LogError CONSUMER_FENCED when one of the partitions belongs to another consumer. */
@@ -148,8 +149,9 @@ export class GroupMember {
     if (!this.#topics.has(seat)) return;
     this.end(seat);
     if (instance !== undefined) return;
-    if (this.#isOver) this.#removal = requests.run('removeConsumer', { group, consumer: this.id });
-    else {
+    if (this.#isOver) {
+      this.#removal = this.#requests.then(() => requests.run('removeConsumer', { group, consumer: this.id }));
+    } else {
       const hasLeft = (): boolean => this.#isOver || !this.#held.has(topic) || this.#topics.seatOf(topic) !== undefined;
       const late = (): LogError => new LogError('TIMEOUT', `Group "${group}" has not released "${topic}" in time.`);
       await withDeadline(platform.timers, settings.requestTimeoutMs, this.#changes.until(hasLeft), late);
@@ -170,6 +172,7 @@ export class GroupMember {
     this.refresh();
     if (this.#topics.seats.length > 0) return;
     this.#isOver = true;
+    if (this.#request?.kind === 'check') this.#request.ended.abort();
     this.#host.members.delete(this);
     this.#session.end();
     this.#endDelay();
@@ -195,8 +198,7 @@ export class GroupMember {
         await this.#sync(topics, sentMs);
       } catch (caught) {
         const error = asLogError(caught);
-        // The wait was ended, also by the end of the member.
-        if (this.#request.signal.aborted) continue;
+        if (this.#isOver || this.#request?.ended.signal.aborted === true) continue;
         if (error.code === 'CONSUMER_FENCED' && error.details.owner === undefined) {
           this.#seen = 0;
           // The group may have expired meanwhile, and its setting with it.
@@ -263,12 +265,16 @@ export class GroupMember {
     const { group, instance, sessionMs, revokeMs } = this.#options;
     const { seats } = this.#topics;
     const released = this.#released;
-    const waitMs = this.#isHurried ? 0 : this.#stepMs;
+    const isChange = topics.join() !== this.#answered?.join();
+    const kind = isChange ? 'change' : this.#isHurried ? 'check' : 'poll';
+    const waitMs = kind === 'poll' ? this.#stepMs : 0;
+    // With this timeout, an unresponsive node costs only a fraction of the session.
+    const timeoutMs = this.#hasAsked ? waitMs + this.#stepMs : 2 * this.#stepMs;
     // With 0, the response says whether the group has rebalanced.
     const seen = this.#joining.size > 0 ? 0 : this.#seen;
     this.#isHurried = false;
-    this.#request = new AbortController();
-    const { signal } = this.#request;
+    this.#request = { kind, ended: new AbortController() };
+    const { signal } = this.#request.ended;
     // The first request has no start time, so the cluster treats this as the newest process of its instance. Later
     // requests have one, because another process may have started since. The cluster compares ages, not client clocks.
     const startedAtMs = this.#hasAsked ? this.#startedAtMs : undefined;
@@ -280,8 +286,7 @@ export class GroupMember {
       this.#host.requests.run(
         'syncConsumer',
         { ...fields, ...added, seen, released, sessionMs, revokeMs, waitMs },
-        // With this timeout, an unresponsive node costs only a fraction of the session.
-        { signal, timeoutMs: waitMs + this.#stepMs, urgency: 'background' },
+        { signal, timeoutMs, urgency: 'background' },
       ),
     );
     if (this.#isOver) return;
@@ -295,6 +300,11 @@ export class GroupMember {
     this.#seen = assignment.seen;
     this.#held = new Set([...topics, ...assignment.partitions.map(({ topic }) => topic)]);
     this.#changes.notify();
+    if (this.#answered === undefined) {
+      // An instance inherits the partitions of its previous process, also of topics that it has yet to subscribe to.
+      for (const topic of this.#held) if (!topics.includes(topic)) this.#topics.keep(topic);
+    }
+    this.#answered = topics;
     this.#distribute(assignment, seats);
     for (const seat of seats) await this.#setExpiry(seat);
   }
@@ -309,10 +319,6 @@ export class GroupMember {
       if (!rowsByTopic.has(row.topic)) rowsByTopic.set(row.topic, []);
       if (!released.has(keyOf(row))) rowsByTopic.get(row.topic)!.push(row);
     }
-    if (!this.#hasAnswer) {
-      for (const topic of rowsByTopic.keys()) if (this.#topics.seatOf(topic) === undefined) this.#topics.keep(topic);
-    }
-    this.#hasAnswer = true;
     const read = this.#topics.names();
     for (const [topic, rows] of rowsByTopic)
       if (!read.includes(topic)) this.release(rows.filter((row) => row.isLeaving));

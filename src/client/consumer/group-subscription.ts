@@ -208,7 +208,7 @@ export class ConsumerSubscription<V, K>
     } finally {
       // After a failure, the process may exit as soon as this call rejects.
       await Promise.allSettled([this.#end]);
-      await this.waitFor(() => runner.isIdle || this.#isOverdue);
+      await this.waitFor(() => runner.isIdle || this.#endings.some(({ hasLimit }) => hasLimit()));
     }
   }
 
@@ -508,7 +508,8 @@ export class ConsumerSubscription<V, K>
 
   async whileInFlight(batch: RecordBatch<V, K>, work: (owned: OwnedPartition) => Promise<void>): Promise<void> {
     const owned = this.#owned.get(batch.partition)!;
-    const inFlight = { reader: owned.reader, offset: batch.offset, isBusy: true };
+    // The reader's position has not passed this batch, so it needs no lower bound.
+    const inFlight = { reader: owned.reader, offset: Number.POSITIVE_INFINITY, isBusy: true };
     this.#inFlight.add(inFlight);
     owned.show(batch.records.at(-1)!.offset);
     await work(owned).finally(() => this.#inFlight.delete(inFlight));

@@ -145,6 +145,15 @@ describe('a seek', () => {
     expect(calls.map(String)).toEqual(['0,1,2', '3,4,5', '1,2,3', '4,5']);
   });
 
+  test('is saved although a drain aborts the running batch', async () => {
+    const { subscription, saved } = await setUp([6]);
+    const handle = (): Promise<never> => new Promise(() => subscription.seek({ offset: 5 }, 0));
+    const running = subscription.run(handle, { maxRecords: 2 });
+    await sleep(200);
+    await Promise.all([subscription.drain({ timeoutMs: 10 }), running]);
+    expect(await saved()).toEqual([5]);
+  });
+
   test('ends a backoff, and drops a batch that is filling', async () => {
     const { subscription, failures } = await setUp([3, 2]);
     const calls: string[] = [];
@@ -341,6 +350,16 @@ describe('run() ends', () => {
     await sleep(1_000);
     await Promise.all([client.drain({ timeoutMs: 100 }), running]);
     expect([await saved(), failures]).toEqual([[0, 0], []]);
+  });
+
+  test('with a drain that has a time limit, without the hung handler of a lost partition', async () => {
+    const { subscription, join } = await setUp([0, 2], { revokeMs: 100 });
+    const running = subscription.run(() => new Promise(() => {}));
+    await sleep(1_000);
+    await join().started();
+    await eventually(() => subscription.partitions.length === 1, { what: 'the loss' });
+    await subscription.drain({ timeoutMs: 5_000 });
+    await expect(running).resolves.toBeUndefined();
   });
 
   test('not for a handler that awaits its own drain, which says so', async () => {

@@ -1,7 +1,8 @@
 /** A client's subscriptions to several topics as one member of their group. */
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { Requests } from '../../../src/client/connection/requests.ts';
 import { type Admin, type Client, type GroupSubscribeOptions, json, utf8 } from '../../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
@@ -14,7 +15,10 @@ beforeEach(async () => {
   admin = broker.client().admin;
   for (const name of ['orders', 'refunds']) await admin.createTopic({ name, partitions: 2 });
 });
-afterEach(() => broker.stop());
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await broker.stop();
+});
 
 function consume(client: Client, topic: string, options: Partial<GroupSubscribeOptions> = {}) {
   const events: string[] = [];
@@ -127,6 +131,38 @@ test('an instance that replaces its only subscription, and adds another at once,
   const both = ['orders', 'refunds'].map((topic) => consume(client, topic, { instance: 'a' }).subscription.started());
   await Promise.all(both);
   expect([await first.ended, await members()]).toEqual(['CONSUMER_FENCED', ['orders,refunds']]);
+});
+
+test('a missing topic that is subscribed to again and again does not stop the others', async () => {
+  const client = broker.client();
+  const orders = consume(client, 'orders');
+  await orders.subscription.started();
+  const { run } = Requests.prototype;
+  // Each request takes a round trip.
+  vi.spyOn(Requests.prototype, 'run').mockImplementation(async function (this: Requests, ...call) {
+    await sleep(50);
+    return await run.apply(this, call);
+  });
+  for (const untilMs = performance.now() + 10_000; performance.now() < untilMs; )
+    await consume(client, 'missing').ended;
+  await expectUndisturbed(orders);
+});
+
+test('the last topic leaves only after the request that drops an earlier one', async () => {
+  const client = broker.client();
+  const [orders, refunds] = [consume(client, 'orders'), consume(client, 'refunds')];
+  await refunds.subscription.started();
+  await sleep(2_000);
+  const { run } = Requests.prototype;
+  const calls: string[] = [];
+  vi.spyOn(Requests.prototype, 'run').mockImplementation(async function (this: Requests, ...call) {
+    if (call[0] === 'syncConsumer') await sleep(100);
+    return await run.apply(this, call).finally(() => calls.push(call[0]));
+  });
+  await Promise.all([refunds.subscription.drain(), sleep(10).then(() => orders.subscription.drain())]);
+  await sleep(200);
+  expect(calls.slice(-2)).toEqual(['syncConsumer', 'removeConsumer']);
+  expect(await members()).toEqual([]);
 });
 
 test('a drained topic is free when drain() resolves', async () => {
