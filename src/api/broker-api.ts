@@ -90,8 +90,11 @@ export interface BrokerApi {
    * @throws LogError TOPIC_NOT_FOUND, NO_LEADER
    */
   findTopic(name: string, expectedId?: number): Promise<FoundTopic>;
-  /** Returns the range of offsets of a partition. The default level is linearizable. */
-  tail(topic: TopicRef, partition: number, wanted?: WantedLevel): Promise<TailResult>;
+  /**
+   * Returns the range of offsets of a partition. The default level is linearizable.
+   * @param stream The permission to read this stream suffices.
+   */
+  tail(topic: TopicRef, partition: number, wanted?: WantedLevel, stream?: string): Promise<TailResult>;
   cluster(): ClusterInfo;
   /**
    * Runs an operation of the table in src/protocol/operations.ts.

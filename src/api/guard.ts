@@ -326,9 +326,9 @@ export class Guard implements BrokerApi {
     return result;
   }
 
-  tail(topic: TopicRef, partition: number, wanted?: WantedLevel): Promise<TailResult> {
+  tail(topic: TopicRef, partition: number, wanted?: WantedLevel, stream?: string): Promise<TailResult> {
     return this.#decided(() => {
-      this.#permissions.expect(NEEDED.tail, { topics: [topic] });
+      this.#permissions.expect(NEEDED.tail, resourcesOf({ topic, stream }));
       this.#permissions.quota?.use('requestsPerSecond', 1);
       return withoutEffect(this.#context.fetch.tail(topic, partition, this.caller, wanted));
     });

@@ -319,6 +319,7 @@ export const PARTS = {
     partition: [2, 'u32'],
     level: [4, 'tailLevel'], // read level; empty means linearizable
     token: [5, 'ReadToken?'], // read token, allowed only with the level atLeast
+    stream: [6, 'text?'], // the permission to read this stream suffices; the result is the same. Ignored before 0.7.0
   },
   TailResult: {
     topicId: [1, 'u64'],

@@ -305,6 +305,7 @@ const OF_STREAMS: Readonly<Record<string, readonly [StreamRight, (user: string, 
     'DELETE Durable Stream': ['manage', (user, name) => send('DELETE', `${DURABLE}/${name}`, user)],
     'append message': ['append', (user, name) => appendAs(user, [name])],
     'read message': ['read', (user, stream) => request(user, { kind: 'read', ...FROM, stream })],
+    'tail message': ['read', (user, stream) => request(user, { kind: 'tail', ...WHERE, stream })],
     'subscribe message': ['read', (user, stream) => subscribeAs(user, stream)],
   };
 

@@ -419,7 +419,7 @@ export class ClientStream<V, In = V> implements Stream<V, In> {
     const { earliest, fromOffset } = page.body;
     const firstOf = ({ batches: [batch] }: Page): DecodedRecord | undefined =>
       batch && decodeNew(batch, { endOffset: undefined, stream: this.name })[0];
-    const tail = { kind: 'tail', topic: { id }, partition, level: 'linearizable' } as const;
+    const tail = { kind: 'tail', topic: { id }, partition, level: 'linearizable', stream: this.name } as const;
     const log = {
       start: async () => (await this.#host.requests.send(tail, 'tail', { signal })).body.earliest,
       resumed: async () => firstOf(await this.#readPage(ref, { offset: earliest, seen: seenIn(page.body) }, 1, signal)),

@@ -39,8 +39,8 @@ export async function answerRequest(broker: BrokerApi, request: RequestBody, sig
       return { body: { kind: 'taken', ...taken }, payload: batches };
     }
     case 'tail': {
-      const { topic, partition, level, token } = request;
-      const tail = await broker.tail(topic, partition, { level, token });
+      const { topic, partition, level, token, stream } = request;
+      const tail = await broker.tail(topic, partition, { level, token }, stream);
       return { body: { kind: 'tail', ...tail }, payload: NOTHING };
     }
     case 'authenticate':

@@ -1,8 +1,8 @@
 /** fold() with `complete`: it returns the state of the whole stream, or fails. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { json, type Stream } from '../../../src/client/index.ts';
+import { type Client, json, type Stream } from '../../../src/client/index.ts';
 import { MARKER_HEADER, RELOCATED_HEADER } from '../../../src/protocol/index.ts';
-import { testBroker } from '../../../src/testing/index.ts';
+import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -93,6 +93,15 @@ const ROWS: readonly Row[] = [
   ],
 ];
 
+/** A client that may read only the stream `account`. */
+async function visitorOf(broker: TestBroker): Promise<Client> {
+  const { admin } = broker.client();
+  await admin.setUser({ name: 'root', admin: true });
+  await admin.createToken('root');
+  await admin.setUser({ name: 'visitor', read: ['accounts/account'] });
+  return broker.client({ auth: { token: (await admin.createToken('visitor')).token } });
+}
+
 describe('a complete fold of a stream that', () => {
   test.for(ROWS)('%s: %j, also after a restart', async ([, expected, history]) => {
     const broker = await testBroker();
@@ -113,17 +122,18 @@ describe('a complete fold of a stream that', () => {
         .stream('account')
         .append(new Uint8Array(0), { headers: { [MARKER_HEADER]: marker } });
     await history({ account, expire, mark });
-    const fold = (): Promise<unknown> =>
-      account
+    const visitor = (await visitorOf(broker)).topic('accounts', json<number>()).stream('account');
+    const fold = (stream: Stream<number>): Promise<unknown> =>
+      stream
         .fold((all: number[], value) => [...all, value], [], { complete: true })
         .then(
           ({ state }) => state,
           (error: { code: string }) => error.code,
         );
-    expect(await fold()).toEqual(expected);
+    expect([await fold(account), await fold(visitor)]).toEqual([expected, expected]);
     await broker.kill('n1');
     await broker.restart();
-    expect(await fold()).toEqual(expected);
+    expect(await fold(visitor)).toEqual(expected);
     await account.fold(() => 0, 0);
   });
 });
