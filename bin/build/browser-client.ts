@@ -6,7 +6,8 @@
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
-import { build, type Plugin } from 'esbuild';
+import { build } from 'esbuild';
+import { leanClient } from './lean-client.ts';
 import { isMain } from './main-module.ts';
 
 /** Matches code that a strict Content-Security-Policy forbids. */
@@ -16,20 +17,6 @@ export interface BrowserBundle {
   readonly bytes: number;
   readonly gzipBytes: number;
 }
-
-/**
- * Leaves out what protobufjs requires and wire.ts never uses: a class for 64-bit integers, floating-point fields, bytes
- * as base64, and services.
- */
-export const leanProtobuf: Plugin = {
-  name: 'lean-protobuf',
-  setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^(long|\.\/(float|base64|rpc|aspromise|eventemitter))$/ }, ({ path, importer }) =>
-      importer.includes('protobufjs') ? { path, namespace: 'left-out' } : undefined,
-    );
-    onLoad({ filter: /./, namespace: 'left-out' }, () => ({ contents: 'module.exports = undefined;' }));
-  },
-};
 
 /** @param at root: directory of package.json; outFile: path of client.js. @throws Error if the bundle is not valid. */
 export async function buildBrowserClient(at: {
@@ -47,7 +34,7 @@ export async function buildBrowserClient(at: {
     minify: true,
     legalComments: 'none',
     metafile: true,
-    plugins: [leanProtobuf],
+    plugins: [leanClient],
     logLevel: 'warning',
   });
   const output = Object.entries(result.metafile.outputs).find(([path]) => path.endsWith('.js'))?.[1];

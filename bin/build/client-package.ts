@@ -7,9 +7,9 @@ import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build } from 'esbuild';
-import { leanProtobuf } from './browser-client.ts';
 import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, NODE_GLOBALS } from './jsdom.ts';
+import { leanClient } from './lean-client.ts';
 import { isMain } from './main-module.ts';
 
 /** The entry modules, relative to src, by subpath of the package. */
@@ -30,9 +30,9 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     // Names are kept for stack traces.
     minify: true,
     keepNames: true,
-    lineLimit: 120,
+    lineLimit: 400,
     legalComments: 'eof',
-    plugins: [leanProtobuf],
+    plugins: [leanClient],
     logLevel: 'warning',
   };
   await build({

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build, type Plugin } from 'esbuild';
-import { leanProtobuf } from './browser-client.ts';
+import { leanClient } from './lean-client.ts';
 
 /** Classes and functions of the client that the console never calls, by module. `Client` would pull them in. */
 const UNUSED: Readonly<Record<string, readonly string[]>> = {
@@ -72,7 +72,7 @@ export async function buildConsole(root: string, outDir: string): Promise<number
     minify: true,
     // Keeps the licences of bundled packages.
     legalComments: 'eof',
-    plugins: [leanProtobuf, withoutUnused(root)],
+    plugins: [leanClient, withoutUnused(root)],
     logLevel: 'warning',
   });
   await copyFile(`${root}src/console/page.html`, `${outDir}/index.html`);

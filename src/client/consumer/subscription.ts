@@ -90,7 +90,8 @@ export interface GroupSubscribeOptions extends ReadingOptions {
    */
   readonly expiresAfterMs?: number;
   /**
-   * Called with newly assigned partitions; it may call seek(). Their records are delivered once its result resolves.
+   * Called with newly assigned partitions; it may call seek() and pause(). Their records are delivered once its result
+   * resolves. If it throws, the subscription fails.
    */
   readonly onGained?: (partitions: readonly number[]) => void | Promise<void>;
   /**
@@ -170,7 +171,7 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
   readonly readable: ReadableStream<LogRecord<V, K>>;
   /**
    * Resolves with the start offset of each partition when all are known. Records appended after that are delivered,
-   * also with from 'latest'.
+   * also with from 'latest'. With `saveMs: false`, call save() so that this also holds for a partition's next consumer.
    */
   started(): Promise<Position>;
   /**
@@ -195,7 +196,7 @@ export interface Subscription<V, K = Uint8Array> extends AsyncIterable<LogRecord
   seek(at: StartAt, partition?: number): void;
   /** Delivers nothing until resume(), from one partition or all. The buffer fills, then the nodes stop sending. */
   pause(partition?: number): void;
-  /** Ends the pause of one partition, or all pauses. */
+  /** Ends all pauses. With a partition, it ends only pause(partition), and not a pause of the whole subscription. */
   resume(partition?: number): void;
   /** Closes the subscription, and ends the iteration. */
   close(): Promise<void>;
