@@ -101,3 +101,16 @@ def test_a_wait_ends_when_the_buffer_is_full_or_the_partition_moves():
     second.is_revoked = True
     assert batches.take_due().claim is second
     assert batches.wait() == math.inf
+
+
+def test_a_batch_that_ends_after_its_consumer_has_joined_again_is_not_repeated(client):
+    # With this many partitions, the first page of a new claim has one record.
+    topic = create_topic(client, partitions=5)
+    client.append_batch(topic, range(3), partition=0)
+    with client.subscribe(topic, group=topic) as records:
+        batches = records.batches(max_records=3, wait_ms=HOUR)
+        assert values_of(next(batches)) == [0, 1, 2]
+        client.request("DELETE", f"/v1/groups/{topic}/consumers/{partitions_of(client, topic)[0]['owner']}")
+        eventually(lambda: any(row["owner"] for row in partitions_of(client, topic)))
+        client.append_batch(topic, range(3, 6), partition=0)
+        assert values_of(next(batches)) == [3, 4, 5]

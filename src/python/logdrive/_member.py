@@ -211,10 +211,12 @@ class Member:
             raise page
         if page is not None:
             page.claim.demand.put(None)
-            # The predecessor may have finished one more record after this page was requested.
-            predecessor, page.claim.predecessor = page.claim.predecessor, None
-            while predecessor and page.records and page.records[0].offset < (predecessor.position or 0):
+            # The predecessor may have finished a record or batch after the first page was requested.
+            handled = (page.claim.predecessor and page.claim.predecessor.position) or 0
+            while page.records and page.records[0].offset < handled:
                 page.claim.position = page.records.popleft().offset + 1
+            if page.next_offset >= handled:
+                page.claim.predecessor = None
         return page
 
     def _deliver(self, page: _Page) -> Iterator[Record]:
