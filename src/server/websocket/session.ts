@@ -93,6 +93,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   readonly #pools: RequestPools;
   readonly #helloDeadline: TimerHandle;
   #heartbeat: TimerHandle | undefined;
+  /** Whether canSend() has been false since the last waking. Otherwise no subscription waits for the send queue. */
+  #hasRefused = false;
   /** Set if the client has asked for pacing. */
   #pacer: Pacer | undefined;
   /** Runs from probe() until the client sends something. */
@@ -280,8 +282,10 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   canSend(): boolean {
-    if (this.#pacer?.wantsMore === false) return false;
-    return this.#socket.queuedBytes + this.#readingBytes < this.#options.sendBytesMax;
+    const hasRoom = this.#socket.queuedBytes + this.#readingBytes < this.#options.sendBytesMax;
+    const canSend = hasRoom && this.#pacer?.wantsMore !== false;
+    this.#hasRefused ||= !canSend;
+    return canSend;
   }
 
   get readBytesMax(): number {
@@ -337,6 +341,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   #wakeSubscriptions(): void {
+    if (!this.#hasRefused) return;
+    this.#hasRefused = false;
     for (const subscription of this.#subscriptions.values()) subscription.wake();
   }
 

@@ -172,6 +172,7 @@ export class Enqueuer {
     const id = call.producer?.id;
     if (id === undefined) return this.#appendNamed(call);
     const run = (): Promise<JobAppendOutcome> => this.#appendNamed(call);
+    if (this.#lastOf.has(id)) call.turn?.end();
     const running = (this.#lastOf.get(id)?.then(run, run) ?? run()).finally(() => {
       if (this.#lastOf.get(id) === running) this.#lastOf.delete(id);
     });
@@ -205,6 +206,8 @@ export class Enqueuer {
       if (delivered !== undefined) return { outcome: await this.#tracked(this.#appendBatch(call, delivered)) };
       const checked = this.#check.check(this.#topic, names, call.demands.ifVersion === undefined);
       if (Array.isArray(checked)) return await this.#appendNew(call, checked);
+      // This wait can last for a commit, which must not hold up the appends of other clients.
+      call.turn?.end();
       await checked;
     }
   }
