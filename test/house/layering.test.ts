@@ -229,6 +229,7 @@ const MODULES: readonly Module[] = [
       'build/client-package.ts': ['esbuild'],
       'build/command-line.ts': ['esbuild'],
       'build/console.ts': ['esbuild'],
+      'build/lean-client.ts': ['esbuild'],
       'cert/authority.ts': ['@peculiar/x509'],
     },
   },
