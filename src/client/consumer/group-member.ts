@@ -3,10 +3,10 @@
  * flight; it returns when something changes, or after a fraction of the session timeout.
  *
  * Subscriptions to different topics share a member, so that the group can spread small topics over its processes. A
- * change of its topics is a request of its own, which returns at once. Nothing aborts or overtakes that request.
+ * change of its topics is a request of its own, which returns at once. No later request overtakes it.
  */
 
-import { wait, withDeadline } from '../../base/waits.ts';
+import { orAfter, wait, withDeadline } from '../../base/waits.ts';
 import {
   type AssignedPartition,
   type Assignment,
@@ -34,7 +34,7 @@ export interface MemberOptions {
   readonly revokeMs: number;
 }
 
-/** The limit of positions in one request. */
+/** The limit of positions, or of released partitions, in one request. */
 const ROWS_MAX = 400;
 /** The group evicts a member whose requests it refuses within this many sessions. Saves can renew the first one. */
 const EVICTION_SESSIONS = 3;
@@ -150,9 +150,13 @@ export class GroupMember {
     this.end(seat);
     if (instance !== undefined) return;
     if (this.#isOver) {
-      this.#removal = this.#requests.then(() => requests.run('removeConsumer', { group, consumer: this.id }));
+      const lastChange = orAfter(platform.timers, settings.requestTimeoutMs, this.#requests, undefined);
+      this.#removal = lastChange.then(() => {
+        this.#request?.ended.abort();
+        return requests.run('removeConsumer', { group, consumer: this.id });
+      });
     } else {
-      const hasLeft = (): boolean => this.#isOver || !this.#held.has(topic) || this.#topics.seatOf(topic) !== undefined;
+      const hasLeft = (): boolean => this.#isOver || !this.#held.has(topic) || this.#topics.names().includes(topic);
       const late = (): LogError => new LogError('TIMEOUT', `Group "${group}" has not released "${topic}" in time.`);
       await withDeadline(platform.timers, settings.requestTimeoutMs, this.#changes.until(hasLeft), late);
     }
@@ -172,7 +176,9 @@ export class GroupMember {
     this.refresh();
     if (this.#topics.seats.length > 0) return;
     this.#isOver = true;
-    if (this.#request?.kind === 'check') this.#request.ended.abort();
+    // Only a removal must wait for a change. A first request that is still retried could replace a later process.
+    const isAwaited = this.#request?.kind === 'change' && this.#answered && this.#options.instance === undefined;
+    if (!isAwaited) this.#request?.ended.abort();
     this.#host.members.delete(this);
     this.#session.end();
     this.#endDelay();
@@ -191,9 +197,14 @@ export class GroupMember {
 
   async #run(): Promise<void> {
     const { platform, settings, hub } = this.#host;
+    let wasRefused = false;
     while (!this.#isOver) {
       const sentMs = platform.clock.monotonicMs();
-      const topics = this.#topics.names();
+      const all = this.#topics.names();
+      // After a refusal, the session is renewed without new topics, which might be refused one after another.
+      const known = wasRefused ? all.filter((topic) => this.#answered?.includes(topic)) : [];
+      const topics = known.length > 0 ? known : all;
+      wasRefused = false;
       try {
         await this.#sync(topics, sentMs);
       } catch (caught) {
@@ -211,7 +222,8 @@ export class GroupMember {
         if (!error.retriable || !settings.retries) {
           const refused = await this.#refusedTopics(topics, error, waitedMs);
           for (const [topic, why] of refused) this.#fail(topic, why);
-          if (refused.size > 0 || this.#isOver) continue;
+          wasRefused = refused.size > 0;
+          if (wasRefused || this.#isOver) continue;
         }
         for (const { topic } of this.#topics.seats) {
           hub.emit({ kind: 'waiting', topic, partition: undefined, waitedMs, error });
@@ -263,8 +275,8 @@ export class GroupMember {
 
   async #sync(topics: readonly string[], sentMs: number): Promise<void> {
     const { group, instance, sessionMs, revokeMs } = this.#options;
-    const { seats } = this.#topics;
-    const released = this.#released;
+    const seats = this.#topics.seats.filter(({ topic }) => topics.includes(topic));
+    const released = this.#released.slice(0, ROWS_MAX);
     const isChange = topics.join() !== this.#answered?.join();
     const kind = isChange ? 'change' : this.#isHurried ? 'check' : 'poll';
     const waitMs = kind === 'poll' ? this.#stepMs : 0;

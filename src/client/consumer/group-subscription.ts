@@ -119,6 +119,7 @@ export class ConsumerSubscription<V, K>
     this.#seat = {
       topic: topicName,
       expiresAfterMs,
+      isDraining: () => this.#isDraining,
       onAssignment: (rows, awaited) => this.#assigned(rows, awaited),
       onSessionLost: () => {
         this.#hasAssignment = false;

@@ -1,4 +1,4 @@
-/** The topics of a group member: those of its subscriptions, and those that an instance keeps without one. */
+/** The topics of a group member: those of its subscriptions, and those that it keeps for a while without one. */
 import type { Clock } from '../../base/env.ts';
 import type { AssignedPartition, LogError } from '../../protocol/index.ts';
 
@@ -6,6 +6,7 @@ import type { AssignedPartition, LogError } from '../../protocol/index.ts';
 export interface Seat {
   readonly topic: string;
   readonly expiresAfterMs: number | undefined;
+  isDraining(): boolean;
   /** @param awaited See Assignment. It is undefined if the group has not rebalanced since a subscription joined. */
   onAssignment(partitions: readonly AssignedPartition[], awaited: readonly number[] | undefined): void;
   /** Called when the session has expired, so that other consumers may own its partitions. */
@@ -56,7 +57,10 @@ export class MemberTopics {
   /** The topics that the member reads now. */
   names(): readonly string[] {
     const nowMs = this.#clock.monotonicMs();
-    for (const [topic, untilMs] of this.#kept) if (untilMs <= nowMs) this.#kept.delete(topic);
+    // For a dropped topic, the group would assign more partitions of the others, and a draining one reads none.
+    if (!this.seats.some((seat) => seat.isDraining())) {
+      for (const [topic, untilMs] of this.#kept) if (untilMs <= nowMs) this.#kept.delete(topic);
+    }
     return [...new Set([...this.#seats.keys(), ...this.#kept.keys()])];
   }
 }

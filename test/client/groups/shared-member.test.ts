@@ -133,7 +133,7 @@ test('an instance that replaces its only subscription, and adds another at once,
   expect([await first.ended, await members()]).toEqual(['CONSUMER_FENCED', ['orders,refunds']]);
 });
 
-test('a missing topic that is subscribed to again and again does not stop the others', async () => {
+test('missing topics that are subscribed to again and again do not stop the others', async () => {
   const client = broker.client();
   const orders = consume(client, 'orders');
   await orders.subscription.started();
@@ -143,8 +143,11 @@ test('a missing topic that is subscribed to again and again does not stop the ot
     await sleep(50);
     return await run.apply(this, call);
   });
-  for (const untilMs = performance.now() + 10_000; performance.now() < untilMs; )
-    await consume(client, 'missing').ended;
+  const untilMs = performance.now() + 10_000;
+  const retry = async (topic: string): Promise<void> => {
+    while (performance.now() < untilMs) await consume(client, topic).ended;
+  };
+  await Promise.all([retry('missing'), retry('absent')]);
   await expectUndisturbed(orders);
 });
 
@@ -163,6 +166,39 @@ test('the last topic leaves only after the request that drops an earlier one', a
   await sleep(200);
   expect(calls.slice(-2)).toEqual(['syncConsumer', 'removeConsumer']);
   expect(await members()).toEqual([]);
+});
+
+test('a client whose topics drain at different speeds takes no partition from the others', async () => {
+  const [leaving, staying] = [broker.client(), broker.client()];
+  consume(leaving, 'orders');
+  const slow = leaving.topic('refunds', utf8).subscribe({ group: 'shop', sessionMs: 4_000 });
+  void slow.run(() => sleep(20_000));
+  const others = ['orders', 'refunds'].map((topic) => consume(staying, topic));
+  await sleep(2_000);
+  await staying.topic('refunds', utf8).append({ partition: slow.partitions[0], value: 'slow' });
+  await sleep(100);
+  const drained = leaving.drain();
+  await sleep(15_000);
+  expect(others.map(({ events }) => events.length)).toEqual([1, 1]);
+  await drained;
+  await sleep(1_000);
+  expect(others.map(({ subscription }) => subscription.partitions.length)).toEqual([2, 2]);
+});
+
+test('an instance that was closed during an outage does not replace its successor', async () => {
+  const client = broker.client();
+  await broker.kill('n1');
+  const successors = Array.from({ length: 8 }, async (_, at) => {
+    const options = { group: `shop-${at}`, instance: 'a', sessionMs: 30_000 };
+    const first = consume(client, 'orders', options);
+    await sleep(500);
+    await first.subscription.close();
+    return consume(client, 'orders', options);
+  });
+  await sleep(1_000);
+  await broker.restart();
+  await sleep(20_000);
+  for (const { events } of await Promise.all(successors)) expect(events).toEqual(['+0,1']);
 });
 
 test('a drained topic is free when drain() resolves', async () => {
