@@ -113,7 +113,8 @@ export class Consumer implements Work {
     if (this.#isDraining || main.partitions.length === 0 || it.sdk.state === 'closed') return;
     const side = it.sdk.topic(sideTopic).subscribe(member);
     await it.sleep(it.random.below(1_500));
-    await side.drain().catch(ignore);
+    // The process closes its client when the first subscription has ended.
+    await side.drain().catch((error) => it.sdk.state === 'closed' || ignore(error));
   }
 
   drain(): void {
