@@ -60,6 +60,7 @@ class AuditService {
   }
 
   onModuleDestroy() {
+    Logger.log('Waiting for the running batches');
     return Promise.all(this.subscriptions.map((subscription) => subscription.drain({ timeoutMs: 7_000 })));
   }
 

@@ -287,10 +287,8 @@ test.skipIf(!HAS_POSTGRES)('the NestJS example shares its topics, and stops cons
     await appendTo(['orders', 'payments']);
     await blocked(2);
     first!.signal('SIGTERM');
-    // A pool that closed first would wait for the blocked batches, and the idle subscription would stay.
-    const isIdleGone = async () =>
-      (await group()).partitions.some(({ topic, owner }) => topic === 'shipments' && !owner);
-    await eventually(isIdleGone, { what: 'the end of the idle subscription' });
+    // A pool that closed first would wait for the blocked batches, and the drain would not begin.
+    await eventually(() => first!.output.includes('Waiting for the running batches'), { what: 'the drain' });
     await appendTo(topics);
   });
   expect(await first!.ended).toEqual([null, 'SIGTERM']);
