@@ -196,7 +196,7 @@ export interface Topic<V, K = Uint8Array, In = V> {
   subscribe(options: GroupSubscribeOptions & { readonly markers: true }): GroupSubscription<V | undefined, K>;
   /** The same without a group. */
   subscribe(options: SubscribeOptions & { readonly markers: true }): Subscription<V | undefined, K>;
-  /** With `group`, the consumers divide the partitions and resume from the saved positions. */
+  /** Joins a consumer group, whose consumers divide the partitions and resume from the saved positions. */
   subscribe(options: GroupSubscribeOptions): GroupSubscription<V, K>;
   /** Without `group`, the subscription reads on its own, and saves no positions. */
   subscribe(options?: SubscribeOptions): Subscription<V, K>;
