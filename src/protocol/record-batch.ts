@@ -67,28 +67,27 @@ const INT32_MAX = 0x7fff_ffff;
  * @throws LogError INVALID when it is too short or holds what no batch can, UNSUPPORTED for another magic.
  */
 export function readBatchHeader(bytes: Uint8Array, at = 0): BatchHeader {
-  const view = viewOf(bytes, at);
-  const batchBytes = readBatchBytes(view);
-  const recordCount = view.getInt32(COUNT_AT);
-  const lastOffsetDelta = view.getInt32(LAST_OFFSET_DELTA_AT);
+  const batchBytes = readBatchBytes(bytes, at);
+  const recordCount = readInt32(bytes, at + COUNT_AT);
+  const lastOffsetDelta = readInt32(bytes, at + LAST_OFFSET_DELTA_AT);
   // Fewer records than offsets is what compaction will leave; more is nonsense.
   if (recordCount < 1 || recordCount > BATCH_RECORDS_MAX || lastOffsetDelta < recordCount - 1) {
     throw new LogError('INVALID', `A record batch claims ${recordCount} records up to delta ${lastOffsetDelta}.`);
   }
-  const baseOffset = readInt64(view, 0, 'base offset');
+  const baseOffset = readInt64(bytes, at, 'base offset');
   if (baseOffset < 0 || baseOffset + lastOffsetDelta >= NUMBER_MAX) {
     throw new LogError('INVALID', `A record batch claims base offset ${baseOffset}.`);
   }
   return {
     baseOffset,
     batchBytes,
-    leaderEpoch: view.getInt32(LEADER_EPOCH_AT),
-    crc: view.getUint32(CRC_AT),
-    attributes: view.getInt16(ATTRIBUTES_AT),
+    leaderEpoch: readInt32(bytes, at + LEADER_EPOCH_AT),
+    crc: readInt32(bytes, at + CRC_AT) >>> 0,
+    attributes: readInt32(bytes, at + ATTRIBUTES_AT) >> 16,
     recordCount,
     lastOffsetDelta,
-    baseTimestampMs: readInt64(view, BASE_TIMESTAMP_AT, 'base timestamp'),
-    maxTimestampMs: readInt64(view, MAX_TIMESTAMP_AT, 'max timestamp'),
+    baseTimestampMs: readInt64(bytes, at + BASE_TIMESTAMP_AT, 'base timestamp'),
+    maxTimestampMs: readInt64(bytes, at + MAX_TIMESTAMP_AT, 'max timestamp'),
   };
 }
 
@@ -117,7 +116,7 @@ export function checkProducedBatch(
       `A record batch of ${header.recordCount} records claims last offset delta ${header.lastOffsetDelta}.`,
     );
   }
-  const view = viewOf(bytes, 0);
+  const view = viewOf(bytes);
   const hasProducer =
     view.getInt32(PRODUCER_ID_AT) !== -1 ||
     view.getInt32(PRODUCER_ID_AT + 4) !== -1 ||
@@ -134,12 +133,11 @@ export function checkProducedBatch(
  * The checksum is checked before the fields it covers, so that damage is called CRC (send again), not INVALID.
  */
 export function verifyBatch(batch: Uint8Array, crc32c: Crc32c): BatchHeader {
-  const view = viewOf(batch, 0);
-  const batchBytes = readBatchBytes(view);
+  const batchBytes = readBatchBytes(batch, 0);
   if (batchBytes !== batch.length) {
     throw new LogError('INVALID', `A record batch says it has ${batchBytes} bytes; there are ${batch.length}.`);
   }
-  const expected = view.getUint32(CRC_AT);
+  const expected = readInt32(batch, CRC_AT) >>> 0;
   const received = crc32c(batch.subarray(ATTRIBUTES_AT));
   if (expected !== received) {
     throw new LogError('CRC', 'A record batch does not match its checksum.', { details: { expected, received } });
@@ -154,7 +152,7 @@ export function patchBatch(bytes: Uint8Array, baseOffset: number, leaderEpoch: n
     assert(false, `base offset ${baseOffset} is a safe integer`);
   if (!(Number.isInteger(leaderEpoch) && leaderEpoch >= 0 && leaderEpoch <= INT32_MAX))
     assert(false, `leader epoch ${leaderEpoch} fits 31 bits`);
-  const view = viewOf(bytes, 0);
+  const view = viewOf(bytes);
   writeInt64(view, 0, baseOffset);
   view.setInt32(LEADER_EPOCH_AT, leaderEpoch);
 }
@@ -166,7 +164,7 @@ export function patchBatch(bytes: Uint8Array, baseOffset: number, leaderEpoch: n
 export function splitBatches(bytes: Uint8Array): Uint8Array[] {
   const batches: Uint8Array[] = [];
   for (let at = 0; at < bytes.length; ) {
-    const end = at + readBatchBytes(viewOf(bytes, at));
+    const end = at + readBatchBytes(bytes, at);
     if (end > bytes.length) throw new LogError('INVALID', `A record batch ends ${end - bytes.length} bytes too late.`);
     batches.push(bytes.subarray(at, end));
     at = end;
@@ -201,7 +199,7 @@ export interface ThinnedHeader {
  * checksum last. Offsets stay what they were: base offset and last offset delta are those of the whole batch.
  */
 export function correctBatchHeader(batch: Uint8Array, header: ThinnedHeader, crc32c: Crc32c): void {
-  const view = viewOf(batch, 0);
+  const view = viewOf(batch);
   view.setInt32(LENGTH_AT, batch.length - LENGTH_EXCLUDES);
   writeInt64(view, MAX_TIMESTAMP_AT, header.maxTimestampMs);
   view.setInt32(COUNT_AT, header.recordCount);
@@ -217,7 +215,7 @@ export interface ProducedHeader {
 
 /** Writes the header of a produced batch that fills `batch`, the checksum last. */
 export function writeBatchHeader(batch: Uint8Array, header: ProducedHeader, crc32c: Crc32c): void {
-  const view = viewOf(batch, 0);
+  const view = viewOf(batch);
   writeInt64(view, 0, 0);
   view.setInt32(LENGTH_AT, batch.length - LENGTH_EXCLUDES);
   view.setInt32(LEADER_EPOCH_AT, -1);
@@ -241,40 +239,49 @@ export function bareBatch(batch: Uint8Array): readonly [times: Uint8Array, recor
 /** Rebuilds a batch from the two parts of bareBatch(), concatenated. */
 export function wholeBatch(bare: Uint8Array, crc32c: Crc32c): Uint8Array {
   const timesBytes = PRODUCER_ID_AT - BASE_TIMESTAMP_AT;
-  const view = new DataView(bare.buffer, bare.byteOffset, bare.byteLength);
   const batch = new Uint8Array(COUNT_AT + bare.length - timesBytes);
   batch.set(bare.subarray(timesBytes), COUNT_AT);
   const header = {
-    recordCount: view.getInt32(timesBytes),
-    baseTimestampMs: readInt64(view, 0, 'base timestamp'),
-    maxTimestampMs: readInt64(view, MAX_TIMESTAMP_AT - BASE_TIMESTAMP_AT, 'max timestamp'),
+    recordCount: readInt32(bare, timesBytes),
+    baseTimestampMs: readInt64(bare, 0, 'base timestamp'),
+    maxTimestampMs: readInt64(bare, MAX_TIMESTAMP_AT - BASE_TIMESTAMP_AT, 'max timestamp'),
   };
   writeBatchHeader(batch, header, crc32c);
   return batch;
 }
 
-function viewOf(bytes: Uint8Array, at: number): DataView {
+function expectHeader(bytes: Uint8Array, at: number): void {
   if (!Number.isSafeInteger(at) || at < 0 || bytes.length - at < BATCH_OVERHEAD_BYTES) {
     throw new LogError(
       'INVALID',
       `A record batch has at least ${BATCH_OVERHEAD_BYTES} bytes; ${bytes.length - at} are left.`,
     );
   }
-  return new DataView(bytes.buffer, bytes.byteOffset + at, BATCH_OVERHEAD_BYTES);
+}
+
+function viewOf(bytes: Uint8Array): DataView {
+  expectHeader(bytes, 0);
+  return new DataView(bytes.buffer, bytes.byteOffset, BATCH_OVERHEAD_BYTES);
 }
 
 /** The size of the whole batch; checks the magic first, since other formats put other things there. */
-function readBatchBytes(view: DataView): number {
-  const magic = view.getInt8(MAGIC_AT);
+function readBatchBytes(bytes: Uint8Array, at: number): number {
+  expectHeader(bytes, at);
+  const magic = readInt32(bytes, at + MAGIC_AT) >> 24;
   if (magic !== MAGIC) throw new LogError('UNSUPPORTED', `Record batches of magic ${magic} are not supported; 2 is.`);
-  const batchBytes = view.getInt32(LENGTH_AT) + LENGTH_EXCLUDES;
+  const batchBytes = readInt32(bytes, at + LENGTH_AT) + LENGTH_EXCLUDES;
   if (batchBytes < BATCH_OVERHEAD_BYTES)
     throw new LogError('INVALID', `A record batch says it has ${batchBytes} bytes.`);
   return batchBytes;
 }
 
-function readInt64(view: DataView, at: number, what: string): number {
-  const value = view.getInt32(at) * 0x1_0000_0000 + view.getUint32(at + 4);
+/** Creating a DataView would cost more than reading the whole header of a batch. */
+function readInt32(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
+}
+
+function readInt64(bytes: Uint8Array, at: number, what: string): number {
+  const value = readInt32(bytes, at) * 0x1_0000_0000 + (readInt32(bytes, at + 4) >>> 0);
   if (!Number.isSafeInteger(value)) throw new LogError('INVALID', `The ${what} of a record batch is past 2^53 - 1.`);
   return value;
 }

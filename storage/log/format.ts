@@ -336,7 +336,16 @@ export function decodeEntryAt(
   end: number,
 ): LogEntry | HeaderFault | 'payload' {
   const header = parseEntryHeader(bytes, view, at, end);
-  if (typeof header === 'string') return header;
+  return typeof header === 'string' ? header : entryWith(header, bytes, at, end);
+}
+
+/** Like decodeEntryAt(), for an entry whose header was parsed from the same bytes. */
+export function entryWith(
+  header: EntryHeader,
+  bytes: Uint8Array,
+  at: number,
+  end: number,
+): LogEntry | 'short' | 'payload' {
   const payloadAt = at + payloadStart(header);
   const payloadEnd = at + storedBytes(header);
   if (payloadEnd > end) return 'short';

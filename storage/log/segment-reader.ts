@@ -12,9 +12,9 @@ import { FileWindow, type WindowOptions } from '../disk/file-window.ts';
 import type { ByteCount, ChainSum, EntryHeader, LogEntry, LogIndex, Offset } from '../types.ts';
 import { readFooter } from './footer.ts';
 import {
-  decodeEntryAt,
   ENTRY_PROBE_BYTES,
   entryBytes,
+  entryWith,
   fieldAt,
   isChained,
   parseEntryHeader,
@@ -51,8 +51,8 @@ const SCRATCH: Uint8Array[] = [];
 const SCRATCH_MAX = 8;
 const SKIMMED_BYTES: ByteCount = Math.max(ENTRY_PROBE_BYTES, FRAME_HEADER_BYTES);
 
-/** Maximum entries per read. Each takes some 10 us of the event loop, and tens of thousands of small ones fit into one
- *  read. */
+/** Maximum entries per read. Each takes microseconds of the event loop, and tens of thousands of small ones fit into
+ *  one read. */
 const ENTRIES_MAX = 4_096;
 
 /** Selects the first entry whose `field` is at least `least`. Each of these fields is monotonic within a log. */
@@ -130,10 +130,18 @@ export class SegmentReader {
       const last = Math.min(upTo, segment.last.index, first + ENTRIES_MAX - 1);
       for (let next = first; next <= last; next++) {
         if (entries.length > 0 && !walk.isBuffered()) break;
-        const peeked = await this.#stopAtFault(walk.peek(next), entries.length > 0);
-        if (peeked === undefined || (entries.length > 0 && bytes + sizeOf(peeked) > bytesMax)) break;
-        const entry = await this.#stopAtFault(walk.take(next, entries.at(-1), chain), entries.length > 0);
-        if (entry === undefined) break;
+        let peeked: Found;
+        let entry: LogEntry;
+        try {
+          // Most entries are in memory already, and an await for each would cost as much as their checks.
+          peeked = walk.peekLoaded(next) ?? (await walk.peek(next));
+          if (entries.length > 0 && bytes + sizeOf(peeked) > bytesMax) break;
+          entry = walk.take(walk.isLoaded(peeked) ? peeked : await walk.load(peeked), entries.at(-1), chain);
+        } catch (error) {
+          // A fault after the first entry ends the read; the next read begins at the fault and reports it.
+          if (entries.length > 0 && isStorageError(error, 'CORRUPT')) break;
+          throw error;
+        }
         entries.push(entry);
         onEntry?.(entry, peeked.position + payloadStart(entry.header));
         bytes += entryBytes(entry);
@@ -248,17 +256,6 @@ export class SegmentReader {
       if (marks.insert(mark)) isNew = true;
     }
     return isNew;
-  }
-
-  /** A fault after the first entry ends the read; the next read begins at the fault and reports it. */
-  async #stopAtFault<T>(step: Promise<T>, mayStop: boolean): Promise<T | undefined> {
-    if (!mayStop) return step;
-    try {
-      return await step;
-    } catch (error) {
-      if (error instanceof StorageError && error.code === 'CORRUPT') return undefined;
-      throw error;
-    }
   }
 
   async #markBefore(segment: StoredSegment, { field, least }: Sought): Promise<Mark> {
@@ -454,16 +451,36 @@ class Walk {
 
   /** The header of the next entry, which must be `index`. Does not move forward. */
   async peek(index: LogIndex): Promise<Found> {
+    do {
+      if (!this.#hasHeader()) await this.#window.load(this.position, ENTRY_PROBE_BYTES);
+    } while (this.#passFrame(index));
+    return this.#headerOf(index);
+  }
+
+  /** Like peek(), but returns undefined if the header is not in memory. */
+  peekLoaded(index: LogIndex): Found | undefined {
+    while (this.#hasHeader()) if (!this.#passFrame(index)) return this.#headerOf(index);
+    return undefined;
+  }
+
+  #hasHeader(): boolean {
+    return this.#window.has(this.position, ENTRY_PROBE_BYTES);
+  }
+
+  /** Moves over a frame header. Returns false if there is none at the position. */
+  #passFrame(index: LogIndex): boolean {
     const window = this.#window;
-    for (;;) {
-      if (!window.has(this.position, ENTRY_PROBE_BYTES)) await window.load(this.position, ENTRY_PROBE_BYTES);
-      const at = window.at(this.position);
-      if (at + 8 > window.bytes.length || window.view.getUint32(at + 4, true) !== FRAME_MAGIC) break;
-      const frame = this.#frameAt(at);
-      if (frame === undefined) throw this.#fault('the header of a frame fails its check', index);
-      this.#frame = frame.sequence;
-      this.position += FRAME_HEADER_BYTES;
-    }
+    const at = window.at(this.position);
+    if (at + 8 > window.bytes.length || window.view.getUint32(at + 4, true) !== FRAME_MAGIC) return false;
+    const frame = this.#frameAt(at);
+    if (frame === undefined) throw this.#fault('the header of a frame fails its check', index);
+    this.#frame = frame.sequence;
+    this.position += FRAME_HEADER_BYTES;
+    return true;
+  }
+
+  #headerOf(index: LogIndex): Found {
+    const window = this.#window;
     const header = parseEntryHeader(window.bytes, window.view, window.at(this.position), window.bytes.length);
     if (header === 'unsupported') {
       const { path } = this.#segment;
@@ -479,13 +496,22 @@ class Walk {
     this.position += storedBytes(header);
   }
 
-  /** The next entry, checked against the previous one. */
-  async take(index: LogIndex, previous: LogEntry | undefined, chain: ChainSum | undefined): Promise<LogEntry> {
-    const { header } = await this.peek(index);
-    const size = storedBytes(header);
-    const window = this.#window;
-    if (!window.has(this.position, size)) await window.load(this.position, size);
-    const entry = decodeEntryAt(window.bytes, window.view, window.at(this.position), window.bytes.length);
+  /** Whether all of the next entry is in memory. */
+  isLoaded(next: Found): boolean {
+    return this.#window.has(this.position, sizeOf(next));
+  }
+
+  /** Reads all of the next entry. Its header is read again with it, and is therefore checked again. */
+  async load(next: Found): Promise<Found> {
+    await this.#window.load(this.position, sizeOf(next));
+    return this.#headerOf(next.header.index);
+  }
+
+  /** The next entry, which is in memory, checked against the previous one. */
+  take({ header }: Found, previous: LogEntry | undefined, chain: ChainSum | undefined): LogEntry {
+    const { index } = header;
+    const { bytes } = this.#window;
+    const entry = entryWith(header, bytes, this.#window.at(this.position), bytes.length);
     if (typeof entry === 'string') throw this.#fault('the payload of an entry fails its checksum', index);
     const disorder = previous === undefined ? undefined : whyNotNext(previous.header, entry.header);
     if (disorder !== undefined) throw this.#fault(disorder, index);
