@@ -1,8 +1,9 @@
 /** Checks the permission before each result, ends a wait when the caller loses it, and applies the read quota. */
 
 import { sleep } from '../base/sleep.ts';
-import type { Reader, ReadResult, ReadStamp, Reserve } from '../broker/api.ts';
+import type { Reader, ReadResult, ReadStamp, Reserve, TakeShared } from '../broker/api.ts';
 import type { NodeContext } from '../node/index.ts';
+import { LogError, type Rights } from '../protocol/index.ts';
 import { type Permissions, refusalOf } from './access/permissions.ts';
 import { visibleStates } from './access/schedule-secrets.ts';
 
@@ -12,6 +13,8 @@ export class GuardedReader implements Reader {
   readonly #expectAllowed: () => void;
   readonly #context: Pick<NodeContext, 'env' | 'lag'>;
   #throttle: AbortController | undefined;
+  /** The permissions with which a shared result was last allowed. */
+  #allowed: Rights | undefined;
 
   constructor(
     reader: Reader,
@@ -58,11 +61,9 @@ export class GuardedReader implements Reader {
   }
 
   async next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult> {
-    const { principal, quota } = this.#permissions;
+    const { quota } = this.#permissions;
     this.#expectAllowed();
-    const stop = principal.watch(() => {
-      if (refusalOf(this.#expectAllowed) !== undefined) this.close();
-    });
+    const stop = this.#closeWhenRefused();
     try {
       await this.#pause(quota?.waitMs('readBytesPerSecond'));
       const result = await this.#reader.next(bytesMax, onWaiting, reserve);
@@ -79,9 +80,46 @@ export class GuardedReader implements Reader {
     }
   }
 
+  /** Makes the checks of next() for each result. If one of them would wait or fail, the result is left to next(). */
+  follow(take: TakeShared): Promise<void> | undefined {
+    if (this.isRefused) return undefined;
+    const { quota } = this.#permissions;
+    const following = this.#reader.follow((result, bytes) => {
+      const mustWait = !this.#context.lag.isCurrent || quota?.waitMs('readBytesPerSecond') !== undefined;
+      if (mustWait || !this.#mayShare() || !take(result, bytes)) return false;
+      quota?.useAnyway('readBytesPerSecond', bytes);
+      return true;
+    });
+    return following?.then(this.#closeWhenRefused());
+  }
+
   close(): void {
     this.#reader.close();
     this.#throttle?.abort();
+  }
+
+  /** @returns a function that stops watching the caller's permissions. */
+  #closeWhenRefused(): () => void {
+    return this.#permissions.principal.watch(() => {
+      if (this.isRefused) this.close();
+    });
+  }
+
+  /** Whether the caller may see results as they are stored. Patterns are matched only when its permissions change. */
+  #mayShare(): boolean {
+    try {
+      // Reading the permissions also checks the token and its expiry.
+      const { rights } = this.#permissions.principal;
+      if (rights === this.#allowed) return true;
+      this.#expectAllowed();
+      if (this.#permissions.isLimitedToSchedules({ id: this.topicId })) return false;
+      this.#allowed = rights;
+      return true;
+    } catch (error) {
+      // next() reports the refusal.
+      if (LogError.is(error)) return false;
+      throw error;
+    }
   }
 
   /** A caller above its quota can be paused for minutes, so close() ends the pause. */

@@ -166,6 +166,13 @@ export interface SubscribeRequest extends WantedLevel, Pick<StreamView, 'isConti
 /** Reserves memory for a read. Returns undefined if that is done at once. */
 export type Reserve = () => Promise<void> | undefined;
 
+/**
+ * Sends a result that other readers at the tail get too, as the same object.
+ * @param bytes The size of its batches.
+ * @returns false, without sending anything, if the caller cannot take the result now.
+ */
+export type TakeShared = (result: ReadResult, bytes: number) => boolean;
+
 /** The reader of a subscription. It is pull-based: nothing is read or buffered until next() is called. */
 export interface Reader {
   readonly topicId: number;
@@ -191,7 +198,13 @@ export interface Reader {
    * reader keeps none of them in memory until it resolves.
    */
   next(bytesMax: number, onWaiting?: () => void, reserve?: Reserve): Promise<ReadResult>;
-  /** Ends a waiting next() with CLOSED. */
+  /**
+   * Offers each new result to `take`, and advances the position past those that it takes (tail-delivery.ts). Resolves
+   * when one is refused or only next() can continue, and never rejects. The caller then calls next() at least once.
+   * @returns undefined if the reader is not at the tail, or cannot share reads.
+   */
+  follow(take: TakeShared): Promise<void> | undefined;
+  /** Ends follow(), and a waiting next() with CLOSED. */
   close(): void;
 }
 

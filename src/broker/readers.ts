@@ -6,8 +6,9 @@
 import type { Route } from '../node/index.ts';
 import type { FeedWaiter, Replica, StreamView } from '../partition/index.ts';
 import { LogError, type ReadLevel, type SeenLog, seenIn } from '../protocol/index.ts';
-import type { Caller, Reader, ReadResult, ReadStamp, Reserve } from './api.ts';
+import type { Caller, Reader, ReadResult, ReadStamp, Reserve, TakeShared } from './api.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
+import { type Follower, SHARED_BYTES_MAX, type TailDelivery } from './tail-delivery.ts';
 
 /** The local replica that serves a read, and its route. */
 export interface ReadSource {
@@ -18,7 +19,10 @@ export interface ReadSource {
 /** The part of fetch.ts that a LocalReader uses. */
 export interface LocalReads {
   readonly scheduler: ReadScheduler;
-  readHere(
+  readonly tails: TailDelivery;
+  /** Like peekHere(), and counts the result as delivered once. */
+  readHere(...read: Parameters<LocalReads['peekHere']>): Promise<ReadResult>;
+  peekHere(
     source: ReadSource,
     offset: number,
     bytesMax: number,
@@ -35,7 +39,7 @@ export interface LocalReads {
 }
 
 /** Reads this node's replica. */
-export class LocalReader implements Reader {
+export class LocalReader implements Reader, Follower {
   readonly #fetch: LocalReads;
   #source: ReadSource;
   #position: number;
@@ -59,8 +63,16 @@ export class LocalReader implements Reader {
   /** All waits share this callback, because a node may have ten thousand waiting readers. */
   readonly #onRecord = (from: number | undefined): void => {
     this.#position = from ?? this.#position;
-    this.#endStreamWait();
+    if (this.#take === undefined) {
+      this.#endStreamWait();
+      return;
+    }
+    this.#isAtTail = false;
+    this.#fetch.tails.queue(this);
   };
+  /** The argument of follow(), and the function that ends it. Both are set while it lasts. */
+  #take: TakeShared | undefined;
+  #endFollow: (() => void) | undefined;
 
   constructor(
     fetch: LocalReads,
@@ -100,7 +112,17 @@ export class LocalReader implements Reader {
   }
 
   get restsAt(): number | undefined {
-    return this.#resume !== undefined ? this.#source.partition.reads.tail : undefined;
+    // A queued follower has a record below the tail to read.
+    const isResting = this.#take === undefined ? this.#resume !== undefined : this.#isAtTail;
+    return isResting && this.#stream !== undefined ? this.tail : undefined;
+  }
+
+  get partition(): Replica {
+    return this.#source.partition;
+  }
+
+  get stream(): string | undefined {
+    return this.#stream;
   }
 
   get isStranded(): boolean {
@@ -150,11 +172,65 @@ export class LocalReader implements Reader {
     }
   }
 
+  follow(take: TakeShared): Promise<void> | undefined {
+    const isUnindexed = this.#stream !== undefined && !this.partition.reads.hasStreams;
+    if (this.#isClosed || isUnindexed || !(this.#isAtTail || this.#position === this.tail)) return undefined;
+    this.#isContinued = true;
+    return new Promise((resolve) => {
+      this.#take = take;
+      this.#endFollow = resolve;
+      this.#rest();
+    });
+  }
+
+  async peek(): Promise<ReadResult | undefined> {
+    const { reads } = this.partition;
+    const [position, stream] = [this.#position, this.#stream];
+    try {
+      const source = this.#fetch.refresh(this.#source);
+      if (source.partition !== this.partition) return undefined;
+      if (!(stream === undefined ? reads.isInMemory(position) : reads.isStreamInMemory(this.#name, position))) {
+        return undefined;
+      }
+      return await this.#fetch.peekHere(source, position, SHARED_BYTES_MAX, 'any', stream, { isContinued: true });
+    } catch (error) {
+      // next() repeats the read, and reports the error to each reader.
+      if (LogError.is(error)) return undefined;
+      throw error;
+    }
+  }
+
+  offer(result: ReadResult, bytes: number): boolean {
+    if (this.#take?.(result, bytes) !== true) {
+      this.leave();
+      return false;
+    }
+    this.#position = result.nextOffset;
+    this.#level = result.level;
+    if (!this.#isClosed) this.#rest();
+    return true;
+  }
+
+  leave(): void {
+    this.#endFollow?.();
+    this.#take = undefined;
+    this.#endFollow = undefined;
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#wake?.();
     this.#waiter?.cancel();
     this.#endStreamWait();
+    this.#fetch.tails.forget(this);
+    this.leave();
+  }
+
+  /** Waits for the next record as a follower. */
+  #rest(): void {
+    this.#isAtTail = true;
+    if (this.#stream === undefined) this.#fetch.tails.rest(this);
+    else this.#waiter = this.partition.reads.watchStream(this.#name, this.#position, this.#onRecord);
   }
 
   async #moveTo(reopened: ReadSource): Promise<void> {
@@ -254,6 +330,10 @@ export class RemoteReader implements Reader {
       if (this.#isStreamReader) this.#position = this.#last.nextOffset;
       onWaiting?.();
     }
+  }
+
+  follow(): undefined {
+    return undefined;
   }
 
   #unlessClosed(asked: Promise<ReadResult>): Promise<ReadResult> {

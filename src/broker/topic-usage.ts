@@ -6,6 +6,8 @@ import { type Chunked, runInChunks } from '../base/chunks.ts';
 import type { Timers } from '../base/env.ts';
 import type { CatalogTopic } from '../machines/index.ts';
 import type { Host } from '../node/index.ts';
+import { readBatchHeader } from '../protocol/index.ts';
+import type { ReadResult } from './api.ts';
 
 /** The counters since the node started. */
 interface Traffic {
@@ -55,6 +57,12 @@ export class TopicUsages {
     const traffic = this.#of(topicId);
     traffic.readRecords += records;
     traffic.readBytes += bytes;
+  }
+
+  /** Counts a result once for each of the readers that get it. */
+  onDelivered(result: ReadResult, readers: number): void {
+    const bytes = result.batches.reduce((sum, { byteLength }) => sum + byteLength, 0);
+    this.onRead(result.topicId, readers * countOf(result), readers * bytes);
   }
 
   /** Computes the rates since the last call. */
@@ -112,4 +120,13 @@ export class TopicUsages {
     }
     return traffic;
   }
+}
+
+function countOf({ batches, fromOffset, nextOffset, compacted }: ReadResult): number {
+  // Reads of a stream or of a compacted topic skip offsets.
+  if (!compacted) return nextOffset - fromOffset;
+  return Math.min(
+    nextOffset - fromOffset,
+    batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0),
+  );
 }

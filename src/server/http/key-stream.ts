@@ -307,6 +307,10 @@ class StreamEvents extends RecordEvents {
     return `${this.#idAfter(offset)}event: ${marker}\ndata: {}\n\n`;
   }
 
+  protected override variant(): string {
+    return this.#idAfter(0);
+  }
+
   /** An id alone is no event. It moves the client on, past what retention may remove until it connects again. */
   protected override pulse(): string {
     const restsAt = this.followed[0]!.reader.restsAt ?? 0;

@@ -3,6 +3,7 @@
  * names the position after it, so that a browser that lost its connection goes on there by itself.
  *
  * A partition is read only while the client takes what was read before: a slow one costs a buffer and no more.
+ * At the tail, responses share reads (tail-delivery.ts), and those with the same event ids also share the text.
  */
 import { Readable } from 'node:stream';
 import type { Reader, ReadResult, ReadScheduler } from '../../api/index.ts';
@@ -11,12 +12,13 @@ import {
   type CursorParts,
   type DecodedRecord,
   LogError,
+  markerOf,
   RecordDecoder,
   readBatchHeader,
 } from '../../protocol/index.ts';
 import { cursorAfter } from './cursors.ts';
 import { problemEvent } from './events.ts';
-import { type ReadDependencies, unreadableBatch } from './read.ts';
+import { type ReadDependencies, recordsOrFault, unreadableBatch } from './read.ts';
 
 /** The approximate size of one read from a partition. */
 const READ_BYTES = 256 * 1024;
@@ -24,8 +26,13 @@ const READ_BYTES = 256 * 1024;
 const BUFFER_BYTES = 64 * 1024;
 /** Records formatted in one step of the read scheduler. A batch of tiny records can have a hundred thousand. */
 const PART_RECORDS = 500;
+/** The most records that are formatted for one shared read, because that happens outside the read scheduler. */
+const SHARED_RECORDS_MAX = 100;
 /** Proxies close connections that are silent for a minute, as a rule. */
 const HEARTBEAT_MS = 15_000;
+
+/** The events of shared results, by the variant of the response. */
+const SHARED_EVENTS = new WeakMap<ReadResult, Map<string, Buffer>>();
 
 export interface EventsOptions {
   /** The Last-Event-ID header: the id of the last event that the client received. */
@@ -70,6 +77,9 @@ export abstract class RecordEvents extends Readable {
   /** The event of a record, or nothing. Sets the end of what it follows when the record is the last one. */
   protected abstract eventOf(record: DecodedRecord, appendTime: number | undefined, one: Followed): string;
 
+  /** Two responses with the same variant make the same events of a result. */
+  protected abstract variant(): string;
+
   /** What keeps a silent connection open. */
   protected abstract pulse(): string;
 
@@ -113,6 +123,9 @@ export abstract class RecordEvents extends Readable {
   async #follow(one: Followed): Promise<void> {
     try {
       while (one.next < one.end && (await this.#hasRoom())) {
+        const following = one.reader.follow((result) => this.#take(one, result));
+        if (following !== undefined) await following;
+        if (one.next >= one.end || !(await this.#hasRoom())) break;
         await this.#send(one, await one.reader.next(READ_BYTES));
       }
     } catch (error) {
@@ -121,6 +134,33 @@ export abstract class RecordEvents extends Readable {
     }
     one.reader.close();
     if (this.followed.every(({ next, end }) => next >= end)) this.finish();
+  }
+
+  /** Sends a shared result, unless the client is slow, the result is large, or the events begin or end within it. */
+  #take(one: Followed, result: ReadResult): boolean {
+    if (this.isOver || this.readableLength >= BUFFER_BYTES) return false;
+    if (this.partOf(result, one) !== result || one.end !== Number.POSITIVE_INFINITY) return false;
+    let texts = SHARED_EVENTS.get(result);
+    if (texts === undefined) {
+      texts = new Map();
+      SHARED_EVENTS.set(result, texts);
+    }
+    const variant = this.variant();
+    const text = texts.get(variant) ?? this.#formatShared(one, result, SHARED_RECORDS_MAX / (texts.size + 1));
+    if (text === undefined) return false;
+    texts.set(variant, text);
+    this.#onRead(result);
+    one.next = result.nextOffset;
+    this.push(text);
+    return true;
+  }
+
+  /** Returns undefined for more than `recordsMax` records, and for those that #send() treats specially. */
+  #formatShared(one: Followed, { batches, appendTimes }: ReadResult, recordsMax: number): Buffer | undefined {
+    if (batches.reduce((sum, batch) => sum + readBatchHeader(batch).recordCount, 0) > recordsMax) return undefined;
+    const decoded = batches.map((batch) => recordsOrFault(batch, one.next));
+    if (!decoded.every(isPlain)) return undefined;
+    return Buffer.from(decoded.map((records, at) => this.#eventsOf(one, records, appendTimes?.[at])).join(''));
   }
 
   async #send(one: Followed, result: ReadResult): Promise<void> {
@@ -138,7 +178,8 @@ export abstract class RecordEvents extends Readable {
           try {
             decoder ??= new RecordDecoder(batch, one.next);
             const records = decoder.next(max);
-            this.#sendRecords(one, records, appendTimes?.[at]);
+            const text = this.#eventsOf(one, records, appendTimes?.[at]);
+            if (text !== '') this.push(text);
             return records.length < max;
           } catch (error) {
             if (!LogError.is(error)) throw error;
@@ -151,15 +192,15 @@ export abstract class RecordEvents extends Readable {
     one.next = Math.max(one.next, nextOffset);
   }
 
-  /** Sends the records without yielding, because the events of other partitions include this partition's position. */
-  #sendRecords(one: Followed, records: readonly DecodedRecord[], appendTime: number | undefined): void {
+  /** Moves past the records. Their text is sent without yielding, because other partitions' ids have this position. */
+  #eventsOf(one: Followed, records: readonly DecodedRecord[], appendTime: number | undefined): string {
     let text = '';
     for (const record of records) {
       if (record.offset >= one.end) break;
       one.next = record.offset + 1;
       text += this.eventOf(record, appendTime, one);
     }
-    if (text !== '') this.push(text);
+    return text;
   }
 
   /** Resolves once the client has taken what waits for it; false: the events are over. */
@@ -206,4 +247,9 @@ export abstract class RecordEvents extends Readable {
     for (const { reader } of this.followed) reader.close();
     this._read();
   }
+}
+
+/** Whether a batch is readable, and has records but no marker, which may end a response. */
+function isPlain(records: DecodedRecord[] | LogError): records is DecodedRecord[] {
+  return !LogError.is(records) && records.length > 0 && records.every((record) => markerOf(record) === undefined);
 }

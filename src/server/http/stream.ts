@@ -154,6 +154,10 @@ class TopicEvents extends RecordEvents {
     return `${this.#id()}data: ${JSON.stringify({ partition, ...shownRecord(record, appendTime) })}\n\n`;
   }
 
+  protected override variant(): string {
+    return this.#id();
+  }
+
   #id(): string {
     const cursor = this.cursor();
     if (cursor !== undefined) return `id: ${cursor}\n`;

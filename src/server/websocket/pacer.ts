@@ -44,13 +44,13 @@ export class Pacer {
   }
 
   /** @param chunks The head of a frame, and its payload. */
-  send(channel: number, chunks: Uint8Array[]): void {
+  send(channel: number, chunks: readonly Uint8Array[]): void {
     const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
     if (channel === 0 && chunks.length === 1 && bytes <= this.#window.partBytes) {
       this.#socket.send(chunks);
       return;
     }
-    (channel === 0 ? this.#responses : this.#ofSubscriptions).push({ chunks, bytes, isBegun: false });
+    (channel === 0 ? this.#responses : this.#ofSubscriptions).push({ chunks: [...chunks], bytes, isBegun: false });
     this.#waitingBytes += bytes;
     this.#sendAllowed();
   }

@@ -271,8 +271,11 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   send(channel: number, message: Message, payload?: readonly Uint8Array[]): void {
+    if (this.#state !== 'closed') this.sendFrame(channel, encodeFrame(channel, message, payload));
+  }
+
+  sendFrame(channel: number, frame: readonly Uint8Array[]): void {
     if (this.#state === 'closed') return;
-    const frame = encodeFrame(channel, message, payload);
     if (this.#pacer === undefined) this.#socket.send(frame);
     else this.#pacer.send(channel, frame);
     if (this.#isPaused || !this.#isFull()) return;

@@ -1,6 +1,7 @@
 /**
  * One SUBSCRIBE of a session: a loop that reads from the broker only while the client has credit and its send queue is
  * below the limit, so that a slow consumer costs one reader and no memory. Its buffer is the log itself.
+ * At the tail, it shares reads and DATA frames with the other subscriptions there (tail-delivery.ts).
  *
  * Order of its messages: POSITION with the resolved start, DATA up to the credit, POSITION when it catches up or, while
  * it waits for credit, when the tail moves, END last and once. While a stream is idle, POSITION moves its client on
@@ -10,21 +11,34 @@ import type { BrokerApi, Reader, ReadResult, ReadStamp, SubscribeRequest } from 
 import {
   BATCH_BYTES_MAX,
   CREDIT_BYTES_MAX,
+  encodeFrame,
   failureOf,
   LogError,
   type Message,
   readBatchHeader,
 } from '../../protocol/index.ts';
+import { joinSmallChunks } from '../socket/join-chunks.ts';
 
 /** The approximate size of a DATA frame: large enough to amortize it, small enough not to delay the acks after it. */
 const DATA_BYTES = 1024 * 1024;
 /** A read of a partition counts at least this much, because it returns a whole batch however low the credit is. */
 const READ_BYTES_MIN = 32 * 1024;
 
+/** The DATA frames of shared results, by channel. */
+const SHARED_FRAMES = new WeakMap<ReadResult, Map<number, SharedFrame>>();
+
+interface SharedFrame {
+  /** It differs between the readers of a stream. */
+  readonly fromOffset: number;
+  readonly chunks: readonly Uint8Array[];
+}
+
 /** What a subscription needs of its session. */
 export interface SubscriptionHost {
   readonly broker: BrokerApi;
   send(channel: number, message: Message, payload?: readonly Uint8Array[]): void;
+  /** Like send(), for the chunks of an encoded frame. They are not changed. */
+  sendFrame(channel: number, chunks: readonly Uint8Array[]): void;
   /** False while the client does not take what is queued and being read for it. */
   canSend(): boolean;
   /** The most that is worth reading at once for the client's link. */
@@ -129,6 +143,8 @@ export class Subscription {
     this.#sendPosition(reader);
     const leastBytes = this.isOfStream ? 0 : READ_BYTES_MIN;
     for (;;) {
+      const following = this.#isCaughtUp && this.#credit > 0 ? reader.follow(this.#take) : undefined;
+      if (following !== undefined) await following;
       while (this.#mustWait(reader)) await this.#woken();
       if (this.#ending !== undefined) return;
       const { readBytesMax } = this.#host;
@@ -167,6 +183,29 @@ export class Subscription {
       await Promise.resolve();
     }
   }
+
+  /** Sends a shared result, unless the loop would have waited first, read less, or sent a POSITION. */
+  readonly #take = (result: ReadResult, bytes: number): boolean => {
+    const hasCredit = result.batches.length === 1 ? this.#credit > 0 : this.#credit >= bytes;
+    if (!hasCredit || !this.#host.canSend() || this.#isOutdated(result)) return false;
+    const fromOffset = this.isOfStream ? this.#sentPosition : result.fromOffset;
+    let frames = SHARED_FRAMES.get(result);
+    if (frames === undefined) {
+      frames = new Map();
+      SHARED_FRAMES.set(result, frames);
+    }
+    let frame = frames.get(this.#channel);
+    if (frame?.fromOffset !== fromOffset) {
+      frame = { fromOffset, chunks: joinSmallChunks(this.#encodeData(result, fromOffset, result)) };
+      frames.set(this.#channel, frame);
+    }
+    this.#credit -= bytes;
+    this.#host.onRead(bytes);
+    this.#host.sendFrame(this.#channel, frame.chunks);
+    this.#sentTail = result.tail;
+    this.#sentPosition = result.nextOffset;
+    return true;
+  };
 
   /** Whether the credit or the send queue forbids a read now. */
   #mustWait(reader: Reader): boolean {
@@ -209,26 +248,23 @@ export class Subscription {
     for (const part of partsOf(result)) {
       this.#credit -= part.bytes;
       this.#host.onRead(part.bytes);
-      const { nextOffset, appendTimes } = part;
-      const { tail, compacted } = result;
-      const fromOffset = next;
-      next = nextOffset;
-      this.#host.send(
-        this.#channel,
-        { kind: 'data', fromOffset, nextOffset, tail, compacted, filtered: this.isOfStream, appendTimes },
-        part.batches,
-      );
+      this.#host.sendFrame(this.#channel, this.#encodeData(result, next, part));
+      next = part.nextOffset;
     }
     this.#sentTail = result.tail;
     this.#sentPosition = next;
   }
+
+  #encodeData({ tail, compacted }: ReadResult, fromOffset: number, part: Omit<Part, 'bytes'>): Uint8Array[] {
+    const { batches, nextOffset, appendTimes } = part;
+    const filtered = this.isOfStream;
+    const message = { kind: 'data', fromOffset, nextOffset, tail, compacted, filtered, appendTimes } as const;
+    return encodeFrame(this.#channel, message, batches);
+  }
 }
 
-interface Part {
-  readonly batches: Uint8Array[];
-  readonly appendTimes: readonly number[] | undefined;
+interface Part extends Pick<ReadResult, 'batches' | 'appendTimes' | 'nextOffset'> {
   readonly bytes: number;
-  readonly nextOffset: number;
 }
 
 /** The batches of a read cut into frames: the cap of a read is soft by one batch, that of a frame is not. */
@@ -236,7 +272,7 @@ function partsOf(result: ReadResult): readonly Part[] {
   const bytes = result.batches.reduce((sum, batch) => sum + batch.byteLength, 0);
   if (bytes === 0) return [];
   const { nextOffset, appendTimes } = result;
-  if (bytes <= BATCH_BYTES_MAX) return [{ batches: [...result.batches], appendTimes, bytes, nextOffset }];
+  if (bytes <= BATCH_BYTES_MAX) return [{ batches: result.batches, appendTimes, bytes, nextOffset }];
   return result.batches.map((batch, at) => {
     // Holes go with the batch in front of them, so that parts follow each other without one.
     const following = result.batches[at + 1];
