@@ -469,6 +469,7 @@ export const GROUP_OPERATIONS = {
       startedAgoMs: 'number?',
       seen: 'number?',
       released: 'grants?',
+      draining: 'texts?',
       sessionMs: 'count?',
       revokeMs: 'count?',
       waitMs: 'number?',

@@ -143,24 +143,26 @@ export class GroupMember {
 
   /** Ends a subscription's membership. An instance keeps its partitions for a session: it may be restarted. */
   async leave(seat: Seat): Promise<void> {
-    const { requests, platform, settings } = this.#host;
+    const { platform, settings } = this.#host;
     const { group, instance } = this.#options;
     const { topic } = seat;
     if (!this.#topics.has(seat)) return;
     this.end(seat);
     if (instance !== undefined) return;
-    if (this.#isOver) {
-      const lastChange = orAfter(platform.timers, settings.requestTimeoutMs, this.#requests, undefined);
-      this.#removal = lastChange.then(() => {
-        this.#request?.ended.abort();
-        return requests.run('removeConsumer', { group, consumer: this.id });
-      });
-    } else {
+    if (this.#isOver) this.#removal = this.#removeFromGroup();
+    else {
       const hasLeft = (): boolean => this.#isOver || !this.#held.has(topic) || this.#topics.names().includes(topic);
       const late = (): LogError => new LogError('TIMEOUT', `Group "${group}" has not released "${topic}" in time.`);
       await withDeadline(platform.timers, settings.requestTimeoutMs, this.#changes.until(hasLeft), late);
     }
     await this.#removal;
+  }
+
+  async #removeFromGroup(): Promise<void> {
+    const { requests, platform, settings } = this.#host;
+    await orAfter(platform.timers, settings.requestTimeoutMs, this.#requests, undefined);
+    this.#request?.ended.abort();
+    await requests.run('removeConsumer', { group: this.#options.group, consumer: this.id });
   }
 
   /** Like leave(), but it waits for nothing. The last subscription stops the member without notifying the cluster. */
@@ -188,6 +190,11 @@ export class GroupMember {
   #fail(topic: string, error: LogError): void {
     const seat = this.#topics.seatOf(topic);
     this.#remove(topic);
+    if (this.#isOver && this.#options.instance === undefined && [...this.#held].some((other) => other !== topic)) {
+      this.#removal ??= this.#removeFromGroup();
+      // A subscription that is still leaving receives a failure, but there may be none.
+      this.#removal.catch(() => undefined);
+    }
     seat?.onFailure(error);
   }
 
@@ -294,11 +301,14 @@ export class GroupMember {
     this.#hasAsked = true;
     for (const topic of topics) this.#held.add(topic);
     const fields = { group, consumer: this.id, topics, instance, startedAtMs };
-    const assignment = await withNewFields({ startedAgoMs }, (added) =>
-      this.#host.requests.run(
-        'syncConsumer',
-        { ...fields, ...added, seen, released, sessionMs, revokeMs, waitMs },
-        { signal, timeoutMs, urgency: 'background' },
+    const draining = seats.filter((seat) => seat.isDraining()).map(({ topic }) => topic);
+    const assignment = await withNewFields(draining.length > 0 ? { draining } : {}, (drains) =>
+      withNewFields({ startedAgoMs }, (added) =>
+        this.#host.requests.run(
+          'syncConsumer',
+          { ...fields, ...drains, ...added, seen, released, sessionMs, revokeMs, waitMs },
+          { signal, timeoutMs, urgency: 'background' },
+        ),
       ),
     );
     if (this.#isOver) return;
@@ -348,7 +358,9 @@ export class GroupMember {
     const options = { timeoutMs: this.#stepMs, urgency: 'background' } as const;
     try {
       await this.#host.requests.run('setGroup', { group: this.#options.group, expiresAfterMs }, options);
-      this.#expirySetBy.add(seat);
+      for (const each of this.#topics.seats) {
+        if (each.expiresAfterMs === expiresAfterMs) this.#expirySetBy.add(each);
+      }
     } catch (caught) {
       const error = asLogError(caught);
       if (error.retriable) throw error;

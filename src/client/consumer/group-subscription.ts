@@ -461,6 +461,8 @@ export class ConsumerSubscription<V, K>
   #finish(): Promise<void> {
     this.#isDraining = true;
     if (this.#end === undefined) {
+      // The group must not assign further partitions while the work in flight ends.
+      if (this.workInFlight().length > 0) this.#member.refresh();
       this.#end = this.#leave().finally(() => this.#release());
       // The loops and the callers of drain() and close() receive a failure, but there may be no such caller.
       this.#end.catch(() => undefined);

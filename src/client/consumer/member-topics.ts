@@ -57,10 +57,7 @@ export class MemberTopics {
   /** The topics that the member reads now. */
   names(): readonly string[] {
     const nowMs = this.#clock.monotonicMs();
-    // For a dropped topic, the group would assign more partitions of the others, and a draining one reads none.
-    if (!this.seats.some((seat) => seat.isDraining())) {
-      for (const [topic, untilMs] of this.#kept) if (untilMs <= nowMs) this.#kept.delete(topic);
-    }
+    for (const [topic, untilMs] of this.#kept) if (untilMs <= nowMs) this.#kept.delete(topic);
     return [...new Set([...this.#seats.keys(), ...this.#kept.keys()])];
   }
 }

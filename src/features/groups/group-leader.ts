@@ -49,6 +49,8 @@ export interface GroupLeaderParts {
 interface Session {
   /** When the last request arrived. */
   heardMs: number;
+  /** See SyncRequest. Each request repeats it, so a new leader learns it too. */
+  draining: readonly number[];
   /** The consumer's last request, while it waits for a change. */
   poll: { readonly untilMs: number; readonly isOver: () => boolean; readonly end: () => void } | undefined;
 }
@@ -56,6 +58,7 @@ interface Session {
 /** The inputs of the last assignment. */
 interface Assigned {
   readonly epoch: number;
+  readonly drainChanges: number;
   /** The version of the topics. Undefined if more partitions have become assignable since. */
   readonly topics: number | undefined;
   /** The number of assigned partitions of each topic that the group reads. */
@@ -78,6 +81,8 @@ export class GroupLeader {
   #eviction: { readonly consumers: ReadonlySet<string>; readonly applied: Promise<void> } | undefined;
   /** Consumers whose first command is not applied yet. */
   #joining = 0;
+  /** How often the draining topics of a consumer have changed. */
+  #drainChanges = 0;
   #assigned: Assigned | undefined;
   /** The timer that collects membership changes before a rebalance. */
   #debounce: TimerHandle | undefined;
@@ -102,7 +107,7 @@ export class GroupLeader {
   }
 
   async sync(request: SyncRequest): Promise<SyncAnswer> {
-    const { consumer: id, seen, released } = request;
+    const { consumer: id, seen, released, draining = [] } = request;
     // Until the eviction is applied, the state still shows a session that must not be confirmed.
     if (this.#eviction?.consumers.has(id) === true) await this.#eviction.applied;
     const known = this.#consumer(id);
@@ -111,6 +116,9 @@ export class GroupLeader {
     // This check comes first, so that a forbidden request does not count as a heartbeat of the consumer with that id.
     if (isJoining && request.keepsTopics === true) this.#expectTopicsKept(request);
     this.heartbeat(id);
+    const session = this.#session(id);
+    if (session.draining.join() !== draining.join()) this.#drainChanges += 1;
+    session.draining = draining;
     if (isJoining) await this.#join(request);
     const rows = released.filter((row) => {
       const { owner, grant } = (this.#group && rowOf(this.#group, row)) ?? {};
@@ -306,7 +314,7 @@ export class GroupLeader {
   #mustAssign(group: Group): boolean {
     const { isLock, epoch } = group;
     if (isLock || this.#debounce !== undefined) return false;
-    if (this.#assigned?.epoch !== epoch) return true;
+    if (this.#assigned?.epoch !== epoch || this.#assigned.drainChanges !== this.#drainChanges) return true;
     const { topics } = this.#parts;
     const { version } = topics;
     if (this.#assigned.topics === version) return false;
@@ -335,17 +343,19 @@ export class GroupLeader {
     if (group === undefined || !this.#mustAssign(group)) return;
     const { epoch } = group;
     const { version } = topics;
+    const drainChanges = this.#drainChanges;
     // While this node's catalog does not know a topic yet, nothing changes.
     const ids = new Set([...group.consumers.values()].flatMap((consumer) => consumer.topics));
     const partitions = new Map([...ids].map((id) => [id, this.#added.countOf(group, id)]));
     for (const [id, count] of partitions) if (count === 0 && !topics.isDeleted(id)) return;
-    const rows = assign(group, (topicId) => partitions.get(topicId) ?? 0);
+    const isDraining = (id: string, topicId: number): boolean => this.#session(id).draining.includes(topicId);
+    const rows = assign(group, (topicId) => partitions.get(topicId) ?? 0, isDraining);
     if (!isCurrentAssignment(group, rows)) {
       const { kind } = await propose({ kind: 'assign', group: name, epoch, rows });
       if (kind !== 'done') return;
       this.#revoking ??= new Map();
     }
-    this.#assigned = { epoch, topics: version, partitions };
+    this.#assigned = { epoch, drainChanges, topics: version, partitions };
     this.#endPolls();
   }
 
@@ -361,7 +371,7 @@ export class GroupLeader {
   #session(id: string): Session {
     let session = this.#sessions.get(id);
     if (session === undefined) {
-      session = { heardMs: this.#parts.nowMs(), poll: undefined };
+      session = { heardMs: this.#parts.nowMs(), draining: [], poll: undefined };
       this.#sessions.set(id, session);
     }
     return session;

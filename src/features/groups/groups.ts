@@ -121,13 +121,15 @@ export class Groups implements Feature {
     keepsTopics?: boolean,
   ): Promise<ResultOf<'syncConsumer'>> {
     const { group, consumer, instance = '', seen = 0, released = [], revokeMs = REVOKE_MS_DEFAULT } = fields;
-    const { startedAtMs, startedAgoMs } = fields;
+    const { startedAtMs, startedAgoMs, draining } = fields;
     const { routes, host, env } = this.#context;
     checkName('group', group);
     checkName('consumer', consumer);
     if (instance !== '') checkName('consumer', instance);
     if (fields.topics.length === 0) throw new LogError('INVALID', 'A consumer reads at least one topic.');
     if (revokeMs > REVOKE_MS_MAX) throw new LogError('INVALID', `revokeMs is at most ${REVOKE_MS_MAX}.`);
+    const stray = draining?.find((name) => !fields.topics.includes(name));
+    if (stray !== undefined) throw new LogError('INVALID', `The draining topic "${stray}" is not among the topics.`);
     const topicIds = new Set(fields.topics.map((name) => routes.topic({ name }).id));
     const sessionMs = sessionOf(fields.sessionMs);
     const nowMs = env.clock.nowMs();
@@ -140,6 +142,7 @@ export class Groups implements Feature {
       startedAtMs: startedAgoMs === undefined ? (startedAtMs ?? nowMs) : Math.max(0, nowMs - startedAgoMs),
       isNewest: startedAtMs === undefined && startedAgoMs === undefined,
       topicIds: [...topicIds].sort((a, b) => a - b),
+      draining: draining?.map((name) => routes.topic({ name }).id),
       keepsTopics,
       seen,
       // A deleted topic has no partitions left to release.

@@ -15,6 +15,8 @@ export interface SyncRequest {
   /** Set on a first join, which replaces any consumer with the same instance regardless of their clocks. */
   readonly isNewest?: boolean | undefined;
   readonly topicIds: readonly number[];
+  /** The topics of which it only finishes its work. Nodes before 0.7.0 ignore this. */
+  readonly draining?: readonly number[] | undefined;
   /** Refused with FORBIDDEN if a consumer would no longer read a topic that it reads now. */
   readonly keepsTopics?: boolean | undefined;
   /** The `seen` of the last answer, or 0 to join. */
@@ -97,6 +99,7 @@ const REQUESTS: {
     startedAtMs: isCount,
     isNewest: optional(isFlag),
     topicIds: listOf(isCount),
+    draining: optional(listOf(isCount)),
     keepsTopics: optional(isFlag),
     seen: isCount,
     released: listOf(having({ ...KEY, grant: isCount })),

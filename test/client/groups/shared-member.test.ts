@@ -168,21 +168,64 @@ test('the last topic leaves only after the request that drops an earlier one', a
   expect(await members()).toEqual([]);
 });
 
-test('a client whose topics drain at different speeds takes no partition from the others', async () => {
-  const [leaving, staying] = [broker.client(), broker.client()];
-  consume(leaving, 'orders');
-  const slow = leaving.topic('refunds', utf8).subscribe({ group: 'shop', sessionMs: 4_000 });
-  void slow.run(() => sleep(20_000));
-  const others = ['orders', 'refunds'].map((topic) => consume(staying, topic));
-  await sleep(2_000);
-  await staying.topic('refunds', utf8).append({ partition: slow.partitions[0], value: 'slow' });
-  await sleep(100);
-  const drained = leaving.drain();
-  await sleep(15_000);
-  expect(others.map(({ events }) => events.length)).toEqual([1, 1]);
-  await drained;
-  await sleep(1_000);
-  expect(others.map(({ subscription }) => subscription.partitions.length)).toEqual([2, 2]);
+describe('while a slow batch of one topic drains', () => {
+  async function start() {
+    const [leaving, staying] = [broker.client(), broker.client()];
+    const orders = consume(leaving, 'orders').subscription;
+    const slow = leaving.topic('refunds', utf8).subscribe({ group: 'shop', sessionMs: 4_000 });
+    const ran = slow.run(() => sleep(20_000));
+    const others = ['orders', 'refunds'].map((topic) => consume(staying, topic));
+    await sleep(2_000);
+    await staying.topic('refunds', utf8).append({ partition: slow.partitions[0], value: 'slow' });
+    await sleep(100);
+    return { leaving, orders, slow, ran, others };
+  }
+
+  test.each<[string, (started: Awaited<ReturnType<typeof start>>) => Promise<unknown>]>([
+    ['together with it', ({ leaving }) => leaving.drain()],
+    ['after it', ({ orders, slow }) => Promise.all([slow.drain(), sleep(1_000).then(() => orders.drain())])],
+  ])('a topic that drains %s moves at once, and nothing else moves', async (_, drain) => {
+    const started = await start();
+    const counts = () => started.others.map(({ subscription }) => subscription.partitions.length);
+    const drained = drain(started);
+    await sleep(3_000);
+    expect(counts()).toEqual([2, 1]);
+    await sleep(12_000);
+    expect(started.others.map(({ events }) => events.length)).toEqual([2, 1]);
+    await drained;
+    await sleep(1_000);
+    expect(counts()).toEqual([2, 2]);
+  });
+
+  test('the partitions of a consumer that leaves go to one that reads them', async () => {
+    await admin.setPartitions('refunds', 6);
+    const third = consume(broker.client(), 'refunds');
+    const { slow, ran, others } = await start();
+    const kept = slow.partitions.length;
+    void slow.drain();
+    await sleep(1_000);
+    await third.subscription.drain();
+    await sleep(2_000);
+    expect(others[1]!.subscription.partitions).toHaveLength(6 - kept);
+    await ran;
+  });
+});
+
+test('a drained topic is free even if the last other one is refused meanwhile', async () => {
+  const client = broker.client();
+  const orders = consume(client, 'orders');
+  await orders.subscription.started();
+  const missing = consume(client, 'missing');
+  await orders.subscription.drain();
+  expect([await missing.ended, await members()]).toEqual(['TOPIC_NOT_FOUND', []]);
+});
+
+test('topics with the same expiresAfterMs store it once', async () => {
+  const run = vi.spyOn(Requests.prototype, 'run');
+  const client = broker.client();
+  for (const topic of ['orders', 'refunds']) consume(client, topic, { expiresAfterMs: 60_000 });
+  await sleep(3_000);
+  expect(run.mock.calls.filter(([name]) => name === 'setGroup')).toHaveLength(1);
 });
 
 test('an instance that was closed during an outage does not replace its successor', async () => {
