@@ -10,6 +10,8 @@ import type { Caller, Reader, ReadResult, ReadStamp, Reserve, TakeShared } from 
 import type { ReadScheduler } from './read-scheduler.ts';
 import { type Follower, SHARED_BYTES_MAX, type TailDelivery } from './tail-delivery.ts';
 
+const NO_NAME = new Uint8Array(0);
+
 /** The local replica that serves a read, and its route. */
 export interface ReadSource {
   readonly route: Route;
@@ -63,12 +65,7 @@ export class LocalReader implements Reader, Follower {
   /** All waits share this callback, because a node may have ten thousand waiting readers. */
   readonly #onRecord = (from: number | undefined): void => {
     this.#position = from ?? this.#position;
-    if (this.#take === undefined) {
-      this.#endStreamWait();
-      return;
-    }
-    this.#isAtTail = false;
-    this.#fetch.tails.queue(this);
+    this.#endStreamWait();
   };
   /** The argument of follow(), and the function that ends it. Both are set while it lasts. */
   #take: TakeShared | undefined;
@@ -87,7 +84,7 @@ export class LocalReader implements Reader, Follower {
     this.#caller = caller;
     this.#stream = stream;
     // The name is copied, because a small Buffer keeps its whole pool alive.
-    this.#name = new Uint8Array(Buffer.from(stream ?? ''));
+    this.#name = stream === undefined ? NO_NAME : new Uint8Array(Buffer.from(stream));
     this.#fetch = fetch;
     this.#source = source;
     this.#position = position;
@@ -183,6 +180,20 @@ export class LocalReader implements Reader, Follower {
     });
   }
 
+  watch(wake: (offset?: number) => void): FeedWaiter | undefined {
+    const { reads } = this.partition;
+    if (this.#stream !== undefined) return reads.watchStream(this.#name, this.#position, wake);
+    if (reads.tail <= this.#position) return reads.watch(this.#position, () => wake());
+    wake();
+    return undefined;
+  }
+
+  onDue(offset = 0): void {
+    // The records of other streams are skipped, because they may be trimmed by now.
+    this.#position = Math.max(this.#position, offset);
+    this.#isAtTail = false;
+  }
+
   async peek(): Promise<ReadResult | undefined> {
     const { reads } = this.partition;
     const [position, stream] = [this.#position, this.#stream];
@@ -229,8 +240,7 @@ export class LocalReader implements Reader, Follower {
   /** Waits for the next record as a follower. */
   #rest(): void {
     this.#isAtTail = true;
-    if (this.#stream === undefined) this.#fetch.tails.rest(this);
-    else this.#waiter = this.partition.reads.watchStream(this.#name, this.#position, this.#onRecord);
+    this.#fetch.tails.rest(this);
   }
 
   async #moveTo(reopened: ReadSource): Promise<void> {

@@ -28,6 +28,10 @@ export interface Follower {
   readonly partition: Replica;
   readonly stream: string | undefined;
   readonly position: number;
+  /** Calls `wake` once there may be a record from the position on, with its offset if that is known. */
+  watch(wake: (offset?: number) => void): FeedWaiter | undefined;
+  /** The follower is being queued. @param offset See watch(). */
+  onDue(offset: number | undefined): void;
   /** Reads from the position on, without moving it or counting the read. Undefined if only next() can read there. */
   peek(): Promise<ReadResult | undefined>;
   /** @returns false if the follower has left instead of taking the result. */
@@ -35,18 +39,18 @@ export interface Follower {
   leave(): void;
 }
 
-/** The followers of a whole partition that wait for the record at `position`. */
+/** The followers of a partition or stream that has no record from `position` on. They share one watch. */
 interface Resting {
   readonly position: number;
   readonly followers: Set<Follower>;
-  waiter?: FeedWaiter;
+  waiter: FeedWaiter | undefined;
 }
 
 export class TailDelivery {
   readonly #timers: Pick<Timers, 'soon'>;
   readonly #usages: Pick<TopicUsages, 'onDelivered'>;
   readonly #due = new Fifo<Follower>();
-  readonly #resting = new Map<Replica, Resting>();
+  readonly #resting = new WeakMap<Replica, Map<string | undefined, Resting>>();
   #isServing = false;
 
   constructor(timers: Pick<Timers, 'soon'>, usages: Pick<TopicUsages, 'onDelivered'>) {
@@ -54,38 +58,37 @@ export class TailDelivery {
     this.#usages = usages;
   }
 
-  /** Queues the follower of a whole partition as soon as there is a record at its position. */
+  /** Queues a follower as soon as it may have a record to read. */
   rest(follower: Follower): void {
-    const { partition, position } = follower;
-    const resting = this.#resting.get(partition);
-    if (partition.reads.tail > position) this.queue(follower);
-    else if (resting === undefined) this.#watch(follower);
-    else if (resting.position === position) resting.followers.add(follower);
-    // The positions differ only after the log was reset.
-    else follower.leave();
+    const resting = this.#resting.get(follower.partition)?.get(follower.stream);
+    if (resting === undefined) this.#watch(follower);
+    else if (follower.position >= resting.position) resting.followers.add(follower);
+    else this.#queue(follower, undefined);
   }
 
   forget(follower: Follower): void {
-    const resting = this.#resting.get(follower.partition);
+    const byStream = this.#resting.get(follower.partition);
+    const resting = byStream?.get(follower.stream);
     if (resting?.followers.delete(follower) !== true || resting.followers.size > 0) return;
     resting.waiter?.cancel();
-    this.#resting.delete(follower.partition);
-  }
-
-  /** Queues a follower that may have a record at its position. */
-  queue(follower: Follower): void {
-    this.#due.push(follower);
-    if (!this.#isServing) void this.#serve();
+    byStream!.delete(follower.stream);
   }
 
   #watch(first: Follower): void {
-    const { partition, position } = first;
-    const resting: Resting = { position, followers: new Set([first]) };
-    this.#resting.set(partition, resting);
-    resting.waiter = partition.reads.watch(position, () => {
-      this.#resting.delete(partition);
-      for (const follower of resting.followers) this.queue(follower);
+    const { partition, stream, position } = first;
+    const byStream = this.#resting.get(partition) ?? new Map<string | undefined, Resting>();
+    const resting: Resting = { position, followers: new Set([first]), waiter: undefined };
+    this.#resting.set(partition, byStream.set(stream, resting));
+    resting.waiter = first.watch((offset) => {
+      byStream.delete(stream);
+      for (const follower of resting.followers) this.#queue(follower, offset);
     });
+  }
+
+  #queue(follower: Follower, offset: number | undefined): void {
+    follower.onDue(offset);
+    this.#due.push(follower);
+    if (!this.#isServing) void this.#serve();
   }
 
   async #serve(): Promise<void> {

@@ -182,6 +182,7 @@ describe('subscriptions', () => {
           begun.push(position);
           return new Promise((resolve) => ends.push(() => resolve({ ...empty, tail })));
         },
+        follow: () => undefined,
         close: () => undefined,
       };
     };
@@ -215,6 +216,7 @@ describe('subscriptions', () => {
       tail: 3,
       isStranded: false,
       restsAt: undefined,
+      follow: () => undefined,
       close: () => undefined,
       stamp: () => broker.stamp(3),
       next: (_bytesMax: number, onWaiting?: () => void) => {

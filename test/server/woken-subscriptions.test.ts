@@ -21,7 +21,10 @@ test.each(['with', 'without'])('on a node %s a replica', async (kind) => {
     broker: cluster.broker(node),
     readBytesMax: Number.POSITIVE_INFINITY,
     send: (_, { kind }) => {
-      if (kind === 'position' || kind === 'data') count[kind] += 1;
+      if (kind === 'position') count.position += 1;
+    },
+    sendFrame: () => {
+      count.data += 1;
     },
     canSend: () => count.reading + count.data - count.taken < QUEUED_MAX,
     onReadBegun: (bytes) => {

@@ -69,13 +69,7 @@ export class Permissions {
   readonly quota: UserQuota | undefined;
   readonly #context: PermissionsContext;
   /** Caches the permissions that cover a topic, by its id or name, so that patterns are not matched for each batch. */
-  readonly #covered: Readonly<Record<TopicRight, Map<string | number, Rights>>> = {
-    append: new Map(),
-    read: new Map(),
-    work: new Map(),
-    jobs: new Map(),
-    manage: new Map(),
-  };
+  readonly #covered: Partial<Record<TopicRight, Map<string | number, Rights>>> = {};
 
   constructor(context: PermissionsContext, principal: Principal) {
     this.#context = context;
@@ -250,7 +244,7 @@ export class Permissions {
    */
   scopedProducer(topic: TopicRef, producer: ProducerTuple | undefined): ProducerTuple | undefined {
     const { identity, rights } = this.principal;
-    if (producer === undefined || this.#covered.append.get(keyOf(topic)) === rights) return producer;
+    if (producer === undefined || this.#covered.append?.get(keyOf(topic)) === rights) return producer;
     if (isSharedId(producer.id)) return producer;
     const id = digestOf(`${identity.name} ${producer.id}`).toString('hex').slice(0, producer.id.length);
     return { ...producer, id };
@@ -284,6 +278,7 @@ export class Permissions {
 
   #expectOnTopic(right: TopicRight, ref: TopicRef, rights: Rights, resources: Resources = {}): void {
     const key = keyOf(ref);
+    this.#covered[right] ??= new Map();
     const covered = this.#covered[right];
     if (covered.get(key) === rights) return;
     const name = this.#nameOf(ref, rights);

@@ -22,7 +22,7 @@ export class CoalescingWriter {
   readonly #timers: Timers;
   readonly #isTls: boolean;
   /** The frames that were not written to the socket yet. */
-  #frames: (readonly Uint8Array[])[] = [];
+  readonly #frames: (readonly Uint8Array[])[] = [];
   /** Bytes in #frames. */
   #collectedBytes = 0;
   #isFlushDue = false;
@@ -82,11 +82,8 @@ export class CoalescingWriter {
 
   /** @param onSent Called when the system has taken the first `count` frames. */
   #write(count: number, onSent?: () => void): void {
-    const frames = count === this.#frames.length ? this.#frames : this.#frames.slice(0, count);
-    this.#frames = this.#frames.slice(count);
-    const chunks: Uint8Array[] = [];
-    for (const frame of frames) for (const chunk of frame) chunks.push(chunk);
-    const buffers = joinSmallChunks(chunks);
+    const frames = this.#frames.splice(0, count);
+    const buffers = joinSmallChunks(frames.length === 1 ? frames[0]! : chunksOf(frames));
     for (const buffer of buffers) this.#collectedBytes -= buffer.byteLength;
     const last = buffers.pop();
     if (last === undefined || this.#socket.destroyed) return;
@@ -99,4 +96,11 @@ export class CoalescingWriter {
     this.#socket.write(last, onSent);
     this.#socket.uncork();
   }
+}
+
+/** Like flat(), which is many times slower. */
+function chunksOf(frames: readonly (readonly Uint8Array[])[]): readonly Uint8Array[] {
+  const chunks: Uint8Array[] = [];
+  for (const frame of frames) for (const chunk of frame) chunks.push(chunk);
+  return chunks;
 }

@@ -3,6 +3,7 @@ const COPY_BELOW_BYTES = 2 * 1024;
 
 /** Returns the same bytes in fewer chunks, none of them empty. Large chunks are not copied. */
 export function joinSmallChunks(chunks: readonly Uint8Array[]): Uint8Array[] {
+  if (chunks.length === 1 && chunks[0]!.length > 0) return [chunks[0]!];
   const joined: Uint8Array[] = [];
   let start = 0;
   let runBytes = 0;

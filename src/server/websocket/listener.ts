@@ -22,6 +22,7 @@ import { httpError, problemOf, rawAnswer } from '../http/problem.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
 import { CoalescingWriter } from '../socket/coalescing-writer.ts';
 import { credentialOf, identityOf } from '../socket/identity.ts';
+import { joinSmallChunks } from '../socket/join-chunks.ts';
 import { type OriginRule, originProblem } from '../socket/origin.ts';
 import type { PartialMessageLimit } from '../socket/partial-message-limit.ts';
 import type { UnknownCallers } from '../socket/unknown-callers.ts';
@@ -188,6 +189,9 @@ export class WsListener {
   }
 }
 
+/** The last message of any socket. Readers at the tail get the same one in turn, so they share its WebSocket frame. */
+const lastSent: Record<'chunks' | 'frame', readonly Uint8Array[]> = { chunks: [], frame: [] };
+
 class WsSocket implements ClientSocket {
   events: ClientSocketEvents | undefined;
   readonly #webSocket: WebSocket;
@@ -231,8 +235,12 @@ class WsSocket implements ClientSocket {
 
   send(chunks: readonly Uint8Array[]): void {
     if (this.#webSocket.readyState !== this.#webSocket.OPEN) return;
-    const bytes = chunks.reduce((sum, chunk) => sum + chunk.byteLength, 0);
-    this.#writer.push(frameHead(bytes), ...chunks);
+    if (chunks !== lastSent.chunks) {
+      const bytes = chunks.reduce((sum, chunk) => sum + chunk.byteLength, 0);
+      lastSent.chunks = chunks;
+      lastSent.frame = [frameHead(bytes), ...chunks];
+    } else if (lastSent.frame.length > 1) lastSent.frame = joinSmallChunks(lastSent.frame);
+    this.#writer.push(...lastSent.frame);
   }
 
   pause(): void {

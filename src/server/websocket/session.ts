@@ -91,8 +91,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   /** One for each request in flight. Aborted when the session ends, so that waiting reads return. */
   readonly #requests = new Set<AbortController>();
   readonly #pools: RequestPools;
-  readonly #helloDeadline: TimerHandle;
-  #heartbeat: TimerHandle | undefined;
+  /** The deadline of HELLO, and after the login the heartbeat. */
+  #timer: TimerHandle;
   /** Whether canSend() has been false since the last waking. Otherwise no subscription waits for the send queue. */
   #hasRefused = false;
   /** Set if the client has asked for pacing. */
@@ -141,7 +141,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     this.#options = options;
     this.#onEnd = onEnd;
     this.#pools = new RequestPools(options.batchBytesMax);
-    this.#helloDeadline = env.timers.after(HELLO_MS, () =>
+    this.#timer = env.timers.after(HELLO_MS, () =>
       this.#refuse(new LogError('TIMEOUT', `no HELLO within ${HELLO_MS} ms`, { outcome: 'none' })),
     );
     socket.events = this;
@@ -194,8 +194,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   onClose(): void {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
-    this.#helloDeadline.cancel();
-    this.#heartbeat?.cancel();
+    this.#timer.cancel();
     this.#probe?.cancel();
     this.#stopWatching?.();
     for (const request of this.#requests) request.abort();
@@ -401,7 +400,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     if (Buffer.byteLength(hello.clientId ?? '') > CLIENT_ID_BYTES_MAX) {
       throw new LogError('INVALID', `a client id is at most ${CLIENT_ID_BYTES_MAX} bytes`);
     }
-    this.#helloDeadline.cancel();
+    this.#timer.cancel();
     const login = this.#client.login(hello.token);
     if (!(login instanceof Promise)) {
       this.#welcome(hello, login);
@@ -451,7 +450,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       const window = new SendWindow(this.#env.clock, () => this.#ping());
       this.#pacer = new Pacer(this.#socket, window, this.#options.sendBytesMax);
     }
-    this.#heartbeat = this.#env.timers.every(heartbeatMs, () => this.#onHeartbeat());
+    this.#timer = this.#env.timers.every(heartbeatMs, () => this.#onHeartbeat());
   }
 
   #onAppend(message: AppendMessage | AppendLaterMessage, payload: Uint8Array): void {

@@ -203,6 +203,15 @@ test('monitor sees the messages of an error, and its stacks only with the permis
     expect(value).not.toContain('payOut');
     break;
   }
+  // Readers at the tail share their reads, unless they may see different things.
+  const atTail = [client, viewer].map((each) => each.topic('.schedules', utf8).subscribe({ from: 'latest' }));
+  await Promise.all(atTail.map((subscription) => subscription.started()));
+  const nextFailures = atTail.map(async (subscription) => {
+    for await (const { key, value } of subscription) if (key === 's' && value.includes('lastError')) return value;
+    return '';
+  });
+  await broker.advance(DAY_MS);
+  expect((await Promise.all(nextFailures)).map((value) => value.includes('payOut'))).toEqual([true, false]);
 });
 
 test('an error of any size fits into the state of a user with few permissions', { tags: 'slow' }, async () => {

@@ -34,6 +34,7 @@ async function valuesOf(records: AsyncIterable<{ readonly value: string }>): Pro
 function disconnectAfter(reads: number): void {
   const { next } = LocalReader.prototype;
   let count = 0;
+  vi.spyOn(LocalReader.prototype, 'follow').mockReturnValue(undefined);
   vi.spyOn(LocalReader.prototype, 'next').mockImplementation(function (this: LocalReader, ...given) {
     return count++ === reads ? Promise.reject(new LogError('NO_LEADER')) : next.apply(this, given);
   });

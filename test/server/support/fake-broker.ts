@@ -413,6 +413,10 @@ class FakeReader implements Reader {
     return result;
   }
 
+  follow(): undefined {
+    return undefined;
+  }
+
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

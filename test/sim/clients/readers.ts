@@ -11,10 +11,16 @@ interface Position {
   from: string | { readonly offset: number };
 }
 
+/** Sometimes the client has three readers, which share their reads whenever they meet at the tail. */
+export async function subscribe(it: SimClient, name: string): Promise<void> {
+  const readers = it.random.chance(0.3) ? [it.name, `${it.name}-b`, `${it.name}-c`] : [it.name];
+  await Promise.all(readers.map((reader) => follow(it, name, reader)));
+}
+
 /**
  * Reads the log through one subscription after the other. It must never miss or repeat an offset, except after a trim.
  */
-export async function subscribe(it: SimClient, name: string): Promise<void> {
+async function follow(it: SimClient, name: string, reader: string): Promise<void> {
   const { world, random } = it;
   const topic = it.sdk.topic(name, utf8);
   const position: Position = { from: { offset: 0 } };
@@ -25,7 +31,7 @@ export async function subscribe(it: SimClient, name: string): Promise<void> {
       maxBufferedBytes: random.pick([65_536, 1_000_000]),
     });
     const leavesAt = it.process.scheduler.nowMs + 500 + random.below(4_000);
-    await consume(it, name, subscription, position, leavesAt);
+    await consume(it, name, reader, subscription, position, leavesAt);
     await subscription.close();
     await it.sleep(random.below(100));
   }
@@ -34,6 +40,7 @@ export async function subscribe(it: SimClient, name: string): Promise<void> {
 async function consume(
   it: SimClient,
   name: string,
+  reader: string,
   subscription: Subscription<string, string>,
   position: Position,
   leavesAtMs: number,
@@ -45,7 +52,7 @@ async function consume(
   const leaving = process.env.timers.after(leavesAtMs - process.scheduler.nowMs, () => void subscription.close());
   try {
     for (;;) {
-      const op = recorder.begin({ kind: 'read', client: it.name, partition: name, from: 'next', level: 'any' });
+      const op = recorder.begin({ kind: 'read', client: reader, partition: name, from: 'next', level: 'any' });
       it.countOperation();
       try {
         const next = await batches.next();

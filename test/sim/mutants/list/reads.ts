@@ -1,4 +1,4 @@
-/** Mistakes in linearizable reads and lease reads. */
+/** Mistakes in linearizable reads, lease reads, and the reads that are shared at the tail. */
 import type { Mutant } from '../mutant.ts';
 
 const LEASE = 'src/partition/lease.ts';
@@ -30,6 +30,24 @@ export const READ_MUTANTS: readonly Mutant[] = [
         from: 'const untilMs = sentMs + message.promiseMs',
         to: 'const untilMs = this.#clock.monotonicMs() + message.promiseMs',
       },
+    ],
+  },
+  {
+    id: 'shared-frame-of-another-channel',
+    mistake: 'A subscription at the tail sends the frame that another one has built, whatever its channel.',
+    edits: [
+      {
+        file: 'src/server/websocket/subscription.ts',
+        from: 'frames.get(this.#channel);',
+        to: '[...frames.values()][0];',
+      },
+    ],
+  },
+  {
+    id: 'follower-not-woken',
+    mistake: 'Of the readers that wait at the tail of a partition, a commit wakes only the first.',
+    edits: [
+      { file: 'src/broker/tail-delivery.ts', from: 'follower of resting.followers)', to: 'follower of [first])' },
     ],
   },
 ];
