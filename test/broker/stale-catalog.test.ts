@@ -183,6 +183,7 @@ test('a revoked permission ends a subscription without credit, which learns no l
   const host = {
     broker: await loginAsShop(),
     send: (_: number, message: object) => void sent.push(message),
+    sendFrame: () => void sent.push({ kind: 'data' }),
     canSend: () => true,
     readBytesMax: Number.POSITIVE_INFINITY,
     onReadBegun: vi.fn(),

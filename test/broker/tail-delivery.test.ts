@@ -2,6 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, type MockInstance, test, vi } from 'vitest';
+import { Authenticator } from '../../src/api/access/authenticator.ts';
 import { LocalReader } from '../../src/broker/readers.ts';
 import { type Follower, TailDelivery } from '../../src/broker/tail-delivery.ts';
 import { TopicUsages } from '../../src/broker/topic-usage.ts';
@@ -134,6 +135,8 @@ test('a reader that loses its permission gets no further record, while its neigh
   const others = numbers(6).map(() => collect(feed(broker.client()).subscribe()));
   await sleep(1_000);
   await append(['0']);
+  // A record may be committed before the tick that reports the change.
+  vi.spyOn(Authenticator.prototype, 'tick').mockReturnValue();
   await client.admin.setUser({ name: 'reader', read: ['other'], append: ['feed'] });
   await append(['1']);
   await eventually(() => limited.failure !== undefined, { what: 'the refusal' });

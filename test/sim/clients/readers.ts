@@ -14,7 +14,15 @@ interface Position {
 /** Sometimes the client has three readers, which share their reads whenever they meet at the tail. */
 export async function subscribe(it: SimClient, name: string): Promise<void> {
   const readers = it.random.chance(0.3) ? [it.name, `${it.name}-b`, `${it.name}-c`] : [it.name];
-  await Promise.all(readers.map((reader) => follow(it, name, reader)));
+  await Promise.race([Promise.all(readers.map((reader) => follow(it, name, reader))), expectOrder(it)]);
+}
+
+/** The client subscribes again when a node repeats or skips records, so the history would not show it. */
+async function expectOrder(it: SimClient): Promise<void> {
+  for await (const event of it.sdk.events()) {
+    if (event.kind === 'waiting' && event.error.code === 'INVALID')
+      throw new Violation(`a node sent ${it.name} records out of order: ${event.error.message}`);
+  }
 }
 
 /**

@@ -43,11 +43,4 @@ export const READ_MUTANTS: readonly Mutant[] = [
       },
     ],
   },
-  {
-    id: 'follower-not-woken',
-    mistake: 'Of the readers that wait at the tail of a partition, a commit wakes only the first.',
-    edits: [
-      { file: 'src/broker/tail-delivery.ts', from: 'follower of resting.followers)', to: 'follower of [first])' },
-    ],
-  },
 ];

@@ -223,4 +223,19 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     test: 'test/partition/read-barrier.test.ts',
     edits: [{ file: 'src/partition/partition.ts', from: '(message.commit, message.term)', to: '(message.commit, 0)' }],
   },
+  {
+    // Simulated readers subscribe again every few seconds.
+    id: 'follower-not-woken',
+    mistake: 'Of the readers that wait at the tail of a partition, a commit wakes only the first.',
+    test: 'test/broker/tail-delivery.test.ts',
+    edits: [
+      { file: 'src/broker/tail-delivery.ts', from: 'follower of resting.followers)', to: 'follower of [first])' },
+    ],
+  },
+  {
+    id: 'shared-read-without-permission',
+    mistake: 'A reader at the tail gets a shared read without a check of its permission.',
+    test: 'test/broker/tail-delivery.test.ts',
+    edits: [{ file: 'src/api/guarded-reader.ts', from: ' || !this.#mayShare()', to: '' }],
+  },
 ];
