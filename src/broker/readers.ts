@@ -204,10 +204,9 @@ export class LocalReader implements Reader, Follower {
         return undefined;
       }
       return await this.#fetch.peekHere(source, position, SHARED_BYTES_MAX, 'any', stream, { isContinued: true });
-    } catch (error) {
+    } catch {
       // next() repeats the read, and reports the error to each reader.
-      if (LogError.is(error)) return undefined;
-      throw error;
+      return undefined;
     }
   }
 

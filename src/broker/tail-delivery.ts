@@ -32,7 +32,10 @@ export interface Follower {
   watch(wake: (offset?: number) => void): FeedWaiter | undefined;
   /** The follower is being queued. @param offset See watch(). */
   onDue(offset: number | undefined): void;
-  /** Reads from the position on, without moving it or counting the read. Undefined if only next() can read there. */
+  /**
+   * Reads from the position on, without moving it or counting the read. Undefined if only next() can read there, which
+   * includes every failure of the read.
+   */
   peek(): Promise<ReadResult | undefined>;
   /** @returns false if the follower has left instead of taking the result. */
   offer(result: ReadResult, bytes: number): boolean;
@@ -63,7 +66,8 @@ export class TailDelivery {
     const resting = this.#resting.get(follower.partition)?.get(follower.stream);
     if (resting === undefined) this.#watch(follower);
     else if (follower.position >= resting.position) resting.followers.add(follower);
-    else this.#queue(follower, undefined);
+    // Its stream may have a record before that position.
+    else follower.leave();
   }
 
   forget(follower: Follower): void {

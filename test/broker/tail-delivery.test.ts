@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, type MockInstance, test, vi } from 'vitest';
 import { Authenticator } from '../../src/api/access/authenticator.ts';
+import { Fetch } from '../../src/broker/fetch.ts';
 import { LocalReader } from '../../src/broker/readers.ts';
 import { type Follower, TailDelivery } from '../../src/broker/tail-delivery.ts';
 import { TopicUsages } from '../../src/broker/topic-usage.ts';
@@ -160,6 +161,15 @@ test('readers at the tail learn that their topic was deleted', async () => {
   await sleep(1_000);
   await client.admin.deleteTopic('feed');
   await eventually(() => readers.every(({ failure }) => failure === 'TOPIC_NOT_FOUND'), { what: 'the errors' });
+});
+
+test('a shared read that fails is repeated by each reader', async () => {
+  const readers = numbers(3).map(() => collect(feed().subscribe()));
+  await sleep(1_000);
+  vi.spyOn(Fetch.prototype, 'peekHere').mockRejectedValueOnce(new Error('the disk is full'));
+  await append(['0']);
+  expect(readers).toEqual(numbers(3).map(() => ({ values: ['0'] })));
+  expect(ownReads).toHaveBeenCalledTimes(3);
 });
 
 test('a crowd is served in slices, between which other work runs', async () => {

@@ -14,40 +14,49 @@ interface Pool {
   readonly topicIds: number[];
 }
 
-type IsDraining = (consumer: string, topicId: number) => boolean;
-
 /**
- * Computes the target assignment. A consumer that drains a topic keeps the partitions that it has there, and gets no
- * others while the topic has another consumer.
- * @param partitionsOf Returns the partition count of a topic, or 0 if it is missing.
+ * Computes the target assignment. @param partitionsOf Returns the partition count of a topic, or 0 if it is missing.
  */
-export function assign(
-  group: Group,
-  partitionsOf: (topicId: number) => number,
-  isDraining: IsDraining = () => false,
-): readonly AssignedRow[] {
+export function assign(group: Group, partitionsOf: (topicId: number) => number): readonly AssignedRow[] {
   /** How many partitions each consumer has been assigned so far. */
   const loads = new Map([...group.consumers.keys()].map((id) => [id, 0]));
-  return poolsOf(group, isDraining).flatMap(({ consumers, topicIds }) => {
-    const kept: AssignedRow[] = [];
-    const partitions: PartitionKey[] = [];
-    for (const topicId of topicIds) {
-      for (let partition = 0, count = partitionsOf(topicId); partition < count; partition++) {
-        const key = { topicId, partition };
-        const { owner, wanted } = rowOf(group, key) ?? {};
-        const isKept = owner !== undefined && owner === wanted && isDraining(owner, topicId);
-        if (isKept) kept.push({ ...key, consumer: owner });
-        else partitions.push(key);
-      }
-    }
-    const assigned = [...kept, ...assignPool(group, consumers, partitions, loads)];
+  return poolsOf(group).flatMap(({ consumers, topicIds }) => {
+    const partitions = topicIds.flatMap((topicId) =>
+      Array.from({ length: partitionsOf(topicId) }, (_, partition) => ({ topicId, partition })),
+    );
+    const assigned = assignPool(group, consumers, partitions, loads);
     for (const { consumer } of assigned) loads.set(consumer, loads.get(consumer)! + 1);
     return assigned;
   });
 }
 
+/**
+ * Corrects an assignment, so that no consumer gains a partition of a topic that it drains, and would not read. Such a
+ * partition stays with its owner, or goes to the consumer that has the fewest. Without any, the row is unchanged.
+ */
+export function avoidDraining(
+  group: Group,
+  rows: readonly AssignedRow[],
+  isDraining: (consumer: string, topicId: number) => boolean,
+): readonly AssignedRow[] {
+  const loads = new Map([...group.consumers.keys()].map((id) => [id, 0]));
+  for (const { consumer } of rows) loads.set(consumer, loads.get(consumer)! + 1);
+  return rows.map((row) => {
+    const { topicId } = row;
+    const owner = rowOf(group, row)?.owner;
+    if (row.consumer === owner || !isDraining(row.consumer, topicId)) return row;
+    const readers = [...group.consumers.values()]
+      .filter(({ id, topics }) => topics.includes(topicId) && !isDraining(id, topicId))
+      .map(({ id }) => id)
+      .sort((a, b) => loads.get(a)! - loads.get(b)!);
+    const consumer = readers.find((id) => id === owner) ?? readers[0] ?? row.consumer;
+    loads.set(consumer, loads.get(consumer)! + 1);
+    return { ...row, consumer };
+  });
+}
+
 /** Pools with the fewest consumers come first, so that the later ones can even out the load. */
-function poolsOf({ consumers }: Group, isDraining: IsDraining): readonly Pool[] {
+function poolsOf({ consumers }: Group): readonly Pool[] {
   const readers = new Map<number, string[]>();
   for (const { id, topics } of consumers.values()) {
     for (const topicId of topics) {
@@ -57,9 +66,7 @@ function poolsOf({ consumers }: Group, isDraining: IsDraining): readonly Pool[] 
     }
   }
   const pools = new Map<string, Pool>();
-  for (const [topicId, all] of [...readers].sort(([a], [b]) => a - b)) {
-    const staying = all.filter((id) => !isDraining(id, topicId));
-    const ids = staying.length > 0 ? staying : all;
+  for (const [topicId, ids] of [...readers].sort(([a], [b]) => a - b)) {
     const key = ids.join(' ');
     const pool = pools.get(key);
     if (pool === undefined) pools.set(key, { consumers: ids, topicIds: [topicId] });

@@ -14,7 +14,7 @@ import { limitReached } from '../../broker/limit-reached.ts';
 import { isSilent, TICK_MS } from '../../broker/running-time.ts';
 import { GROUP_CONSUMERS_MAX, LogError } from '../../protocol/index.ts';
 import { AddedPartitions } from './added-partitions.ts';
-import { type AssignedRow, assign } from './assignment.ts';
+import { type AssignedRow, assign, avoidDraining } from './assignment.ts';
 import type { KnownTopics } from './known-topics.ts';
 import {
   type Coordinator,
@@ -349,7 +349,8 @@ export class GroupLeader {
     const partitions = new Map([...ids].map((id) => [id, this.#added.countOf(group, id)]));
     for (const [id, count] of partitions) if (count === 0 && !topics.isDeleted(id)) return;
     const isDraining = (id: string, topicId: number): boolean => this.#session(id).draining.includes(topicId);
-    const rows = assign(group, (topicId) => partitions.get(topicId) ?? 0, isDraining);
+    const balanced = assign(group, (topicId) => partitions.get(topicId) ?? 0);
+    const rows = avoidDraining(group, balanced, isDraining);
     if (!isCurrentAssignment(group, rows)) {
       const { kind } = await propose({ kind: 'assign', group: name, epoch, rows });
       if (kind !== 'done') return;

@@ -209,6 +209,18 @@ describe('while a slow batch of one topic drains', () => {
     expect(others[1]!.subscription.partitions).toHaveLength(6 - kept);
     await ran;
   });
+
+  test('a new consumer gets its share after revokeMs', async () => {
+    const slow = broker.client().topic('refunds', utf8).subscribe({ group: 'shop', revokeMs: 2_000 });
+    const ran = slow.run(() => sleep(20_000));
+    await broker.client().topic('refunds', utf8).append({ value: 'slow' });
+    await sleep(2_000);
+    void slow.drain();
+    const { subscription } = consume(broker.client(), 'refunds');
+    await sleep(5_000);
+    expect(subscription.partitions).toHaveLength(1);
+    await ran;
+  });
 });
 
 test('a drained topic is free even if the last other one is refused meanwhile', async () => {
