@@ -4,7 +4,7 @@
  *   partition . next offset . term . lineage        for example 0.1043.3.9f2c41d0-483920117
  *
  * No record below the offset has a higher term than the part's, where 0 means unknown. A part therefore stays true
- * when its offset is lowered. Only nodes interpret the lineage (src/broker/lineage.ts).
+ * when its offset is lowered. Clients do not interpret the lineage (lineage.ts).
  */
 import { LogError, shown } from './errors.ts';
 import type { SeenLog, StartAt } from './messages.ts';

@@ -4,17 +4,18 @@
  *
  *   cluster-topic [. cluster-timeline . first offset]...        a cluster is the hash of its id
  */
-import type { CatalogTopic } from '../machines/index.ts';
-import { clusterHashOf, forkOf, historyOf, LogError, type Timeline } from '../protocol/index.ts';
+import { LogError } from './errors.ts';
+import { forkOf, historyOf, type Timeline, type TopicIdentity } from './timelines.ts';
+import { clusterHashOf } from './topic-id.ts';
 
 /** A lineage has only the newest timelines, so that cursors stay short. */
 const LISTED_MAX = 8;
 const LINEAGE = /^[0-9a-f]{8}-\d{1,16}(\.[0-9a-f]{8}-\d{1,16}\.\d{1,16})*$/;
 
 /** Every read reports its lineage. The catalog replaces a topic when it changes. */
-const CACHE = new WeakMap<CatalogTopic, string[]>();
+const CACHE = new WeakMap<TopicIdentity, string[]>();
 
-export function lineageOf(topic: CatalogTopic, partition: number, clusterId: string): string {
+export function lineageOf(topic: TopicIdentity, partition: number, clusterId: string): string {
   let known = CACHE.get(topic);
   if (known === undefined) {
     known = [];
@@ -35,7 +36,7 @@ export function isSameLog(a: string, b: string): boolean {
  */
 export function forkFrom(
   lineage: string,
-  topic: CatalogTopic,
+  topic: TopicIdentity,
   partition: number,
   clusterId: string,
 ): number | undefined {
@@ -43,7 +44,7 @@ export function forkFrom(
   return forkOf(parse(lineage), parse(format(topic, partition, clusterId, Number.POSITIVE_INFINITY)), 0);
 }
 
-function format(topic: CatalogTopic, partition: number, clusterId: string, listedMax: number): string {
+function format(topic: TopicIdentity, partition: number, clusterId: string, listedMax: number): string {
   const log = nameOf({ clusterId, number: topic.id });
   const history = historyOf(topic, clusterId).slice(-listedMax);
   const listed = history.map((timeline) => `${nameOf(timeline)}.${timeline.firstOffsets[partition] ?? 0}`).join('.');
