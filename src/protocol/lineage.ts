@@ -1,11 +1,11 @@
 /**
- * The lineage in a cursor names the log that was read. For a copied or restored topic, it also lists the timelines of
+ * The lineage in a cursor names the log that was read. After a copy, restore or loss, it also lists the timelines of
  * the partition, so that another cluster can tell which records the two have in common:
  *
  *   cluster-topic [. cluster-timeline . first offset]...        a cluster is the hash of its id
  */
 import { LogError } from './errors.ts';
-import { forkOf, historyOf, type Timeline, type TopicIdentity } from './timelines.ts';
+import { forkOf, historyOf, type Timeline, type TopicIdentity, timelinesOf } from './timelines.ts';
 import { clusterHashOf } from './topic-id.ts';
 
 /** A lineage has only the newest timelines, so that cursors stay short. */
@@ -46,7 +46,7 @@ export function forkFrom(
 
 function format(topic: TopicIdentity, partition: number, clusterId: string, listedMax: number): string {
   const log = nameOf({ clusterId, number: topic.id });
-  const history = historyOf(topic, clusterId).slice(-listedMax);
+  const history = timelinesOf(historyOf(topic, clusterId), partition).slice(-listedMax);
   const listed = history.map((timeline) => `${nameOf(timeline)}.${timeline.firstOffsets[partition] ?? 0}`).join('.');
   return listed === `${log}.0` ? log : `${log}.${listed}`;
 }

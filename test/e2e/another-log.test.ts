@@ -57,19 +57,24 @@ test('after an accepted loss, cursors and groups name the fork', async () => {
   expect((await take(orders.subscribe({ group: 'billing' }), 1)).values).toEqual(['x']);
 });
 
-test('a running mirror stops at a fork of its source', async () => {
+test.each([
+  [12, 'has records that its source does not have'],
+  [13, 'has records of its own in the target'],
+])('a running mirror stops at a fork of its source, at feature level %i', async (level, problem) => {
+  foundClustersAt(level);
   await using node = await ReplaceableNode.start();
   await using us = await Region.start();
   await node.append('kept', 'doomed');
   await using mirror = new Mirror(us, us, { source: () => node.client });
   await until('the copy', async () => (await us.values('orders')).length === 2);
   await node.loseFrom('doomed', 'x', 'y');
-  const hasStopped = (): boolean => mirror.log.includes('has records that its source does not have');
+  const hasStopped = (): boolean => mirror.log.includes(problem);
   await until('the next step', async () => hasStopped() || (await us.values('orders')).length > 2);
   expect(await us.values('orders')).toEqual(['kept', 'doomed']);
 });
 
 test('it stays stopped after compaction removes the record that differs, until the copy is deleted', async () => {
+  foundClustersAt(12);
   await using node = await ReplaceableNode.start({ isCompacted: true });
   await using us = await Region.start();
   const orders = node.client.topic('orders', utf8);

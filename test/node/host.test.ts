@@ -20,6 +20,7 @@ const EVENTS: HostEvents = {
   onLostAcks: () => undefined,
   onAwake: () => undefined,
   onRejoining: () => undefined,
+  onFork: () => Promise.resolve(),
 };
 const NOBODY = { list: [], call: () => Promise.reject(new Error('nobody is there')), learn: () => undefined };
 const opened: Bench[] = [];
@@ -331,13 +332,14 @@ test('a group that is opened late does not follow a node that went down meanwhil
   };
   const release = made.hold();
   made.command(create('t'));
-  word('n2', 5);
-  word('n3', 4);
+  // These terms are above the one that this node takes from its clock.
+  word('n2', 2 ** 31 + 5);
+  word('n3', 2 ** 31 + 4);
   made.host.peerDown('n2');
   release();
   await made.host.settled();
   const { leader, term } = made.host.get(1)!;
-  expect({ leader, term }).toEqual({ leader: 'n3', term: 4 });
+  expect({ leader, term }).toEqual({ leader: 'n3', term: 2 ** 31 + 4 });
 });
 
 describe('a node that stops', () => {

@@ -9,7 +9,7 @@
  */
 import type { Catalog, CatalogTopic } from '../../machines/index.ts';
 import { LATER_IDS_LEVEL } from '../../protocol/feature-level.ts';
-import { laterId } from '../../protocol/index.ts';
+import { followsLoss, laterId } from '../../protocol/index.ts';
 import type { DelayedBatch } from './records.ts';
 
 export type Identity = Pick<DelayedBatch, 'id' | 'dueMs' | 'timeline' | 'importedId'>;
@@ -19,9 +19,13 @@ const MODULUS = 2 ** 53;
 /** The distance between the bases of two partitions of `.later`. No log reaches this offset. */
 const BASE_STEP = 10 ** 15;
 
-/** The number of the topic's current timeline. Undefined for an ordinary topic. */
-export function timelineOf({ timelines }: CatalogTopic): number | undefined {
-  return timelines?.at(-1)?.number;
+/**
+ * The number of the timeline that the topic's last restore or promotion has started. Undefined for an ordinary topic.
+ * A loss in the topic leaves its delayed batches in place, so it must not change how their ids are read.
+ */
+export function timelineOf({ id, timelines }: CatalogTopic): number | undefined {
+  const number = timelines?.findLast((timeline) => !followsLoss(timeline))?.number;
+  return number === id && timelines!.length > 1 ? undefined : number;
 }
 
 /** What is added to the offset of a new batch. @param source The partition of `.later` that gets the batch. */

@@ -69,7 +69,8 @@ export async function enqueue(context: QueueContext, request: AppendRequest, app
       if (id === undefined) continue;
       throw nameTaken(name!, id);
     }
-    const enqueued = enqueuedJobs(topic, result);
+    // The append may have waited for an accepted loss, which starts a timeline.
+    const enqueued = enqueuedJobs(context.host.catalog.topicById(topic.id) ?? topic, result);
     if (origin === 'list') return { jobs: enqueued, ...result };
     const { id, isNew } = enqueued[0]!;
     if (!isNew) throw nameTaken(name!, id!);

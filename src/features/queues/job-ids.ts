@@ -1,6 +1,15 @@
 /** Maps between the ids of jobs and their offsets, through the timelines of their topic. */
 import type { Catalog, CatalogTopic } from '../../machines/index.ts';
-import { historyOf, type JobSource, jobIdOf, LogError, timelineAt, timelinesIn } from '../../protocol/index.ts';
+import {
+  followsLoss,
+  historyOf,
+  type JobSource,
+  jobIdOf,
+  LogError,
+  type Timeline,
+  timelineAt,
+  timelinesIn,
+} from '../../protocol/index.ts';
 
 export interface JobPosition {
   readonly partition: number;
@@ -17,7 +26,7 @@ export function jobIdAt(topic: CatalogTopic, partition: number, offset: number):
 
 /**
  * Returns the partition and offset of a job id. Returns undefined if the id is malformed, belongs to another topic, or
- * names a job that was lost before a promotion or restore, whose offset now holds another job.
+ * names a job that was lost before a later timeline, whose offset now holds another job.
  */
 export function findJob(
   { clusterId }: Pick<Catalog, 'clusterId'>,
@@ -28,9 +37,14 @@ export function findJob(
   if (partition === undefined || offset === undefined || partition >= topic.partitions.length) return undefined;
   if (!Number.isSafeInteger(offset)) return undefined;
   const history = topic.timelines ?? historyOf({ id: topic.id }, clusterId);
-  // Workers before 0.4.0 use the topic id for every job. It is ambiguous if another cluster has used it as a number.
-  const isTopicId = number === topic.id && !history.some((one) => one.number === number && one.clusterId !== clusterId);
-  return isTopicId || timelineAt(history, partition, offset).number === number ? { partition, offset } : undefined;
+  const timeline = timelineAt(history, partition, offset);
+  if (timeline.number === number) return { partition, offset };
+  // Workers before 0.4.0 use the topic id for every job. It is ambiguous if another cluster has used it as a number, or
+  // if this one may have given the same id to a lost job.
+  const isAmbiguous = (one: Timeline): boolean =>
+    (one.number === number && one.clusterId !== clusterId) ||
+    (history[0]!.number === number && followsLoss(one) && (one.firstOffsets[partition] ?? 0) <= offset);
+  return number === topic.id && !history.some(isAmbiguous) ? { partition, offset } : undefined;
 }
 
 /** Like findJob(). @throws LogError INVALID */

@@ -57,6 +57,8 @@ export async function jobResult(
     const { jobs } = (await unlessAborted(asked, signal))?.head ?? {};
     if (jobs === undefined) continue;
     const place = { topic: currentTopic(), queue, partition };
+    // An accepted loss may have given the offset to another job during the wait.
+    expectJob(host.catalog, place.topic, id);
     const job = await (jobs[0] === undefined
       ? findEarlierJob(context, place, offset)
       : withHistory(context, place, jobs[0]));

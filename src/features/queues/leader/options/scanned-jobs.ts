@@ -12,6 +12,7 @@ import {
   recordsOfJobs,
   releasedOptionsIn,
   type StoredOptions,
+  timelinesIn,
 } from '../../../../protocol/index.ts';
 import type { QueueContext } from '../../context.ts';
 import { keyHashOf, nameHashOf } from '../../key-hash.ts';
@@ -185,5 +186,5 @@ function claimOf({ topic, groupId }: Source, offset: number, { replace, isChecke
   if (replace) return 'replace';
   if (isChecked !== true || topic.timelines === undefined) return 'unique';
   const { partition } = topic.partitions.find((placed) => placed.groupId === groupId)!;
-  return offset < (topic.timelines.at(-1)!.firstOffsets[partition] ?? 0) ? 'succeed' : 'unique';
+  return offset < timelinesIn(topic.timelines, partition).at(-1)!.firstOffset ? 'succeed' : 'unique';
 }
