@@ -35,6 +35,28 @@ export function destroyEnd(node: SimNode, log: number, spared: number, random: P
   return { node: node.id, log, kept, proven, crashes: node.crashes.length };
 }
 
+/** Like destroyEnd(), but spares the entries up to the manifest's commit hint. No node opens a log without those. */
+export function destroyAcceptableEnd(node: SimNode, log: number, random: Prng): Damage | undefined {
+  const [path] = activeSegments(node, [log]);
+  if (path === undefined) return undefined;
+  const bytes = node.disk.peek(path);
+  const { diskUuid, active, commitHint } = manifestBeside(node, path)!;
+  const keptBefore = (frame: number): number =>
+    endOfFrames(Uint8Array.from(bytes).fill(0, frame), diskUuid, active).index;
+  return destroyEnd(node, log, framesOf(bytes).filter((frame) => keptBefore(frame) < commitHint).length, random);
+}
+
+/** Whether the active segment of a log contains the text. */
+export function endsWith(node: SimNode, log: number, text: string): boolean {
+  return activeSegments(node, [log]).some((path) => Buffer.from(node.disk.peek(path)).includes(text));
+}
+
+/** Zeroes the active segment from the first occurrence of the text on. */
+export function destroyFrom(node: SimNode, log: number, text: string): void {
+  for (const path of activeSegments(node, [log]))
+    node.disk.damage(path, (bytes) => bytes.fill(0, Buffer.from(bytes).indexOf(text)));
+}
+
 /** Leaves the first byte of an unfinished write, which loses nothing. */
 export function tearEnd(node: SimNode, log: number): void {
   for (const path of activeSegments(node, [log]))

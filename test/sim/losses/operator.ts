@@ -20,15 +20,17 @@ export class Operator {
     this.#accepted.clear();
   }
 
-  async attend(): Promise<void> {
+  /** @param waitingLog A log that is accepted even if it only waits for another replica. */
+  async attend(waitingLog?: number): Promise<void> {
     const world = this.#world;
     for (const node of world.plan.cluster.nodeIds) {
       const { logs = [] } = (await world.call(node, (api) => api.run('listLogEnds', {}))) ?? {};
       const health = world.healthOf(node);
-      for (const end of logs.filter(({ state }) => state !== 'waiting')) {
+      for (const end of logs.filter(({ state, log }) => state !== 'waiting' || log === waitingLog)) {
         const key = `${node}/${end.log}`;
         if (this.#accepted.has(key)) throw new Violation(`the accepted loss of ${key} has returned`);
-        if (health?.includes(`${end.log} (the log has lost at least ${end.lostEntries} `) === false)
+        const isProven = end.lostEntries > 0;
+        if (isProven && health?.includes(`${end.log} (the log has lost at least ${end.lostEntries} `) === false)
           throw new Violation(`the health check omits the loss of ${key}: ${health}`);
         this.seen.set(key, end);
         if (await this.#accept(node, end)) this.#accepted.add(key);

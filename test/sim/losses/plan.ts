@@ -1,15 +1,33 @@
 /** What a seed with damage to groups of one and two replicas switches on. */
+import { LOSS_TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { planJournal } from '../journal-plan.ts';
 import { namedStream, type PlanOptions } from '../plan.ts';
 import type { ClusterSettings } from '../world/cluster.ts';
 
 /**
- * - `catalog-end`: the catalog is damaged too, in clusters of one or two nodes.
+ * - `catalog-end`: the catalog is damaged too. In clusters of three nodes, that needs `forks`.
  * - `partial-outage`: some nodes keep running while the others are damaged.
  * - `interrupt`: nodes lose power again while they recover, and while or just after an end is accepted.
  */
-export const LOSS_KINDS: readonly string[] = ['catalog-end', 'partial-outage', 'interrupt'];
+const OUTAGE_KINDS: readonly string[] = ['catalog-end', 'partial-outage', 'interrupt'];
+
+/** The kinds of a run with `forks` (forks.ts), with their chances and the earlier kinds that rule them out. */
+const FORK_KINDS: Readonly<Record<string, readonly [chance: number, ...unless: string[]]>> = {
+  'wrong-clocks': [0.15],
+  'earlier-level': [0.15],
+  rollback: [0.5, 'wrong-clocks'],
+  queues: [0.5, 'wrong-clocks'],
+  locks: [0.2, 'wrong-clocks'],
+  compaction: [0.25, 'wrong-clocks'],
+  trims: [0.6, 'compaction'],
+  moves: [0.5],
+  network: [0.4],
+  mirror: [0.3],
+  backups: [0.5, 'mirror'],
+};
+
+export const LOSS_KINDS: readonly string[] = [...OUTAGE_KINDS, 'forks', ...Object.keys(FORK_KINDS)];
 
 export class LossesPlan {
   readonly kinds: readonly string[];
@@ -18,16 +36,24 @@ export class LossesPlan {
   readonly cluster: ClusterSettings;
   readonly random: Prng;
 
-  constructor({ seed, without = [], nodes, chaosMs = 8_000 }: PlanOptions) {
+  constructor({ seed, without = [], nodes, chaosMs }: PlanOptions) {
     const random = namedStream(seed, 'losses');
     this.random = random;
-    this.kinds = LOSS_KINDS.filter((kind) => random.chance(0.6) && !without.includes(kind));
-    this.chaosMs = chaosMs;
+    const outageKinds = OUTAGE_KINDS.filter((kind) => random.chance(0.6) && !without.includes(kind));
+    this.kinds = [...outageKinds, ...forkKinds(namedStream(seed, 'forks'), without)];
+    this.chaosMs = chaosMs ?? (this.has('forks') ? 15_000 : 8_000);
     const drawn = random.pick([1, 1, 2, 2, 3]);
     this.cluster = {
-      nodeIds: Array.from({ length: nodes ?? drawn }, (_, at) => `n${at + 1}`),
+      nodeIds: Array.from(
+        { length: nodes ?? (this.has('forks') ? namedStream(seed, 'forks nodes').pick([1, 1, 2, 3, 3]) : drawn) },
+        (_, at) => `n${at + 1}`,
+      ),
       journal: planJournal(namedStream(seed, 'losses journal'), without),
-      broker: {},
+      broker: {
+        ...(this.has('earlier-level') && { initialLevel: LOSS_TIMELINES_LEVEL - 1 }),
+        ...(this.has('compaction') && { compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 } }),
+        ...(this.has('forks') && { compactionMapBytes: 64 * 1024 }),
+      },
       latencyMs: random.pick([0.3, 1, 5]),
       flushMs: random.pick([0.3, 2, 8]),
     };
@@ -36,4 +62,12 @@ export class LossesPlan {
   has(kind: string): boolean {
     return this.kinds.includes(kind);
   }
+}
+
+function forkKinds(random: Prng, without: readonly string[]): readonly string[] {
+  if (!random.chance(0.7) || without.includes('forks')) return [];
+  const drawn: string[] = [];
+  for (const [kind, [chance, ...unless]] of Object.entries(FORK_KINDS))
+    if (random.chance(chance) && !unless.some((other) => drawn.includes(other))) drawn.push(kind);
+  return ['forks', ...drawn.filter((kind) => !without.includes(kind))];
 }

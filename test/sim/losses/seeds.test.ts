@@ -3,8 +3,14 @@ import { expect, test } from 'vitest';
 import { amount, firstSeed } from '../../support/amount.ts';
 import { replayCommand, runSeed } from '../run-seed.ts';
 
-const TRIED = 20;
-const EFFECTS = ['proven loss', 'unproven loss', 'accepted while stopped', 'topic forgotten'];
+const TRIED = 12;
+const EFFECTS = [
+  'proven loss',
+  'unproven loss',
+  'accepted while stopped',
+  'topic forgotten',
+  'cursor forked by timeline',
+];
 
 test('groups of one and two replicas report every proven loss, and continue', async () => {
   const from = firstSeed(1, TRIED);

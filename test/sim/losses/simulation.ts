@@ -2,6 +2,7 @@
 import { LivenessFailure, type Report, type SimulationOptions } from '../simulation.ts';
 import { guarded } from '../world/guard.ts';
 import { quietProcess } from '../world/unhandled-rejections.ts';
+import { Forks } from './forks.ts';
 import { Outages } from './outages.ts';
 import { World } from './world.ts';
 
@@ -11,7 +12,7 @@ const LAST_OUTAGE_MS = 200_000;
 export function simulateLosses(options: SimulationOptions): Report {
   const world = new World(options);
   const { scheduler, plan, effects } = world;
-  const outages = new Outages(world);
+  const outages = plan.has('forks') ? new Forks(world) : new Outages(world);
   const nodes = plan.cluster.nodeIds.length;
   let isDone = false;
   const run = async (): Promise<void> => {

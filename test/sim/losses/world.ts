@@ -1,9 +1,12 @@
 /** The cluster of a run with losses, and the means to call its nodes. */
+
+import { Recorder } from '../../../bin/crash-lab/history/index.ts';
 import type { BrokerApi } from '../../../src/api/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
+import { SimClient } from '../clients/client-world.ts';
 import { lineText } from '../end/describe-cluster.ts';
 import { LivenessFailure, type SimulationOptions } from '../simulation.ts';
-import { SimCluster } from '../world/cluster.ts';
+import { type ClusterSettings, SimCluster } from '../world/cluster.ts';
 import { Scheduler } from '../world/scheduler.ts';
 import { LossesPlan } from './plan.ts';
 
@@ -27,7 +30,11 @@ export class World {
   constructor(options: SimulationOptions) {
     this.#onTrace = options.onTrace;
     this.plan = new LossesPlan(options);
-    this.cluster = new SimCluster(this.scheduler, this.plan.random.below(2 ** 31), this.plan.cluster, {
+    this.cluster = this.newCluster(this.plan.cluster);
+  }
+
+  newCluster(settings: ClusterSettings): SimCluster {
+    return new SimCluster(this.scheduler, this.plan.random.below(2 ** 31), settings, {
       onLine: ({ name: node }, line) => {
         this.trace(() => `${node} ${lineText(line)}`);
         const { group: log, entries } = line.fields as { group: number; entries: number };
@@ -38,13 +45,22 @@ export class World {
     });
   }
 
+  newClient(name: string, cluster: SimCluster = this.cluster): SimClient {
+    const state = { recorder: new Recorder(), isHealed: false, isOver: false, acked: new Map(), done: this.effects };
+    return new SimClient({ cluster, ...state }, name, this.plan.random.below(2 ** 31));
+  }
+
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.scheduler.in(ms, 'world', undefined, resolve));
   }
 
   /** Sends one request. Resolves with undefined if it is refused or not answered. */
-  async call<T>(id: string, request: (api: BrokerApi) => Promise<T>): Promise<T | undefined> {
-    const { broker } = this.cluster.node(id);
+  async call<T>(
+    id: string,
+    request: (api: BrokerApi) => Promise<T>,
+    cluster: SimCluster = this.cluster,
+  ): Promise<T | undefined> {
+    const { broker } = cluster.node(id);
     if (broker === undefined) return undefined;
     try {
       return await Promise.race([request(broker.api), this.sleep(CALL_MS).then(() => undefined)]);
@@ -53,6 +69,11 @@ export class World {
       this.trace(() => `${id} refuses: ${error.message}`);
       return undefined;
     }
+  }
+
+  /** Repeats a request on any node. @throws LivenessFailure */
+  ask<T>(what: string, request: (api: BrokerApi) => Promise<T>, cluster: SimCluster = this.cluster): Promise<T> {
+    return this.until(what, () => this.call(this.plan.random.pick([...cluster.nodes.keys()]), request, cluster));
   }
 
   /** Repeats an attempt until it has a result. @throws LivenessFailure */

@@ -8,6 +8,7 @@ import { CONTROL_MUTANTS } from './list/controls.ts';
 import { CURSOR_MUTANTS, TESTED_CURSOR_MUTANTS } from './list/cursors.ts';
 import { DELIVERY_MUTANTS } from './list/delivery.ts';
 import { DIVERGENCE_MUTANTS } from './list/divergence.ts';
+import { FORK_MUTANTS, TESTED_FORK_MUTANTS } from './list/forks.ts';
 import { GROUP_MUTANTS, TESTED_GROUP_MUTANTS } from './list/groups.ts';
 import { HISTORY_MUTANTS } from './list/history.ts';
 import { JOB_MUTANTS } from './list/jobs.ts';
@@ -51,6 +52,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_SLOW_DISK_MUTANTS,
   ...TESTED_PROVEN_LOSS_MUTANTS,
   ...TESTED_CURSOR_MUTANTS,
+  ...TESTED_FORK_MUTANTS,
   ...TESTED_STORED_SCHEDULE_MUTANTS,
 ];
 
@@ -63,6 +65,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LOG_END_MUTANTS,
   ...PROVEN_LOSS_MUTANTS,
   ...CURSOR_MUTANTS,
+  ...FORK_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
   ...BALANCING_MUTANTS,
   ...LEVEL_MUTANTS,

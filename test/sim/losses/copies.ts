@@ -1,0 +1,161 @@
+/** The backups or the mirror of a run with forks. Both copy into a second cluster, which has no faults. */
+import { RepositoryWriter } from '../../../bin/backup/repository/repository-writer.ts';
+import { restorePoint } from '../../../bin/backup/repository/restore-point.ts';
+import type { Report } from '../../../bin/backup/summary.ts';
+import { runMirror } from '../../../bin/mirror/mirror.ts';
+import { readStatus } from '../../../bin/mirror/status.ts';
+import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
+import { MemoryObjects } from '../../bin/backup/support/memory-store.ts';
+import { orUndefined, type SimClient } from '../clients/client-world.ts';
+import { SESSION_MS } from '../groups/members.ts';
+import { Violation } from '../invariants/view.ts';
+import { trueTimeMs } from '../workloads/skip-time.ts';
+import type { SimCluster } from '../world/cluster.ts';
+import type { PartitionHistory } from './fork-oracle.ts';
+import type { Records } from './records.ts';
+import type { World } from './world.ts';
+
+export interface CopyParts {
+  readonly world: World;
+  readonly records: Records;
+  readonly topic: string;
+  readonly histories: readonly PartitionHistory[];
+}
+
+export interface Copy {
+  beforeOutage?(): void;
+  /** Brings the copy up to date, and compares it. @param hasLost Records were lost since the last call. */
+  check(hasLost: boolean): Promise<void>;
+}
+
+const QUICK: Intervals = {
+  ...INTERVALS,
+  firstStateMs: 100,
+  stateMs: 300,
+  partitionRetryMs: 100,
+  topicRetryMs: 200,
+  decisionRetryMs: 300,
+  sessionMs: SESSION_MS,
+};
+const FORK_PROBLEM = /records that its source does not have|records of its own/;
+
+function startTarget(world: World): SimCluster {
+  const target = world.newCluster({ ...world.plan.cluster, name: 'us', nodeIds: ['us1'] });
+  target.boot('us1');
+  return target;
+}
+
+/** Restores the latest recovery point of one chain of increments. */
+export class Backups implements Copy {
+  readonly #parts: CopyParts;
+  readonly #target: SimCluster;
+  readonly #store = new MemoryObjects().through();
+  readonly #report: Report;
+  readonly #saver: SimClient;
+  readonly #writer: RepositoryWriter;
+
+  constructor(parts: CopyParts) {
+    const { world, topic } = parts;
+    this.#parts = parts;
+    this.#target = startTarget(world);
+    const log = (line: string): void => world.trace(() => `backup ${line}`);
+    this.#report = { info: log, warn: log, progress: () => undefined };
+    this.#saver = world.newClient('save');
+    const { env } = this.#saver.process;
+    this.#writer = new RepositoryWriter({ env, store: this.#store, topics: [topic], report: this.#report });
+  }
+
+  async check(): Promise<void> {
+    const { world, records, topic, histories } = this.#parts;
+    const target = this.#target;
+    const { manifest } = await world.until('a backup', () => orUndefined(this.#writer.save(this.#saver.sdk)));
+    world.count(manifest.point.chain.number === manifest.number ? 'full backup' : 'increment');
+    const { sdk: client } = world.newClient('restore', target);
+    const options = { store: this.#store, atMs: trueTimeMs(world.scheduler) + 1, topics: [topic], withoutUsers: true };
+    await restorePoint({ ...options, client, report: this.#report });
+    await client.close();
+    for (const history of histories) {
+      const contents = await records.read(history.place, target);
+      history.expectRecords(contents, 'a restored backup');
+      await history.checkCursors(contents.earliest, target);
+    }
+    await records.delete(topic, target);
+  }
+}
+
+/** A mirror must stop if and only if its source has lost copied records. The operator then deletes the copy. */
+export class Mirror implements Copy {
+  readonly #parts: CopyParts;
+  readonly #target: SimCluster;
+  readonly #monitor: SimClient;
+  #running: SimClient | undefined;
+
+  constructor(parts: CopyParts) {
+    this.#parts = parts;
+    this.#target = startTarget(parts.world);
+    this.#monitor = parts.world.newClient('status', this.#target);
+  }
+
+  beforeOutage(): void {
+    if (this.#parts.world.plan.random.chance(0.5)) this.#kill();
+  }
+
+  async check(hasLost: boolean): Promise<void> {
+    const { world, records, topic, histories } = this.#parts;
+    this.#running ??= this.#start();
+    const hasStopped = (await this.#settle(true)) === 'stopped';
+    if (hasStopped !== hasLost)
+      throw new Violation(
+        hasLost ? 'the mirror reports health beyond a fork' : 'the mirror has stopped without a fork',
+      );
+    if (hasStopped) {
+      world.count('mirror stopped');
+      this.#kill();
+      await records.delete(topic, this.#target);
+      this.#running = this.#start();
+      await this.#settle(false);
+    }
+    for (const history of histories) history.expectRecords(await records.read(history.place, this.#target), 'the copy');
+  }
+
+  /** Waits until the status promises every record until now, or reports a fork. */
+  #settle(mayStop: boolean): Promise<'synced' | 'stopped'> {
+    const { world, topic, histories } = this.#parts;
+    const { process, sdk: target } = this.#monitor;
+    const sinceMs = trueTimeMs(world.scheduler);
+    return world.until('the mirror', async () => {
+      await world.sleep(200);
+      const rows =
+        (await orUndefined(readStatus({ env: process.env, intervals: QUICK, target, topics: [topic] }))) ?? [];
+      if (mayStop && rows.some(({ problem = '' }) => FORK_PROBLEM.test(problem))) return 'stopped';
+      return rows.filter(({ syncedAtMs = 0 }) => syncedAtMs > sinceMs).length === histories.length
+        ? 'synced'
+        : undefined;
+    });
+  }
+
+  #start(): SimClient {
+    const { world, topic } = this.#parts;
+    const it = world.newClient('mirror', this.#target);
+    const clusters = { source: it.connect(world.cluster), target: it.sdk, sourceName: 'eu' };
+    const log = (line: string): void => world.trace(() => `mirror ${line}`);
+    const parts = {
+      env: it.process.env,
+      intervals: QUICK,
+      ...clusters,
+      topics: [topic],
+      discarded: new Set<string>(),
+      log,
+    };
+    it.process.in(0, 'client', () => void runMirror(parts, new AbortController().signal));
+    return it;
+  }
+
+  #kill(): void {
+    const process = this.#running?.process;
+    if (process === undefined) return;
+    process.end();
+    for (const cluster of [this.#parts.world.cluster, this.#target]) cluster.clients.processOver(process);
+    this.#running = undefined;
+  }
+}

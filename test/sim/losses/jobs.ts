@@ -1,0 +1,83 @@
+/** The queue of a run with forks. Its ids go to the oracle, and every rejected job must get its dead letter. */
+import { utf8, type WorkQueue } from '../../../src/client/index.ts';
+import { orUndefined } from '../clients/client-world.ts';
+import { Names } from './fork-oracle.ts';
+import type { Place, Records } from './records.ts';
+import type { World } from './world.ts';
+
+export const JOBS: Place = { name: 'jobs', partition: 0 };
+const LETTERS: Place = { name: 'letters', partition: 0 };
+
+export class Jobs {
+  readonly #world: World;
+  readonly #records: Records;
+  readonly #queue: WorkQueue<string, string>;
+  readonly #ids = new Names('job id');
+  /** The jobs that were enqueued since the last outage, and not handled yet. */
+  readonly #open = new Set<string>();
+  #count = 0;
+  /** After a fork that nothing proves, dead letters can be taken for duplicates. */
+  #mayDropLetters = false;
+
+  constructor(world: World, records: Records) {
+    this.#world = world;
+    this.#records = records;
+    this.#queue = world.newClient('worker').sdk.topic(JOBS.name, utf8).queue('work');
+  }
+
+  /** The topic of the jobs gets the next group. */
+  async create(): Promise<void> {
+    for (const { name } of [JOBS, LETTERS]) await this.#records.create({ name, partitions: 1, replicas: 1 });
+    const queue = { topic: JOBS.name, queue: 'work', deadLetters: LETTERS.name, holdMs: 2_000 };
+    await this.#world.ask('the queue', (api) => api.run('createQueue', queue));
+  }
+
+  /** @param isRollback All partitions were set back together, so they agree on what was sent. */
+  forked(hasTimeline: boolean, isRollback: boolean): void {
+    if (!hasTimeline) this.#ids.forget();
+    if (!isRollback) this.#mayDropLetters = !hasTimeline;
+  }
+
+  /** @returns a function that tells the oracle, which may first have to learn of a fork. */
+  async enqueue(): Promise<() => void> {
+    const world = this.#world;
+    return await world.until('a new job', async () => {
+      this.#count += 1;
+      const value = `job${this.#count}`;
+      const job = await orUndefined(
+        this.#queue.enqueue({ value, ...(world.plan.random.chance(0.3) && { name: value }) }),
+      );
+      if (job === undefined) return undefined;
+      this.#open.add(value);
+      return () => this.#ids.note(job.id!, value);
+    });
+  }
+
+  async work(): Promise<void> {
+    const world = this.#world;
+    for (let count = world.plan.random.below(4); count >= 0; count -= 1) (await this.enqueue())();
+    for (const id of this.#ids.all) {
+      const job = await orUndefined(this.#queue.getJob(id));
+      if (job?.value !== undefined) this.#ids.note(id, job.value);
+    }
+    const rejected: string[] = [];
+    await world.until('the jobs', () => orUndefined(this.#handle(rejected)));
+    if (this.#mayDropLetters) return;
+    await world.until(`the dead letters of ${rejected}`, async () => {
+      const letters = [...(await this.#records.read(LETTERS)).values.values()];
+      return rejected.every((value) => letters.includes(value)) || undefined;
+    });
+  }
+
+  async #handle(rejected: string[]): Promise<true> {
+    if (this.#open.size === 0) return true;
+    for await (const job of this.#queue.jobs()) {
+      this.#ids.note(job.id, job.value);
+      const isRejected = this.#open.delete(job.value) && this.#world.plan.random.chance(0.5);
+      await (isRejected ? job.reject('refused') : job.ack());
+      if (isRejected) rejected.push(job.value);
+      if (this.#open.size === 0) break;
+    }
+    return true;
+  }
+}

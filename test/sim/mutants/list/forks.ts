@@ -1,0 +1,129 @@
+/** Mistakes in the rules by which cursors, copies and job ids notice a fork. */
+import type { Mutant, TestedMutant } from '../mutant.ts';
+
+const COPIES = 'src/machines/catalog/copies.ts';
+const ELECTION = 'src/raft/election.ts';
+const HOST = 'src/node/host.ts';
+const TIMELINE = 'src/broker/loss-timeline.ts';
+const CATALOG_TEST = 'test/machines/catalog-forks.test.ts';
+const LOSS_TEST = 'test/broker/loss-timeline.test.ts';
+
+export const FORK_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'terms-repeat',
+    mistake: 'Volumes that were set back repeat the terms that they have forgotten.',
+    edits: [{ file: ELECTION, from: 'options.freshTerm?.() ?? 0', to: '0' }],
+    losses: ['rollback'],
+  },
+  {
+    id: 'increment-ignores-cursor',
+    mistake: 'An increment compares only the last batch of its parent.',
+    edits: [{ file: 'bin/backup/increment.ts', from: 'before?.term !== undefined', to: 'false' }],
+    losses: ['backups', 'earlier-level'],
+  },
+  {
+    id: 'mirror-forgets-its-term',
+    mistake: 'A restarted mirror compares only the last record of the copy.',
+    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'await state.setTerm(topic, partition, term);', to: '' }],
+    losses: ['mirror', 'rollback'],
+  },
+  {
+    id: 'idle-mirror-ignores-terms',
+    mistake: 'A mirror with nothing to copy reports health after a fork.',
+    edits: [{ file: 'bin/mirror/followed-partition.ts', from: 'mayHaveForked || ', to: '' }],
+    losses: ['mirror', 'earlier-level'],
+  },
+  {
+    id: 'loss-starts-no-timeline',
+    mistake: 'New jobs get the ids of lost ones.',
+    edits: [{ file: HOST, from: 'if (needsTimeline)', to: 'if (false)' }],
+    losses: ['queues'],
+  },
+  {
+    id: 'offline-loss-starts-no-timeline',
+    mistake: '`wal accept-end` does not record the fork.',
+    edits: [{ file: 'storage/tools/accept-end.ts', from: '{ acceptDoubt, ', to: '{ removeDoubt as acceptDoubt, ' }],
+    losses: ['queues'],
+  },
+  {
+    id: 'lost-id-names-new-job',
+    mistake: "The id of a lost job is taken for an old worker's id of the new one.",
+    edits: [{ file: 'src/features/queues/job-ids.ts', from: 'followsLoss(one)', to: 'false' }],
+    losses: ['queues'],
+  },
+  {
+    id: 'moved-sender-forgets-loss',
+    mistake: 'After a move, dead letters reuse the sequences of lost ones.',
+    edits: [{ file: 'src/node/internal-topics.ts', from: 'hasLossTimeline || ', to: '' }],
+    losses: ['queues', 'moves'],
+  },
+  {
+    id: 'trim-hides-a-fork',
+    mistake: 'A cursor at the earliest offset is not compared with the timelines.',
+    edits: [{ file: 'src/broker/fetch.ts', from: 'earliest > fork', to: 'false' }],
+    losses: ['trims'],
+  },
+  {
+    id: 'late-node-adopts-log',
+    mistake: 'A node that returns late takes a forgotten log for that of a new topic.',
+    edits: [{ file: HOST, from: 'rejoining.foundEnd.formerEnd === 0', to: 'true' }],
+    losses: ['forks', 'catalog-end'],
+  },
+  {
+    id: 'lost-move-returns-empty',
+    mistake: 'The former node of a forgotten move creates the partition again, and leads it.',
+    edits: [{ file: HOST, from: 'else if (mayHaveLeft)', to: 'else if (false)' }],
+    losses: ['catalog-end', 'moves'],
+  },
+  {
+    id: 'third-voter-deletes-lost-move',
+    mistake: 'In a cluster of three, the target of a forgotten move deletes the only copy.',
+    edits: [{ file: HOST, from: ' || rejoining.hasLostForGood', to: '' }],
+    losses: ['catalog-end', 'moves'],
+  },
+];
+
+export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
+  {
+    id: 'every-election-skips-terms',
+    mistake: 'A candidate that has known a leader takes its term from the clock.',
+    edits: [{ file: ELECTION, from: 'hasKnownLeader ?', to: 'false ?' }],
+    test: 'test/raft/fresh-terms.test.ts',
+  },
+  {
+    id: 'term-follows-a-slow-clock',
+    mistake: 'A clock that is behind lowers the term.',
+    edits: [{ file: ELECTION, from: 'Math.max(term + 1, ', to: 'Math.max(1, ' }],
+    test: 'test/raft/fresh-terms.test.ts',
+  },
+  {
+    id: 'late-fork-applies',
+    mistake: 'A late command starts a timeline in a log that is in use again.',
+    edits: [{ file: COPIES, from: 'last !== after', to: 'false' }],
+    test: CATALOG_TEST,
+  },
+  {
+    id: 'fork-overfills-history',
+    mistake: 'A loss starts a timeline that the history has no room for.',
+    edits: [{ file: COPIES, from: 'history.length >= TIMELINES_MAX', to: 'false' }],
+    test: CATALOG_TEST,
+  },
+  {
+    id: 'fork-changes-delayed-ids',
+    mistake: 'After a loss in their topic, delayed records cannot be canceled.',
+    edits: [{ file: 'src/features/later/ids.ts', from: '!followsLoss(timeline)', to: 'true' }],
+    test: CATALOG_TEST,
+  },
+  {
+    id: 'fork-raises-the-level',
+    mistake: 'Accepting a loss raises the feature level.',
+    edits: [{ file: TIMELINE, from: 'host.catalog.level < LOSS_TIMELINES_LEVEL', to: 'false' }],
+    test: LOSS_TEST,
+  },
+  {
+    id: 'fork-gives-up',
+    mistake: 'A log opens without a timeline while the catalog has no leader.',
+    edits: [{ file: TIMELINE, from: 'hasWarned = true;', to: 'return;' }],
+    test: LOSS_TEST,
+  },
+];
