@@ -65,7 +65,14 @@ const MODULES: readonly Module[] = [
     name: 'protocol',
     at: 'src/protocol/',
     // The bundle of the protocol needs none of these, so index.ts leaves them out.
-    entries: ['descriptions.ts', 'copied-batch.ts', 'feature-level.ts', 'lineage.ts', 'refusals.ts', 'schedule/index.ts'],
+    entries: [
+      'descriptions.ts',
+      'copied-batch.ts',
+      'feature-level.ts',
+      'lineage.ts',
+      'refusals.ts',
+      'schedule/index.ts',
+    ],
     modules: [],
     packages: [],
     homes: { 'wire.ts': ['protobufjs'] },
