@@ -125,7 +125,7 @@ describe('after these failures every offset is delivered once, in order', () => 
   });
 
   test('lagging replicas are tried again until one has the position; nothing is delivered twice', async () => {
-    const it = await scene();
+    const it = await scene({ servers: ['n1'] });
     fill(it.partition, batches(4));
     const records = subscribe(it)[Symbol.asyncIterator]();
     for (let i = 0; i < 12; i++) await it.world.run(records.next());

@@ -29,8 +29,8 @@ describe('reading', () => {
     expect(await it.world.run(take(subscribe(it, { from }), 9 - first, first))).toEqual(values(3).slice(first));
   });
 
-  test('it prefers the leader among the connected nodes, and opens no connection for that', async () => {
-    const it = await scene();
+  test('with one address, it prefers the leader among the connected nodes, and opens no connection', async () => {
+    const it = await scene({ servers: ['n1'] });
     it.cluster.elect(it.partition, 'n2');
     const asked: string[] = [];
     it.cluster.incoming = (session, { message }) => {

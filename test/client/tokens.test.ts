@@ -159,11 +159,12 @@ describe('a function that returns tokens', () => {
     cluster.pumpAll();
     await world.settle();
     check.valid.delete('t1');
+    check.seen.length = 0;
     check.enforce();
     fill(partition, [['v2', 'v3']]);
     expect(await world.run(reading)).toEqual(['v0', 'v1', 'v2', 'v3']);
     expect(calls()).toBe(2);
-    expect(check.seen.filter((token) => token === 't1')).toEqual(['t1']);
+    expect(check.seen).not.toContain('t1');
   });
 
   test('also helps requests that the node refuses just before it closes the connection', async () => {

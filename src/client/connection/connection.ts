@@ -174,6 +174,15 @@ export class Connection {
     return this.#state === 'closed';
   }
 
+  get hasChannels(): boolean {
+    return this.#channels.size > 0;
+  }
+
+  /** Whether the connection is ready, and closing it would interrupt nothing. */
+  get isUnused(): boolean {
+    return this.isReady && this.#requests.size + this.#appends.size + this.#channels.size === 0;
+  }
+
   /** The node's WELCOME message. Only for a connection that is or was ready. */
   get welcome(): WelcomeMessage {
     const welcome = this.#welcome;

@@ -5,6 +5,9 @@
  *
  * One connection stays open as long as the client, also without requests. Over it the client regularly requests the
  * list of nodes, because all nodes known at the start may be replaced later.
+ *
+ * Calls try the given servers in the application's order. Subscriptions try them in a random order that each client
+ * draws once, so that clients with the same list spread over the nodes.
  */
 import type { TimerHandle } from '../../base/env.ts';
 import { type ClusterInfo, LogError, type NodeInfo, type WelcomeMessage } from '../../protocol/index.ts';
@@ -37,6 +40,9 @@ const SLOW_OPENING_MS = 10;
 /** Shortest time between two requests for the list of nodes because of an unknown node. */
 const DISCOVERY_PAUSE_MS = 1_000;
 
+/** Delay before unused connections are closed. By then the node has confirmed the end of their subscriptions. */
+const SPARE_MS = 1_000;
+
 export interface NodePreference {
   /** Node id; undefined: no preference. */
   readonly node?: string | undefined;
@@ -50,6 +56,8 @@ export interface NodePreference {
   readonly avoid?: string | undefined;
   /** No caller waits: failed nodes are not tried before their full delay is over. */
   readonly isBackground?: boolean;
+  /** The client's random order of the given servers counts more than `preferred` and than an open connection. */
+  readonly isSpread?: boolean;
 }
 
 export interface PoolEvents {
@@ -63,6 +71,10 @@ export interface PoolEvents {
 interface Endpoint {
   readonly url: string;
   readonly isSeed: boolean;
+  /** The place of a seed in the client's random order, from 0 to 1. It is drawn when it is first needed. */
+  lot?: number;
+  /** Whether a call has asked for this very node, as appends and workers do. Its connection then stays open. */
+  isWanted?: boolean;
   /** The node's id, from WELCOME or from the list of nodes. */
   nodeId: string | undefined;
   connection: Connection | undefined;
@@ -88,6 +100,8 @@ export class NodePool {
   readonly #trust: (() => Trust) | undefined;
   /** Every server given to connect() uses TLS, so the nodes that they announce must too. */
   readonly #isSecure: boolean;
+  /** Whether subscriptions spread. The move to another node can fail, so it needs a retry to fall back on. */
+  readonly canSpread: boolean;
   /** Endpoints by URL. The servers passed to connect() come first, in that order. */
   readonly #endpoints = new Map<string, Endpoint>();
   #nodes: readonly NodeInfo[] = [];
@@ -97,11 +111,12 @@ export class NodePool {
   readonly #reconnectBackoff: Backoff;
   /** Requests the list of nodes, from the first WELCOME on. */
   #discoveryTimer: TimerHandle | undefined;
+  #spareTimer: TimerHandle | undefined;
   /** When the list of nodes was last requested, on the monotonic clock. */
   #discoveredAtMs: number = Number.NEGATIVE_INFINITY;
   /** Called when a connection becomes ready. */
   readonly #readyWaiters = new Set<() => void>();
-  /** Connections after GOAWAY: they finish their requests and belong to no endpoint. */
+  /** Connections that belong to no endpoint, and whose end is no failure. After GOAWAY they finish their requests. */
   readonly #leaving = new Set<Connection>();
   readonly #operations = new Set<Operation>();
   #isClosed = false;
@@ -116,6 +131,7 @@ export class NodePool {
     this.#isSecure = !settings.plaintext && seeds.every(isTls);
     this.#reconnectBackoff = new Backoff(platform.random, settings.backoff);
     for (const url of seeds) this.#endpoint(url, true, undefined);
+    this.canSpread = this.#endpoints.size > 1 && settings.retries;
   }
 
   get nodes(): readonly NodeInfo[] {
@@ -137,6 +153,11 @@ export class NodePool {
 
   isConnectedTo(nodeId: string): boolean {
     return this.#endpointsOf(nodeId).some(({ connection }) => connection?.isReady === true);
+  }
+
+  /** Whether acquire() tries this connection first. */
+  isBest(connection: Connection, preference: NodePreference): boolean {
+    return this.#ranked(preference)[0]?.connection === connection;
   }
 
   /** Why no node is connected; undefined if one is. */
@@ -194,7 +215,11 @@ export class NodePool {
       const forwarder = this.#forwarder(endpoints, preference);
       if (forwarder !== undefined) return forwarder;
       for (const endpoint of endpoints) {
+        const isGuess = preference.isSpread === true && endpoint.nodeId === undefined;
+        if (preference.node !== undefined && preference.node === endpoint.nodeId) endpoint.isWanted = true;
         const connection = await this.#tryEndpoint(endpoint, preference, operation);
+        // Only now is it known which node has this address, and so whether it has a replica.
+        if (connection !== undefined && isGuess) return this.acquire(preference, operation);
         if (connection !== undefined) return connection;
         if (operation.stopped !== undefined) throw this.#noConnection(operation.stopped);
       }
@@ -208,6 +233,23 @@ export class NodePool {
     }
   }
 
+  /** Soon closes the connections that nothing uses, such as the first one, if subscriptions use another one. */
+  closeSpare(): void {
+    if (this.#isClosed) return;
+    this.#spareTimer?.cancel();
+    this.#spareTimer = this.#platform.timers.after(SPARE_MS, () => {
+      const endpoints = [...this.#endpoints.values()];
+      if (!endpoints.some(({ connection }) => connection?.hasChannels)) return;
+      for (const endpoint of endpoints) {
+        const { connection, isWanted } = endpoint;
+        if (isWanted || !connection?.isUnused) continue;
+        endpoint.connection = undefined;
+        this.#leaving.add(connection);
+        connection.close('was no longer needed');
+      }
+    });
+  }
+
   /** @param cause See closedError(). */
   close(cause?: unknown): void {
     if (this.#isClosed) return;
@@ -215,6 +257,7 @@ export class NodePool {
     this.#closeCause = cause;
     this.#reconnectTimer?.cancel();
     this.#discoveryTimer?.cancel();
+    this.#spareTimer?.cancel();
     for (const operation of this.#operations) operation.stop(closedError('client', this.#closeCause));
     this.#operations.clear();
     const connections = [...this.#endpoints.values()].flatMap(({ connection }) => connection ?? []);
@@ -255,13 +298,19 @@ export class NodePool {
     const near = new Set(this.#nodes.flatMap((node) => (zone && node.zone === zone && node.isUp ? node.id : [])));
     const rank = (endpoint: Endpoint): number => {
       const id = endpoint.nodeId;
+      const isDown = id !== undefined && isUp.get(id) === false;
+      const isDrawn = preference.isSpread === true && endpoint.isSeed && !isDown && endpoint.lastError === undefined;
       let points = 0;
       if (id !== undefined && id === preference.avoid) points += 100;
-      if (endpoint.connection?.isReady !== true) points += 4;
-      if (id !== undefined && isUp.get(id) === false) points += 2;
+      if (isDown) points += 2;
       if (id !== undefined && preference.node === id) points -= 50;
-      else if (id !== undefined && preference.oneOf?.includes(id) === true) points -= 20;
+      else if (id === undefined ? isDrawn : preference.oneOf?.includes(id) === true) points -= 20;
       if (id !== undefined && near.has(id)) points -= 10;
+      if (isDrawn) {
+        endpoint.lot ??= this.#platform.random.next();
+        return points - 2 - endpoint.lot;
+      }
+      if (endpoint.connection?.isReady !== true) points += 4;
       if (id !== undefined && preference.preferred === id) points -= 1;
       return points;
     };

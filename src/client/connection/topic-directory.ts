@@ -140,17 +140,6 @@ export class TopicDirectory {
     return await this.#pool.acquire(preference, operation);
   }
 
-  /**
-   * A connection to a node with a replica, for subscriptions. It prefers nodes that are already connected, and among
-   * them the leader: followers learn of a commit a moment later (partition/replication/commit-notices.ts).
-   */
-  async connectToReplica(ref: PartitionRef, avoid: string | undefined, operation: Operation): Promise<Connection> {
-    const topic = await operation.race(this.lookup(ref.topic));
-    const partition = topic.id === ref.topicId ? topic.partitions[ref.partition] : undefined;
-    const preference = { oneOf: partition?.replicas, preferred: partition?.leader, avoid, isBackground: true };
-    return await this.#pool.acquire(preference, operation);
-  }
-
   async #describe(name: string): Promise<TopicInfo> {
     const problem = readTopicNameProblem(name);
     if (problem !== undefined) throw new LogError('INVALID', problem);

@@ -5,6 +5,10 @@
  *
  *     connecting -> open -> waiting -> connecting ...       stopped: ended, failed or closed; seek() starts it again
  *
+ * A reader without an end reads from the node that its client has drawn (node-pool.ts). It first asks a connected node,
+ * the leader if possible, for its position and the tail. So 'latest' does not wait for a new connection while appends
+ * pass it, and the tail includes the client's own appends.
+ *
  * Credit limits its memory: the bytes that the node may still send and the buffered bytes together never exceed the
  * window, except by one batch.
  */
@@ -27,7 +31,7 @@ import {
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import type { Connection } from '../connection/connection.ts';
 import type { EventHub } from '../connection/events.ts';
-import { withOutcome } from '../connection/operation.ts';
+import { type Operation, withOutcome } from '../connection/operation.ts';
 import type { WantedLevel } from '../connection/read-level.ts';
 import { checkData, type ReceivedBatch } from '../connection/received-data.ts';
 import { asLogError, type Requests } from '../connection/requests.ts';
@@ -166,6 +170,8 @@ export class PartitionReader {
   /** Bytes in #queue. */
   #queuedBytes = 0;
   #avoid: string | undefined;
+  /** Whether a node has reported the tail since the last seek. From then on, the reader may use any node. */
+  #hasAsked = false;
   /** Connects again after a failure, or at the time of the end. */
   #timer: TimerHandle | undefined;
   #faults = 0;
@@ -380,6 +386,7 @@ export class PartitionReader {
 
   #setStart({ seen, isUnchecked = false, sinceMs, ...start }: ReaderStart): void {
     this.#start = start;
+    this.#hasAsked = false;
     this.#seen = seen;
     this.#isUnchecked = isUnchecked;
     this.#sinceMs = start.kind === 'timestamp' ? start.timestampMs : sinceMs;
@@ -388,7 +395,7 @@ export class PartitionReader {
   // Connecting.
 
   #connect(): void {
-    const { pool, directory } = this.#host;
+    const { pool } = this.#host;
     const attempt = ++this.#attempt;
     this.#state = 'connecting';
     if (this.#options.end === 'tail' && this.#endOffset === undefined) {
@@ -396,17 +403,31 @@ export class PartitionReader {
       return;
     }
     const operation = pool.begin();
-    directory
-      .connectToReplica(this.#ref, this.#avoid, operation)
+    this.#chooseNode(operation)
       .then(
-        (connection) => {
-          if (attempt === this.#attempt) this.#subscribe(connection, attempt);
+        ({ connection, isStopover }) => {
+          if (attempt === this.#attempt) this.#subscribe(connection, attempt, isStopover);
         },
         (error: unknown) => {
           if (attempt === this.#attempt) this.#onEnd(asLogError(error));
         },
       )
       .finally(() => pool.end(operation));
+  }
+
+  /** @returns `isStopover` if the node is only asked for the position and the tail. */
+  async #chooseNode(operation: Operation): Promise<{ connection: Connection; isStopover: boolean }> {
+    const { pool, directory } = this.#host;
+    const spreads = pool.canSpread && this.#options.end === undefined;
+    const isSpread = spreads && this.#hasAsked;
+    const topic = await operation.race(directory.lookup(this.#ref.topic));
+    const placed = topic.id === this.#ref.topicId ? topic.partitions[this.#ref.partition] : undefined;
+    // Followers learn of a commit a moment later than the leader (partition/replication/commit-notices.ts).
+    const preference = { oneOf: placed?.replicas, preferred: placed?.leader, avoid: this.#avoid, isBackground: true };
+    const connection = await pool.acquire({ ...preference, isSpread }, operation);
+    const isStopover = spreads && !isSpread && !pool.isBest(connection, { ...preference, isSpread: true });
+    if (spreads && !isStopover) pool.closeSpare();
+    return { connection, isStopover };
   }
 
   #findTail(attempt: number): void {
@@ -426,7 +447,7 @@ export class PartitionReader {
     );
   }
 
-  #subscribe(connection: Connection, attempt: number): void {
+  #subscribe(connection: Connection, attempt: number, isStopover: boolean): void {
     const { clusterId = this.#clusterId } = connection.welcome;
     this.#clusterId ??= clusterId;
     // Below feature level 12, the other cluster may have a topic with the same id.
@@ -439,7 +460,8 @@ export class PartitionReader {
     this.#connection = connection;
     this.#state = 'open';
     const end = this.#endToFind();
-    this.#grantedBytes = end === undefined ? Math.max(0, this.#options.windowBytes() - this.#queuedBytes) : 0;
+    const wantsRecords = end === undefined && !isStopover;
+    this.#grantedBytes = wantsRecords ? Math.max(0, this.#options.windowBytes() - this.#queuedBytes) : 0;
     this.#channel = connection.subscribe(
       {
         topic: { id: this.#ref.topicId },
@@ -451,7 +473,7 @@ export class PartitionReader {
       },
       {
         onPosition: (message) => {
-          if (isCurrent()) this.#onPosition(message, end !== undefined);
+          if (isCurrent()) this.#onPosition(message, end !== undefined, isStopover);
         },
         onData: (message, payload) => {
           if (isCurrent()) this.#onData(message, payload);
@@ -507,7 +529,7 @@ export class PartitionReader {
 
   // Messages.
 
-  #onPosition(message: PositionMessage, isOfEnd: boolean): void {
+  #onPosition(message: PositionMessage, isOfEnd: boolean, isStopover: boolean): void {
     if (message.topicId !== this.#ref.topicId) {
       this.#onFault(
         new LogError('INVALID', `The node sent records of topic ${message.topicId}, not ${this.#ref.topicId}.`),
@@ -516,6 +538,13 @@ export class PartitionReader {
     }
     if (isOfEnd) {
       this.#endOffset = message.offset;
+      this.#reconnect();
+      return;
+    }
+    this.#hasAsked = true;
+    // Other starts do not depend on the tail. The next node resolves them, because retention may move on meanwhile.
+    if (isStopover && this.#start.kind !== 'latest' && this.#start.kind !== 'last') {
+      this.#tail = Math.max(this.#tail ?? 0, message.tail);
       this.#reconnect();
       return;
     }
@@ -544,7 +573,8 @@ export class PartitionReader {
     this.#isUnchecked = false;
     this.#outOfRangeSinceMs = undefined;
     this.#waitingSinceMs = undefined;
-    this.#avoid = undefined;
+    if (isStopover) this.#reconnect();
+    else this.#avoid = undefined;
     this.#backoff.reset();
     this.#onProgress(message.tail);
   }

@@ -226,10 +226,12 @@ class FollowingPager(_PartitionPager):
         return self.records_of(page) if page else []
 
     def next_request(self, wait_ms: int, limit: int | None = None) -> Request:
-        """Return the next request. The first does not wait, so that "latest" is fixed at once."""
+        """Return the next request. The first fixes "latest" at once, on the node that gets the client's appends."""
         wait_ms = wait_ms if self._has_begun else 0
         by_offset = {"offset": self._next, "token": self.token}
-        return self._position.request(by_offset, wait_ms, partition=self._partition, limit=limit)
+        request = self._position.request(by_offset, wait_ms, partition=self._partition, limit=limit)
+        request.is_spread = self._has_begun
+        return request
 
     async def send(self, request: Request) -> Json | None:
         """Return the page and move past it, or return None during an outage."""
@@ -268,14 +270,18 @@ class StreamPager:
         self._after = after
         self._follow = follow
         self._was_empty = False
+        self._has_begun = False
         #: A read after an offset gets its cursor before it waits. Only with that does it stay with its stream.
         self._may_wait = after is None
 
     async def fetch(self, limits: Limits) -> list[Record]:
         wait_ms = limits.wait_ms() if self._follow and self._may_wait else 0
-        page = await self._send(limits.limit(self._position.request({"after": self._after}, wait_ms)))
+        request = self._position.request({"after": self._after}, wait_ms)
+        request.is_spread = self._follow and self._has_begun
+        page = await self._send(limits.limit(request))
         if page is None:
             return []
+        self._has_begun = True
         try:
             is_deleted = page.get("isDeleted") or (self._follow and await self._was_deleted(page, limits))
         except LogError as error:

@@ -58,6 +58,8 @@ class Request:
     cutoff: float = math.inf
     #: Whether a node may respond with something other than a JSON object.
     accepts_any: bool = False
+    #: Whether the request goes to the node that the client has drawn for its subscriptions.
+    is_spread: bool = False
     #: The monotonic time of the latest attempt, set by the transport.
     sent_at: float = 0.0
     #: The number of attempts so far, set by the transport.
@@ -76,8 +78,23 @@ def custom_request(method: str, path: str, body: Any) -> Request:
     return Request(method.upper(), path, body, accepts_any=True)
 
 
+class _Rotation:
+    """An order of the nodes, and the node in use."""
+
+    def __init__(self, order: Sequence[int]) -> None:
+        self._order = order
+        self.current = order[0]
+
+    def leave(self, node: int) -> None:
+        self.current = self._order[(self._order.index(node) + 1) % len(self._order)]
+
+
 class Transport:
-    """Keeps to one node, and moves on to the next after a temporary failure. Safe for threads and across fork()."""
+    """Keeps to one node, and moves on to the next after a temporary failure. Safe for threads and across fork().
+
+    Calls try the nodes in the given order. Subscriptions try them in a random order, so that clients with the same list
+    spread over the nodes.
+    """
 
     def __init__(
         self,
@@ -101,7 +118,8 @@ class Transport:
         self._pools = [runtime.pool(address, trust if address.uses_tls else None) for address in addresses]
         self._addresses = addresses
         self.node_count = len(addresses)
-        self._current = 0
+        self._calls = _Rotation(range(self.node_count))
+        self._subscriptions: _Rotation | None = None
         self._token = token
         self._is_closed = False
 
@@ -114,8 +132,9 @@ class Transport:
         pause = _FIRST_PAUSE
         doubt: LogError | None = None
         may_renew_token = callable(self._token)
+        rotation = self._drawn_rotation() if request.is_spread else self._calls
         while True:
-            node = self._current
+            node = rotation.current
             try:
                 return _parse(await self._attempt(node, request, body, patience, deadline), request)
             except LogError as error:
@@ -134,7 +153,7 @@ class Transport:
                     # An earlier attempt may have been stored, so only a newer node may get the request.
                     error.retriable = True
                 if error.retriable:
-                    self._current = (node + 1) % self.node_count
+                    rotation.leave(node)
                 delay = max(random.uniform(pause / 2, pause), error.details.get("retryAfterMs", 0) / 1000)
                 is_safe = error.outcome == "none" or request.is_repeatable
                 if not (error.retriable and is_safe) or time.monotonic() + delay > deadline or request.is_canceled():
@@ -164,12 +183,18 @@ class Transport:
             await self.runtime.sleep(max(0, min(_LONGEST_PAUSE, request.cutoff - time.monotonic())))
 
     def use_next_node(self) -> None:
-        self._current = (self._current + 1) % self.node_count
+        self._calls.leave(self._calls.current)
 
     async def close(self) -> None:
         self._is_closed = True
         for pool in self._pools:
             await pool.close()
+
+    def _drawn_rotation(self) -> _Rotation:
+        """Draw the order at its first use, so that processes that fork from one client get their own."""
+        if self._subscriptions is None:
+            self._subscriptions = _Rotation(random.sample(range(self.node_count), self.node_count))
+        return self._subscriptions
 
     async def _attempt(
         self, node: int, request: Request, body: bytes | None, patience: float, deadline: float

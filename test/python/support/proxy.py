@@ -23,6 +23,8 @@ class Proxy(ThreadingHTTPServer):
         self.body_bytes_max = float("inf")
         #: The path and headers of each POST or DELETE request.
         self.posts = []
+        #: The path of each GET request.
+        self.gets = []
 
     def __enter__(self):
         threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
@@ -48,6 +50,8 @@ class _Forwarder(BaseHTTPRequestHandler):
             node.request(self.command, self.path.removeprefix("/prefix"), body or None, dict(self.headers))
             response = node.getresponse()
             content = response.read()
+        if self.command == "GET":
+            proxy.gets.append(self.path)
         if self.command in ("POST", "DELETE"):
             proxy.posts.append((self.path, self.headers))
             if proxy.responses_to_lose > 0 and not (proxy.passes_refusals and response.status >= 400):
