@@ -25,3 +25,4 @@ export { SegmentTimes } from './segment-times.ts';
 export { Ticker } from './ticker.ts';
 export { TopicLogger } from './topic-logger.ts';
 export { waitApplied, waitForStream, waitPast } from './waits.ts';
+export type { Watchlist } from './watchlists.ts';

@@ -4,6 +4,7 @@
  */
 import { isStorageError, type Partition } from '../partition/index.ts';
 import type { BrokerDependencies } from './options.ts';
+import type { Watchlist, Watchlists } from './watchlists.ts';
 
 const PERIOD_MS = 500;
 /** A shorter wait is an ordinary election. */
@@ -23,17 +24,26 @@ interface Wait {
 
 type Dependencies = Pick<BrokerDependencies, 'env' | 'metrics' | 'directory'>;
 
+interface Partitions {
+  readonly watchlists: Watchlists<Partition>;
+  open(): Iterable<Partition>;
+}
+
 export class LogEnds {
   readonly #dependencies: Dependencies;
-  readonly #partitions: () => Iterable<Partition>;
+  readonly #partitions: Partitions;
+  readonly #blocked: Watchlist<Partition>;
   #waits = new Map<number, Wait>();
   #dueMs = 0;
   #isSaving = false;
   #hasSaveFailed = false;
+  /** The revision of the watchlists at the last save. */
+  #savedRevision: number | undefined;
 
-  constructor(dependencies: Dependencies, partitions: () => Iterable<Partition>) {
+  constructor(dependencies: Dependencies, partitions: Partitions) {
     this.#dependencies = dependencies;
     this.#partitions = partitions;
+    this.#blocked = partitions.watchlists.create();
   }
 
   /** Which partitions wait, why, and what to do. Undefined if none does. */
@@ -54,7 +64,7 @@ export class LogEnds {
 
   /** Which of this node's open logs are in doubt. Undefined if none is. */
   get doubtReport(): string | undefined {
-    const groups = [...this.#partitions()]
+    const groups = [...this.#partitions.open()]
       .filter(({ rejoining }) => rejoining.isInDoubt)
       .map(({ groupId }) => `${groupId}`);
     if (groups.length === 0) return undefined;
@@ -66,6 +76,7 @@ export class LogEnds {
     if (nowMs < this.#dueMs) return;
     this.#dueMs = nowMs + PERIOD_MS;
     this.#findWaits(nowMs);
+    if (this.#partitions.watchlists.revision === this.#savedRevision && !this.#hasSaveFailed) return;
     if (!this.#isSaving) void this.saveWitness();
   }
 
@@ -73,6 +84,7 @@ export class LogEnds {
   async saveWitness(): Promise<void> {
     const { directory, env } = this.#dependencies;
     this.#isSaving = true;
+    this.#savedRevision = this.#partitions.watchlists.revision;
     try {
       await directory.saveWitness();
       this.#hasSaveFailed = false;
@@ -88,8 +100,8 @@ export class LogEnds {
   #findWaits(nowMs: number): void {
     const { env, metrics } = this.#dependencies;
     const waits = new Map<number, Wait>();
-    for (const { groupId, blockingDoubts: inDoubt, membership } of this.#partitions()) {
-      if (inDoubt.length === 0) continue;
+    const blocked = this.#blocked.keep(({ blockingDoubts }) => blockingDoubts.length > 0);
+    for (const { groupId, blockingDoubts: inDoubt, membership } of blocked) {
       const { sinceMs = nowMs, isReported: wasReported = false } = this.#waits.get(groupId) ?? {};
       const isReported = nowMs - sinceMs >= REPORT_AFTER_MS;
       const replicas = membership.voters;

@@ -3,7 +3,7 @@
  * Driven by the node's tick; each job has a period of its own. Only leaders make decisions, which go through the log.
  */
 import { Background, onLogError } from '../base/background.ts';
-import { type CatalogPartition, type CatalogTopic, isReadOnly, isRetentionHeld } from '../machines/index.ts';
+import { type CatalogTopic, isReadOnly, isRetentionHeld } from '../machines/index.ts';
 import type { Partition } from '../partition/index.ts';
 import type { NodeContext } from './context.ts';
 import { COMPACTION_LAG_MS_MAX } from './options.ts';
@@ -11,6 +11,7 @@ import type { ReadLevels } from './read-levels.ts';
 import { isSealDue, type SegmentView, trimTarget } from './retention.ts';
 import type { Scrubber } from './scrubber.ts';
 import { SegmentTimes } from './segment-times.ts';
+import { SWEEP_MS, type Watchlist } from './watchlists.ts';
 
 export interface MaintenanceParts extends Pick<NodeContext, 'nodeId' | 'env' | 'metrics' | 'host'> {
   readonly levels: Pick<ReadLevels, 'catchUpWithCatalog'>;
@@ -34,6 +35,10 @@ export interface MaintenanceParts extends Pick<NodeContext, 'nodeId' | 'env' | '
 const RETENTION_PERIOD_MS = 1_000;
 /** Partitions that are checked in one tick. */
 const RETENTION_PARTITIONS_PER_TICK = 100;
+/** A larger jump of the clock makes retention check all partitions. */
+const JUMP_MS = 5_000;
+/** Retention keeps checking a partition if something may be due within this time. */
+const LOOKAHEAD_MS = SWEEP_MS + 2 * JUMP_MS;
 const BALANCE_PERIOD_MS = 2_000;
 /** Each transfer is an election, so a node that comes back gets hundreds of leaderships gradually. */
 const TRANSFERS_PER_BALANCE = 50;
@@ -57,7 +62,12 @@ export class Maintenance {
   readonly #transfers = new Map<number, { retryMs: number; dueMs: number }>();
   /** Groups that this node leads because a client requested it, with their preferred leader at that time. */
   readonly #kept = new Map<number, string | undefined>();
+  readonly #expiring: Watchlist<Partition>;
+  /** The partitions that this node leads in place of their preferred leader. */
+  readonly #borrowed: Watchlist<Partition>;
   #retentionDueMs = 0;
+  /** The wall clock minus the monotonic clock, after its last jump. */
+  #clockAheadMs = 0;
   /** Partitions that retention has still to check in this round. */
   #round: Iterator<Partition> | undefined;
   /** The groups that retention would trim, if this node's catalog is up to date. */
@@ -73,6 +83,8 @@ export class Maintenance {
 
   constructor(parts: MaintenanceParts) {
     this.#parts = parts;
+    this.#expiring = parts.host.watchlists.create();
+    this.#borrowed = parts.host.watchlists.create();
     this.#trims = new Background(parts.env.logger, 'retention waits until the catalog is up to date');
   }
 
@@ -99,7 +111,8 @@ export class Maintenance {
     const nowMs = this.#parts.env.clock.monotonicMs();
     if (nowMs >= this.#retentionDueMs) {
       this.#retentionDueMs = nowMs + RETENTION_PERIOD_MS;
-      this.#round ??= this.#parts.host.open();
+      this.#followClock(nowMs);
+      this.#round ??= this.#expiring.round();
       this.#report();
     }
     this.#retain();
@@ -113,6 +126,14 @@ export class Maintenance {
       this.#repair().catch((error: unknown) => logger.error({ err: error }, 'repairing damaged entries failed'));
     }
     this.#parts.scrubber.tick();
+  }
+
+  #followClock(monotonicMs: number): void {
+    const { env, host } = this.#parts;
+    const aheadMs = env.clock.nowMs() - monotonicMs;
+    if (Math.abs(aheadMs - this.#clockAheadMs) <= JUMP_MS) return;
+    this.#clockAheadMs = aheadMs;
+    host.watchlists.sweep();
   }
 
   #report(): void {
@@ -136,7 +157,7 @@ export class Maintenance {
     }
   }
 
-  /** Continues the current round of retention: all partitions are checked, some in each tick. */
+  /** Continues the current round of retention, with some partitions in each tick. */
   #retain(): void {
     for (let left = RETENTION_PARTITIONS_PER_TICK; left > 0 && this.#round !== undefined; left -= 1) {
       const { value, done } = this.#round.next();
@@ -159,9 +180,14 @@ export class Maintenance {
     const logStart = reads.earliest;
     const rules = { logStart, retention, compaction, sealAfterMs, housekeepingBytes, hasSpentParcels, nowMs };
     if (isSealDue(segments.at(-1)!, rules)) void partition.snapshots.seal();
-    if (!partition.isReadyLeader) return;
-    if (wasSwitched === true) partition.beginStreams();
-    if (this.#trimPoint(partition, segments) !== undefined) this.#trimsDue.add(partition.groupId);
+    const { isReadyLeader } = partition;
+    if (isReadyLeader && wasSwitched === true) partition.beginStreams();
+    const isTrimDue = (atMs: number): boolean =>
+      isReadyLeader && this.#trimPoint(partition, segments, undefined, atMs) !== undefined;
+    if (isTrimDue(nowMs)) return void this.#trimsDue.add(partition.groupId);
+    const laterMs = nowMs + LOOKAHEAD_MS;
+    if (isTrimDue(laterMs) || isSealDue(segments.at(-1)!, { ...rules, nowMs: laterMs })) return;
+    if (wasSwitched !== true || partition.streamsSize !== undefined) this.#expiring.dismiss(partition);
   }
 
   /** A catalog that lags may show a retention that has been extended since, so each trim is decided again. */
@@ -228,30 +254,30 @@ export class Maintenance {
     partition: Partition,
     segments: readonly SegmentView[],
     keepFrom = (): number | undefined => partition.keepFrom,
+    nowMs = this.#parts.env.clock.nowMs(),
   ): number | undefined {
-    const { env, host } = this.#parts;
-    const topic = host.catalog.topicOfGroup(partition.groupId);
+    const topic = this.#parts.host.catalog.topicOfGroup(partition.groupId);
     // The mirror trims what its source has trimmed, and a demoted topic keeps what it has.
     if (topic === undefined || isReadOnly(topic)) return undefined;
-    const nowMs = env.clock.nowMs();
     const before = trimTarget(segments, topic.retention, nowMs, isRetentionHeld(topic, nowMs) ? () => 0 : keepFrom);
     return before > partition.reads.earliest ? Math.min(before, partition.reads.tail) : undefined;
   }
 
   #balance(nowMs: number): void {
-    const { nodeId, mayLead } = this.#parts;
-    const led = [...this.#led()];
-    const groups = new Set(led.map(({ partition }) => partition.groupId));
+    const { nodeId, host, mayLead } = this.#parts;
+    const preferredOf = ({ groupId }: Partition): string => host.catalog.partitionOf(groupId)?.replicas[0] ?? nodeId;
+    const led = this.#borrowed.keep((partition) => partition.isReadyLeader && preferredOf(partition) !== nodeId);
+    const groups = new Set(led.map(({ groupId }) => groupId));
     for (const groupId of this.#transfers.keys()) if (!groups.has(groupId)) this.#transfers.delete(groupId);
     for (const groupId of this.#kept.keys()) if (!groups.has(groupId)) this.#kept.delete(groupId);
     let left = TRANSFERS_PER_BALANCE;
-    for (const { placed, partition } of led) {
+    for (const partition of led) {
       if (left === 0) return;
-      const preferred = placed.replicas[0]!;
+      const preferred = preferredOf(partition);
       if (this.#kept.get(partition.groupId) === preferred) continue;
       this.#kept.delete(partition.groupId);
       const upSinceMs = this.#upSinceMs.get(preferred);
-      if (preferred === nodeId || upSinceMs === undefined || nowMs - upSinceMs < SETTLED_MS) continue;
+      if (upSinceMs === undefined || nowMs - upSinceMs < SETTLED_MS) continue;
       if (mayLead(preferred) && partition.isInStep(preferred) && this.#transfer(partition, preferred, nowMs)) left -= 1;
     }
   }
@@ -263,19 +289,5 @@ export class Maintenance {
     const retryMs = before === undefined ? BALANCE_RETRY_MS_MIN : Math.min(before.retryMs * 2, BALANCE_RETRY_MS_MAX);
     this.#transfers.set(partition.groupId, { retryMs, dueMs: nowMs + retryMs });
     return partition.transferTo(to);
-  }
-
-  *#led(): Generator<{
-    readonly topic: CatalogTopic;
-    readonly placed: CatalogPartition;
-    readonly partition: Partition;
-  }> {
-    const { host } = this.#parts;
-    for (const topic of host.catalog.topics()) {
-      for (const placed of topic.partitions) {
-        const partition = host.get(placed.groupId);
-        if (partition?.isReadyLeader === true) yield { topic, placed, partition };
-      }
-    }
   }
 }

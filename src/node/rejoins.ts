@@ -8,6 +8,7 @@ import { type AnswerOf, ask, CALLS, type CallOf, type CallServer, type Leaders, 
 import { isMember, type LostAcks, type Partition } from '../partition/index.ts';
 import { LogError } from '../protocol/index.ts';
 import type { NodeContext } from './context.ts';
+import type { Watchlist } from './watchlists.ts';
 
 export interface RejoinsParts extends Pick<NodeContext, 'env' | 'metrics' | 'peers' | 'host'> {
   readonly leaders: Pick<Leaders, 'get'>;
@@ -36,6 +37,7 @@ export class Rejoins {
     },
   );
   readonly #parts: RejoinsParts;
+  readonly #pending: Watchlist<Partition>;
   /** The last answered request of each group. */
   readonly #requested = new Map<number, Requested>();
   readonly #requesting = new Set<number>();
@@ -45,6 +47,7 @@ export class Rejoins {
 
   constructor(parts: RejoinsParts) {
     this.#parts = parts;
+    this.#pending = parts.host.watchlists.create();
   }
 
   /** A leader on this node found that a follower's disk lost entries that it had acknowledged. */
@@ -66,17 +69,17 @@ export class Rejoins {
   }
 
   tick(): void {
-    const { env, host } = this.#parts;
-    const nowMs = env.clock.monotonicMs();
+    const nowMs = this.#parts.env.clock.monotonicMs();
     if (nowMs < this.#dueMs) return;
     this.#dueMs = nowMs + PERIOD_MS;
-    for (const partition of host.open()) {
+    for (const partition of this.#pending.round()) {
       const { groupId, rejoining } = partition;
       const marker = rejoining.poll();
       if (marker === undefined) this.#requested.delete(groupId);
       else if (this.#requested.get(groupId)?.marker === marker) rejoining.committed(marker);
       // The call may have closed the partition.
       if (marker !== undefined && !partition.isClosed) this.#request(partition, marker);
+      if (!rejoining.isPending) this.#pending.dismiss(partition);
     }
     for (const [groupId, peers] of this.#toNotify) this.#notify(groupId, peers);
   }

@@ -106,6 +106,8 @@ export interface PartitionEvents {
   onLeading(term: number | undefined): void;
   /** How often the group needs ticks from now on; it starts with 'ticks'. */
   onTickRate(pace: TickRate): void;
+  /** Anything about the replica may have changed: its Raft state, its log, its segments or their damage. */
+  onChanged(): void;
   /** Entries were applied: high watermark, log start or machine state may have moved. */
   onApplied(): void;
   /** The log is open and is being replayed, which may wait for peers. Until the replay ends, reads can use `log`. */

@@ -164,6 +164,7 @@ export class Partition implements Replica {
       onTruncated: (from) => this.snapshots.truncated(from),
       onStatus: (status) => this.#statusChanged(status),
       onTickRate: (pace) => events.onTickRate(pace),
+      onInput: () => events.onChanged(),
       onLostAcks: (lost) => events.onLostAcks(lost),
       onBroken: (error) => {
         pending.abandonWaiters();
@@ -280,7 +281,10 @@ export class Partition implements Replica {
     const reports = new FlushReports({ raft, log, pending, drive: this.#drive, timers, isClosed, onError });
     opened.setListener({
       onFlushed: (at) => reports.flushed(at),
-      onSealed: (last) => this.snapshots.sealed(last),
+      onSealed: (last) => {
+        this.snapshots.sealed(last);
+        events.onChanged();
+      },
       onFull: (isFull, cause) => {
         events.onFull(isFull, cause);
         this.diskChanged();

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { Maintenance, type MaintenanceParts } from '../../src/node/maintenance.ts';
 import { HOUSEKEEPING_BYTES_MAX, type SegmentView } from '../../src/node/retention.ts';
+import { Watchlists } from '../../src/node/watchlists.ts';
 
 import { segments } from '../broker/support/segments.ts';
 
@@ -13,27 +14,35 @@ interface Bench {
   readonly seals: number[];
   segments: readonly SegmentView[];
   nowMs: number;
+  /** The wall clock at the monotonic time 0. */
+  wallMs: number;
+  /** How often retention has examined the partition. */
+  visits: number;
   isWilling: boolean;
   isLeader: boolean;
+  /** Reports the change of the partition, if there is one, and ticks for this long. */
   run(ms: number): Promise<void>;
 }
 
-const topic = {
-  retention: { maxBytes: 4 * MB, maxAgeMs: undefined, maxRecords: undefined },
-  partitions: [{ groupId: 7, partition: 0, replicas: ['n2', 'n1'] }],
-};
-
 /** One partition, led here, that is meant to be led by n2. */
-function bench(internal?: { readonly housekeepingBytes: number }): Bench {
+function bench(internal?: { readonly housekeepingBytes: number }, retention: object = { maxBytes: 4 * MB }): Bench {
+  const topic = { retention, partitions: [{ groupId: 7, partition: 0, replicas: ['n2', 'n1'] }] };
+  const clock = { monotonicMs: () => made.nowMs, nowMs: () => made.wallMs + made.nowMs };
+  const watchlists = new Watchlists(clock, { get: () => partition, open: () => [partition] });
+  let reported = '';
   const made: Bench = {
     transfers: [],
     trims: [],
     seals: [],
     segments: segments(5),
     nowMs: 1_000,
+    wallMs: 1e12,
+    visits: 0,
     isWilling: true,
     isLeader: true,
     run: async (ms) => {
+      if (JSON.stringify([made.isLeader, made.segments]) !== reported) watchlists.changed(7);
+      reported = JSON.stringify([made.isLeader, made.segments]);
       for (const endMs = made.nowMs + ms; made.nowMs < endMs; made.nowMs += 100) {
         made.maintenance.tick();
         await Promise.resolve();
@@ -41,23 +50,24 @@ function bench(internal?: { readonly housekeepingBytes: number }): Bench {
     },
     maintenance: new Maintenance({
       nodeId: 'n1',
-      env: { clock: { monotonicMs: () => made.nowMs, nowMs: () => 1e12 }, logger: { error: () => undefined } },
+      env: { clock, logger: { error: () => undefined } },
       metrics: { set: () => undefined },
       host: {
+        watchlists,
         repairAll: async () => undefined,
         streamsSize: { streams: 0, table: 0, places: 0, files: 0 },
         limitStreams: () => undefined,
         get: () => partition,
         internalTopicOf: () => internal,
-        open: () => [partition].values(),
         catalog: {
-          topics: () => [topic],
+          partitionOf: () => topic.partitions[0],
           topicOfGroup: () => topic,
           replicasOf: () => topic.partitions[0]!.replicas,
         },
       },
       levels: { catchUpWithCatalog: async () => undefined },
       mayLead: () => made.isWilling,
+      release: async (_: unknown, before: number) => before,
       scrubber: { tick: () => undefined },
     } as unknown as MaintenanceParts),
   };
@@ -67,7 +77,10 @@ function bench(internal?: { readonly housekeepingBytes: number }): Bench {
       return made.isLeader;
     },
     reads: { earliest: 0, tail: 8 },
-    segments: () => made.segments,
+    segments: () => {
+      made.visits += 1;
+      return made.segments;
+    },
     snapshots: { seal: async () => made.seals.push(made.nowMs) },
     proposeTrim: async (before: number) => made.trims.push(before),
     isInStep: () => true,
@@ -137,6 +150,43 @@ describe('retention', () => {
     made.isLeader = true;
     await made.run(1_000);
     expect(made.trims).toEqual([8]);
+  });
+});
+
+describe('an idle partition', () => {
+  const HOUR_MS = 3_600_000;
+
+  /** A partition whose records were appended just now, and expire in an hour. */
+  function idle(isSealed: boolean): Bench {
+    const made = bench(undefined, { maxAgeMs: HOUR_MS });
+    const times = { firstAppendTimeMs: made.wallMs, lastAppendTimeMs: made.wallMs };
+    const filled = { firstOffset: 0, nextOffset: 8, bytes: 100, isSealed, ...times };
+    made.segments = isSealed ? [filled, { ...filled, firstOffset: 8, isSealed: false }] : [filled];
+    return made;
+  }
+
+  test('is examined once a minute, and trimmed within a second of its age limit', async () => {
+    const made = idle(true);
+    await made.run(HOUR_MS - 120_000);
+    expect(made.visits).toBeLessThan(60);
+    await made.run(118_000);
+    expect(made.trims).toEqual([]);
+    await made.run(2_500);
+    expect(made.trims[0]).toBe(8);
+  });
+
+  test('is sealed within a second of a quarter of its age limit', async () => {
+    const made = idle(false);
+    await made.run(HOUR_MS / 4 + 1_000);
+    expect(made.seals).toEqual([HOUR_MS / 4 + 1_000]);
+  });
+
+  test('is trimmed within a second of a jump of the clock', async () => {
+    const made = idle(true);
+    await made.run(2_000);
+    made.wallMs += HOUR_MS;
+    await made.run(1_500);
+    expect(made.trims[0]).toBe(8);
   });
 });
 

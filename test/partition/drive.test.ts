@@ -112,6 +112,7 @@ function bench(): Bench {
       onTruncated: (from: number) => done.push(`told of the cut ${from}`),
       onStatus: () => done.push('status'),
       onTickRate: () => undefined,
+      onInput: () => undefined,
       onLostAcks: () => done.push('lost acks'),
       onBroken: ({ message: what }: Error) => done.push(`broken: ${what}`),
       nowMs: () => 7,

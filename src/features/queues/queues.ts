@@ -13,7 +13,7 @@ import { expectWriter } from '../../broker/mirrored-topic.ts';
 import { RunningTime } from '../../broker/running-time.ts';
 import { type CallServer, WithBytes } from '../../cluster/index.ts';
 import type { CatalogCommand, CatalogQueue, CatalogTopic } from '../../machines/index.ts';
-import type { TopicMachine } from '../../node/index.ts';
+import type { TopicMachine, Watchlist } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { OPTIONS_LEVEL } from '../../protocol/feature-level.ts';
 import {
@@ -98,6 +98,7 @@ export class Queues implements Feature {
   readonly #context: QueueContext;
   /** The partitions that this node leads, by Raft group. */
   readonly #leaders: LocalLeaders<PartitionLeader, QueueCalls>;
+  readonly #used: Watchlist<Partition>;
   readonly #letters: LetterRetention;
   readonly #operations: QueueOperations;
   readonly #pruner: DeadJobPruner;
@@ -153,6 +154,7 @@ export class Queues implements Feature {
         return new WithBytes({ ...head, nowMs }, batches);
       },
     });
+    this.#used = context.host.watchlists.create();
     const deadLetters = new DeadLetters(context);
     const nextTick = onePerTick(context.env.timers);
     const attempts = new Attempts(context, nextTick);
@@ -193,9 +195,12 @@ export class Queues implements Feature {
   tick(): void {
     const { time, jobsLevel, deadLetters, attempts } = this.#context;
     time.tick();
-    for (const leader of this.#leaders.values()) leader.tick();
-    if (jobsLevel.isReached) this.#pruner.tick(this.#leaders.values());
-    this.#limitUse.tick([...this.#leaders.values()]);
+    const leaders = this.#used
+      .keep(({ groupId }) => this.#leaders.get(groupId)?.isUnused === false)
+      .map(({ groupId }) => this.#leaders.get(groupId)!);
+    for (const leader of leaders) leader.tick();
+    if (jobsLevel.isReached) this.#pruner.tick(leaders);
+    this.#limitUse.tick(leaders);
     deadLetters.tick();
     attempts.tick();
     this.#eviction.tick();

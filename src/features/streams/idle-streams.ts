@@ -7,7 +7,7 @@ import type { Env } from '../../base/env.ts';
 import type { Context } from '../../broker/feature.ts';
 import { notIndexed } from '../../broker/produce.ts';
 import { type CatalogTopic, isReadOnly, isRetentionHeld } from '../../machines/index.ts';
-import type { Host } from '../../node/index.ts';
+import type { Host, Watchlist } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { LogError, STREAMS_PER_PAGE_MAX } from '../../protocol/index.ts';
 import { endMsOf, isOver, withRenewal } from './ends.ts';
@@ -92,6 +92,7 @@ export class IdleStreams {
   /** When the next scan of a partition starts. One that this node has just begun to lead is due at once. */
   readonly #dueMs = new WeakMap<Partition, number>();
   readonly #scans = new WeakMap<Partition, Scan>();
+  readonly #watched: Watchlist<Partition>;
   #pollMs = 0;
   #isBusy = false;
 
@@ -99,6 +100,7 @@ export class IdleStreams {
     this.#durable = options.durableStreamsTopic;
     this.#env = { ...env, clock: removalClock };
     this.#host = host;
+    this.#watched = host.watchlists.create();
     this.#lag = lag;
     this.#levels = levels;
     this.#streams = streams;
@@ -120,8 +122,12 @@ export class IdleStreams {
 
   async #round(nowMs: number): Promise<void> {
     let caughtUp: Promise<void> | undefined;
-    for (const partition of this.#host.open()) {
-      if (!partition.isReadyLeader || nowMs < (this.#dueMs.get(partition) ?? 0)) continue;
+    const led = this.#watched.keep(({ groupId, isReadyLeader }) => {
+      const topic = isReadyLeader ? this.#host.catalog.topicOfGroup(groupId) : undefined;
+      return topic?.streams === true && (topic.name === this.#durable || topic.retention.streamIdleMs !== undefined);
+    });
+    for (const partition of led) {
+      if (partition.isClosed || !partition.isReadyLeader || nowMs < (this.#dueMs.get(partition) ?? 0)) continue;
       const topic = this.#host.catalog.topicOfGroup(partition.groupId);
       // A mirrored topic follows its source, and a demoted one keeps its streams.
       if (topic === undefined || topic.streams !== true || isReadOnly(topic)) continue;

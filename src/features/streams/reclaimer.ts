@@ -9,7 +9,7 @@
 import { Background, onLogError } from '../../base/background.ts';
 import type { Context } from '../../broker/feature.ts';
 import { type CatalogTopic, isReadOnly, isRetentionHeld } from '../../machines/index.ts';
-import { SegmentTimes, type SegmentView, trimTarget } from '../../node/index.ts';
+import { SegmentTimes, type SegmentView, trimTarget, type Watchlist } from '../../node/index.ts';
 import type { Partition } from '../../partition/index.ts';
 import { SCHEDULES_TOPIC } from '../../protocol/index.ts';
 import type { StreamHolder } from './idle-streams.ts';
@@ -57,11 +57,13 @@ export class Reclaimer {
   /** When the last pass over a partition began, in ms since the epoch. */
   readonly #passedMs = new WeakMap<Partition, number>();
   readonly #needs = new WeakMap<Partition, Needs>();
+  readonly #watched: Watchlist<Partition>;
   #pollMs = 0;
 
   constructor(context: Context, deletions: StreamDeletions) {
     this.#context = context;
     this.#deletions = deletions;
+    this.#watched = context.host.watchlists.create();
     this.#task = new Background(context.env.logger, 'the log of deleted streams waits for the catalog');
   }
 
@@ -107,7 +109,11 @@ export class Reclaimer {
 
   async #round(): Promise<void> {
     const { env, host, levels } = this.#context;
-    for (const partition of [...host.open()]) {
+    const led = this.#watched.keep(({ groupId, isReadyLeader }) => {
+      const topic = isReadyLeader ? host.catalog.topicOfGroup(groupId) : undefined;
+      return topic?.streams === true && this.#policyOf(topic) !== undefined;
+    });
+    for (const partition of led) {
       if (!this.#isDue(partition)) continue;
       // A catalog that lags may lack a hold or a demotion, or show a retention that has been extended since.
       await levels.catchUpWithCatalog();

@@ -47,16 +47,22 @@ export class DamageRepair {
     return isRepaired;
   }
 
+  /** Whether repairAll() has anything to do. */
+  get isDue(): boolean {
+    const { log, entryRepair, eligibility } = this.#parts;
+    return this.#lacksState || log.damage.length > 0 || entryRepair.isWaiting || eligibility.isStale;
+  }
+
   /** Repairs all known damage, as far as peers can supply it. */
   async repairAll(): Promise<void> {
-    const { log, entryRepair, eligibility, isClosed, yieldLeadership } = this.#parts;
+    const { entryRepair, isClosed, yieldLeadership } = this.#parts;
     // Leadership moves here, and not when a read fails: otherwise two replicas without the snapshot would pass the
     // leadership to each other at every read.
     if (this.#lacksState && !isClosed()) {
       this.#lacksState = false;
       yieldLeadership();
     }
-    if (isClosed() || (log.damage.length === 0 && !entryRepair.isWaiting && !eligibility.isStale)) return;
+    if (isClosed() || !this.isDue) return;
     this.changed();
     await entryRepair.repairAll();
     this.changed();
@@ -106,6 +112,7 @@ export class DamageRepair {
     if (index === undefined) {
       this.#lacksState ||= isDamaged;
       onError('reading entries for a follower failed', error);
+      run();
       return;
     }
     // The outcome is a value. A rejection means a broken invariant.

@@ -52,6 +52,8 @@ export interface DriveParts {
   onTruncated(from: LogIndex): void;
   onStatus(status: RaftStatus): void;
   onTickRate(tickRate: TickRate): void;
+  /** An input of the core has been carried out. */
+  onInput(): void;
   /** A follower lost entries that it had acknowledged (R21). */
   onLostAcks(lost: LostAcks): void;
   /** The partition has stopped, because an invariant is broken or this version cannot apply a committed entry. */
@@ -155,6 +157,7 @@ export class Drive {
       this.stopFor(error);
     } finally {
       this.#isRunning = false;
+      this.#parts.onInput();
     }
   }
 

@@ -151,6 +151,7 @@ export class Replica {
           options.onLogEvent?.(event);
         },
         onTickRate: () => undefined,
+        onChanged: () => undefined,
         onBroken: (error) => this.broken.push(error),
         onLostAcks: ({ peer }) => this.lost.push(peer),
         onLostEntry: () => undefined,

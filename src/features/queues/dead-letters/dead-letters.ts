@@ -6,7 +6,8 @@ import { LocalLeaders } from '../../../broker/leaders.ts';
 import { recordsOf } from '../../../broker/stored-records.ts';
 import type { AnswerOf, CallServer } from '../../../cluster/index.ts';
 import type { CatalogQueue, CatalogTopic } from '../../../machines/index.ts';
-import type { TopicLog } from '../../../node/index.ts';
+import type { TopicLog, Watchlist } from '../../../node/index.ts';
+import type { Partition } from '../../../partition/index.ts';
 import { type DecodedRecord, type FieldsOf, LogError } from '../../../protocol/index.ts';
 import { CarriedRecords } from '../carried-records.ts';
 import type { DeadLetterRef, Queues as QueueMachine } from '../machine/index.ts';
@@ -21,11 +22,13 @@ export class DeadLetters {
   readonly calls: CallServer;
   readonly #context: Context;
   readonly #leaders: LocalLeaders<DeadLetterLeader, DeadLetterCalls>;
+  readonly #used: Watchlist<Partition>;
   /** All senders of this node share the in-flight limit of one connection. */
   readonly #caller: Caller = { name: 'relay', address: '', protocol: 'in-process', inflightBytes: 0 };
 
   constructor(context: Context) {
     this.#context = context;
+    this.#used = context.host.watchlists.create();
     this.#leaders = new LocalLeaders(context, DEAD_LETTER_CALLS, ({ groupId }) => groupId, {
       'scan-letters': async (leader, { letters }) => {
         // The letters of a topic or queue that this node does not know yet would be skipped for good.
@@ -69,8 +72,12 @@ export class DeadLetters {
   /** Called every TICK_MS. */
   tick(): void {
     let [pending, stalled] = [0, 0];
-    for (const leader of this.#leaders.values()) {
-      if (leader.isUnused) continue;
+    for (const partition of this.#used.round()) {
+      const leader = this.#leaders.get(partition.groupId);
+      if (leader === undefined || leader.isUnused) {
+        this.#used.dismiss(partition);
+        continue;
+      }
       leader.tick();
       const { counts } = leader;
       pending += counts.pending;

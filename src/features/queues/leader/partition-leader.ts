@@ -127,6 +127,16 @@ export class PartitionLeader implements Leader {
     return this.#isEnded;
   }
 
+  /** Whether the partition has no queue, job options or remains of them, and so needs no ticks. */
+  get isUnused(): boolean {
+    const { catalog } = this.#context.host;
+    const { admitted, carried } = this.machine;
+    if (this.#reconciledVersion !== catalog.version || this.#queues.size > 0) return false;
+    if (this.admission.isOn || admitted.isOn || admitted.taken > 0 || carried.parcels.length > 0) return false;
+    const hasQueues = (catalog.topicOfGroup(this.groupId)?.queues?.length ?? 0) + [...this.machine.all()].length > 0;
+    return !hasQueues && this.#exportViews.isEmpty;
+  }
+
   end(): void {
     this.#isEnded = true;
     this.#endDeadLetters();

@@ -73,6 +73,10 @@ export class ExportViews {
     return page;
   }
 
+  get isEmpty(): boolean {
+    return this.#views.length === 0;
+  }
+
   tick(): void {
     if (this.#views.length > 0) this.#views = this.#views.filter(({ untilMs }) => untilMs > this.#clock.monotonicMs());
   }
