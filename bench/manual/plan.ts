@@ -4,7 +4,7 @@
  */
 
 /** The marked sections of the page. Each shows the rows of its steps, and then their ratios to other systems. */
-export const SECTIONS = ['queues', 'delays', 'log', 'pipelines', 'jobs', 'scale', 'operations'] as const;
+export const SECTIONS = ['queues', 'delays', 'log', 'pipelines', 'jobs', 'readers', 'scale', 'operations'] as const;
 
 /** The label of a row, and the names of the figures that it shows. */
 export type Row = readonly [label: string, ...figures: string[]];
@@ -40,6 +40,11 @@ function delayRow(label: string, figure: string): Row {
   return [label, figure, `${figure}, in floors`];
 }
 
+function readersRow(label: string, system: string): Row {
+  const figures = ['CPU time per delivery', 'time to the last reader', 'peak memory per reader'];
+  return [label, ...figures.map((figure) => `${system}: ${figure}`)];
+}
+
 export const PLAN: readonly Step[] = [
   own('queues', 135, 'peers --only bullmq --seconds 1'),
   own('queues', 260, 'peers --only pg-boss --seconds 3'),
@@ -53,6 +58,16 @@ export const PLAN: readonly Step[] = [
     delayRow('20 appends/s beside a bulk load on 12 partitions, p50', 'beside a bulk load, p50'),
     delayRow('The same, p90', 'beside a bulk load, p90'),
     ['Rate of that bulk load', 'bulk load'],
+  ),
+  own(
+    'readers',
+    150,
+    'readers',
+    readersRow('logdrive', 'logdrive'),
+    readersRow('A bare `ws` broadcast', 'ws'),
+    readersRow('NATS core', 'NATS core'),
+    readersRow('NATS JetStream', 'NATS JetStream'),
+    ["logdrive's CPU time, relative to `ws`", 'CPU time ÷ ws'],
   ),
   own('log', 18, 'produce --repeats 3', ['Batched appends', 'acknowledged']),
   own('log', 14, 'produce --size 1024 --records 100000 --repeats 3', ['Batched appends, 1 KiB', 'acknowledged values']),

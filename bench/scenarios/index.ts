@@ -34,6 +34,7 @@ import { pipelines } from './pipelines.ts';
 import { produce } from './produce.ts';
 import { raftCore } from './raft-core.ts';
 import { rate } from './rate.ts';
+import { readers } from './readers.ts';
 import { recovery } from './recovery.ts';
 import { reminders } from './reminders.ts';
 import { singles } from './singles.ts';
@@ -61,6 +62,7 @@ export const SCENARIOS: readonly Scenario[] = [
   singles,
   consume,
   fanout,
+  readers,
   http,
   failover,
   start,

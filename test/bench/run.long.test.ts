@@ -113,6 +113,17 @@ test('a small run of `groups` measures every part and leaves no files', { timeou
   expect(await readdir(dir)).toEqual(['results']);
 });
 
+test('a small run of `readers` skips NATS if it is missing, and leaves no files', { timeout: 120_000 }, async () => {
+  const sizes = ['--readers', '20', '--records', '2', '--repeats', '1', '--peers-dir', join(dir, 'no-peers')];
+  const { code, stdout, stderr } = await bench(['readers', '--json', ...sizes, ...inDir(dir)]);
+  expect({ code, stderr }).toMatchObject({ code: 0 });
+  const result = checkResult(JSON.parse(stdout), 'stdout');
+  const missing = missingFigures({ step: PLAN.find(({ command }) => command === 'readers')!, result });
+  expect(missing.filter((name) => /^(logdrive|ws):/.test(name))).toEqual([]);
+  expect(result.notes).toContainEqual(expect.stringMatching(/^NATS is skipped/));
+  expect(await readdir(dir)).toEqual(['results']);
+});
+
 test('a small run of `pipelines` skips Kafka if it is missing, and leaves no files', { timeout: 120_000 }, async () => {
   const sizes = ['--records', '20', '--seconds', '0.3', '--repeats', '1', '--peers-dir', join(dir, 'no-peers')];
   const { code, stdout, stderr } = await bench(['pipelines', '--json', ...sizes, ...inDir(dir)]);
