@@ -12,6 +12,9 @@ import { HOST_GLOBAL, NODE_GLOBALS } from './jsdom.ts';
 import { leanClient } from './lean-client.ts';
 import { isMain } from './main-module.ts';
 
+/** The HTTP route of each row in the declared table of operations. No type of the client refers to it. */
+const ROUTE_COLUMNS = /^\t\treadonly (http|status): ['\d].*\n/gm;
+
 /** The entry modules, relative to src, by subpath of the package. */
 const ENTRIES = { index: 'client/index', tokens: 'client/tokens/index', webhook: 'client/webhook/index' };
 type Entry = keyof typeof ENTRIES;
@@ -66,6 +69,8 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
   await copyFile(join(root, 'bin/build/client-package.md'), join(outDir, 'README.md'));
   const entries = [...Object.values(ENTRIES), 'client/browser'];
   await copyDeclarations({ from: join(root, 'dist/src'), to: join(outDir, 'types'), entries });
+  const operations = join(outDir, 'types/protocol/operations.d.cts');
+  await writeFile(operations, (await readFile(operations, 'utf8')).replaceAll(ROUTE_COLUMNS, ''));
   // Both module formats share one set of declarations.
   for (const entry of entries) {
     const shared = JSON.stringify(`./${basename(entry)}.cjs`);
