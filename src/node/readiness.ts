@@ -80,10 +80,12 @@ export class Readiness {
    * wait for long, while the others serve clients.
    */
   get hasRecovered(): boolean {
-    const { host } = this.#parts;
-    const waits = (groupId: number): boolean =>
-      host.lostEntry(groupId) !== undefined || host.diskHealth.waitCause(groupId) !== undefined;
-    return host.opening.every(waits);
+    return !this.#parts.host.isOpeningLogs;
+  }
+
+  /** Whether the node is not ready because of its logs. It costs far less than checks(), which visit all of them. */
+  get isRecovering(): boolean {
+    return !this.#hasOpened && !this.hasRecovered;
   }
 
   /** Whether the check `partitions` has anything to report. */

@@ -63,6 +63,8 @@ import { Session, type SessionClient, type SessionOptions } from './websocket/se
 const READY_POLL_MS = 10;
 /** The disk reserve is as large as what a partition may accept before it is committed. */
 const RESERVE_BYTES = 32 * 1024 * 1024;
+/** The memory limit of the process's cgroup. */
+const CONTAINER_BYTES = process.constrainedMemory() || Number.POSITIVE_INFINITY;
 const IN_PROCESS: Credential = { address: '', protocol: 'in-process', token: undefined, isForwarded: false };
 /** How long a node that has opened its logs waits for a leader of the catalog until it serves without one. */
 const LEADERLESS_MS = 2_000;
@@ -280,7 +282,7 @@ export class NodeServer {
         const { aborted, reason: cause } = options.signal ?? {};
         if (aborted) reject(new LogError('ABORTED', 'gave up waiting for the node', { outcome: 'none', cause }));
         else if (this.#draining !== undefined || this.#stopping !== undefined) reject(new LogError('CLOSED'));
-        else if (this.#health.isReady()) resolve();
+        else if (this.#broker?.isRecovering !== true && this.#health.isReady()) resolve();
         else return;
         poll.cancel();
       };
@@ -591,8 +593,9 @@ function loggerOf({ log }: Config): Logger {
   return createLogger({ level: log.level, isPretty });
 }
 
-/** The fraction in use of V8's heap limit, at which the process would crash. */
+/** The used fraction of V8's heap limit or of the container's memory limit. The process ends at either. */
 function memoryShare(): number {
-  const { used_heap_size: used, heap_size_limit: limit } = getHeapStatistics();
-  return used / limit;
+  const { used_heap_size: heap, external_memory: buffers, heap_size_limit: heapLimit } = getHeapStatistics();
+  // The resident size would not do: it stays high after memory is freed.
+  return Math.max(heap / heapLimit, (heap + buffers) / CONTAINER_BYTES);
 }

@@ -23,6 +23,7 @@ import { ActiveSegment } from './active-segment.ts';
 import { entryBytes } from './format.ts';
 import type { LogPoint } from './log-point.ts';
 import type { CutPosition, Segments } from './segments.ts';
+import type { WriteBacklog } from './write-backlog.ts';
 
 /** Free space, in addition to the waiting bytes, at which a full disk is tried again. */
 const SPACE_MARGIN_BYTES: ByteCount = 1024 * 1024;
@@ -41,6 +42,7 @@ export interface GroupCommitOptions {
   readonly flushBytesMax: ByteCount;
   readonly idleProofMs: number;
   readonly timers: Timers;
+  readonly backlog: WriteBacklog;
 }
 
 /** Callbacks to the log that owns the queue. */
@@ -87,6 +89,7 @@ export class GroupCommit implements JournalMember {
   /** Accepted entries that are not flushed, contiguous from #flushed.index + 1. */
   #waiting: LogEntry[] = [];
   #waitingBytes: ByteCount = 0;
+  #backlogBytes: ByteCount = 0;
   #flushed: EntryId;
   #durable: EntryId;
   /** The journaled entries are the first of #waiting, unless a cut is pending. */
@@ -144,6 +147,18 @@ export class GroupCommit implements JournalMember {
     return this.#waitingBytes;
   }
 
+  /** The waiting bytes that were not given to the journal. */
+  get backlogBytes(): ByteCount {
+    return this.#backlogBytes;
+  }
+
+  #updateBacklog(): void {
+    // Journaled entries that were cut are no longer waiting.
+    const bytes = this.#failure === undefined ? Math.max(0, this.#waitingBytes - this.#journaled.bytes) : 0;
+    this.#options.backlog.changeBy(bytes - this.#backlogBytes);
+    this.#backlogBytes = bytes;
+  }
+
   /**
    * The entry at which the active segment will probably be sealed, once a later entry that does not fit is accepted.
    * The headers of frames that are not written yet may end the segment earlier.
@@ -189,6 +204,7 @@ export class GroupCommit implements JournalMember {
       this.#waitingBytes += entryBytes(entry);
     }
     this.#tryJournal();
+    this.#updateBacklog();
     this.#schedule();
   }
 
@@ -307,6 +323,7 @@ export class GroupCommit implements JournalMember {
   /** Ends the queue: later steps and entries are refused. Running work continues: see settled(). */
   stop(): void {
     this.#failure ??= new StorageError('CLOSED', 'the log is closed');
+    this.#updateBacklog();
     this.#proofTimer?.cancel();
     this.#probeTimer?.cancel();
     this.#journaled.failRequests();
@@ -322,6 +339,7 @@ export class GroupCommit implements JournalMember {
     while (this.#waiting.length > 0 && this.#waiting.at(-1)!.header.index > above) {
       this.#waitingBytes -= entryBytes(this.#waiting.pop()!);
     }
+    this.#updateBacklog();
   }
 
   #schedule(): void {
@@ -340,6 +358,7 @@ export class GroupCommit implements JournalMember {
       // The check is synchronous, so no work can be added between it and the end of the loop.
       while (this.#hasWork()) {
         await this.#runNext();
+        this.#updateBacklog();
         this.#isFlushingDirectly = false;
       }
     } catch (error) {
@@ -507,6 +526,7 @@ export class GroupCommit implements JournalMember {
             cause: error,
           });
     this.#failure = failure;
+    this.#updateBacklog();
     this.#journaled.failRequests();
     for (const step of this.#steps.splice(0)) step.reject(failure);
     this.#events.onFatal(failure);

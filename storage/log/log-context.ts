@@ -4,11 +4,14 @@
  */
 import type { Disk } from '../disk/disk.ts';
 import type { HandleCache } from '../disk/handle-cache.ts';
+import type { Semaphore } from '../disk/semaphore.ts';
 import type { SpaceReserve } from '../disk/space-reserve.ts';
 import type { BulkWindow } from './bulk-window.ts';
 import type { FlushGuard } from './flush-guard.ts';
 import type { FlushScheduler } from './flush-scheduler.ts';
+import type { ScanBuffers } from './scan-buffers.ts';
 import type { LogIdentity } from './segment-header.ts';
+import type { WriteBacklog } from './write-backlog.ts';
 
 export interface LogContext {
   readonly disk: Disk;
@@ -16,6 +19,10 @@ export interface LogContext {
   readonly directory: string;
   readonly own: LogIdentity;
   readonly handles: HandleCache;
+  /** Limits the reads of entries that run at once. */
+  readonly reads: Semaphore;
+  readonly scanBuffers: ScanBuffers;
+  readonly backlog: WriteBacklog;
   readonly scheduler: FlushScheduler;
   readonly flushGuard?: FlushGuard | undefined;
   readonly bulkWindow?: BulkWindow | undefined;

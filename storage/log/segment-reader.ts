@@ -120,7 +120,7 @@ export class SegmentReader {
   async #readAt(segment: StoredSegment, wanted: Wanted, cursor?: Cursor): Promise<LogEntry[]> {
     const { from, upTo, bytesMax, onEntry } = wanted;
     const found = cursor === undefined ? await this.#findFirst(segment, from) : undefined;
-    return this.#context.handles.use(segment.path, async (file) => {
+    return this.#withFile(segment, async (file) => {
       const windowBytes = Math.max(bytesMax, found === undefined ? 0 : sizeOf(found)) + SLACK_BYTES;
       const walk = new Walk(segment, this.#context, file, found ?? cursor!, { windowBytes });
       const { index: first } = (found ?? (await walk.pass(cursor!.last.index + 1, from))).header;
@@ -182,20 +182,26 @@ export class SegmentReader {
     });
   }
 
-  async #walkFrom(
+  #walkFrom(
     segment: StoredSegment,
     start: Waypoint | Mark,
     windowBytes: ByteCount,
     lookUp: (walk: Walk) => Promise<Found>,
   ): Promise<Found> {
-    const scratch = SCRATCH.pop() ?? new Uint8Array(WALK_BYTES);
-    try {
-      return await this.#context.handles.use(segment.path, (file) =>
-        lookUp(new Walk(segment, this.#context, file, start, { windowBytes, scratch })),
-      );
-    } finally {
-      if (SCRATCH.length < SCRATCH_MAX) SCRATCH.push(scratch);
-    }
+    return this.#withFile(segment, async (file) => {
+      const scratch = SCRATCH.pop() ?? new Uint8Array(WALK_BYTES);
+      try {
+        return await lookUp(new Walk(segment, this.#context, file, start, { windowBytes, scratch }));
+      } finally {
+        if (SCRATCH.length < SCRATCH_MAX) SCRATCH.push(scratch);
+      }
+    });
+  }
+
+  /** Runs a read that needs a buffer, when it is its turn. */
+  #withFile<T>({ path }: StoredSegment, read: (file: ReadableFile) => Promise<T>): Promise<T> {
+    const { reads, handles } = this.#context;
+    return reads.run(() => handles.use(path, read));
   }
 
   /**

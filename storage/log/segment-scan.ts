@@ -39,6 +39,8 @@ export interface ScanTarget {
   readonly proven: { readonly last: LogPoint; readonly frames: number } | undefined;
   /** Size of one read. Absent: the default of FileWindow. */
   readonly windowBytes?: ByteCount | undefined;
+  /** Memory for the reads. Absent: the scan allocates its own. */
+  readonly scratch?: Uint8Array | undefined;
 }
 
 /** Frame headers that are lost in a damaged region. They can be written again once the region is known. */
@@ -116,13 +118,13 @@ export async function scanSegment(target: ScanTarget, onEntry: EntryVisitor): Pr
 export function scanProven(
   file: Pick<File, 'read'>,
   { diskUuid, groupId }: LogIdentity,
-  segment: SegmentSummary & { readonly path: string },
+  segment: SegmentSummary & Pick<ScanTarget, 'path' | 'scratch'>,
   onEntry: EntryVisitor,
   windowBytes?: ByteCount,
 ): Promise<ScanResult> {
-  const { path, segmentId, before, last, frames, dataEnd: end } = segment;
+  const { path, segmentId, before, last, frames, dataEnd: end, scratch } = segment;
   const target = { file, path, diskUuid, groupId, segmentId, before, end, proven: { last, frames }, windowBytes };
-  return scanSegment(target, onEntry);
+  return scanSegment({ ...target, scratch }, onEntry);
 }
 
 /** Yields the intact frames in order, and returns the result of the scan. */
@@ -155,8 +157,8 @@ class Scan {
 
   constructor(target: ScanTarget) {
     this.#target = target;
-    const { file, end, windowBytes = WINDOW_BYTES, proven } = target;
-    this.#window = new FileWindow(file, end, { windowBytes, isProven: proven !== undefined, scratch: LAZY_SCRATCH });
+    const { file, end, windowBytes = WINDOW_BYTES, proven, scratch = LAZY_SCRATCH } = target;
+    this.#window = new FileWindow(file, end, { windowBytes, isProven: proven !== undefined, scratch });
     this.#seed = frameSeed(target.diskUuid, target.segmentId);
     this.#point = target.before;
   }

@@ -8,6 +8,7 @@
 
 import { type Disk, joinPath } from '../disk/disk.ts';
 import { isStorageError, isUnreadable } from '../disk/errors.ts';
+import { Semaphore } from '../disk/semaphore.ts';
 import { SpaceReserve } from '../disk/space-reserve.ts';
 import { groupName, logsPath, removeLeftovers, standingPath } from '../log/data-directory.ts';
 import { FlushScheduler } from '../log/flush-scheduler.ts';
@@ -17,12 +18,14 @@ import type { LogContext } from '../log/log-context.ts';
 import { segmentHandles, withSegment } from '../log/open-segment.ts';
 import { PackedFile } from '../log/packed-file.ts';
 import { type Recovered, recover } from '../log/recovery.ts';
+import { ScanBuffers } from '../log/scan-buffers.ts';
 import { needsRepacking } from '../log/segment-copy.ts';
 import { readIndex } from '../log/segment-reader.ts';
 import { type Fault, scanProven } from '../log/segment-scan.ts';
 import type { Segments } from '../log/segments.ts';
 import type { StoredSegment } from '../log/stored-segment.ts';
 import type { LogEnd } from '../log/witness.ts';
+import { WriteBacklog } from '../log/write-backlog.ts';
 import type { ByteCount, GroupId } from '../types.ts';
 import { isBad, needsOf, type Unrepaired } from './file-report.ts';
 import { inspectJournal } from './inspect-journal.ts';
@@ -126,6 +129,9 @@ function contextOf(disk: Disk, path: string, identity: Identity, groupId: GroupI
     directory: joinPath(logsPath(path), groupName(groupId)),
     own: { clusterId: identity.clusterId ?? '', groupId, diskUuid: identity.diskUuid },
     handles: segmentHandles(disk, 1),
+    reads: new Semaphore(1),
+    scanBuffers: new ScanBuffers(),
+    backlog: new WriteBacklog(),
     scheduler: new FlushScheduler(1),
     reserve: new SpaceReserve(disk, path),
   };
