@@ -416,6 +416,7 @@ export function answerOf(
     case 'not-leader':
       throw new LogError('NOT_LEADER');
     case 'overloaded':
+      if (outcome.isDiskBehind === true) throw overloaded('too many bytes wait for the disk of the leader');
       throw overloaded('more bytes of this partition would wait for a majority than raft.uncommittedBytesMax allows');
     case 'full':
       throw new LogError(

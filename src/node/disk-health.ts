@@ -14,7 +14,9 @@
  * and forth.
  */
 import type { TimerHandle } from '../base/env.ts';
+import { usedFraction } from '../base/shares.ts';
 import { type DiskSpace, isTemporary, type Partition } from '../partition/index.ts';
+import { NODE_INFLIGHT_BYTES_MAX } from '../protocol/index.ts';
 import type { BrokerDependencies, BrokerOptions } from './options.ts';
 import { SlowDiskDetector } from './slow-disk.ts';
 
@@ -25,9 +27,9 @@ export interface DiskHealthPartition extends Pick<Partition, 'groupId' | 'leader
 }
 
 export interface DiskHealthParts {
-  readonly options: Pick<BrokerOptions, 'space' | 'tickMs' | 'timing'>;
+  readonly options: Pick<BrokerOptions, 'space' | 'tickMs' | 'timing' | 'backlogBytesMax'>;
   readonly dependencies: Pick<BrokerDependencies, 'env' | 'metrics'> & {
-    readonly directory: Pick<BrokerDependencies['directory'], 'space' | 'oldestFlush' | 'refillReserve'>;
+    readonly directory: Pick<BrokerDependencies['directory'], 'space' | 'oldestFlush' | 'backlog' | 'refillReserve'>;
   };
   /** The open partitions of this node. */
   partitions(): Iterable<DiskHealthPartition>;
@@ -109,6 +111,16 @@ export class DiskHealth implements DiskSpace {
       if (isFull) full += 1;
     }
     return 2 * full >= nodes.length;
+  }
+
+  /**
+   * A majority can commit without this disk, so the limits on appends in flight do not bound what waits for it. The
+   * backlog has the same limit, which the partitions share with headroom.
+   */
+  hasBacklogRoom(logBytes: number, addedBytes: number): boolean {
+    const { backlogBytesMax = NODE_INFLIGHT_BYTES_MAX } = this.#parts.options;
+    const { bytes } = this.#parts.dependencies.directory.backlog;
+    return bytes === 0 || usedFraction(logBytes + addedBytes, bytes + addedBytes, backlogBytesMax) <= 1;
   }
 
   get isFitToLead(): boolean {

@@ -62,6 +62,8 @@ export interface BrokerOptions extends ClientUrls {
   readonly appendBytesMax: number;
   readonly inflightBytesMax: number;
   readonly uncommittedBytesMax: number;
+  /** The limit of the entries that wait for this node's disk. Tests use less than the default. */
+  readonly backlogBytesMax?: number;
   readonly cacheBytesMax: number;
   /** Limits for snapshots and for entries to learners. Absent: chunks of the default size, at any rate. */
   readonly snapshots?: { readonly bytesPerSecond: number; readonly chunkBytes?: number };

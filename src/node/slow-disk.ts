@@ -4,15 +4,20 @@
  * flush never ends must not keep leading while others could.
  *
  * Slow: a flush runs for longer than an election timeout, or three flushes took more than half of one within ten
- * seconds. Fast again: neither happened for thirty seconds. Flushes are checked once per tick, so times are as exact as
- * ticks. Late ticks do not count against the disk: with a thousand busy groups, nodes would otherwise call their disks
- * slow, and move all leaderships when they have the least time for elections.
+ * seconds, or the disk needs four election timeouts for the entries that wait for it. That happens on a throttled
+ * volume, whose single flushes the bulk window keeps short. Fast again: none of this happened for thirty seconds.
+ *
+ * Flushes are checked once per tick, so times are as exact as ticks. Late ticks do not count against the disk: with a
+ * thousand busy groups, nodes would otherwise call their disks slow, and move all leaderships when they have the least
+ * time for elections.
  */
 import type { BrokerDependencies, BrokerOptions } from './options.ts';
 
-/** The number of the flush that has been running longest. */
 export interface Flushing {
+  /** The number of the flush that has been running longest. */
   readonly oldestFlush: number | undefined;
+  /** See WriteBacklog. */
+  readonly backlog: { readonly bytes: number; readonly clearedBytes: number };
 }
 
 /**
@@ -22,6 +27,8 @@ const CHECK_TICKS_MAX = 2;
 const SLOW_FLUSHES = 3;
 /** A vote consists of two writes, so it takes twice as long as other flushes. */
 const OVERDUE_FACTOR = 3;
+/** In election timeouts. A disk that writes 125 MB/s clears the largest backlog sooner, by the default timeouts. */
+const BACKLOG_TIMEOUTS = 4;
 const WINDOW_MS = 10_000;
 const FAST_AGAIN_MS = 30_000;
 
@@ -38,6 +45,10 @@ export class SlowDiskDetector {
   #nowMs: number;
   /** When the last slow flushes ended, and how long they took. */
   #slowFlushes: { readonly atMs: number; readonly tookMs: number }[] = [];
+  /** The value of `clearedBytes` at which the backlog that is being timed will be cleared. */
+  #backlogEnd = 0;
+  /** How long the disk has worked on that backlog. */
+  #backlogMs = 0;
   #lastSlowMs = 0;
   #isSlow = false;
 
@@ -97,6 +108,7 @@ export class SlowDiskDetector {
     const { env, metrics } = this.#dependencies;
     const nowMs = env.clock.monotonicMs();
     this.#sinceMs += Math.max(0, nowMs - this.#nowMs - this.#checkMsMax);
+    const isBehind = this.#timeBacklog(Math.min(nowMs - this.#nowMs, this.#checkMsMax));
     this.#nowMs = nowMs;
     const oldest = this.#flushing.oldestFlush;
     if (oldest !== this.#flush) {
@@ -106,9 +118,9 @@ export class SlowDiskDetector {
     }
     const { isStalled } = this;
     const recent = this.#slowFlushes.filter(({ atMs }) => this.#nowMs - atMs < WINDOW_MS);
-    if (isStalled || recent.length >= SLOW_FLUSHES) this.#lastSlowMs = this.#nowMs;
-    const isSlow =
-      isStalled || recent.length >= SLOW_FLUSHES || (this.#isSlow && this.#nowMs - this.#lastSlowMs < FAST_AGAIN_MS);
+    const isSlowNow = isStalled || isBehind || recent.length >= SLOW_FLUSHES;
+    if (isSlowNow) this.#lastSlowMs = this.#nowMs;
+    const isSlow = isSlowNow || (this.#isSlow && this.#nowMs - this.#lastSlowMs < FAST_AGAIN_MS);
     if (isSlow === this.#isSlow) return;
     this.#isSlow = isSlow;
     metrics.set('logdrive_wal_flush_stalled', isSlow ? 1 : 0);
@@ -116,6 +128,19 @@ export class SlowDiskDetector {
     if (isSlow) env.logger.error(fields, `the disk is slow: ${this.detail}; moving leaderships to other nodes`);
     else env.logger.info({}, 'the disk is fast enough again');
     this.#onSlow(isSlow);
+  }
+
+  /** @returns whether the disk is too far behind. */
+  #timeBacklog(elapsedMs: number): boolean {
+    const { backlog, oldestFlush } = this.#flushing;
+    if (backlog.clearedBytes >= this.#backlogEnd) {
+      this.#backlogEnd = backlog.clearedBytes + backlog.bytes;
+      this.#backlogMs = 0;
+    } else if (oldestFlush !== undefined) {
+      // Without a flush, the entries wait for space.
+      this.#backlogMs += elapsedMs;
+    }
+    return this.#backlogMs >= BACKLOG_TIMEOUTS * this.#stalledMs;
   }
 
   #ended(): void {

@@ -70,6 +70,8 @@ export interface DiskSpace {
   readonly isFull: boolean;
   /** Whether so many of these nodes have full disks that new records could not be committed. */
   isMajorityFull(nodes: readonly string[]): boolean;
+  /** Whether a log that has `logBytes` waiting for the disk may accept more entries. */
+  hasBacklogRoom(logBytes: number, addedBytes: number): boolean;
   /** Whether this node may lead the group, given its free space. */
   mayLead(groupId: GroupId): boolean;
 }

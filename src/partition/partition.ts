@@ -195,6 +195,7 @@ export class Partition implements Replica {
       nextTick: dependencies.nextTick,
       mayTake,
       isLeading,
+      hasBacklogRoom: (bytes) => eligibility.hasBacklogRoom(bytes),
       isMajorityFull: () => eligibility.isMajorityFull,
       streamPlacement: (layout) => {
         if (options.streamPlacement === undefined) return undefined;

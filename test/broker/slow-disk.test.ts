@@ -3,6 +3,7 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { SlowDiskDetector } from '../../src/node/slow-disk.ts';
 import type { LogError } from '../../src/protocol/index.ts';
+import { WriteBacklog } from '../../storage/log/write-backlog.ts';
 import { killAll } from './support/endings.ts';
 import type { SimCluster } from './support/sim-cluster.ts';
 import { type LogLine, SimTime, simEnv } from './support/sim-env.ts';
@@ -210,14 +211,14 @@ describe('a flush that never returns', () => {
 
 describe('the slow-disk detector', () => {
   async function watched(
-    step: (flushing: { oldestFlush: number | undefined }, ms: number) => void,
+    step: (flushing: { oldestFlush: number | undefined; backlog: WriteBacklog }, ms: number) => void,
     forMs: number,
     everyMs = 10,
   ) {
     const time = new SimTime();
     const lines: LogLine[] = [];
     const metrics = { add: () => undefined, set: () => undefined, observe: () => undefined };
-    const flushing: { oldestFlush: number | undefined } = { oldestFlush: undefined };
+    const flushing = { oldestFlush: undefined, backlog: new WriteBacklog() };
     const told: string[] = [];
     const options = { tickMs: 10, timing: { electionTicksMin: 20, electionTicksMax: 40, heartbeatTicks: 4 } };
     const watch = new SlowDiskDetector(options, { env: simEnv(time, 1, lines), metrics }, flushing, (isSlow) =>
@@ -231,6 +232,19 @@ describe('the slow-disk detector', () => {
     }
     return told;
   }
+
+  test.each([
+    { backlog: 'of a second', bytes: 100, isFlushing: true, expected: [] },
+    { backlog: 'of two seconds', bytes: 200, isFlushing: true, expected: ['slow 1600'] },
+    { backlog: 'that waits for space', bytes: 200, isFlushing: false, expected: [] },
+  ])('judges fast flushes by a steady backlog $backlog', async ({ bytes, isFlushing, expected }) => {
+    const told = await watched((flushing, ms) => {
+      if (isFlushing) flushing.oldestFlush = ms / 10;
+      if (isFlushing && ms > 0) flushing.backlog.changeBy(-1);
+      flushing.backlog.changeBy(bytes - flushing.backlog.bytes);
+    }, 5_000);
+    expect(told).toEqual(expected);
+  });
 
   test('accepts many fast flushes, however busy the disk is', async () => {
     const told = await watched((flushing, ms) => {

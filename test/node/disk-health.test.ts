@@ -1,8 +1,10 @@
 /** Disks that fill up and get space again: what the node reports, what its partitions may do, which work is tried
  *  again. */
+
 import { describe, expect, test } from 'vitest';
 import { DiskHealth } from '../../src/node/disk-health.ts';
 import { StorageError } from '../../storage/index.ts';
+import { WriteBacklog } from '../../storage/log/write-backlog.ts';
 import { type LogLine, SimTime, simEnv } from '../broker/support/sim-env.ts';
 
 const GiB = 1024 ** 3;
@@ -39,7 +41,12 @@ function bench() {
     dependencies: {
       env: simEnv(time, 1, lines),
       metrics: { add: () => undefined, set: (name, value) => void metrics.set(name, value), observe: () => undefined },
-      directory: { space: async () => ({ ...space }), oldestFlush: undefined, refillReserve },
+      directory: {
+        space: async () => ({ ...space }),
+        oldestFlush: undefined,
+        backlog: new WriteBacklog(),
+        refillReserve,
+      },
     },
     partitions: () => partitions.map((one) => ({ ...one, diskChanged: () => notified.push(one.groupId) })),
     isFullAt: () => false,

@@ -74,6 +74,8 @@ export interface AppendQueueParts {
   streamPlacement(layout: QueuedBatch['layout']): StreamPlacement | 'unknown' | undefined;
   /** False while the disk is full. Entries that free space are accepted longer than others. */
   mayTake(isFreeing: boolean): boolean;
+  /** Whether so many more bytes may wait in memory for the disk. */
+  hasBacklogRoom(bytes: number): boolean;
   /** Whether too few replicas have space for records. They still accept entries that free space. */
   isMajorityFull(): boolean;
   /** Resolves with true when a majority has confirmed that this replica still leads. */
@@ -93,6 +95,8 @@ export class AppendQueue {
   readonly #watchers = new Set<(records: ProposedRecords) => void>();
   #queued: (QueuedAppend | QueuedCommand)[] = [];
   #queuedBytes = 0;
+  /** The bytes proposed in this round, which the log gets at its end. */
+  #roundBytes = 0;
   #hasCommands = false;
   #isRoundScheduled = false;
   /** The monotonic time at which the last round began. */
@@ -166,6 +170,7 @@ export class AppendQueue {
     this.#nextRound?.cancel();
     this.#nextRound = undefined;
     this.#roundMs = clock.monotonicMs();
+    this.#roundBytes = 0;
     try {
       const { nextOffset: first, lastChain: chain } = log;
       const appendTimeMs = Math.max(clock.nowMs(), log.lastAppendTimeMs);
@@ -232,11 +237,17 @@ export class AppendQueue {
         append.settle({ kind: 'not-next', tail: nextOffset });
         continue;
       }
-      const proposed = raft.propose([appendBytes(append)]);
+      const bytes = appendBytes(append);
+      if (!this.#parts.hasBacklogRoom(this.#roundBytes + bytes)) {
+        append.settle({ kind: 'overloaded', isDiskBehind: true });
+        continue;
+      }
+      const proposed = raft.propose([bytes]);
       if (proposed.kind === 'refused') {
         append.settle({ kind: proposed.reason === 'uncommitted-full' ? 'overloaded' : 'not-leader' });
         continue;
       }
+      this.#roundBytes += bytes;
       const { term, first } = proposed;
       const entry = encodeAppend(append, { groupId: log.groupId, term, index: first, nextOffset, chain, appendTimeMs });
       nextOffset += entry.header.recordCount;

@@ -17,7 +17,8 @@ export interface ProposedRecords {
 
 export type AppendRefusal =
   | { readonly kind: 'not-leader' }
-  | { readonly kind: 'overloaded' }
+  /** Too many bytes wait for a majority, or for this node's disk. */
+  | { readonly kind: 'overloaded'; readonly isDiskBehind?: boolean }
   /** The disk is full, or those of so many other replicas that nothing would be committed. */
   | { readonly kind: 'full'; readonly isMajority?: boolean }
   | { readonly kind: 'fenced'; readonly epoch: number }

@@ -8,6 +8,7 @@
 import {
   type ChainSum,
   type EntryId,
+  entryBytes,
   type Log,
   type LogEntry,
   type Snapshot,
@@ -115,6 +116,8 @@ export class Inbox {
       const isAwaited = (): boolean => entries[0]!.header.index > message.commit && eligibility.isMajorityFull;
       if (!(eligibility.mayTake(true) && (isSmall() || isAwaited()))) return true;
     }
+    const bytes = entries.reduce((sum, entry) => sum + entryBytes(entry), 0);
+    if (bytes > 0 && !eligibility.hasBacklogRoom(bytes)) return true;
     return this.#differs(message, entries, previousChain);
   }
 

@@ -41,6 +41,11 @@ export class VotingEligibility {
     return !this.#log.isFull && (isSmall || !this.#diskSpace.isFull);
   }
 
+  /** Whether so many more bytes may wait in memory for the disk. */
+  hasBacklogRoom(bytes: number): boolean {
+    return this.#diskSpace.hasBacklogRoom(this.#log.backlogBytes, bytes);
+  }
+
   /** Too few replicas have space for records of producers: their leader refuses these, whatever space it has. */
   get isMajorityFull(): boolean {
     return this.#diskSpace.isMajorityFull(this.#raft.membership.voters);

@@ -71,6 +71,7 @@ export class Replica {
   readonly #diskSpace = {
     isFull: false,
     isMajorityFull: (): boolean => false,
+    hasBacklogRoom: (): boolean => true,
     mayLead: (): boolean => !this.#diskSpace.isFull,
   };
   #partition: Partition | undefined;
