@@ -201,14 +201,15 @@ export class Plan {
     const mayGrow = this.levels.kinds.every((kind) => kind === 'upgrade') && !without.includes('single-founder');
     this.growth = mayGrow && growth.chance(0.25) ? growth : undefined;
     const bulk = namedStream(seed, 'bulk-load');
+    const hasBulk = bulk.chance(0.25) && !without.includes('bulk-load');
     // A window of a few entries would overload a slow disk.
-    const hasBulk = bulk.chance(0.25) && this.slowDisks === undefined && !without.includes('bulk-load');
+    const unitBytes = bulk.pick([1024, 2048, 8192]) * (this.slowDisks === undefined ? 1 : 8);
     this.cluster = {
       nodeIds,
       hasSingleFounder: this.growth !== undefined,
       zones: shape.zones,
       journal,
-      bulkUnitBytes: hasBulk ? bulk.pick([1024, 2048, 8192]) : undefined,
+      bulkUnitBytes: hasBulk ? unitBytes : undefined,
       broker: {
         ...brokerOptions(random),
         ...featureOptions(features, later),
@@ -216,6 +217,7 @@ export class Plan {
         ...(!without.includes('packing') && packingOptions(namedStream(seed, 'packing'))),
         ...(this.coordinated.includes('streams') && isErasing && ERASING),
         ...(!without.includes('small-buckets') && bucketOptions(namedStream(seed, 'small-buckets'))),
+        ...(hasBulk && { backlogBytesMax: Math.max(16 * 1024, 2 * unitBytes) }),
         ...compaction?.options,
         // A new segment takes several flushes, so tiny ones would overload a slow disk.
         ...(this.slowDisks !== undefined && { segmentBytes: 128 * 1024 }),

@@ -31,6 +31,7 @@ import { TOPIC as CONSUMED_TOPIC, GROUP, useGroup } from './groups/consumers.ts'
 import { GroupOracle } from './groups/group-oracle.ts';
 import { useLock } from './groups/locks.ts';
 import { allInvariants } from './invariants/all.ts';
+import { backlogsAreBounded } from './invariants/backlogs-are-bounded.ts';
 import { erasedBytesVanish } from './invariants/erased-bytes-vanish.ts';
 import { LoggedRecords } from './invariants/logged-records.ts';
 import { recoveryIsFaithful } from './invariants/recovery-is-faithful.ts';
@@ -181,6 +182,7 @@ class Simulation {
     this.view = new View(
       [
         ...allInvariants(),
+        backlogsAreBounded(this.#plan.cluster.broker.backlogBytesMax),
         this.#doubts.invariant,
         recoveryIsFaithful((node) => this.#cluster.node(node).faults),
         erasedBytesVanish({
@@ -269,11 +271,14 @@ class Simulation {
       until: (condition, what, withinMs) => this.#until(condition, what, withinMs),
     });
     this.#startClients();
+    const machines = [...this.#cluster.nodes.values()].map(({ faults }) => faults);
+    this.#cluster.bulkLoad?.begin(machines);
     this.#isChaos = true;
     for (const { fault, random } of this.#plan.faults) this.#schedule(fault, random);
     this.#runFor(this.#plan.chaosMs);
     this.#isChaos = false;
     this.#trace(() => 'the faults have ended');
+    this.#cluster.bulkLoad?.endThrottling(machines);
     this.#healQuorum();
     this.#plan.slowDisks?.end(this.#cluster);
     this.#healAll();

@@ -22,8 +22,8 @@ export type DurableResult = 'done' | 'torn' | 'EIO' | 'dropped' | 'short' | 'lie
 const FOREVER_MS = 1e9;
 
 export interface DiskFaults {
-  /** Duration of the next durable call, ms. */
-  durableMs(): number;
+  /** Duration of the next durable call, ms. @param bytes The size of the entries that it writes. */
+  durableMs(bytes?: number): number;
   /** Duration of the next read, ms; 0: it returns at once. */
   readMs(): number;
   resultOf(call: DurableCall, path: string): DurableResult;
@@ -69,7 +69,9 @@ export class MachineDisk extends WrappedDisk {
       const bytes = Buffer.concat(chunks);
       await file.write(position, [bytes.subarray(0, bytes.length >> 1)]);
     }
-    const ms = this.#faults.durableMs();
+    // Other files are not scaled down like the entries.
+    const bytes = path.endsWith('.segment') && position > 0 ? chunks.reduce((sum, { length }) => sum + length, 0) : 0;
+    const ms = this.#faults.durableMs(bytes);
     if (thread === 'main') {
       this.#faults.blocked(result);
       this.#process.pause(result === 'never' ? FOREVER_MS : ms);

@@ -18,6 +18,10 @@ export class MachineFaults implements DiskFaults {
   slowMs = 0;
   /** Each durable call takes `ms` longer, less a random share of up to `spread`. heal() does not end this. */
   lastingDelay: { readonly ms: number; readonly spread: number } | undefined;
+  /** The throughput of the volume, which serves writes in order of arrival. heal() does not change it. */
+  bytesPerMs: number = Number.POSITIVE_INFINITY;
+  /** When the volume will have transferred what it was given. */
+  #idleAtMs = 0;
   /** Maximum extra time of a read, ms. */
   slowReadMs = 0;
   /** Durable calls report success without doing anything. */
@@ -70,13 +74,19 @@ export class MachineFaults implements DiskFaults {
     );
   }
 
-  durableMs(): number {
+  durableMs(bytes = 0): number {
     const { lastingDelay: delay } = this;
     const delayMs = delay === undefined ? 0 : delay.ms * (1 - delay.spread * this.#random.next());
-    const base = delayMs + this.#flushMs * (0.2 + this.#random.next());
+    const base = this.#transferMs(bytes) + delayMs + this.#flushMs * (0.2 + this.#random.next());
     if (this.slowMs === 0) return base;
     this.effects.slow += 1;
     return base + this.slowMs * this.#random.next();
+  }
+
+  #transferMs(bytes: number): number {
+    const { nowMs } = this.#scheduler;
+    this.#idleAtMs = Math.max(this.#idleAtMs, nowMs) + bytes / this.bytesPerMs;
+    return this.#idleAtMs - nowMs;
   }
 
   readMs(): number {

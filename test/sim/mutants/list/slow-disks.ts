@@ -20,6 +20,22 @@ export const SLOW_DISK_MUTANTS: readonly Mutant[] = [
     mistake: 'Rival candidates start a new term while the deciding votes are being stored.',
     edits: [{ file: ELECTION, from: 'return state.voteWaitTicks > 0;', to: 'return false;' }],
   },
+  {
+    id: 'leader-outruns-its-disk',
+    mistake: 'A leader accepts whatever its followers commit, however much waits for its own disk.',
+    edits: [
+      {
+        file: 'src/partition/replication/append-queue.ts',
+        from: '!this.#parts.hasBacklogRoom(this.#roundBytes + bytes)',
+        to: 'false',
+      },
+    ],
+  },
+  {
+    id: 'follower-outruns-its-disk',
+    mistake: 'A follower accepts a full window for each partition, however much waits for its disk.',
+    edits: [{ file: 'src/partition/replication/inbox.ts', from: '!eligibility.hasBacklogRoom(bytes)', to: 'false' }],
+  },
 ];
 
 export const TESTED_SLOW_DISK_MUTANTS: readonly TestedMutant[] = [
@@ -78,6 +94,12 @@ export const TESTED_SLOW_DISK_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A full leader hands over to a majority that includes a hanging disk.',
     test: CLUSTER_TEST,
     edits: [{ file: 'src/node/disk-health.ts', from: ' && !this.flushes.isOverdue', to: '' }],
+  },
+  {
+    id: 'throttled-disk-keeps-leading',
+    mistake: 'A disk counts as fast while its single flushes are short, however many entries wait for it.',
+    test: 'test/broker/throttled-disk.test.ts',
+    edits: [{ file: 'src/node/slow-disk.ts', from: ' || isBehind', to: '' }],
   },
   {
     id: 'large-frame-starves',
