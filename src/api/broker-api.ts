@@ -17,6 +17,7 @@ import type {
   SubscribeRequest,
   TailResult,
 } from '../broker/api.ts';
+import type { Outlet, ReadMemory } from '../broker/read-budget.ts';
 import type { TakeResult } from '../features/queues/index.ts';
 import type { HealthCheck } from '../node/index.ts';
 import type {
@@ -65,6 +66,10 @@ export interface BrokerApi {
   /** Authorizes a request that needs several calls. @throws LogError UNAUTHENTICATED, FORBIDDEN, TOPIC_NOT_FOUND */
   expectOnStream(right: StreamRight, topic: string, stream: string): Promise<void>;
   append(request: AppendRequest): Promise<AppendResult>;
+  /** Returns the `memory` for the requests of one reader. See ReadMemory. */
+  readMemory(outlet: Outlet, pageBytes: number): ReadMemory;
+  /** Slow readers hold much of the node's memory for readers, so connections should queue little. */
+  readonly isReadMemoryShort: boolean;
   read(request: ReadRequest): Promise<ReadResult>;
   subscribe(request: SubscribeRequest): Promise<Reader>;
   /** Settles a worker's finished jobs, and leases new ones to it. @param signal Ends the wait for jobs. */

@@ -3,6 +3,7 @@
 import type { Context } from '../broker/feature.ts';
 import type { LogEndOperations } from '../broker/log-end-operations.ts';
 import type { NodeOperations } from '../broker/nodes.ts';
+import type { ReadBudget } from '../broker/read-budget.ts';
 import type { TopicUsages } from '../broker/topic-usage.ts';
 import type { Groups } from '../features/groups/index.ts';
 import type { DelayedRecords } from '../features/later/index.ts';
@@ -38,6 +39,7 @@ export interface ApiContext extends Context {
   readonly failedLogins: FailedLogins;
   readonly quotas: Quotas;
   readonly latest: LatestCatalog;
+  readonly readBudget: ReadBudget;
   readonly usages: TopicUsages;
   readonly readiness: Readiness;
   isStopping(): boolean;

@@ -20,6 +20,7 @@ import { withClientProducer } from '../broker/cluster-producers.ts';
 import { withoutEffect } from '../broker/fetch.ts';
 import { readFew } from '../broker/few-records.ts';
 import { expectCopy, parseCopyCondition } from '../broker/mirrored-topic.ts';
+import { type Outlet, ReadMemory } from '../broker/read-budget.ts';
 import { appendOnce } from '../broker/stream-producer.ts';
 import { expectTopicId } from '../broker/topics.ts';
 import { keysOfJobs, type TakeResult } from '../features/queues/index.ts';
@@ -67,6 +68,8 @@ type Others =
   | 'expiresInMs'
   | 'connected'
   | 'throttleMs'
+  | 'readMemory'
+  | 'isReadMemoryShort'
   | 'expectRight'
   | 'expectOnStream';
 
@@ -263,6 +266,14 @@ export class Guard implements BrokerApi {
     return appendOnce(log, { topic: routes.topic(request.topic).name, stream, producer, request });
   }
 
+  readMemory(outlet: Outlet, pageBytes: number): ReadMemory {
+    return new ReadMemory(this.#context.readBudget, outlet, pageBytes);
+  }
+
+  get isReadMemoryShort(): boolean {
+    return this.#context.readBudget.isShort;
+  }
+
   async read(request: ReadRequest): Promise<ReadResult> {
     const permissions = this.#permissions;
     const { fetch } = this.#context;
@@ -277,6 +288,7 @@ export class Guard implements BrokerApi {
     permissions.quota?.use('readBytesPerSecond', 0);
     permissions.quota?.use('requestsPerSecond', 1);
     const result = await withoutEffect(this.#decided(() => permissions.whileAllowed(expectAllowed, request, read)));
+    request.memory?.shrinkTo(result);
     // The caller may have lost the permission while it waited for these records.
     if (!this.#context.lag.isCurrent) await this.#decided(expectAllowed);
     permissions.chargeRead(result);

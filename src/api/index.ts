@@ -14,6 +14,7 @@ export type {
   SubscribeRequest,
   TailResult,
 } from '../broker/api.ts';
+export { bytesOf, type Outlet, type ReadMemory } from '../broker/read-budget.ts';
 export { ReadScheduler } from '../broker/read-scheduler.ts';
 export { checkRecordSize } from '../broker/record-check.ts';
 export { appendedSince } from '../broker/start-time.ts';

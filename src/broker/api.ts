@@ -13,6 +13,7 @@ import type {
   WantedLevel,
 } from '../protocol/index.ts';
 import type { PlacedJobs } from './job-appends.ts';
+import type { ReadMemory } from './read-budget.ts';
 
 /** Says when delayed records are due. */
 export interface Delay {
@@ -134,6 +135,8 @@ export interface ReadRequest extends WantedLevel, StreamView {
   readonly waitMs: number;
   /** A wait that ends without records fails with NO_LEADER if the replica receives no new ones. */
   readonly isFollowing?: boolean | undefined;
+  /** Makes the read wait for memory. The node's own reads have none. */
+  readonly memory?: ReadMemory | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -153,7 +156,7 @@ export interface ReadResult extends ReadStamp {
 }
 
 /** The level applies to the start. After that, the replica delivers its committed records in order. */
-export interface SubscribeRequest extends WantedLevel, Pick<StreamView, 'isContinued'> {
+export interface SubscribeRequest extends WantedLevel, Pick<ReadRequest, 'isContinued' | 'memory'> {
   readonly topic: TopicRef;
   readonly partition: number;
   readonly start: StartAt;

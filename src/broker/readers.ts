@@ -7,6 +7,7 @@ import type { Route } from '../node/index.ts';
 import type { FeedWaiter, Replica, StreamView } from '../partition/index.ts';
 import { LogError, type ReadLevel, type SeenLog, seenIn } from '../protocol/index.ts';
 import type { Caller, Reader, ReadResult, ReadStamp, Reserve, TakeShared } from './api.ts';
+import type { ReadMemory } from './read-budget.ts';
 import type { ReadScheduler } from './read-scheduler.ts';
 import { type Follower, SHARED_BYTES_MAX, type TailDelivery } from './tail-delivery.ts';
 
@@ -30,7 +31,7 @@ export interface LocalReads {
     bytesMax: number,
     level: ReadLevel,
     stream: string | undefined,
-    view?: StreamView,
+    view?: StreamView & { readonly memory?: ReadMemory | undefined },
   ): Promise<ReadResult>;
   /** Looks up the replica again: it may have been reopened after a failure, or deleted with its topic. */
   refresh(source: ReadSource): ReadSource;
@@ -48,6 +49,7 @@ export class LocalReader implements Reader, Follower {
   /** The level of the last result. Results after the first one promise only 'any'. */
   #level: ReadLevel;
   readonly #caller: Caller;
+  readonly #memory: ReadMemory | undefined;
   readonly #stream: string | undefined;
   /** The name of the stream; empty without one. */
   readonly #name: Uint8Array;
@@ -79,9 +81,11 @@ export class LocalReader implements Reader, Follower {
     caller: Caller,
     stream: string | undefined,
     isContinued: boolean = false,
+    memory?: ReadMemory,
   ) {
     this.#isContinued = isContinued;
     this.#caller = caller;
+    this.#memory = memory;
     this.#stream = stream;
     // The name is copied, because a small Buffer keeps its whole pool alive.
     this.#name = stream === undefined ? NO_NAME : new Uint8Array(Buffer.from(stream));
@@ -145,7 +149,7 @@ export class LocalReader implements Reader, Follower {
         if (source.partition !== this.#source.partition) return this.#moveTo(source).then(read);
         this.#source = source;
         tailBefore = this.tail;
-        const view = { isContinued: this.#isContinued };
+        const view = { isContinued: this.#isContinued, memory: this.#memory };
         return this.#fetch.readHere(this.#source, this.#position, bytesMax, 'any', this.#stream, view);
       };
       const { scheduler } = this.#fetch;

@@ -80,6 +80,7 @@ export interface Config {
     readonly connectionsMax: number;
     readonly sendBytesMax: number;
     readonly cacheBytesMax: number;
+    readonly readBytesMax: number;
   };
   readonly ws: { readonly heartbeatMs: number };
   readonly http: { readonly origins: readonly string[]; readonly streamsTopic: string };

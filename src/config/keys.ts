@@ -220,6 +220,12 @@ const schema = group({
       'Maximum send queue per client. While it is full, the node stops serving that client.',
     ),
     cacheBytesMax: integer(8 * MiB, 1 * MiB, 4096 * MiB, 'Cache for recent entries, shared by all partitions.'),
+    readBytesMax: integer(
+      256 * MiB,
+      32 * MiB,
+      64 * GiB,
+      'Memory for records on their way to readers, shared by all clients.',
+    ),
   }),
   ws: group({
     heartbeatMs: integer(

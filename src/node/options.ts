@@ -65,6 +65,8 @@ export interface BrokerOptions extends ClientUrls {
   /** The limit of the entries that wait for this node's disk. Tests use less than the default. */
   readonly backlogBytesMax?: number;
   readonly cacheBytesMax: number;
+  /** Memory for records on their way to readers. Absent: 256 MiB. */
+  readonly readBytesMax?: number;
   /** Limits for snapshots and for entries to learners. Absent: chunks of the default size, at any rate. */
   readonly snapshots?: { readonly bytesPerSecond: number; readonly chunkBytes?: number };
   /** Levels of free space (DiskHealth): each is the lesser of its bytes and its percentage of the disk. */

@@ -584,12 +584,16 @@ export class Reads {
     return offset >= this.tail || this.#parts.cache.indexOfOffset(offset) !== undefined;
   }
 
-  /** Like isInMemory(), for a read of one stream. */
+  /** Like isInMemory(), for a read of one stream. Its first batch may also be cached from an earlier read. */
   isStreamInMemory(name: Uint8Array, offset: Offset): boolean {
-    const row = this.streamRow(name);
-    if (row === undefined || row.last < offset) return true;
-    const first = Math.max(offset, row.first);
+    const first = this.streamFrom(name, offset);
     return this.isInMemory(first) || this.#diskBatches.cached(first) !== undefined;
+  }
+
+  /** A lower bound of the offsets that a read of one stream returns. The tail if there are none. */
+  streamFrom(name: Uint8Array, offset: Offset): Offset {
+    const row = this.streamRow(name);
+    return row === undefined || row.last < offset ? this.tail : Math.max(offset, row.first);
   }
 
   async #readAt(offset: Offset, bytesMax: number): Promise<ReadOutcome> {

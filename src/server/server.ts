@@ -534,6 +534,7 @@ export class NodeServer {
       inflightBytesMax: raft.inflightBytesMax,
       uncommittedBytesMax: raft.uncommittedBytesMax,
       cacheBytesMax: limits.cacheBytesMax,
+      readBytesMax: limits.readBytesMax,
       zone: this.#config.zone,
       machine: this.#config.machine ?? (hostname() || undefined),
       snapshots: { bytesPerSecond: raft.snapshotBytesPerSecond },

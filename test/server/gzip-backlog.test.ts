@@ -13,7 +13,7 @@ async function sentBytes(page: string | Uint8Array, { hasLeft = false } = {}): P
   const response = new ServerResponse(request);
   const end = vi.spyOn(response, 'end');
   const host = { isLast: () => false, onFailed: () => undefined };
-  const sending = sendPage(new HttpReply(new HttpRequest(request), response, host), page);
+  const sending = sendPage(new HttpReply(new HttpRequest(request), response, host), page, { sending: () => undefined });
   if (hasLeft) response.destroy();
   await sending;
   return end.mock.calls[0]![0].length;

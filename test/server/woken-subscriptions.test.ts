@@ -20,6 +20,9 @@ test.each(['with', 'without'])('on a node %s a replica', async (kind) => {
   const host: SubscriptionHost = {
     broker: cluster.broker(node),
     readBytesMax: Number.POSITIVE_INFINITY,
+    sentMark: () => () => true,
+    isClosed: () => false,
+    abort: () => undefined,
     send: (_, { kind }) => {
       if (kind === 'position') count.position += 1;
     },

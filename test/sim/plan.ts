@@ -217,7 +217,8 @@ export class Plan {
         ...(!without.includes('packing') && packingOptions(namedStream(seed, 'packing'))),
         ...(this.coordinated.includes('streams') && isErasing && ERASING),
         ...(!without.includes('small-buckets') && bucketOptions(namedStream(seed, 'small-buckets'))),
-        ...(hasBulk && { backlogBytesMax: Math.max(16 * 1024, 2 * unitBytes) }),
+        // Only one read from the disk fits into this memory for readers.
+        ...(hasBulk && { backlogBytesMax: Math.max(16 * 1024, 2 * unitBytes), readBytesMax: 4 * 1024 * 1024 }),
         ...compaction?.options,
         // A new segment takes several flushes, so tiny ones would overload a slow disk.
         ...(this.slowDisks !== undefined && { segmentBytes: 128 * 1024 }),

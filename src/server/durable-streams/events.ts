@@ -25,7 +25,7 @@ export async function* streamEvents(
   state: StreamState,
   { from, cursor, signal }: EventsOptions,
 ): AsyncGenerator<string> {
-  const { env, broker } = stream.world;
+  const { env, broker, memory } = stream.world;
   const uses = new UseNotes(stream, state);
   const endMs = env.clock.monotonicMs() + RESPONSE_MS;
   let [next, waitMs, isOver] = [from, 0, false];
@@ -43,7 +43,11 @@ export async function* streamEvents(
       sent = isAll ? page.next : (positions[count - 1] ?? sent);
       const shown = { ...page, values: values.slice(0, count), next: sent, isAtEnd: page.isAtEnd && isAll };
       const isNews = waitMs === 0 || count > 0 || page.isClosed;
-      yield isNews ? eventsOf(state, shown, cursorAfter(env, cursor)) : ':\n\n';
+      const text = isNews ? eventsOf(state, shown, cursorAfter(env, cursor)) : ':\n\n';
+      let isTaken = false;
+      memory.sending(text.length, () => isTaken);
+      yield text;
+      isTaken = true;
       next = page.next;
       waitMs = HEARTBEAT_MS;
       isOver = page.isClosed || signal.aborted || env.clock.monotonicMs() >= endMs;

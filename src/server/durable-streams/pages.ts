@@ -90,7 +90,7 @@ async function readSegment(
   from: Position,
   wait: Wait,
 ): Promise<Page> {
-  const { broker, topic } = world;
+  const { broker, topic, memory } = world;
   const isOwn = end === Number.POSITIVE_INFINITY;
   if (from.offset >= end) return { values: [], positions: [], next: from, isAtEnd: true, isClosed: false };
   if (!isOwn && (await broker.streamEnds(topic, stream))?.began !== began) {
@@ -105,6 +105,7 @@ async function readSegment(
     bytesMax: PAGE_BYTES,
     isContinued: isOwn,
     isSource: !isOwn,
+    memory,
     ...wait,
   });
   world.onRead(result);

@@ -115,7 +115,7 @@ async function read(stream: DurableStream, { request, reply, signal }: DurableRe
   const state = await find(stream, request);
   const from = wanted === 'now' ? endOf(state) : startOf(state, wanted);
   const { settings } = state;
-  const { env } = stream.world;
+  const { env, memory } = stream.world;
   const shown = typeof cursor === 'string' ? cursor : undefined;
   if (live === 'sse') {
     const encoding = isText(settings) ? {} : { 'stream-sse-data-encoding': 'base64' };
@@ -132,7 +132,7 @@ async function read(stream: DurableStream, { request, reply, signal }: DurableRe
   if (isWaiting && page.values.length === 0) return reply.code(204).send();
   reply.headers({ 'content-type': settings.contentType, ...HARMLESS });
   const body = joined(settings, page.values);
-  if (wanted === 'now') return sendPage(reply, body);
+  if (wanted === 'now') return sendPage(reply, body, memory);
   // The compressed page has a strong tag of its own. A weak one would fail in If-Match.
   const coding = isCompressed(reply, body) ? ':gzip' : '';
   // A trim removes the first values, and changes neither `from` nor `next`.
@@ -140,7 +140,7 @@ async function read(stream: DurableStream, { request, reply, signal }: DurableRe
   // A stream that is created again has other offsets, but begins at the same address.
   reply.headers({ etag, ...cachingOf(request, wanted !== undefined && !page.isAtEnd) });
   if (hasTag(request.headers['if-none-match'], etag)) return reply.vary('accept-encoding').code(304).send();
-  return sendPage(reply, body);
+  return sendPage(reply, body, memory);
 }
 
 /** What lies below the end never changes. */

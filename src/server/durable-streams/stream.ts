@@ -18,6 +18,7 @@ import {
   hidingMarker,
   isOver,
   ONLY_DUPLICATES,
+  type ReadMemory,
   type ReadResult,
   type ReadScheduler,
 } from '../../api/index.ts';
@@ -53,6 +54,7 @@ export interface StreamWorld extends BatchDependencies {
   /** Schedules reads and the building of their responses. */
   readonly turns: ReadScheduler;
   readonly onRead: (result: ReadResult) => void;
+  readonly memory: ReadMemory;
   /** The topic that has the streams. */
   readonly topic: string;
 }

@@ -1,6 +1,7 @@
 /** Compression of pages of records. Event streams are never compressed, since their events must not wait. */
 import { promisify } from 'node:util';
 import { gzip, gzipSync } from 'node:zlib';
+import type { ReadMemory } from '../../api/index.ts';
 import type { HttpReply } from './exchange.ts';
 import { acceptedOf } from './values.ts';
 
@@ -27,7 +28,12 @@ export function isCompressed({ request }: HttpReply, body: string | Uint8Array):
   return body.length <= SYNC_BYTES_MAX || (backlogBytes < BACKLOG_BYTES_MAX && isCompressible(body));
 }
 
-export async function sendPage(reply: HttpReply, body: string | Uint8Array): Promise<HttpReply> {
+export async function sendPage(
+  reply: HttpReply,
+  body: string | Uint8Array,
+  memory: Pick<ReadMemory, 'sending'>,
+): Promise<HttpReply> {
+  memory.sending(body.length);
   reply.vary('accept-encoding');
   if (!isCompressed(reply, body)) return reply.send(body);
   const compressed = body.length <= SYNC_BYTES_MAX ? gzipSync(body, OPTIONS) : await compressInPool(reply, body);

@@ -99,7 +99,7 @@ export class Http2Connections {
   }
 
   #forward(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, hasBody: boolean, socket: TLSSocket): void {
-    const [client, server] = LocalSocket.pair(socket);
+    const [client, server] = LocalSocket.pair(socket, stream);
     stream.once('close', () => client.destroy());
     stream.setTimeout(this.#options.idleMs, () => stream.close(h2.NGHTTP2_CANCEL));
     let request: ClientRequest;

@@ -32,7 +32,7 @@ import { cursorAfter, cursorOf } from './cursors.ts';
 import { RETRY } from './events.ts';
 import { type Preconditions, unquoted } from './preconditions.ts';
 import { type ReadDependencies, recordsOrFault, type ShownRecord, shownRecord } from './read.ts';
-import { type EventsOptions, type Followed, RecordEvents } from './record-events.ts';
+import { type EventsOptions, eventsMemory, type Followed, RecordEvents } from './record-events.ts';
 import { numberOf } from './values.ts';
 
 export interface StreamNames {
@@ -149,7 +149,7 @@ function recordsOf({ isJson, bytes }: { readonly isJson: boolean; readonly bytes
 
 /** Returns a page as JSON, and the cursor after it. */
 export async function readOneStream(
-  { broker, turns, onRead }: ReadDependencies,
+  { broker, turns, onRead, memory }: ReadDependencies,
   names: StreamNames,
   query: Fields,
   signal: AbortSignal,
@@ -175,6 +175,7 @@ export async function readOneStream(
     recordsMax: limit,
     waitMs,
     signal,
+    memory,
   });
   const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, saved)));
   onRead(result);
@@ -229,9 +230,10 @@ export async function followStream(
   const { topic, stream } = names;
   const partition = await partitionOf(broker, names);
   const { after, ...from } = startIn(names, partition, saved, isResumed ? { after: lastEventId } : query);
+  const memory = eventsMemory(dependencies);
   let reader: Reader | undefined;
   try {
-    const where = { topic: { name: topic }, partition, ...from, stream };
+    const where = { topic: { name: topic }, partition, ...from, stream, memory };
     reader = await broker.subscribe({ ...where, level: 'any', ...(isResumed && { isContinued: true }) });
     const isOver =
       after !== undefined &&
@@ -239,7 +241,7 @@ export async function followStream(
     if (!isOver) {
       return new StreamEvents(
         dependencies,
-        [{ partition, reader, next: reader.position, end: Number.POSITIVE_INFINITY }],
+        [{ partition, reader, memory, next: reader.position, end: Number.POSITIVE_INFINITY }],
         { ...options, cursor: saved === undefined && query.from === undefined ? undefined : new Map() },
         from.start.kind === 'latest',
       );

@@ -2,6 +2,7 @@
  * A connection within the process, for requests that came over another protocol. One end is for a client of HTTP/1.1.
  * The other is served like a socket, and shows the addresses of the connection that the request came over.
  */
+import type { ServerHttp2Stream } from 'node:http2';
 import { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
@@ -9,6 +10,8 @@ import type { TLSSocket } from 'node:tls';
 export class LocalSocket extends Duplex {
   /** The connection on which the requests arrive. */
   readonly carrier: TLSSocket;
+  /** The request within that connection. */
+  readonly stream: ServerHttp2Stream;
   readonly encrypted: boolean = true;
   bytesRead = 0;
   /** Ends the sending side, and closes the socket when everything has left. */
@@ -18,16 +21,17 @@ export class LocalSocket extends Duplex {
   #onRoom: (() => void) | undefined;
 
   /** @returns both ends. */
-  static pair(carrier: TLSSocket): readonly [LocalSocket, LocalSocket] {
-    const [one, other] = [new LocalSocket(carrier), new LocalSocket(carrier)];
+  static pair(carrier: TLSSocket, stream: ServerHttp2Stream): readonly [LocalSocket, LocalSocket] {
+    const [one, other] = [new LocalSocket(carrier, stream), new LocalSocket(carrier, stream)];
     one.#other = other;
     other.#other = one;
     return [one, other];
   }
 
-  private constructor(carrier: TLSSocket) {
+  private constructor(carrier: TLSSocket, stream: ServerHttp2Stream) {
     super();
     this.carrier = carrier;
+    this.stream = stream;
   }
 
   get remoteAddress(): string | undefined {

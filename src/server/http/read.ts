@@ -3,7 +3,7 @@
  * or as NDJSON with everything else in headers. An answer always says who answered, how, and up to where that node is.
  */
 
-import type { BrokerApi, ReadResult, ReadScheduler } from '../../api/index.ts';
+import type { BrokerApi, Outlet, ReadMemory, ReadResult, ReadScheduler } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
 import { withContent } from '../../base/json.ts';
 import {
@@ -33,6 +33,9 @@ export interface ReadDependencies {
   /** Most of the work of a read over HTTP is its answer, and many may come back from the disk at the same time. */
   readonly turns: ReadScheduler;
   readonly onRead: (result: Pick<ReadResult, 'batches'>) => void;
+  readonly outlet: Outlet;
+  /** The memory of a response with one page. Events have their own, for each partition. */
+  readonly memory: ReadMemory;
 }
 
 export interface ReadAnswer {
@@ -41,7 +44,7 @@ export interface ReadAnswer {
 }
 
 export async function readRecords(
-  { broker, env, turns, onRead }: ReadDependencies,
+  { broker, env, turns, onRead, memory }: ReadDependencies,
   topic: string,
   query: Fields,
   form: { readonly isNdjson: boolean; readonly signal: AbortSignal },
@@ -67,6 +70,7 @@ export async function readRecords(
     isFollowing: true,
     ...levelOf(query),
     signal: form.signal,
+    memory,
   });
   const result = await reading.catch((error) => Promise.reject(withResumeCursor(error, from)));
   onRead(result);

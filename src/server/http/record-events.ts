@@ -6,7 +6,7 @@
  * At the tail, responses share reads (tail-delivery.ts), and those with the same event ids also share the text.
  */
 import { Readable } from 'node:stream';
-import type { Reader, ReadResult, ReadScheduler } from '../../api/index.ts';
+import { bytesOf, type Reader, type ReadMemory, type ReadResult, type ReadScheduler } from '../../api/index.ts';
 import type { Env, TimerHandle } from '../../base/env.ts';
 import {
   type CursorParts,
@@ -47,10 +47,16 @@ export interface EventsOptions {
 export interface Followed {
   readonly partition: number;
   readonly reader: Reader;
+  readonly memory: ReadMemory;
   /** The offset after the last record that was sent. */
   next: number;
   /** Nothing at or past it is sent; Infinity: there is no end, or it is not known yet. */
   end: number;
+}
+
+/** Returns the memory for one followed partition. */
+export function eventsMemory({ broker, outlet }: ReadDependencies): ReadMemory {
+  return broker.readMemory(outlet, READ_BYTES);
 }
 
 export abstract class RecordEvents extends Readable {
@@ -126,7 +132,7 @@ export abstract class RecordEvents extends Readable {
         const following = one.reader.follow((result) => this.#take(one, result));
         if (following !== undefined) await following;
         if (one.next >= one.end || !(await this.#hasRoom())) break;
-        await this.#send(one, await one.reader.next(READ_BYTES));
+        await this.#sendNext(one);
       }
     } catch (error) {
       // A reader that was closed here fails with CLOSED, too.
@@ -161,6 +167,18 @@ export abstract class RecordEvents extends Readable {
     const decoded = batches.map((batch) => recordsOrFault(batch, one.next));
     if (!decoded.every(isPlain)) return undefined;
     return Buffer.from(decoded.map((records, at) => this.#eventsOf(one, records, appendTimes?.[at])).join(''));
+  }
+
+  async #sendNext(one: Followed): Promise<void> {
+    let isSent = false;
+    try {
+      const result = await one.reader.next(READ_BYTES);
+      one.memory.sending(bytesOf(result), () => isSent);
+      await this.#send(one, result);
+    } finally {
+      isSent = true;
+      one.memory.release();
+    }
   }
 
   async #send(one: Followed, result: ReadResult): Promise<void> {

@@ -3,9 +3,16 @@
  * forms of their own. Exact contracts are in docs/http.md.
  */
 import { Readable } from 'node:stream';
-import { type AppendResult, type BrokerApi, noStream, type ReadResult, type ReadScheduler } from '../../api/index.ts';
+import { type AppendResult, type BrokerApi, bytesOf, noStream, type ReadScheduler } from '../../api/index.ts';
 import type { Env } from '../../base/env.ts';
-import { type Crc32c, checkNames, LogError, OPERATIONS, type OperationName } from '../../protocol/index.ts';
+import {
+  type Crc32c,
+  checkNames,
+  LogError,
+  OPERATIONS,
+  type OperationName,
+  READ_BYTES_MAX,
+} from '../../protocol/index.ts';
 import { Refusal } from '../durable-streams/refusal.ts';
 import { answerDurable } from '../durable-streams/routes.ts';
 import type { PrometheusMetrics } from '../prometheus.ts';
@@ -30,6 +37,7 @@ import { appendLater, whenOf } from './later.ts';
 import { appendNdjson } from './ndjson.ts';
 import { bodyWarning, runOperation } from './operations.ts';
 import { isOptedIn } from './opt-ins.ts';
+import { outletOf } from './outlet.ts';
 import { expectNoVersion, Preconditions } from './preconditions.ts';
 import { problemOf } from './problem.ts';
 import { sendProblem } from './problem-response.ts';
@@ -127,7 +135,7 @@ export class Routes {
           const { method, headers, params, query, body } = request;
           checkNames(query, ['names', 'stalled', 'lastAttempt'], 'parameter');
           expectNoVersion(method, headers);
-          const dependencies = { ...this.#readDependencies(broker), latencies: this.#takeLatencies };
+          const dependencies = { ...this.#readDependencies(reply, broker), latencies: this.#takeLatencies };
           const names = params as { readonly topic: string; readonly queue: string };
           const wanted = {
             ...names,
@@ -232,7 +240,7 @@ export class Routes {
     const signal = this.#world.signalOf(reply);
     const topic = topicOf(request);
     const query = request.query;
-    const dependencies = this.#readDependencies(broker);
+    const dependencies = this.#readDependencies(reply, broker);
     const type = acceptedOf(request.headers.accept, 'application/json', ['application/x-ndjson', EVENTS]);
     if (type === EVENTS) {
       const events = await streamRecords(dependencies, topic, query, this.#eventsOptions(request, signal, broker));
@@ -240,19 +248,14 @@ export class Routes {
     }
     const isNdjson = type === 'application/x-ndjson';
     const answer = await readRecords(dependencies, topic, query, { isNdjson, signal });
-    return sendPage(reply.headers(answer.headers), answer.body);
+    return sendPage(reply.headers(answer.headers), answer.body, dependencies.memory);
   }
 
-  #readDependencies(broker: BrokerApi): ReadDependencies {
+  #readDependencies(reply: HttpReply, broker: BrokerApi): ReadDependencies {
     const { env, turns, metrics } = this.#world;
-    const onRead = ({ batches }: Pick<ReadResult, 'batches'>): void => {
-      metrics.add(
-        'logdrive_read_bytes_total',
-        batches.reduce((sum, { byteLength }) => sum + byteLength, 0),
-        FACE,
-      );
-    };
-    return { broker, env, turns, onRead };
+    const onRead: ReadDependencies['onRead'] = (page) => metrics.add('logdrive_read_bytes_total', bytesOf(page), FACE);
+    const outlet = outletOf(reply);
+    return { broker, env, turns, onRead, outlet, memory: broker.readMemory(outlet, READ_BYTES_MAX) };
   }
 
   #eventsOptions(request: HttpRequest, signal: AbortSignal, broker: BrokerApi): EventsOptions {
@@ -285,10 +288,10 @@ export class Routes {
     }
     const signal = this.#world.signalOf(reply);
     const query = request.query;
-    const world = this.#readDependencies(broker);
+    const world = this.#readDependencies(reply, broker);
     if (!isForEvents(request)) {
       const { body, cursor } = await readOneStream(world, names, query, signal);
-      return sendPage(reply.type(JSON_TYPE).header('logdrive-cursor', cursor), body);
+      return sendPage(reply.type(JSON_TYPE).header('logdrive-cursor', cursor), body, world.memory);
     }
     const events = await followStream(world, names, query, this.#eventsOptions(request, signal, broker));
     return sendEvents(reply, events);
@@ -298,7 +301,7 @@ export class Routes {
     const { streamsTopic: topic } = this.#world;
     const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
     const signal = this.#world.signalOf(reply);
-    const world = { ...this.#readDependencies(broker), ...this.#appendDependencies(request, broker), topic };
+    const world = { ...this.#readDependencies(reply, broker), ...this.#appendDependencies(request, broker), topic };
     const answer = (): Promise<unknown> => answerDurable(world, { request, reply, body, signal });
     const isAppend = request.method === 'POST' || (request.method === 'PUT' && body.length > 0);
     return await (isAppend ? this.#measured(broker, answer) : answer());

@@ -14,7 +14,7 @@ import {
 import { cursorOf } from './cursors.ts';
 import { RETRY } from './events.ts';
 import { appendedBefore, type ReadDependencies, shownRecord, untilOf } from './read.ts';
-import { type EventsOptions, type Followed, RecordEvents } from './record-events.ts';
+import { type EventsOptions, eventsMemory, type Followed, RecordEvents } from './record-events.ts';
 import { levelOf, numberOf, STARTS, startOf } from './values.ts';
 
 /** Maximum partitions of one event stream. Each event id has an offset for each, and browsers send it in a header. */
@@ -72,8 +72,9 @@ export async function streamRecords(
       const missing = resumed === undefined ? start : ({ kind: 'earliest' } as const);
       const from = offset === undefined ? missing : ({ kind: 'offset', offset } as const);
       const where = saved === undefined ? { start: from } : startAtCursor(saved, partition);
-      const reader = await broker.subscribe({ topic: { name: topic }, partition, ...where, ...level });
-      return { partition, reader, next: reader.position, end };
+      const memory = eventsMemory(dependencies);
+      const reader = await broker.subscribe({ topic: { name: topic }, partition, ...where, ...level, memory });
+      return { partition, reader, memory, next: reader.position, end };
     }),
   );
   const followed = subscribed.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));

@@ -14,6 +14,8 @@ export interface ClientSocket {
   resume(): void;
   /** Sends what is queued, then closes. No event follows but onClose. */
   close(code: number, reason: string): void;
+  /** Closes at once, and discards what is queued. Absent: close() does not wait for the client. */
+  abort?(): void;
   /** Receives the events of the transport. Set once, before any message is delivered. */
   events: ClientSocketEvents | undefined;
 }

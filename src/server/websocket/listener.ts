@@ -258,6 +258,10 @@ class WsSocket implements ClientSocket {
     // A reason is at most 123 bytes (RFC 6455, 5.5); ours are short and ASCII.
     this.#webSocket.close(code, reason.slice(0, 120));
   }
+
+  abort(): void {
+    this.#webSocket.terminate();
+  }
 }
 
 function refuse(socket: Duplex, error: LogError, status: number): void {

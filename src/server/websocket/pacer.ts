@@ -33,6 +33,10 @@ export class Pacer {
     this.#waitingBytesMax = waitingBytesMax;
   }
 
+  get waitingBytes(): number {
+    return this.#waitingBytes;
+  }
+
   /** Whether subscriptions may read more. */
   get wantsMore(): boolean {
     return this.#waitingBytes < this.#window.bytes;

@@ -1,5 +1,5 @@
 /** The REQUEST messages of a session as calls of the broker, and their results as RESPONSE messages. */
-import type { BrokerApi } from '../../api/index.ts';
+import type { BrokerApi, ReadMemory } from '../../api/index.ts';
 import {
   isOperation,
   type LegacyResult,
@@ -18,7 +18,12 @@ const NOTHING: readonly Uint8Array[] = [];
 /** Only clients of 0.5.0 upgrade without a level. Their restores and mirrors do so unasked, and need no higher one. */
 const RELEASED_UPGRADE = { level: 11 };
 
-export async function answerRequest(broker: BrokerApi, request: RequestBody, signal: AbortSignal): Promise<Answer> {
+export async function answerRequest(
+  broker: BrokerApi,
+  request: RequestBody,
+  signal: AbortSignal,
+  memory?: ReadMemory,
+): Promise<Answer> {
   switch (request.kind) {
     case 'operation': {
       const { name, isLegacy } = request;
@@ -30,7 +35,7 @@ export async function answerRequest(broker: BrokerApi, request: RequestBody, sig
     }
     case 'read': {
       const { kind: _, ...options } = request;
-      const { batches, ...read } = await broker.read({ ...options, signal });
+      const { batches, ...read } = await broker.read({ ...options, signal, memory });
       return { body: { kind: 'read', ...read }, payload: batches };
     }
     case 'take': {

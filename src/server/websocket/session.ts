@@ -45,6 +45,8 @@ import { Subscription, type SubscriptionHost } from './subscription.ts';
 export const HELLO_MS = 5_000;
 /** Appends waiting for their answer; their bytes have a cap of their own in the broker. */
 const APPENDS_INFLIGHT_MAX = 16_384;
+/** The most that subscriptions queue while the node is short of memory for readers. */
+const SHORT_QUEUE_BYTES = 128 * 1024;
 /** Heartbeats without a message from the client. */
 const SILENT_HEARTBEATS_MAX = 2;
 /** Heartbeats in which the client read nothing of what is queued. Enough for a link of some 100 KB/s. */
@@ -284,7 +286,8 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   canSend(): boolean {
-    const hasRoom = this.#socket.queuedBytes + this.#readingBytes < this.#options.sendBytesMax;
+    const bytes = this.#socket.queuedBytes + this.#readingBytes;
+    const hasRoom = bytes < this.#options.sendBytesMax && (bytes < SHORT_QUEUE_BYTES || !this.broker.isReadMemoryShort);
     const canSend = hasRoom && this.#pacer?.wantsMore !== false;
     this.#hasRefused ||= !canSend;
     return canSend;
@@ -306,6 +309,22 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     if (subscription !== undefined && this.#subscriptions.delete(channel))
       this.#subscriptions.set(channel, subscription);
     if (this.canSend()) this.#wakeSubscriptions();
+  }
+
+  sentMark(): () => boolean {
+    const socket = this.#socket;
+    const unsentBytes = (): number => socket.queuedBytes + (this.#pacer?.waitingBytes ?? 0);
+    const end = socket.deliveredBytes + unsentBytes();
+    return () => socket.deliveredBytes >= end || unsentBytes() === 0;
+  }
+
+  isClosed(): boolean {
+    return this.#state === 'closed';
+  }
+
+  abort(): void {
+    this.#socket.abort?.();
+    this.close(CLOSE_CODES.slowConsumer, 'slow consumer: the node has no memory for it');
   }
 
   onRead(bytes: number): void {
@@ -512,15 +531,18 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     }
     const request = new AbortController();
     this.#requests.add(request);
-    answerRequest(this.broker, body, request.signal)
+    const memory = body.kind === 'read' ? this.broker.readMemory(this, body.bytesMax) : undefined;
+    answerRequest(this.broker, body, request.signal, memory)
       .then((answer) => {
-        if (answer.payload.length > 0) this.onRead(answer.payload.reduce((sum, batch) => sum + batch.byteLength, 0));
+        const bytes = answer.payload.reduce((sum, batch) => sum + batch.byteLength, 0);
+        if (bytes > 0) this.onRead(bytes);
         const hasRecords = answer.body.kind === 'read' || answer.body.kind === 'taken';
         const requestRate = body.kind === 'operation' ? requestRateOf(body.name, body.fields) : 'requestsPerSecond';
         const rate = hasRecords ? 'readBytesPerSecond' : requestRate;
         const isRenewal = body.kind === 'operation' && UNTHROTTLED.has(body.name);
         const throttleMs = isRenewal ? undefined : this.broker.throttleMs(rate);
         this.send(0, { kind: 'response', requestId, body: answer.body, throttleMs }, answer.payload);
+        memory?.sending(bytes, this.sentMark());
       })
       // This also catches a response that does not fit into a frame, such as a very long list of topics.
       .catch((error: unknown) => {
@@ -529,6 +551,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       })
       .finally(() => {
         this.#requests.delete(request);
+        memory?.release();
         release();
         this.#closeIfAnswered();
       });

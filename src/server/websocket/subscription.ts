@@ -7,7 +7,16 @@
  * it waits for credit, when the tail moves, END last and once. While a stream is idle, POSITION moves its client on
  * before retention removes the records of other streams there: else it could not subscribe again at its position.
  */
-import type { BrokerApi, Reader, ReadResult, ReadStamp, SubscribeRequest } from '../../api/index.ts';
+import {
+  type BrokerApi,
+  bytesOf,
+  type Outlet,
+  type Reader,
+  type ReadMemory,
+  type ReadResult,
+  type ReadStamp,
+  type SubscribeRequest,
+} from '../../api/index.ts';
 import {
   BATCH_BYTES_MAX,
   CREDIT_BYTES_MAX,
@@ -34,7 +43,7 @@ interface SharedFrame {
 }
 
 /** What a subscription needs of its session. */
-export interface SubscriptionHost {
+export interface SubscriptionHost extends Outlet {
   readonly broker: BrokerApi;
   send(channel: number, message: Message, payload?: readonly Uint8Array[]): void;
   /** Like send(), for the chunks of an encoded frame. They are not changed. */
@@ -47,6 +56,8 @@ export interface SubscriptionHost {
   onReadBegun(bytes: number): void;
   /** The read has ended and its records were sent, or it is waiting for records. */
   onReadEnded(channel: number, bytes: number): void;
+  /** Returns a function that tells whether everything that was sent so far has left the node. */
+  sentMark(): () => boolean;
   onRead(bytes: number): void;
   /** The channel is free again; called before END is sent. */
   onEnded(channel: number): void;
@@ -83,8 +94,9 @@ export class Subscription {
   async run(request: SubscribeRequest): Promise<void> {
     let failure: LogError | undefined;
     try {
-      this.#reader = await this.#host.broker.subscribe(request);
-      if (this.#ending === undefined) await this.#deliver(this.#reader);
+      const memory = this.#host.broker.readMemory(this.#host, DATA_BYTES);
+      this.#reader = await this.#host.broker.subscribe({ ...request, memory });
+      if (this.#ending === undefined) await this.#deliver(this.#reader, memory);
     } catch (error) {
       failure = this.#stranded ?? this.#host.toLogError(error);
     }
@@ -139,7 +151,7 @@ export class Subscription {
     else if (restsAt !== undefined && this.#sentPosition < (earliest + tail) / 2) this.#sendPosition(reader, restsAt);
   }
 
-  async #deliver(reader: Reader): Promise<void> {
+  async #deliver(reader: Reader, memory: ReadMemory): Promise<void> {
     this.#sendPosition(reader);
     const leastBytes = this.isOfStream ? 0 : READ_BYTES_MIN;
     for (;;) {
@@ -160,7 +172,10 @@ export class Subscription {
       // Thousands of partitions can get records at once, and their reads must also fit into the send queue.
       const reserve = (): Promise<void> | undefined => {
         if (begunBytes > 0) return undefined;
-        if (this.#mustWait(reader)) return this.#woken().then(reserve);
+        if (this.#mustWait(reader)) {
+          memory.release();
+          return this.#woken().then(reserve);
+        }
         begunBytes = expectedBytes;
         this.#host.onReadBegun(begunBytes);
         return undefined;
@@ -173,7 +188,9 @@ export class Subscription {
         // The client's cursor needs a term and a lineage that cover these records.
         if (this.#isOutdated(reader.stamp())) this.#sendPosition(reader, this.#sentPosition);
         this.#sendData(result);
+        memory.sending(bytesOf(result), this.#host.sentMark());
       } finally {
+        memory.release();
         onReadEnded();
       }
       const isAtTail = result.nextOffset >= result.tail;
@@ -269,7 +286,7 @@ interface Part extends Pick<ReadResult, 'batches' | 'appendTimes' | 'nextOffset'
 
 /** The batches of a read cut into frames: the cap of a read is soft by one batch, that of a frame is not. */
 function partsOf(result: ReadResult): readonly Part[] {
-  const bytes = result.batches.reduce((sum, batch) => sum + batch.byteLength, 0);
+  const bytes = bytesOf(result);
   if (bytes === 0) return [];
   const { nextOffset, appendTimes } = result;
   if (bytes <= BATCH_BYTES_MAX) return [{ batches: result.batches, appendTimes, bytes, nextOffset }];

@@ -2,6 +2,7 @@
  * An in-memory broker for the tests of listeners. Topics are lists of batches, and a test can make any operation fail
  * or wait. Appends patch offsets like the real broker, so a listener's output can be decoded and compared.
  */
+
 import type {
   AppendRequest,
   AppendResult,
@@ -17,6 +18,7 @@ import type {
   SubscribeRequest,
   TailResult,
 } from '../../../src/api/index.ts';
+import { type Outlet, ReadBudget, ReadMemory } from '../../../src/broker/read-budget.ts';
 import {
   type ClusterInfo,
   checkedFields,
@@ -35,6 +37,7 @@ import {
   type TopicInfo,
   type TopicRef,
 } from '../../../src/protocol/index.ts';
+import { SimTime, simEnv } from '../../broker/support/sim-env.ts';
 
 type Operations = Handlers<
   Omit<typeof TOPIC_OPERATIONS, 'deleteTopicWithRelated'> &
@@ -70,6 +73,7 @@ export class FakeBroker implements BrokerApi, Operations {
   /** Calls of next() so far. */
   reads = 0;
   isStranded = false;
+  isReadMemoryShort = false;
   /** The offset at which its readers wait. */
   restsAt: number | undefined;
   #nextId = 1;
@@ -79,6 +83,12 @@ export class FakeBroker implements BrokerApi, Operations {
     const topic = { name, id: this.#nextId++, partitions, batches: [], earliest: 0, tail: 0 };
     this.topics.set(name, topic);
     return topic;
+  }
+
+  /** Its reads take no memory, so the budget needs no time. */
+  readMemory(outlet: Outlet, pageBytes: number): ReadMemory {
+    const metrics = { add: () => undefined, set: () => undefined, observe: () => undefined };
+    return new ReadMemory(new ReadBudget(simEnv(new SimTime(), 1, []), metrics), outlet, pageBytes);
   }
 
   take(): Promise<never> {

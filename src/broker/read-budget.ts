@@ -1,0 +1,217 @@
+/**
+ * Limits the memory for records on their way to readers, over all clients of a node. Bytes count from the start of a
+ * read until the system has taken them. There are two pools:
+ *
+ * - Fresh bytes get a quarter of the limit. While it is used up, reads wait in order of arrival.
+ * - Bytes that are a second old move to the rest, which is for slow readers. So they keep nobody waiting for longer.
+ *   Once they hold a quarter of the limit, reads return less. A reader whose bytes do not fit is disconnected. If the
+ *   oldest bytes gave way instead, no slow reader might ever finish its page.
+ *
+ * Sockets do not report how far they have written, so a timer asks.
+ */
+import type { Env, TimerHandle } from '../base/env.ts';
+import { Fifo } from '../base/fifo.ts';
+import type { Metrics } from '../base/metrics.ts';
+import { reportLimit } from '../base/shares.ts';
+import { LogError, READ_BYTES_MAX } from '../protocol/index.ts';
+
+const BUDGET_BYTES = 256 * 1024 * 1024;
+const FRESH_SHARE = 1 / 4;
+const FRESH_MS = 1_000;
+const SWEEP_MS = 10;
+/** The size of reads while slow readers hold much. The system's buffers take most of such a page at once. */
+const SHORT_READ_BYTES = 128 * 1024;
+/** A read returns a whole batch however little it asks for, and producers fill batches up to this size. */
+const RESERVED_BYTES_MIN = 1024 * 1024;
+/** Results up to this size do not count, so that readers at the tail never wait. */
+const UNCOUNTED_BYTES = 16 * 1024;
+
+/** The connection or response to which a reader's records go. */
+export interface Outlet {
+  /** Nothing more is sent, and nothing waits to be sent. */
+  isClosed(): boolean;
+  /** Closes it, and discards what waits. */
+  abort(): void;
+}
+
+interface Hold {
+  readonly outlet: Outlet;
+  readonly sinceMs: number;
+  readonly bytes: number;
+  /** Undefined while the records are being read. */
+  readonly isSent: (() => boolean) | undefined;
+}
+
+interface Page {
+  readonly batches: readonly Uint8Array[];
+}
+
+export class ReadBudget {
+  readonly #env: Pick<Env, 'clock' | 'timers'>;
+  readonly #metrics: Metrics;
+  readonly #freshBytesMax: number;
+  readonly #slowBytesMax: number;
+  readonly #fresh = new Set<Hold>();
+  readonly #slow = new Set<Hold>();
+  #freshBytes = 0;
+  #slowBytes = 0;
+  readonly #waiting = new Fifo<() => void>();
+  #timer: TimerHandle | undefined;
+
+  constructor(env: Pick<Env, 'clock' | 'timers'>, metrics: Metrics, bytesMax: number = BUDGET_BYTES) {
+    this.#env = env;
+    this.#metrics = metrics;
+    this.#freshBytesMax = bytesMax * FRESH_SHARE;
+    this.#slowBytesMax = bytesMax - this.#freshBytesMax;
+  }
+
+  get hasRoom(): boolean {
+    return this.#waiting.length === 0 && this.#freshBytes < this.#freshBytesMax;
+  }
+
+  /** Slow readers hold so much that reads return less. */
+  get isShort(): boolean {
+    return this.#slowBytes >= this.#freshBytesMax;
+  }
+
+  /** Calls `take` when it is its turn. To be called only while there is no room. */
+  whenRoom(take: () => void): void {
+    this.#waiting.push(take);
+  }
+
+  add(outlet: Outlet, bytes: number, isSent?: () => boolean): Hold {
+    const hold = { outlet, bytes, isSent, sinceMs: this.#env.clock.monotonicMs() };
+    this.#fresh.add(hold);
+    this.#freshBytes += bytes;
+    this.#timer ??= this.#env.timers.after(SWEEP_MS, () => this.#sweep());
+    return hold;
+  }
+
+  remove(hold: Hold): void {
+    this.#forget(hold);
+    this.#admit();
+  }
+
+  #forget(hold: Hold): void {
+    if (this.#fresh.delete(hold)) this.#freshBytes -= hold.bytes;
+    if (this.#slow.delete(hold)) this.#slowBytes -= hold.bytes;
+  }
+
+  #admit(): void {
+    while (this.#waiting.length > 0 && this.#freshBytes < this.#freshBytesMax) this.#waiting.shift()!();
+  }
+
+  #sweep(): void {
+    const nowMs = this.#env.clock.monotonicMs();
+    for (const hold of this.#slow) if (isOver(hold)) this.#forget(hold);
+    for (const hold of this.#fresh) {
+      if (isOver(hold)) this.#forget(hold);
+      else if (nowMs - hold.sinceMs >= FRESH_MS) this.#moveToSlow(hold);
+    }
+    reportLimit(this.#metrics, 'limits.readBytesMax', this.#slowBytes / this.#slowBytesMax);
+    const isEmpty = this.#fresh.size + this.#slow.size === 0;
+    this.#timer = isEmpty ? undefined : this.#env.timers.after(SWEEP_MS, () => this.#sweep());
+    this.#admit();
+  }
+
+  /** A read that has not ended stays fresh if it does not fit, because its reader is not to blame. */
+  #moveToSlow(hold: Hold): void {
+    if (this.#slowBytes + hold.bytes <= this.#slowBytesMax) {
+      this.#forget(hold);
+      this.#slow.add(hold);
+      this.#slowBytes += hold.bytes;
+    } else if (hold.isSent !== undefined) {
+      this.#forget(hold);
+      this.#metrics.add('logdrive_slow_consumer_disconnects_total');
+      hold.outlet.abort();
+    }
+  }
+}
+
+/** One reader's use of the budget. Its reads must not overlap. What it holds is released when its outlet closes. */
+export class ReadMemory {
+  readonly #budget: ReadBudget;
+  readonly #outlet: Outlet;
+  readonly #pageBytes: number;
+  /** The memory of the page that is being read or built. */
+  #reserved: Hold | undefined;
+
+  /** @param pageBytes The most that the reader asks for before it sends. */
+  constructor(budget: ReadBudget, outlet: Outlet, pageBytes: number) {
+    this.#budget = budget;
+    this.#outlet = outlet;
+    this.#pageBytes = Math.max(RESERVED_BYTES_MIN, Math.min(pageBytes, READ_BYTES_MAX));
+  }
+
+  /**
+   * Reads once there is room, and keeps that room if there are records. @throws LogError CLOSED, or as `read`
+   * @param isEager Reads before it takes room: the records are cached, or may not exist yet. If they need room and
+   * there is none, they are dropped, and read again later.
+   */
+  async read<T extends Page>(bytesMax: number, isEager: boolean, read: (bytesMax: number) => Promise<T>): Promise<T> {
+    const budget = this.#budget;
+    const readNow = (): Promise<T> => read(budget.isShort ? Math.min(bytesMax, SHORT_READ_BYTES) : bytesMax);
+    const kept = isEager && this.#reserved === undefined ? await this.#readIfRoom(readNow) : undefined;
+    if (kept !== undefined) return kept;
+    if (this.#reserved === undefined && budget.hasRoom) this.#reserve(this.#pageBytes);
+    else if (this.#reserved === undefined) await this.#turn();
+    try {
+      const page = await readNow();
+      if (page.batches.length === 0) this.release();
+      return page;
+    } catch (error) {
+      this.release();
+      throw error;
+    }
+  }
+
+  /** The page is complete, and needs only the room of its records. */
+  shrinkTo(page: Page): void {
+    this.#reserve(bytesOf(page));
+  }
+
+  /**
+   * The page has become so many bytes that wait for the outlet. The next read may begin.
+   * @param isSent By default, they count until the outlet closes.
+   */
+  sending(bytes: number, isSent: () => boolean = () => false): void {
+    if (bytes > UNCOUNTED_BYTES) this.#budget.add(this.#outlet, bytes, isSent);
+    this.release();
+  }
+
+  /** The page is not sent, if there is one. */
+  release(): void {
+    this.#reserve(0);
+  }
+
+  async #readIfRoom<T extends Page>(read: () => Promise<T>): Promise<T | undefined> {
+    const page = await read();
+    if (bytesOf(page) <= UNCOUNTED_BYTES) return page;
+    if (!this.#budget.hasRoom) return undefined;
+    this.#reserve(this.#pageBytes);
+    return page;
+  }
+
+  #turn(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#budget.whenRoom(() => {
+        if (this.#outlet.isClosed()) reject(new LogError('CLOSED', 'The reader has left.', { outcome: 'none' }));
+        else resolve(this.#reserve(this.#pageBytes));
+      });
+    });
+  }
+
+  #reserve(bytes: number): void {
+    const before = this.#reserved;
+    this.#reserved = bytes > UNCOUNTED_BYTES ? this.#budget.add(this.#outlet, bytes) : undefined;
+    if (before !== undefined) this.#budget.remove(before);
+  }
+}
+
+function isOver({ outlet, isSent }: Hold): boolean {
+  return outlet.isClosed() || isSent?.() === true;
+}
+
+export function bytesOf({ batches }: Page): number {
+  return batches.reduce((sum, { byteLength }) => sum + byteLength, 0);
+}
