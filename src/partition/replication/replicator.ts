@@ -19,7 +19,7 @@ import { sleep } from '../../base/sleep.ts';
 import { DOUBT_LEVEL } from '../../protocol/feature-level.ts';
 import type { InstallSnapshot, LogIndex, Membership, Message, NodeId, Raft } from '../../raft/index.ts';
 import type { SnapshotWanted } from '../snapshots/snapshot-codec.ts';
-import { SNAPSHOT_CHUNK_BYTES, type SnapshotPace } from '../snapshots/snapshot-pace.ts';
+import { PACE_CHECK_MS, SNAPSHOT_CHUNK_BYTES, type SnapshotPace } from '../snapshots/snapshot-pace.ts';
 import { SnapshotSender } from '../snapshots/snapshot-sender.ts';
 import type { TailCache } from '../state/tail-cache.ts';
 import { CommitNotices } from './commit-notices.ts';
@@ -43,6 +43,12 @@ export interface ReplicatorParts {
   isClosed(): boolean;
   /** A read for a follower found damage. The partition repairs it, and the follower requests the entries again. */
   onReadFailure(error: unknown): void;
+}
+
+/** Entries for a learner, and the chain checksum before them. */
+interface Chunk {
+  readonly entries: readonly LogEntry[];
+  readonly chain: ChainSum;
 }
 
 /** Small messages use the control connection, so that they never wait behind entries. */
@@ -126,22 +132,32 @@ export class Replicator {
   }
 
   async #sendPaced(peer: NodeId, from: LogIndex, bytesMax: number, pace: LearnerPace): Promise<void> {
-    const { log, cache, raft, timers, run, isClosed } = this.#parts;
+    const { raft, timers, run, isClosed } = this.#parts;
     const { term } = raft;
-    const chunkBytes = Math.min(bytesMax, SNAPSHOT_CHUNK_BYTES);
-    const cached = cache.slice(from, log.lastIndex, chunkBytes);
-    // The await also keeps the drive loop from being entered from within itself.
-    const chain = await (this.#chainBefore(from) ?? log.chainBefore(from));
-    const entries = cached ?? (await log.read(from, chunkBytes));
-    const reservation = pace.reserve(peer, bytesOf(entries));
+    let chunk: Chunk | undefined = await this.#readChunk(from, Math.min(bytesMax, SNAPSHOT_CHUNK_BYTES));
+    const bytes = bytesOf(chunk.entries);
+    const reservation = pace.reserve(peer, bytes);
     // The peer may become a voter meanwhile, and commits must not wait for the backlogs of other partitions.
     for (let sleepMs = reservation?.(); sleepMs; sleepMs = reservation?.()) {
+      // Thousands of partitions may wait, so only those whose turn is near keep their entries.
+      if (sleepMs >= PACE_CHECK_MS) chunk = undefined;
       await sleep(timers, sleepMs);
       if (isClosed() || !raft.membership.learners.includes(peer)) break;
     }
-    if (isClosed() || raft.term !== term) return;
-    this.#sendNow(peer, from, entries, chain);
+    const isOver = (): boolean => isClosed() || raft.term !== term;
+    if (isOver()) return;
+    chunk ??= await this.#readChunk(from, bytes);
+    if (isOver()) return;
+    this.#sendNow(peer, from, chunk.entries, chunk.chain);
     run();
+  }
+
+  async #readChunk(from: LogIndex, bytesMax: number): Promise<Chunk> {
+    const { log, cache } = this.#parts;
+    const cached = cache.slice(from, log.lastIndex, bytesMax);
+    // The await also keeps the drive loop from being entered from within itself.
+    const chain = await (this.#chainBefore(from) ?? log.chainBefore(from));
+    return { entries: cached ?? (await log.read(from, bytesMax)), chain };
   }
 
   #sendNow(peer: NodeId, from: LogIndex, entries: readonly LogEntry[], previousChain: ChainSum): void {

@@ -8,7 +8,7 @@ import type { Clock } from '../../base/env.ts';
 export const SNAPSHOT_CHUNK_BYTES: number = 256 * 1024;
 
 /** A waiting sender checks this often whether the rate has changed, and whether it still has to wait. */
-const CHECK_MS = 100;
+export const PACE_CHECK_MS = 100;
 
 /** Returns how long to sleep before calling it again, or 0 when the reserved bytes may be sent. */
 export type Reservation = () => number;
@@ -38,7 +38,7 @@ export class SnapshotPace {
     return () => {
       this.#update();
       const leftMs = (position - this.#allowed.bytes) / this.#allowed.bytesPerMs;
-      return leftMs < 1 ? 0 : Math.min(leftMs, CHECK_MS);
+      return leftMs < 1 ? 0 : Math.min(leftMs, PACE_CHECK_MS);
     };
   }
 
