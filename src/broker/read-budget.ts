@@ -135,6 +135,7 @@ export class ReadMemory {
   readonly #pageBytes: number;
   /** The memory of the page that is being read or built. */
   #reserved: Hold | undefined;
+  #isClosed = false;
 
   /** @param pageBytes The most that the reader asks for before it sends. */
   constructor(budget: ReadBudget, outlet: Outlet, pageBytes: number) {
@@ -184,6 +185,12 @@ export class ReadMemory {
     this.#reserve(0);
   }
 
+  /** The reader has ended before its outlet. A read that is still running keeps no room. */
+  close(): void {
+    this.#isClosed = true;
+    this.release();
+  }
+
   async #readIfRoom<T extends Page>(read: () => Promise<T>): Promise<T | undefined> {
     const page = await read();
     if (bytesOf(page) <= UNCOUNTED_BYTES) return page;
@@ -195,7 +202,8 @@ export class ReadMemory {
   #turn(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#budget.whenRoom(() => {
-        if (this.#outlet.isClosed()) reject(new LogError('CLOSED', 'The reader has left.', { outcome: 'none' }));
+        const hasLeft = this.#isClosed || this.#outlet.isClosed();
+        if (hasLeft) reject(new LogError('CLOSED', 'The reader has left.', { outcome: 'none' }));
         else resolve(this.#reserve(this.#pageBytes));
       });
     });
@@ -203,7 +211,7 @@ export class ReadMemory {
 
   #reserve(bytes: number): void {
     const before = this.#reserved;
-    this.#reserved = bytes > UNCOUNTED_BYTES ? this.#budget.add(this.#outlet, bytes) : undefined;
+    this.#reserved = bytes > UNCOUNTED_BYTES && !this.#isClosed ? this.#budget.add(this.#outlet, bytes) : undefined;
     if (before !== undefined) this.#budget.remove(before);
   }
 }

@@ -34,7 +34,7 @@ function scene() {
     );
     return state;
   };
-  return { time, reader };
+  return { time, budget, reader };
 }
 
 describe('the budget for readers', () => {
@@ -79,6 +79,17 @@ describe('the budget for readers', () => {
     first[0]!.isSent = true;
     await time.advance(20);
     expect(large).toMatchObject({ reads: 2, bytes: PAGE.length });
+  });
+
+  test('keeps no room for records that arrive after their subscription has ended', async () => {
+    const { budget } = scene();
+    for (let at = 0; at < 2; at++) {
+      const memory = new ReadMemory(budget, { isClosed: () => false, abort: () => undefined }, PAGE.length);
+      const reading = memory.read(PAGE.length, true, async () => ({ batches: [PAGE] }));
+      memory.close();
+      await reading;
+    }
+    expect(budget.hasRoom).toBe(true);
   });
 
   test('reads nothing for a reader that has left, and blames none for a read that hangs', async () => {

@@ -139,6 +139,7 @@ export abstract class RecordEvents extends Readable {
       if (one.next < one.end) this.fail(error);
     }
     one.reader.close();
+    one.memory.close();
     if (this.followed.every(({ next, end }) => next >= end)) this.finish();
   }
 

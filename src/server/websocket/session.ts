@@ -551,7 +551,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       })
       .finally(() => {
         this.#requests.delete(request);
-        memory?.release();
+        memory?.close();
         release();
         this.#closeIfAnswered();
       });

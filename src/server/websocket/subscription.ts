@@ -93,14 +93,15 @@ export class Subscription {
   /** Runs until it ended; never rejects but for a broken invariant. */
   async run(request: SubscribeRequest): Promise<void> {
     let failure: LogError | undefined;
+    const memory = this.#host.broker.readMemory(this.#host, DATA_BYTES);
     try {
-      const memory = this.#host.broker.readMemory(this.#host, DATA_BYTES);
       this.#reader = await this.#host.broker.subscribe({ ...request, memory });
       if (this.#ending === undefined) await this.#deliver(this.#reader, memory);
     } catch (error) {
       failure = this.#stranded ?? this.#host.toLogError(error);
     }
     this.#reader?.close();
+    memory.close();
     this.#host.onEnded(this.#channel);
     if (this.#ending === 'silent') return;
     // A reader closed by UNSUBSCRIBE fails with CLOSED, which is no error for the client.
