@@ -193,7 +193,10 @@ test('a cut-off node serves the records that it has, but fails a long poll at it
   const read = async (query: Record<string, string>) => {
     const outlet = { isClosed: () => false, abort: () => undefined };
     const memory = cluster.broker('n1').readMemory(outlet, 0);
-    const reading = readRecords({ ...dependenciesOf(cluster), outlet, memory }, 'mails', query, { isNdjson: false, signal });
+    const reading = readRecords({ ...dependenciesOf(cluster), outlet, memory }, 'mails', query, {
+      isNdjson: false,
+      signal,
+    });
     return JSON.parse(Buffer.from((await cluster.wait(reading)).body).toString()).records;
   };
   await cluster.createTopic('mails');
