@@ -1,6 +1,6 @@
 /** An accepted loss starts a timeline before its log opens. */
 import { afterEach, expect, test } from 'vitest';
-import { followsLoss } from '../../src/protocol/index.ts';
+import { followsLoss, seenIn } from '../../src/protocol/index.ts';
 import { acceptEnd } from '../../storage/index.ts';
 import { started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
@@ -66,4 +66,26 @@ test('below level 13, the log opens without a timeline, and the level stays', as
   await start(cluster, 'n1');
   await append(cluster, 'n1', 'new');
   expect(await forksOf(cluster)).toEqual([]);
+});
+
+test('a cursor notices the fork after exactly the records before it are trimmed', async () => {
+  const cluster = await started(['n1']);
+  await cluster.createTopic('t', { replicas: 1 });
+  for (const value of ['early', 'paid']) await append(cluster, 'n1', value);
+  const from = { kind: 'offset', offset: 2 } as const;
+  const request = { topic: { name: 't' }, partition: 0, start: from, bytesMax: 1, waitMs: 0, level: 'any' } as const;
+  const seen = seenIn(await cluster.wait(cluster.broker('n1').read(request)));
+  await cluster.stop('n1');
+  await changeEnd(cluster, (bytes) => bytes.fill(0, bytes.indexOf('paid')));
+  await acceptEnd(cluster.node('n1').disk, '/data', 1);
+  await start(cluster, 'n1');
+  await append(cluster, 'n1', 'new');
+  await cluster.wait(cluster.broker('n1').run('takeSnapshot', { topic: 't', partition: 0 }));
+  await append(cluster, 'n1', 'next');
+  await cluster.wait(cluster.broker('n1').run('trim', { topic: 't', before: 2 }));
+  await cluster.time.advance(3_000);
+  await cluster.stop('n1');
+  await start(cluster, 'n1');
+  const reading = cluster.wait(cluster.broker('n1').read({ ...request, seen }));
+  await expect(reading).rejects.toMatchObject({ code: 'STALE_TOKEN', details: { resumeOffset: 1 } });
 });

@@ -87,7 +87,7 @@ test('`cluster accept-end` shows the loss of a catalog, and needs a confirmation
   expect(await append(cluster, ['n1'], 'b')).toEqual(['b']);
 });
 
-test('a job that reuses an id inherits only the step keys, once the streams of the lost job are deleted', async () => {
+test('a job at the offset of a lost one inherits neither its id, steps, answers nor result', async () => {
   await using cluster = await TestCluster.create({ nodes: 1 });
   const node = cluster.node('n1');
   const run = async (value: string): Promise<{ id: string; key: string; result: unknown }> => {
@@ -118,12 +118,11 @@ test('a job that reuses an id inherits only the step keys, once the streams of t
   node.start();
   const accept = (flag: string) => logdrive(['cluster', 'accept-end', '--data-dir', node.dataDir, flag]);
   await eventually(async () => (await accept('--dry-run')).stderr.includes('reuse the ids'), { what: 'the warning' });
-  for (const name of [`ship/${lost.id}`, `ship/${lost.id}/approval`, `ship/~${lost.id}`]) {
-    expect((await streams()).includes(name)).toBe(true);
-    await logdriveOk(['stream', 'rm', 'orders.steps', name, '-s', node.address]);
-  }
   expect((await accept('--yes')).stderr).toContain('accepted the end of log 1');
-  expect(await run('new')).toEqual({ ...lost, result: ['new', 'new'] });
+  const { id, key, result } = await run('new');
+  expect(id).not.toBe(lost.id);
+  expect(key).not.toBe(lost.key);
+  expect(result).toEqual(['new', 'new']);
 });
 
 test('`cluster info` explains a waiting catalog, and `wal accept-end` ends the wait', async () => {

@@ -46,22 +46,10 @@ export const FORK_MUTANTS: readonly Mutant[] = [
     losses: ['queues'],
   },
   {
-    id: 'lost-id-names-new-job',
-    mistake: "The id of a lost job is taken for an old worker's id of the new one.",
-    edits: [{ file: 'src/features/queues/job-ids.ts', from: 'followsLoss(one)', to: 'false' }],
-    losses: ['queues'],
-  },
-  {
     id: 'moved-sender-forgets-loss',
     mistake: 'After a move, dead letters reuse the sequences of lost ones.',
     edits: [{ file: 'src/node/internal-topics.ts', from: 'hasLossTimeline || ', to: '' }],
     losses: ['queues', 'moves'],
-  },
-  {
-    id: 'trim-hides-a-fork',
-    mistake: 'A cursor at the earliest offset is not compared with the timelines.',
-    edits: [{ file: 'src/broker/fetch.ts', from: 'earliest > fork', to: 'false' }],
-    losses: ['trims'],
   },
   {
     id: 'late-node-adopts-log',
@@ -124,6 +112,18 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     id: 'fork-gives-up',
     mistake: 'A log opens without a timeline while the catalog has no leader.',
     edits: [{ file: TIMELINE, from: 'hasWarned = true;', to: 'return;' }],
+    test: LOSS_TEST,
+  },
+  {
+    id: 'lost-id-names-new-job',
+    mistake: "The id of a lost job is taken for an old worker's id of the new one.",
+    edits: [{ file: 'src/features/queues/job-ids.ts', from: 'followsLoss(one)', to: 'false' }],
+    test: CATALOG_TEST,
+  },
+  {
+    id: 'trim-hides-a-fork',
+    mistake: 'A cursor at the earliest offset is not compared with the timelines.',
+    edits: [{ file: 'src/broker/fetch.ts', from: 'earliest > fork', to: 'false' }],
     test: LOSS_TEST,
   },
 ];
