@@ -172,6 +172,10 @@ export class PartitionReader {
   #avoid: string | undefined;
   /** Whether a node has reported the tail since the last seek. From then on, the reader may use any node. */
   #hasAsked = false;
+  /** The leader of the partition, as far as it was known at the last attempt. */
+  #leader: string | undefined;
+  /** Whether the reader is moving from the leader to its client's node. */
+  #isFromLeader = false;
   /** Connects again after a failure, or at the time of the end. */
   #timer: TimerHandle | undefined;
   #faults = 0;
@@ -422,8 +426,9 @@ export class PartitionReader {
     const isSpread = spreads && this.#hasAsked;
     const topic = await operation.race(directory.lookup(this.#ref.topic));
     const placed = topic.id === this.#ref.topicId ? topic.partitions[this.#ref.partition] : undefined;
+    this.#leader = placed?.leader;
     // Followers learn of a commit a moment later than the leader (partition/replication/commit-notices.ts).
-    const preference = { oneOf: placed?.replicas, preferred: placed?.leader, avoid: this.#avoid, isBackground: true };
+    const preference = { oneOf: placed?.replicas, preferred: this.#leader, avoid: this.#avoid, isBackground: true };
     const connection = await pool.acquire({ ...preference, isSpread }, operation);
     const isStopover = spreads && !isSpread && !pool.isBest(connection, { ...preference, isSpread: true });
     if (spreads && !isStopover) pool.closeSpare();
@@ -462,6 +467,9 @@ export class PartitionReader {
     const end = this.#endToFind();
     const wantsRecords = end === undefined && !isStopover;
     this.#grantedBytes = wantsRecords ? Math.max(0, this.#options.windowBytes() - this.#queuedBytes) : 0;
+    // A follower that lags could still serve a stream that this application has just deleted or trimmed.
+    const mustCatchUp = end !== undefined || (this.#isFromLeader && this.stream !== undefined);
+    this.#isFromLeader = false;
     this.#channel = connection.subscribe(
       {
         topic: { id: this.#ref.topicId },
@@ -469,7 +477,8 @@ export class PartitionReader {
         start: end ?? (this.#received === undefined ? this.#start : { kind: 'offset', offset: this.#received }),
         creditBytes: this.#grantedBytes,
         stream: this.#options.stream,
-        ...(end === undefined ? { ...this.#options.wanted, seen: this.#seen } : { level: 'linearizable' as const }),
+        ...(mustCatchUp ? { level: 'linearizable' as const } : this.#options.wanted),
+        seen: end === undefined ? this.#seen : undefined,
       },
       {
         onPosition: (message) => {
@@ -545,6 +554,7 @@ export class PartitionReader {
     // Other starts do not depend on the tail. The next node resolves them, because retention may move on meanwhile.
     if (isStopover && this.#start.kind !== 'latest' && this.#start.kind !== 'last') {
       this.#tail = Math.max(this.#tail ?? 0, message.tail);
+      this.#isFromLeader = message.node === this.#leader;
       this.#reconnect();
       return;
     }
