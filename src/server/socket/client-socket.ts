@@ -27,7 +27,7 @@ export interface ClientSocketEvents {
   onBytes(): void;
   /** Something arrived that is no binary message. */
   onForeign(what: string): void;
-  /** queuedBytes fell to nothing after it had stood above the transport's own mark. */
+  /** queuedBytes fell to nothing. A transport may omit this if it had not stood above its own mark. */
   onDrain(): void;
   /** The connection is gone. The last event. */
   onClose(): void;

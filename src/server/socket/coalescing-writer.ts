@@ -21,6 +21,7 @@ export class CoalescingWriter {
   readonly #socket: Writable;
   readonly #timers: Timers;
   readonly #isTls: boolean;
+  readonly #onEmpty: (() => void) | undefined;
   /** The frames that were not written to the socket yet. */
   readonly #frames: (readonly Uint8Array[])[] = [];
   /** Bytes in #frames. */
@@ -29,10 +30,12 @@ export class CoalescingWriter {
   /** A part is on its way through node:tls. */
   #isWriting = false;
 
-  constructor(socket: Writable, timers: Timers) {
+  /** @param onEmpty Called when pushed frames have left. The socket emits no 'drain' for what it takes at once. */
+  constructor(socket: Writable, timers: Timers, onEmpty?: () => void) {
     this.#socket = socket;
     this.#timers = timers;
     this.#isTls = socket instanceof TLSSocket;
+    this.#onEmpty = onEmpty;
   }
 
   /** Bytes accepted here and not yet taken by the operating system. */
@@ -52,6 +55,7 @@ export class CoalescingWriter {
       this.#isFlushDue = false;
       if (this.#isTls) this.#writePart();
       else this.flush();
+      this.#reportIfEmpty();
     });
   }
 
@@ -77,7 +81,12 @@ export class CoalescingWriter {
     this.#write(count, () => {
       this.#isWriting = false;
       this.#writePart();
+      this.#reportIfEmpty();
     });
+  }
+
+  #reportIfEmpty(): void {
+    if (this.queuedBytes === 0) this.#onEmpty?.();
   }
 
   /** @param onSent Called when the system has taken the first `count` frames. */

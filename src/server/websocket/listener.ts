@@ -206,7 +206,7 @@ class WsSocket implements ClientSocket {
   constructor(webSocket: WebSocket, socket: Socket, timers: Timers, onPart: (bytes: number) => void) {
     this.#webSocket = webSocket;
     this.#socket = socket;
-    this.#writer = new CoalescingWriter(socket, timers);
+    this.#writer = new CoalescingWriter(socket, timers, () => this.events?.onDrain());
     webSocket.on('message', (data, isBinary) => {
       this.#isWhole = true;
       if (isBinary) this.events?.onMessage(data as Buffer);
