@@ -68,8 +68,6 @@ export interface BrokerApi {
   append(request: AppendRequest): Promise<AppendResult>;
   /** Returns the `memory` for the requests of one reader. See ReadMemory. */
   readMemory(outlet: Outlet, pageBytes: number): ReadMemory;
-  /** Slow readers hold much of the node's memory for readers, so connections should queue little. */
-  readonly isReadMemoryShort: boolean;
   read(request: ReadRequest): Promise<ReadResult>;
   subscribe(request: SubscribeRequest): Promise<Reader>;
   /** Settles a worker's finished jobs, and leases new ones to it. @param signal Ends the wait for jobs. */

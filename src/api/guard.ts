@@ -69,7 +69,6 @@ type Others =
   | 'connected'
   | 'throttleMs'
   | 'readMemory'
-  | 'isReadMemoryShort'
   | 'expectRight'
   | 'expectOnStream';
 
@@ -268,10 +267,6 @@ export class Guard implements BrokerApi {
 
   readMemory(outlet: Outlet, pageBytes: number): ReadMemory {
     return new ReadMemory(this.#context.readBudget, outlet, pageBytes);
-  }
-
-  get isReadMemoryShort(): boolean {
-    return this.#context.readBudget.isShort;
   }
 
   async read(request: ReadRequest): Promise<ReadResult> {

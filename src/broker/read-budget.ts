@@ -2,10 +2,12 @@
  * Limits the memory for records on their way to readers, over all clients of a node. Bytes count from the start of a
  * read until the system has taken them. There are two pools:
  *
- * - Fresh bytes get a quarter of the limit. While it is used up, reads wait in order of arrival.
+ * - Fresh bytes get a quarter of the limit. While it is used up, reads wait, and outlets are served round robin.
  * - Bytes that are a second old move to the rest, which is for slow readers. So they keep nobody waiting for longer.
  *   Once they hold a quarter of the limit, reads return less. A reader whose bytes do not fit is disconnected. If the
  *   oldest bytes gave way instead, no slow reader might ever finish its page.
+ *
+ * An outlet that holds its share of both pools begins no further read, however many partitions it reads.
  *
  * Sockets do not report how far they have written, so a timer asks.
  */
@@ -17,9 +19,11 @@ import { LogError, READ_BYTES_MAX } from '../protocol/index.ts';
 
 const BUDGET_BYTES = 256 * 1024 * 1024;
 const FRESH_SHARE = 1 / 4;
+/** The part of the limit at which an outlet's reads wait. By default, it is as much as a WebSocket may queue. */
+const OUTLET_SHARE = 1 / 32;
 const FRESH_MS = 1_000;
 const SWEEP_MS = 10;
-/** The size of reads while slow readers hold much. The system's buffers take most of such a page at once. */
+/** The size of reads and of an outlet's share while slow readers hold much. The system's buffers take most of it. */
 const SHORT_READ_BYTES = 128 * 1024;
 /** A read returns a whole batch however little it asks for, and producers fill batches up to this size. */
 const RESERVED_BYTES_MIN = 1024 * 1024;
@@ -40,6 +44,8 @@ interface Hold {
   readonly bytes: number;
   /** Undefined while the records are being read. */
   readonly isSent: (() => boolean) | undefined;
+  /** How long the bytes have waited for their reader. Undefined: all the time. */
+  readonly waitedMs: (() => number) | undefined;
 }
 
 interface Page {
@@ -51,11 +57,14 @@ export class ReadBudget {
   readonly #metrics: Metrics;
   readonly #freshBytesMax: number;
   readonly #slowBytesMax: number;
+  readonly #outletBytesMax: number;
   readonly #fresh = new Set<Hold>();
   readonly #slow = new Set<Hold>();
   #freshBytes = 0;
   #slowBytes = 0;
-  readonly #waiting = new Fifo<() => void>();
+  readonly #outletBytes = new WeakMap<Outlet, number>();
+  /** The waiting reads, in round-robin order. */
+  readonly #waiting = new Map<Outlet, Fifo<() => void>>();
   #timer: TimerHandle | undefined;
 
   constructor(env: Pick<Env, 'clock' | 'timers'>, metrics: Metrics, bytesMax: number = BUDGET_BYTES) {
@@ -63,10 +72,13 @@ export class ReadBudget {
     this.#metrics = metrics;
     this.#freshBytesMax = bytesMax * FRESH_SHARE;
     this.#slowBytesMax = bytesMax - this.#freshBytesMax;
+    this.#outletBytesMax = bytesMax * OUTLET_SHARE;
   }
 
-  get hasRoom(): boolean {
-    return this.#waiting.length === 0 && this.#freshBytes < this.#freshBytesMax;
+  /** No read waits that has room, so one that arrives passes none. */
+  hasRoom(outlet: Outlet): boolean {
+    const shareBytes = this.isShort ? SHORT_READ_BYTES : this.#outletBytesMax;
+    return this.#freshBytes < this.#freshBytesMax && (this.#outletBytes.get(outlet) ?? 0) < shareBytes;
   }
 
   /** Slow readers hold so much that reads return less. */
@@ -75,14 +87,17 @@ export class ReadBudget {
   }
 
   /** Calls `take` when it is its turn. To be called only while there is no room. */
-  whenRoom(take: () => void): void {
-    this.#waiting.push(take);
+  whenRoom(outlet: Outlet, take: () => void): void {
+    const reads = this.#waiting.get(outlet) ?? new Fifo<() => void>();
+    reads.push(take);
+    this.#waiting.set(outlet, reads);
   }
 
-  add(outlet: Outlet, bytes: number, isSent?: () => boolean): Hold {
-    const hold = { outlet, bytes, isSent, sinceMs: this.#env.clock.monotonicMs() };
+  add(outlet: Outlet, bytes: number, isSent?: () => boolean, waitedMs?: () => number): Hold {
+    const hold = { outlet, bytes, isSent, waitedMs, sinceMs: this.#env.clock.monotonicMs() };
     this.#fresh.add(hold);
     this.#freshBytes += bytes;
+    this.#count(outlet, bytes);
     this.#timer ??= this.#env.timers.after(SWEEP_MS, () => this.#sweep());
     return hold;
   }
@@ -94,11 +109,25 @@ export class ReadBudget {
 
   #forget(hold: Hold): void {
     if (this.#fresh.delete(hold)) this.#freshBytes -= hold.bytes;
-    if (this.#slow.delete(hold)) this.#slowBytes -= hold.bytes;
+    else if (this.#slow.delete(hold)) this.#slowBytes -= hold.bytes;
+    else return;
+    this.#count(hold.outlet, -hold.bytes);
   }
 
+  #count(outlet: Outlet, bytes: number): void {
+    this.#outletBytes.set(outlet, (this.#outletBytes.get(outlet) ?? 0) + bytes);
+  }
+
+  /** An outlet that is served moves to the end, where this loop visits it again. */
   #admit(): void {
-    while (this.#waiting.length > 0 && this.#freshBytes < this.#freshBytesMax) this.#waiting.shift()!();
+    for (const [outlet, reads] of this.#waiting) {
+      if (this.#freshBytes >= this.#freshBytesMax) return;
+      if (!this.hasRoom(outlet)) continue;
+      const take = reads.shift()!;
+      this.#waiting.delete(outlet);
+      if (reads.length > 0) this.#waiting.set(outlet, reads);
+      take();
+    }
   }
 
   #sweep(): void {
@@ -114,13 +143,14 @@ export class ReadBudget {
     this.#admit();
   }
 
-  /** A read that has not ended stays fresh if it does not fit, because its reader is not to blame. */
+  /** Bytes that do not fit stay fresh while the node reads or formats them, because their reader is not to blame. */
   #moveToSlow(hold: Hold): void {
     if (this.#slowBytes + hold.bytes <= this.#slowBytesMax) {
-      this.#forget(hold);
+      this.#fresh.delete(hold);
+      this.#freshBytes -= hold.bytes;
       this.#slow.add(hold);
       this.#slowBytes += hold.bytes;
-    } else if (hold.isSent !== undefined) {
+    } else if (hold.isSent !== undefined && (hold.waitedMs?.() ?? FRESH_MS) >= FRESH_MS) {
       this.#forget(hold);
       this.#metrics.add('logdrive_slow_consumer_disconnects_total');
       hold.outlet.abort();
@@ -154,7 +184,7 @@ export class ReadMemory {
     const readNow = (): Promise<T> => read(budget.isShort ? Math.min(bytesMax, SHORT_READ_BYTES) : bytesMax);
     const kept = isEager && this.#reserved === undefined ? await this.#readIfRoom(readNow) : undefined;
     if (kept !== undefined) return kept;
-    if (this.#reserved === undefined && budget.hasRoom) this.#reserve(this.#pageBytes);
+    if (this.#reserved === undefined && budget.hasRoom(this.#outlet)) this.#reserve(this.#pageBytes);
     else if (this.#reserved === undefined) await this.#turn();
     try {
       const page = await readNow();
@@ -174,9 +204,10 @@ export class ReadMemory {
   /**
    * The page has become so many bytes that wait for the outlet. The next read may begin.
    * @param isSent By default, they count until the outlet closes.
+   * @param waitedMs How long they have waited for the reader, if they also wait for the node.
    */
-  sending(bytes: number, isSent: () => boolean = () => false): void {
-    if (bytes > UNCOUNTED_BYTES) this.#budget.add(this.#outlet, bytes, isSent);
+  sending(bytes: number, isSent: () => boolean = () => false, waitedMs?: () => number): void {
+    if (bytes > UNCOUNTED_BYTES) this.#budget.add(this.#outlet, bytes, isSent, waitedMs);
     this.release();
   }
 
@@ -194,14 +225,14 @@ export class ReadMemory {
   async #readIfRoom<T extends Page>(read: () => Promise<T>): Promise<T | undefined> {
     const page = await read();
     if (bytesOf(page) <= UNCOUNTED_BYTES) return page;
-    if (!this.#budget.hasRoom) return undefined;
+    if (!this.#budget.hasRoom(this.#outlet)) return undefined;
     this.#reserve(this.#pageBytes);
     return page;
   }
 
   #turn(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#budget.whenRoom(() => {
+      this.#budget.whenRoom(this.#outlet, () => {
         const hasLeft = this.#isClosed || this.#outlet.isClosed();
         if (hasLeft) reject(new LogError('CLOSED', 'The reader has left.', { outcome: 'none' }));
         else resolve(this.#reserve(this.#pageBytes));

@@ -1,6 +1,6 @@
 /** The memory for readers: who waits, who gets less, and who is disconnected. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { ReadBudget, ReadMemory } from '../../src/broker/read-budget.ts';
+import { type Outlet, ReadBudget, ReadMemory } from '../../src/broker/read-budget.ts';
 import { append, started, THREE } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { SimTime, simEnv } from './support/sim-env.ts';
@@ -9,16 +9,21 @@ const MIB = 1024 * 1024;
 const PAGE = new Uint8Array(4 * MIB);
 afterEach(crashAll);
 
+const openOutlet = () => ({ isClosed: () => false, abort: () => undefined });
+
 /** A budget with room for two fresh pages and six slow ones. */
 function scene() {
   const time = new SimTime();
   const metrics = { add: () => undefined, set: () => undefined, observe: () => undefined };
   const budget = new ReadBudget(simEnv(time, 1, []), metrics, 32 * MIB);
   /** Starts a reader that takes nothing until `isSent` is set. */
-  const reader = ({ isEager = false, storedBytes = PAGE.length, reading = Promise.resolve() } = {}) => {
+  const reader = (
+    { isEager = false, storedBytes = PAGE.length, reading = Promise.resolve() } = {},
+    shared?: Outlet,
+  ) => {
     const state = { reads: 0, bytes: 0, isSent: false, isClosed: false, error: undefined as unknown };
     const outlet = { isClosed: () => state.isClosed, abort: () => Object.assign(state, { isClosed: true }) };
-    const memory = new ReadMemory(budget, outlet, PAGE.length);
+    const memory = new ReadMemory(budget, shared ?? outlet, PAGE.length);
     const read = async (bytesMax: number) => {
       state.reads += 1;
       await reading;
@@ -63,6 +68,29 @@ describe('the budget for readers', () => {
     expect(later.bytes).toBe(PAGE.length);
   });
 
+  test('keeps nobody waiting behind the many reads of a connection that takes nothing', async () => {
+    const { time, reader } = scene();
+    const outlet = openOutlet();
+    const many = Array.from({ length: 64 }, () => reader({}, outlet));
+    const other = reader();
+    await time.advance(0);
+    expect(other.bytes).toBe(PAGE.length);
+    await time.advance(5_000);
+    expect(many.filter(({ reads }) => reads > 0)).toHaveLength(1);
+  });
+
+  test('serves connections round robin', async () => {
+    const { time, reader } = scene();
+    const [first] = [reader(), reader()];
+    const outlet = openOutlet();
+    const waiting = [reader({}, outlet), reader({}, outlet), reader()];
+    first!.isSent = true;
+    await time.advance(20);
+    waiting[0]!.isSent = true;
+    await time.advance(20);
+    expect(waiting.map(({ reads }) => reads)).toEqual([1, 0, 1]);
+  });
+
   test('disconnects the slow readers that do not fit, and keeps the earlier ones', async () => {
     const { time, reader } = scene();
     const readers = Array.from({ length: 12 }, () => reader({ storedBytes: 3 * MIB }));
@@ -84,12 +112,12 @@ describe('the budget for readers', () => {
   test('keeps no room for records that arrive after their subscription has ended', async () => {
     const { budget } = scene();
     for (let at = 0; at < 2; at++) {
-      const memory = new ReadMemory(budget, { isClosed: () => false, abort: () => undefined }, PAGE.length);
+      const memory = new ReadMemory(budget, openOutlet(), PAGE.length);
       const reading = memory.read(PAGE.length, true, async () => ({ batches: [PAGE] }));
       memory.close();
       await reading;
     }
-    expect(budget.hasRoom).toBe(true);
+    expect(budget.hasRoom(openOutlet())).toBe(true);
   });
 
   test('reads nothing for a reader that has left, and blames none for a read that hangs', async () => {
@@ -110,7 +138,7 @@ test.each(['with', 'without'])('a long poll on a node %s a replica skips nothing
   await cluster.createTopic('t', { replicas: 1 });
   const { partitions } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
   const broker = cluster.broker(THREE.find((id) => partitions[0]!.replicas.includes(id) === (kind === 'with'))!);
-  const memoryOf = () => broker.readMemory({ isClosed: () => false, abort: () => undefined }, MIB);
+  const memoryOf = () => broker.readMemory(openOutlet(), MIB);
   let isSent = false;
   memoryOf().sending(MIB, () => isSent);
   const request = { topic: { name: 't' }, partition: 0, start: { kind: 'latest' }, level: 'any' } as const;

@@ -185,6 +185,7 @@ test('a revoked permission ends a subscription without credit, which learns no l
     send: (_: number, message: object) => void sent.push(message),
     sendFrame: () => void sent.push({ kind: 'data' }),
     canSend: () => true,
+    canShare: () => true,
     readBytesMax: Number.POSITIVE_INFINITY,
     sentMark: () => () => true,
     isClosed: () => false,

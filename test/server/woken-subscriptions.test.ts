@@ -30,6 +30,7 @@ test.each(['with', 'without'])('on a node %s a replica', async (kind) => {
       count.data += 1;
     },
     canSend: () => count.reading + count.data - count.taken < QUEUED_MAX,
+    canShare: () => count.data - count.taken < QUEUED_MAX,
     onReadBegun: (bytes) => {
       count.reading += Math.sign(bytes);
     },

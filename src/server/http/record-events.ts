@@ -68,6 +68,9 @@ export abstract class RecordEvents extends Readable {
   readonly #heartbeat: TimerHandle;
   /** Callbacks to call when the client has consumed buffered text. */
   #waiting: (() => void)[] = [];
+  /** The total time that the buffer was full, without the wait that began at #fullSinceMs. */
+  #fullMs = 0;
+  #fullSinceMs: number | undefined;
   protected isOver = false;
 
   constructor({ env, turns, onRead }: ReadDependencies, followed: readonly Followed[], options: EventsOptions) {
@@ -116,6 +119,8 @@ export abstract class RecordEvents extends Readable {
   }
 
   override _read(): void {
+    this.#fullMs = this.#waitedMs();
+    this.#fullSinceMs = undefined;
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const wake of waiting) wake();
@@ -174,7 +179,9 @@ export abstract class RecordEvents extends Readable {
     let isSent = false;
     try {
       const result = await one.reader.next(READ_BYTES);
-      one.memory.sending(bytesOf(result), () => isSent);
+      const waitedBeforeMs = this.#waitedMs();
+      const waitedMs = (): number => this.#waitedMs() - waitedBeforeMs;
+      one.memory.sending(bytesOf(result), () => isSent, waitedMs);
       await this.#send(one, result);
     } finally {
       isSent = true;
@@ -225,9 +232,15 @@ export abstract class RecordEvents extends Readable {
   /** Resolves once the client has taken what waits for it; false: the events are over. */
   async #hasRoom(): Promise<boolean> {
     while (!this.isOver && this.readableLength >= BUFFER_BYTES) {
+      this.#fullSinceMs ??= this.env.clock.monotonicMs();
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
     return !this.isOver;
+  }
+
+  /** How long the response has waited for the client so far. Waits for the read scheduler do not count. */
+  #waitedMs(): number {
+    return this.#fullMs + (this.#fullSinceMs === undefined ? 0 : this.env.clock.monotonicMs() - this.#fullSinceMs);
   }
 
   #onBeat(): void {

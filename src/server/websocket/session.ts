@@ -45,8 +45,6 @@ import { Subscription, type SubscriptionHost } from './subscription.ts';
 export const HELLO_MS = 5_000;
 /** Appends waiting for their answer; their bytes have a cap of their own in the broker. */
 const APPENDS_INFLIGHT_MAX = 16_384;
-/** The most that subscriptions queue while the node is short of memory for readers. */
-const SHORT_QUEUE_BYTES = 128 * 1024;
 /** Heartbeats without a message from the client. */
 const SILENT_HEARTBEATS_MAX = 2;
 /** Heartbeats in which the client read nothing of what is queued. Enough for a link of some 100 KB/s. */
@@ -286,11 +284,13 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
   }
 
   canSend(): boolean {
-    const bytes = this.#socket.queuedBytes + this.#readingBytes;
-    const hasRoom = bytes < this.#options.sendBytesMax && (bytes < SHORT_QUEUE_BYTES || !this.broker.isReadMemoryShort);
-    const canSend = hasRoom && this.#pacer?.wantsMore !== false;
+    const canSend = this.#hasRoomBeside(this.#readingBytes);
     this.#hasRefused ||= !canSend;
     return canSend;
+  }
+
+  canShare(): boolean {
+    return this.#hasRoomBeside(0);
   }
 
   get readBytesMax(): number {
@@ -308,7 +308,7 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     const subscription = this.#subscriptions.get(channel);
     if (subscription !== undefined && this.#subscriptions.delete(channel))
       this.#subscriptions.set(channel, subscription);
-    if (this.canSend()) this.#wakeSubscriptions();
+    this.#wakeSubscriptions();
   }
 
   sentMark(): () => boolean {
@@ -361,8 +361,12 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
     return this.#socket.queuedBytes >= this.#options.sendBytesMax;
   }
 
+  #hasRoomBeside(bytes: number): boolean {
+    return this.#socket.queuedBytes + bytes < this.#options.sendBytesMax && this.#pacer?.wantsMore !== false;
+  }
+
   #wakeSubscriptions(): void {
-    if (!this.#hasRefused) return;
+    if (!this.#hasRefused || !this.canSend()) return;
     this.#hasRefused = false;
     for (const subscription of this.#subscriptions.values()) subscription.wake();
   }

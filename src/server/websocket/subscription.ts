@@ -50,6 +50,8 @@ export interface SubscriptionHost extends Outlet {
   sendFrame(channel: number, chunks: readonly Uint8Array[]): void;
   /** False while the client does not take what is queued and being read for it. */
   canSend(): boolean;
+  /** Like canSend(), for a shared result. Reads do not count, because they may be waiting for memory. */
+  canShare(): boolean;
   /** The most that is worth reading at once for the client's link. */
   readonly readBytesMax: number;
   /** A read of about so many bytes begins: they count against the send queue until it has ended. */
@@ -202,10 +204,10 @@ export class Subscription {
     }
   }
 
-  /** Sends a shared result, unless the loop would have waited first, read less, or sent a POSITION. */
+  /** Sends a shared result, unless the client is slow, or the loop would have read less or sent a POSITION. */
   readonly #take = (result: ReadResult, bytes: number): boolean => {
     const hasCredit = result.batches.length === 1 ? this.#credit > 0 : this.#credit >= bytes;
-    if (!hasCredit || !this.#host.canSend() || this.#isOutdated(result)) return false;
+    if (!hasCredit || !this.#host.canShare() || this.#isOutdated(result)) return false;
     const fromOffset = this.isOfStream ? this.#sentPosition : result.fromOffset;
     let frames = SHARED_FRAMES.get(result);
     if (frames === undefined) {

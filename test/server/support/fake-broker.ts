@@ -73,7 +73,6 @@ export class FakeBroker implements BrokerApi, Operations {
   /** Calls of next() so far. */
   reads = 0;
   isStranded = false;
-  isReadMemoryShort = false;
   /** The offset at which its readers wait. */
   restsAt: number | undefined;
   #nextId = 1;
