@@ -166,6 +166,8 @@ export class ReadMemory {
   /** The memory of the page that is being read or built. */
   #reserved: Hold | undefined;
   #isClosed = false;
+  /** Whether reads return less while slow readers hold much. */
+  mayShorten = true;
 
   /** @param pageBytes The most that the reader asks for before it sends. */
   constructor(budget: ReadBudget, outlet: Outlet, pageBytes: number) {
@@ -181,7 +183,8 @@ export class ReadMemory {
    */
   async read<T extends Page>(bytesMax: number, isEager: boolean, read: (bytesMax: number) => Promise<T>): Promise<T> {
     const budget = this.#budget;
-    const readNow = (): Promise<T> => read(budget.isShort ? Math.min(bytesMax, SHORT_READ_BYTES) : bytesMax);
+    const readNow = (): Promise<T> =>
+      read(budget.isShort && this.mayShorten ? Math.min(bytesMax, SHORT_READ_BYTES) : bytesMax);
     const kept = isEager && this.#reserved === undefined ? await this.#readIfRoom(readNow) : undefined;
     if (kept !== undefined) return kept;
     if (this.#reserved === undefined && budget.hasRoom(this.#outlet)) this.#reserve(this.#pageBytes);

@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { afterEach, expect, test } from 'vitest';
 import { sleep } from '../../src/base/sleep.ts';
 import { ReadScheduler } from '../../src/broker/read-scheduler.ts';
-import { decodeFrame, encodeFrame, type LogError, type Message } from '../../src/protocol/index.ts';
+import { decodeFrame, encodeFrame, type LogError, type Message, type StartAt } from '../../src/protocol/index.ts';
 import { streamRecords } from '../../src/server/http/stream.ts';
 import type { ClientSocket } from '../../src/server/socket/client-socket.ts';
 import { CoalescingWriter } from '../../src/server/socket/coalescing-writer.ts';
@@ -41,6 +41,18 @@ test('a writer reports that its queue is empty when the system takes a write at 
   writer.push(new Uint8Array(MIB));
   await time.advance(1);
   expect(queued).toEqual([0]);
+});
+
+test('a page of the last records is not shortened', async () => {
+  const { cluster, broker } = await shortNode();
+  await cluster.wait(append(cluster, 'backlog', ['newest']));
+  const nextOffsetFrom = async (start: StartAt): Promise<number> => {
+    const memory = broker.readMemory({ isClosed: () => false, abort: () => undefined }, MIB);
+    const where = { topic: { name: 'backlog' }, partition: 0, start, level: 'any' } as const;
+    return (await cluster.wait(broker.read({ ...where, bytesMax: MIB, waitMs: 0, memory }))).nextOffset;
+  };
+  expect(await nextOffsetFrom({ kind: 'offset', offset: 1_999 })).toBe(2_000);
+  expect(await nextOffsetFrom({ kind: 'last', count: 2 })).toBe(2_001);
 });
 
 test('a subscription at the tail is served while others of its connection wait for memory', async () => {
