@@ -33,6 +33,7 @@ import {
   STORED_SCHEDULES,
 } from '../state/index.ts';
 import { firstDifference, firstMarker } from './records.ts';
+import { forgetLost, hasLostRecords, lossesSince } from './source-loss.ts';
 import { hashOf, type MirrorState } from './state.ts';
 import { hasFinalStreamsFrom, isCopy, onlyThisCopy, tailOf } from './topics.ts';
 
@@ -120,7 +121,20 @@ export class Adoption {
         return { copy: await this.#mark(topic, copy, false), isResumed: true };
       }
     }
-    return { copy: await this.#takeOver(await this.#confirm(topic), copy), isResumed: false };
+    const confirmed = await this.#confirm(topic);
+    const resumed = isCopy(copy) ? await this.#resumeAfterLoss(confirmed, copy) : undefined;
+    return { copy: resumed ?? (await this.#takeOver(confirmed, copy)), isResumed: resumed !== undefined };
+  }
+
+  /** See source-loss.ts. @returns undefined if the copy has to be taken over instead. */
+  async #resumeAfterLoss(topic: TopicInfo, copy: TopicInfo): Promise<TopicInfo | undefined> {
+    const { target, state } = this.#parts;
+    const forks = lossesSince(copy.timelines!, topic);
+    if (forks === undefined) return undefined;
+    await target.admin.setMirror(copy.name, this.#markOf(topic), onlyThisCopy(copy));
+    if (await hasLostRecords(target, await this.#describeAgain(copy), forks)) return undefined;
+    await forgetLost(state, copy.name, forks);
+    return await this.#mark(topic, copy, false);
   }
 
   /**
