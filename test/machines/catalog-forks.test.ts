@@ -46,11 +46,11 @@ test('new jobs of that partition get new ids, and all other ids and cursors stay
   expect(restored.topic('t')).toEqual(us.topic);
 });
 
-test('the id of a lost job names no new one', () => {
+test('the id of a lost job names no new one, except in the streams of a worker before 0.4.0', () => {
   const us = new Cluster();
   us.apply(FORK);
   expect(findJob(us.catalog, us.topic, '2-0-5')).toBeUndefined();
-  expect(answeredIdsAt(us.catalog, us.topic, 0, 5)).toEqual([`${A}-0-5`]);
+  expect(answeredIdsAt(us.catalog, us.topic, 0, 5)).toEqual([`${A}-0-5`, '2-0-5']);
 });
 
 test('a repeated or late command changes nothing', () => {

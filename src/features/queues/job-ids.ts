@@ -6,10 +6,11 @@ import {
   type JobSource,
   jobIdOf,
   LogError,
-  type Timeline,
   timelineAt,
   timelinesIn,
 } from '../../protocol/index.ts';
+
+type Cluster = Pick<Catalog, 'clusterId'>;
 
 export interface JobPosition {
   readonly partition: number;
@@ -28,28 +29,39 @@ export function jobIdAt(topic: CatalogTopic, partition: number, offset: number):
  * Returns the partition and offset of a job id. Returns undefined if the id is malformed, belongs to another topic, or
  * names a job that was lost before a later timeline, whose offset now holds another job.
  */
-export function findJob(
-  { clusterId }: Pick<Catalog, 'clusterId'>,
-  topic: CatalogTopic,
-  id: string,
-): JobPosition | undefined {
+export function findJob(catalog: Cluster, topic: CatalogTopic, id: string): JobPosition | undefined {
+  const job = findJobOfStream(catalog, topic, id);
+  return job === undefined || mayNameLostJob(topic, id, job) ? undefined : job;
+}
+
+/**
+ * Like findJob(), for the id under which a worker keeps steps and reads answers. It also accepts an id that a lost job
+ * shares with the new job of a worker before 0.4.0. Later workers never read the streams of such an id.
+ */
+export function findJobOfStream({ clusterId }: Cluster, topic: CatalogTopic, id: string): JobPosition | undefined {
   const [number, partition, offset] = /^(\d{1,16})-(\d{1,9})-(\d{1,16})$/.exec(id)?.slice(1).map(Number) ?? [];
   if (partition === undefined || offset === undefined || partition >= topic.partitions.length) return undefined;
   if (!Number.isSafeInteger(offset)) return undefined;
   const history = topic.timelines ?? historyOf({ id: topic.id }, clusterId);
-  const timeline = timelineAt(history, partition, offset);
-  if (timeline.number === number) return { partition, offset };
-  // Workers before 0.4.0 use the topic id for every job. It is ambiguous if another cluster has used it as a number, or
-  // if this one may have given the same id to a lost job.
-  const isAmbiguous = (one: Timeline): boolean =>
-    (one.number === number && one.clusterId !== clusterId) ||
-    (history[0]!.number === number && followsLoss(one) && (one.firstOffsets[partition] ?? 0) <= offset);
-  return number === topic.id && !history.some(isAmbiguous) ? { partition, offset } : undefined;
+  // Workers before 0.4.0 use the topic id for every job. It is ambiguous if another cluster has used it as a number.
+  const isTopicId = number === topic.id && !history.some((one) => one.number === number && one.clusterId !== clusterId);
+  return isTopicId || timelineAt(history, partition, offset).number === number ? { partition, offset } : undefined;
 }
 
-/** Like findJob(). @throws LogError INVALID */
-export function expectJob(catalog: Pick<Catalog, 'clusterId'>, topic: CatalogTopic, id: string): JobPosition {
-  const job = findJob(catalog, topic, id);
+/** Whether the id is of the topic's first timeline, which an accepted loss has ended at or before the job. */
+function mayNameLostJob({ timelines = [] }: CatalogTopic, id: string, { partition, offset }: JobPosition): boolean {
+  if (timelines.length === 0 || timelines[0]!.number !== Number.parseInt(id, 10)) return false;
+  return timelines.slice(1).some((one) => followsLoss(one) && (one.firstOffsets[partition] ?? 0) <= offset);
+}
+
+/** @throws LogError INVALID unless `find` knows the id. */
+export function expectJob(
+  catalog: Cluster,
+  topic: CatalogTopic,
+  id: string,
+  find: typeof findJob = findJob,
+): JobPosition {
+  const job = find(catalog, topic, id);
   if (job !== undefined) return job;
   throw new LogError('INVALID', `Topic "${topic.name}" has no job of this id. The ids are in the list of jobs.`);
 }
@@ -61,13 +73,13 @@ export function canonicalJobId(id: string): string {
 
 /** The ids under which a job may be answered: its own, and the one that workers before 0.4.0 know it by. */
 export function answeredIdsAt(
-  catalog: Pick<Catalog, 'clusterId'>,
+  catalog: Cluster,
   topic: CatalogTopic,
   partition: number,
   offset: number,
 ): readonly string[] {
   const [own, local] = [jobIdAt(topic, partition, offset), `${topic.id}-${partition}-${offset}`];
-  return local === own || findJob(catalog, topic, local) === undefined ? [own] : [own, local];
+  return local === own || findJobOfStream(catalog, topic, local) === undefined ? [own] : [own, local];
 }
 
 /** Whether an id begins with the number of one of the topic's timelines, even if its job was lost. */

@@ -24,7 +24,7 @@ import type { JobChange, QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { readDeadLetter } from './dead-letters/index.ts';
 import { listFinished } from './history/list.ts';
-import { canonicalJobId, expectJob } from './job-ids.ts';
+import { canonicalJobId, expectJob, findJobOfStream } from './job-ids.ts';
 import { findJobsNamed, jobIdIn, jobNameIn } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
 import { ANSWERED_BY_HEADER, recordsIn } from './job-timeline.ts';
@@ -157,7 +157,7 @@ export class JobOperations {
     const topic = this.#context.routes.topic({ name });
     expectQueue(topic, queue);
     const id = await jobIdIn(this.#context, topic, fields);
-    const { partition, offset } = expectJob(this.#context.host.catalog, topic, id);
+    const { partition, offset } = expectJob(this.#context.host.catalog, topic, id, findJobOfStream);
     const job = canonicalJobId(id);
     await this.#context.jobsLevel.raise();
     const { groupId } = topic.partitions[partition]!;

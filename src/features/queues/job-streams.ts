@@ -5,7 +5,7 @@ import { historyStreamOf, isFinishedState, jobsTopicOf } from '../../protocol/in
 import type { IdleStream, StreamHolder, StreamOwner, StreamRole } from '../streams/index.ts';
 import type { QueueContext } from './context.ts';
 import { inspectJobs } from './job-details.ts';
-import { findJob, type JobPosition, jobIdAt } from './job-ids.ts';
+import { findJobOfStream, type JobPosition, jobIdAt } from './job-ids.ts';
 import { queueIn } from './settings.ts';
 
 interface JobOfStream extends JobPosition {
@@ -96,6 +96,6 @@ export class JobStreams implements StreamHolder, StreamOwner {
 /** The job whose steps or answer a stream holds. Undefined for any other stream. */
 function jobOfStream(catalog: Catalog, jobs: CatalogTopic, stream: string): JobOfStream | undefined {
   const [queue = '', id = ''] = stream.split('/', 2);
-  const job = findJob(catalog, jobs, id);
+  const job = findJobOfStream(catalog, jobs, id);
   return job && { ...job, queue, stream };
 }

@@ -2,7 +2,7 @@
 import { isFinishedState, jobsTopicOf } from '../../protocol/index.ts';
 import type { QueueContext } from './context.ts';
 import { inspectJobs } from './job-details.ts';
-import { findJob } from './job-ids.ts';
+import { findJobOfStream } from './job-ids.ts';
 import { queueIn } from './settings.ts';
 
 /**
@@ -16,7 +16,7 @@ export async function areSpentSteps(context: QueueContext, topic: string, stream
   if (jobs === undefined || !jobsLevel.isReached) return false;
   const [queue = '', id = ''] = stream.split('/', 2);
   const settings = queueIn(jobs, queue);
-  const job = findJob(host.catalog, jobs, id);
+  const job = findJobOfStream(host.catalog, jobs, id);
   if (job === undefined || settings === undefined || settings.history === true) return false;
   const [found] = await inspectJobs(context, jobs, job.partition, queue, [job.offset]);
   return found !== undefined && isFinishedState(found.state);

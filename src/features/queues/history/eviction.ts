@@ -13,7 +13,7 @@ import type { Partition } from '../../../partition/index.ts';
 import { isFinishedState, isHistoryStream, stepsTopicOf } from '../../../protocol/index.ts';
 import type { QueueContext } from '../context.ts';
 import { inspectJobs } from '../job-details.ts';
-import { findJob } from '../job-ids.ts';
+import { findJobOfStream } from '../job-ids.ts';
 import { queueIn } from '../settings.ts';
 import { OldestStreams, type OldStream } from './oldest-streams.ts';
 import { deleteStreams } from './steps-topic.ts';
@@ -189,7 +189,7 @@ export class HistoryEviction {
     const selected = new Set(streams.filter(({ name }) => isHistoryStream(name)));
     let others = streams.flatMap((stream) => {
       const [queue = '', id = ''] = stream.name.split('/', 2);
-      const job = findJob(this.#context.host.catalog, topic, id);
+      const job = findJobOfStream(this.#context.host.catalog, topic, id);
       return job === undefined || queueIn(topic, queue)?.history !== true ? [] : [{ stream, queue, ...job }];
     });
     while (others.length > 0) {
