@@ -1,18 +1,46 @@
 /** An accepted loss starts a timeline before its log opens. */
-import { afterEach, expect, test } from 'vitest';
-import { followsLoss, seenIn } from '../../src/protocol/index.ts';
+import { afterEach, expect, test, vi } from 'vitest';
+import { Topics } from '../../src/broker/topics.ts';
+import { followsLoss, LogError, seenIn } from '../../src/protocol/index.ts';
 import { acceptEnd } from '../../storage/index.ts';
-import { started, THREE, valuesOn } from './support/clients.ts';
+import { failure, leaderOf, started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { fileBytes, putFile, segmentsOf } from './support/files.ts';
 import { append } from './support/records.ts';
-import type { SimCluster } from './support/sim-cluster.ts';
+import { batchOf, type SimCluster } from './support/sim-cluster.ts';
 
 afterEach(crashAll);
 
-async function changeEnd(cluster: SimCluster, change: (bytes: Buffer) => Buffer): Promise<void> {
-  const path = (await segmentsOf(cluster, 'n1', '/data/logs/0000000001')).at(-1)!;
-  await putFile(cluster, 'n1', path, change(Buffer.from(await fileBytes(cluster, 'n1', path))));
+async function changeEnd(cluster: SimCluster, change: (bytes: Buffer) => Buffer, id = 'n1'): Promise<void> {
+  const path = (await segmentsOf(cluster, id, '/data/logs/0000000001')).at(-1)!;
+  await putFile(cluster, id, path, change(Buffer.from(await fileBytes(cluster, id, path))));
+}
+
+/** A stopped node loses its replica of `t` from this text on, and the loss is accepted. */
+async function lose(cluster: SimCluster, id: string, text: string): Promise<void> {
+  await changeEnd(cluster, (bytes) => bytes.fill(0, bytes.indexOf(text)), id);
+  expect(await acceptEnd(cluster.node(id).disk, '/data', 1)).toBe(true);
+}
+
+/** Starts three nodes. The only replica of `t` is on n1, and has two records. */
+async function withRecords(options = {}): Promise<SimCluster> {
+  const cluster = await started(THREE, options);
+  await cluster.createTopic('t', { replicas: 1 });
+  for (const value of ['early', 'paid']) await append(cluster, 'n1', value);
+  return cluster;
+}
+
+/** Makes n2 the only voter of `t`. The catalog does not learn that until the result is disposed. */
+async function unfinishedMove(cluster: SimCluster): Promise<Disposable> {
+  const { change } = Topics.prototype;
+  let isMoved = false;
+  const spy = vi.spyOn(Topics.prototype, 'change').mockImplementation(function (this: Topics, command, ...rest) {
+    isMoved ||= command.kind === 'moved';
+    return command.kind === 'moved' ? Promise.reject(new LogError('NO_LEADER')) : change.call(this, command, ...rest);
+  });
+  await cluster.wait(cluster.broker('n1').run('moveReplica', { topic: 't', partition: 0, from: 'n1', to: 'n2' }));
+  await cluster.until(() => isMoved, 'the change of voters');
+  return spy;
 }
 
 /** Stops all nodes. The only replica of `t`, on n1, then loses offset 1. */
@@ -66,6 +94,78 @@ test('below level 13, the log opens without a timeline, and the level stays', as
   await start(cluster, 'n1');
   await append(cluster, 'n1', 'new');
   expect(await forksOf(cluster)).toEqual([]);
+});
+
+test('a node that was killed before it stored the commit of level 13 starts a timeline', async () => {
+  const cluster = await withRecords({ initialLevel: 12 });
+  await cluster.stop('n1');
+  await start(cluster, 'n1');
+  const upgrade = cluster.broker('n2').run('upgradeCluster', {});
+  const catalog = (await segmentsOf(cluster, 'n1', '/data/logs/0000000000')).at(-1)!;
+  // n1 gets the entry, but never learns that it is committed.
+  const hasEntry = async (): Promise<boolean> =>
+    Buffer.from(await fileBytes(cluster, 'n1', catalog)).includes('"level":13');
+  for (let ms = 0; ms < 1_000 && !(await hasEntry()); ms += 1) await cluster.time.advance(1);
+  await cluster.crash('n1');
+  await cluster.wait(upgrade);
+  await lose(cluster, 'n1', 'paid');
+  await start(cluster, 'n1');
+  expect(await forksOf(cluster)).toEqual([1]);
+});
+
+test('the target of an unfinished move starts a timeline', async () => {
+  const cluster = await withRecords();
+  using _ = await unfinishedMove(cluster);
+  await append(cluster, 'n2', 'shipped');
+  await cluster.stop('n2');
+  await lose(cluster, 'n2', 'shipped');
+  await start(cluster, 'n2');
+  expect(await forksOf(cluster)).toEqual([2]);
+});
+
+test('a replica that has lost the move of its partition starts no timeline', async () => {
+  const cluster = await withRecords();
+  {
+    using _ = await unfinishedMove(cluster);
+    await cluster.stop('n1');
+  }
+  await cluster.time.advance(5_000);
+  await lose(cluster, 'n1', 'paid');
+  await start(cluster, 'n1');
+  expect([await leaderOf(cluster, 't'), await forksOf(cluster)]).toEqual(['n2', []]);
+});
+
+test('calls that wait for the log to open use the ids of the new timeline', async () => {
+  const cluster = await withRecords();
+  const place = { topic: 't', queue: 'q' };
+  await cluster.wait(cluster.broker('n1').run('createQueue', { ...place, deadLetters: false }));
+  const { id } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
+  for (const node of THREE) await cluster.stop(node);
+  await lose(cluster, 'n1', 'paid');
+  await start(cluster, 'n1');
+  const result = failure(cluster.broker('n1').run('jobResult', { ...place, job: `${id}-0-1` }));
+  const request = { topic: { name: 't' }, partition: 0, producer: undefined, redirect: false, job: {} };
+  const enqueued = cluster.broker('n1').append({ ...request, batch: batchOf(['new']) });
+  await start(cluster, 'n2');
+  const { timelines } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
+  expect((await cluster.wait(enqueued)).jobId).toBe(`${timelines!.at(-1)!.number}-0-1`);
+  expect((await cluster.wait(result)).code).toBe('INVALID');
+});
+
+test('a worker before 0.4.0 gets the answers to its own ids, which lookups refuse', async () => {
+  const cluster = await damaged(['n1']);
+  await acceptEnd(cluster.node('n1').disk, '/data', 1);
+  await start(cluster, 'n1');
+  const broker = cluster.broker('n1');
+  const place = { topic: 't', queue: 'q' };
+  await cluster.wait(broker.run('createQueue', { ...place, deadLetters: false }));
+  await cluster.wait(broker.run('createTopic', { name: 't.steps', streams: true }));
+  await append(cluster, 'n1', 'new');
+  const job = `${(await cluster.wait(broker.run('describeTopic', { topic: 't' }))).id}-0-1`;
+  await cluster.wait(broker.run('answerJob', { ...place, job, name: 'approval', value: true }));
+  const { streams } = await cluster.wait(broker.run('listStreams', { topic: 't.steps' }));
+  expect(streams).toMatchObject([{ stream: `q/${job}/approval` }]);
+  expect((await cluster.wait(failure(broker.run('jobResult', { ...place, job })))).code).toBe('INVALID');
 });
 
 test('a cursor notices the fork after exactly the records before it are trimmed', async () => {

@@ -277,7 +277,7 @@ test('without a loss, a node deletes a log that has moved away while it was down
   expect((await disk.list('/data/logs')).filter(({ name }) => name.startsWith('0000000001'))).toEqual([]);
 });
 
-test('the target of a forgotten move keeps the only copy of the partition', async () => {
+test('the target of a forgotten move keeps the only copy, with which the move can be repeated', async () => {
   const ids = ['n1', 'n2'];
   const cluster = await started(ids);
   await cluster.createTopic('t', { replicas: 1 });
@@ -292,4 +292,14 @@ test('the target of a forgotten move keeps the only copy of the partition', asyn
   await cluster.time.advance(8_000);
   const [kept] = await segmentsOf(cluster, 'n2', '/data/logs/0000000001.forgotten-1');
   expect(Buffer.from(await fileBytes(cluster, 'n2', kept!)).includes('paid')).toBe(true);
+  await cluster.wait(cluster.broker('n1').run('moveReplica', { topic: 't', partition: 0, from: 'n1', to: 'n2' }));
+  await cluster.time.advance(1_000);
+  await cluster.stop('n2');
+  const { disk } = cluster.node('n2');
+  await disk.rename('/data/logs/0000000001', '/data/logs/empty');
+  await disk.rename('/data/logs/0000000001.forgotten-1', '/data/logs/0000000001');
+  await cluster.start('n2');
+  await cluster.time.advance(5_000);
+  await append(cluster, 'n1', 'new');
+  expect(await valuesOn(cluster, 'n2', 't')).toEqual(['0:paid', '1:new']);
 });

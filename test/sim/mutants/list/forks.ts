@@ -5,6 +5,8 @@ const COPIES = 'src/machines/catalog/copies.ts';
 const ELECTION = 'src/raft/election.ts';
 const HOST = 'src/node/host.ts';
 const TIMELINE = 'src/broker/loss-timeline.ts';
+const SOURCE_LOSS = 'bin/mirror/source-loss.ts';
+const MIRROR_TEST = 'test/bin/mirror/source-loss.test.ts';
 const CATALOG_TEST = 'test/machines/catalog-forks.test.ts';
 const LOSS_TEST = 'test/broker/loss-timeline.test.ts';
 
@@ -105,7 +107,10 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'fork-raises-the-level',
     mistake: 'Accepting a loss raises the feature level.',
-    edits: [{ file: TIMELINE, from: 'host.catalog.level < LOSS_TIMELINES_LEVEL', to: 'false' }],
+    edits: [
+      { file: TIMELINE, from: '!mayHaveLevel(parts)', to: 'false' },
+      { file: TIMELINE, from: 'catalog.level < LOSS_TIMELINES_LEVEL', to: 'false' },
+    ],
     test: LOSS_TEST,
   },
   {
@@ -125,5 +130,61 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     mistake: 'A cursor at the earliest offset is not compared with the timelines.',
     edits: [{ file: 'src/broker/fetch.ts', from: 'earliest > fork', to: 'false' }],
     test: LOSS_TEST,
+  },
+  {
+    id: 'fork-trusts-stale-level',
+    mistake: 'A restarted node takes the level of its stored commit for that of the cluster.',
+    edits: [{ file: TIMELINE, from: '?.hasPendingCommand(raisesLevel) === true', to: ' === null' }],
+    test: LOSS_TEST,
+  },
+  {
+    id: 'move-target-starts-no-timeline',
+    mistake: 'The target of an unfinished move gives new jobs the ids of lost ones.',
+    edits: [{ file: TIMELINE, from: 'isPlacedOn(placed, parts.nodeId)', to: 'placed.replicas.includes(parts.nodeId)' }],
+    test: LOSS_TEST,
+  },
+  {
+    id: 'stale-replica-forks',
+    mistake: 'A replica that its partition has left changes the ids of jobs that were not lost.',
+    edits: [{ file: TIMELINE, from: '!isPlacedOn(placed, parts.nodeId)', to: 'false' }],
+    test: LOSS_TEST,
+  },
+  {
+    id: 'enqueue-returns-lost-id',
+    mistake: 'A job whose append has waited for an accepted loss is given the id of a lost one.',
+    edits: [{ file: 'src/features/queues/enqueue.ts', from: 'context.host.catalog.topicById(topic.id) ?? ', to: '' }],
+    test: LOSS_TEST,
+  },
+  {
+    id: 'result-crosses-a-fork',
+    mistake: 'A call that has waited for an accepted loss reports on the job that reuses the offset.',
+    edits: [
+      { file: 'src/features/queues/history/result.ts', from: 'expectJob(host.catalog, place.topic, id);', to: '' },
+    ],
+    test: LOSS_TEST,
+  },
+  {
+    id: 'old-worker-gets-no-answer',
+    mistake: 'After a loss, the jobs of a worker before 0.4.0 cannot be answered.',
+    edits: [{ file: 'src/features/queues/job-operations.ts', from: 'id, findJobOfStream)', to: 'id)' }],
+    test: LOSS_TEST,
+  },
+  {
+    id: 'loss-clears-mirror-state',
+    mistake: 'A loss in the source deletes the stored state of a copy that it has not reached.',
+    edits: [{ file: 'bin/mirror/adoption.ts', from: 'forks === undefined', to: 'true' }],
+    test: MIRROR_TEST,
+  },
+  {
+    id: 'lost-jobs-settle-new-ones',
+    mistake: 'The stored state of lost jobs makes a promotion skip the jobs that reuse their offsets.',
+    edits: [{ file: SOURCE_LOSS, from: 'await state.remove(items);', to: '' }],
+    test: MIRROR_TEST,
+  },
+  {
+    id: 'mirror-trusts-stale-term',
+    mistake: 'A term that a mirror of 0.6.0 has left stale is taken for a fork.',
+    edits: [{ file: 'bin/mirror/state.ts', from: 'progress.hasTerm !== true', to: 'false' }],
+    test: MIRROR_TEST,
   },
 ];
