@@ -172,6 +172,19 @@ test('a shared read that fails is repeated by each reader', async () => {
   expect(ownReads).toHaveBeenCalledTimes(3);
 });
 
+test('a reader that resumes an idle stream leaves a node that receives no new records', async () => {
+  await append(['0']);
+  await append(numbers(3), 'hall');
+  await append(['1']);
+  await append(['3'], 'hall');
+  collect(feed().stream('room').read({ after: 4 }));
+  await sleep(1_000);
+  const subscribed = vi.spyOn(Fetch.prototype, 'subscribe');
+  vi.spyOn(Fetch.prototype, 'isStranded').mockReturnValue(true);
+  await sleep(40_000);
+  expect(subscribed).toHaveBeenCalled();
+});
+
 test('a crowd is served in slices, between which other work runs', async () => {
   const ticks: (() => void)[] = [];
   const tails = new TailDelivery({ soon: (next) => void ticks.push(next) }, { onDelivered: () => undefined });

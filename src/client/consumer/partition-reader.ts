@@ -467,7 +467,7 @@ export class PartitionReader {
     const end = this.#endToFind();
     const wantsRecords = end === undefined && !isStopover;
     this.#grantedBytes = wantsRecords ? Math.max(0, this.#options.windowBytes() - this.#queuedBytes) : 0;
-    // A follower that lags could still serve a stream that this application has just deleted or trimmed.
+    // A follower is usually a moment behind, which would make the reader of a stream leave it again.
     const mustCatchUp = end !== undefined || (this.#isFromLeader && this.stream !== undefined);
     this.#isFromLeader = false;
     this.#channel = connection.subscribe(
@@ -556,6 +556,11 @@ export class PartitionReader {
       this.#tail = Math.max(this.#tail ?? 0, message.tail);
       this.#isFromLeader = message.node === this.#leader;
       this.#reconnect();
+      return;
+    }
+    // A node that lags behind the first one could serve a stream that this application has just deleted or trimmed.
+    if (this.stream !== undefined && this.#received === undefined && message.tail < (this.#tail ?? 0)) {
+      this.#onEnd(new LogError('NOT_YET', 'The node has not caught up with the stream yet.'));
       return;
     }
     this.#isOnOldNode = message.lineage === undefined;

@@ -137,7 +137,7 @@ export class Subscription {
    *  data. */
   onHeartbeat(): void {
     const reader = this.#reader;
-    if (this.#isCaughtUp && reader?.isStranded) {
+    if (reader?.isStranded && (this.#isCaughtUp || reader.restsAt !== undefined)) {
       this.#stranded = new LogError('NO_LEADER', 'This replica receives nothing new at the moment.');
       reader.close();
       return;

@@ -2,13 +2,14 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
-import { utf8 } from '../../../src/client/index.ts';
+import { Fetch } from '../../../src/broker/fetch.ts';
+import { LogError, utf8 } from '../../../src/client/index.ts';
 import { Reads } from '../../../src/partition/reads.ts';
 import { testBroker } from '../../../src/testing/index.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
-test('a reader that starts after a deletion gets only the new stream', async () => {
+test.each([0, 9])('a reader after a deletion gets only the new stream, with %i refusals', async (refusals) => {
   await using broker = await testBroker({ nodes: 3 });
   const { admin } = broker.client();
   await admin.createTopic({ name: 'chats', streams: true });
@@ -26,11 +27,17 @@ test('a reader that starts after a deletion gets only the new stream', async () 
   for (const reads of followers) reads.raiseBarrier(reads.appliedIndex + 3, term!);
   await streams[0]!.delete();
   await streams[0]!.append('new');
+  const { subscribe } = Fetch.prototype;
+  let refused = 0;
+  vi.spyOn(Fetch.prototype, 'subscribe').mockImplementation(function (this: Fetch, request, caller) {
+    const isRefused = request.level === 'linearizable' && refused++ < refusals;
+    return isRefused ? Promise.reject(new LogError('OVERLOADED')) : subscribe.call(this, request, caller);
+  });
   const first = streams.map(async (stream) => {
     for await (const { value } of stream.read()) return value;
     return 'nothing';
   });
-  await sleep(200);
+  await sleep(refusals === 0 ? 200 : 3_000);
   await streams[0]!.append('later');
   expect(await Promise.all(first)).toEqual(streams.map(() => 'new'));
 });
