@@ -44,6 +44,7 @@ import {
   writePlan,
 } from './plan.ts';
 import { RetentionHold } from './retention-hold.ts';
+import { expectSameLog } from './same-log.ts';
 import { saveCompacted } from './save-compacted.ts';
 import { type PlannedRange, type SavedPart, savedSoFar, savePartition } from './save-partition.ts';
 import type { ObjectWriter } from './store.ts';
@@ -88,7 +89,10 @@ export async function saveBackup(options: SaveOptions): Promise<BackupSummary> {
   } catch (error) {
     await writer.abandon();
     if (!writer.isBegun) await files.remove(partialOf(path));
-    else report.info(`logdrive: ${partialOf(path)} contains the records saved so far; continue with --resume`);
+    else {
+      const advice = isRefusal(error, 'STALE_TOKEN') ? 'move or delete it' : 'continue with --resume';
+      report.info(`logdrive: ${partialOf(path)} contains the records saved so far; ${advice}`);
+    }
     throw error;
   }
   return await summarize(options, writer, atStart);
@@ -320,7 +324,11 @@ async function saveTopic(saving: Writing, at: number, missing: Missing[]): Promi
     try {
       // A topic that was created again under this name has other records.
       if (range.earliest < range.tail && (await client.admin.describeTopic(name)).id !== id) return undefined;
+      if (saving.resume) await checkLog(saving, at, partition).catch(unlessUnavailable);
+      const { blocks } = writer;
       const found = await saveOne(saving, at, partition, range);
+      // Reads are retried, so they may have outlasted a loss.
+      if (writer.blocks > blocks) await checkLog(saving, at, partition);
       if (found.damage !== undefined) {
         if (!withoutMajority) throw found.damage;
         report.warn(damageWarning(what, found));
@@ -339,6 +347,18 @@ async function saveTopic(saving: Writing, at: number, missing: Missing[]): Promi
     report.progress(`${name}: ${formatBytes(writer.bytes)}`);
   }
   return saved;
+}
+
+async function checkLog(saving: Saving, topic: number, partition: number): Promise<void> {
+  const planned = saving.writer.plan.topics[topic]!;
+  if (saving.withoutMajority || planned.partitions[partition]!.term === undefined) return;
+  const now = await tailOf(saving, planned.name, partition).catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND'));
+  await expectSameLog(saving, planned, partition, now?.term);
+}
+
+/** A partition that is already saved need not be available. Any other one is checked again after its reads. */
+function unlessUnavailable(error: unknown): void {
+  if (!isPartitionError(error)) throw error;
 }
 
 async function saveOne(saving: Writing, topic: number, partition: number, wanted: PlannedRange): Promise<SavedPart> {

@@ -3,15 +3,14 @@
  * ahead of the records, so it may describe lost jobs. A promotion would then skip the new jobs at their offsets.
  *
  *   1. Fence the earlier mirror, and check that the copy ends at or below the fork.
- *   2. Withdraw the recovery point if step 3 has something to delete.
- *   3. Delete the jobs of the forked partitions from the state. Until the next round, a promotion repeats them.
+ *   2. Withdraw the recovery point if the topic has stored state.
+ *   3. Store the forks. A promotion cuts the state there, until a complete round has replaced it and deletes them.
  *   4. The caller gives the copy the new history. Until then nothing is copied, and a new mirror repeats all steps.
  *
- * All other rows stay, above all the terms and the comparisons of keys that are still due.
+ * No item is deleted, because the copy may have no other record of a carried job.
  */
 import type { Client, Timeline, TopicInfo } from '../../src/client/index.ts';
 import { followsLoss, forkOf, isSameTimeline, NEVER } from '../../src/protocol/index.ts';
-import { jobItemsOf } from '../state/index.ts';
 import type { MirrorState } from './state.ts';
 import { tailOf } from './topics.ts';
 
@@ -36,17 +35,16 @@ export async function hasLostRecords(target: Client, { name, partitions }: Topic
 /** Runs steps 2 and 3, and lowers the tails of the source that the rows remember. */
 export async function forgetLost(state: MirrorState, topic: string, forks: Forks): Promise<void> {
   await state.rows.refresh();
-  const items = [...forks.keys()].flatMap((partition) => jobItemsOf(state.itemsOf(topic), partition));
   const report = state.reportOf(topic);
   if (report !== undefined) {
     const progress = report.progress.map((one) => {
       return { ...one, tail: Math.min(one.tail, forks.get(one.partition) ?? NEVER) };
     });
-    const stateAtMs = items.length === 0 ? report.stateAtMs : undefined;
+    const stateAtMs = state.itemsOf(topic).length === 0 ? report.stateAtMs : undefined;
     await state.writeReports(new Map([[topic, { ...report, progress, stateAtMs }]]));
   }
-  await state.remove(items);
   for (const [partition, fork] of forks) {
+    await state.setFork(topic, partition, Math.min(fork, state.forksOf(topic).get(partition) ?? NEVER));
     const trim = state.trimOf(topic, partition);
     if (trim === undefined) continue;
     // A trim beyond the fork was lost too.

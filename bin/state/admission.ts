@@ -26,10 +26,6 @@ export function isAdmission({ feature, key }: ItemId): boolean {
   return feature === QUEUES && key.startsWith(KEY_PREFIX);
 }
 
-export function admissionKeyOf(partition: number, part: string | number): string {
-  return `${KEY_PREFIX}${partition}/${part}`;
-}
-
 /** @param onFound Called before the first item is written, unless the partition has no job options. */
 export async function exportAdmission(
   { client, write }: ExportContext,
@@ -40,7 +36,7 @@ export async function exportAdmission(
   const read = (from?: number): Promise<AdmissionExport> =>
     client.admin.run('exportAdmission', { topic, partition, from });
   const itemOf = (key: string | number, value: AdmissionValue): StateItem => {
-    return { feature: QUEUES, topic, key: admissionKeyOf(partition, key), value };
+    return { feature: QUEUES, topic, key: `${KEY_PREFIX}${partition}/${key}`, value };
   };
   let page = await read();
   // The head of the first page is older than all spans.

@@ -1,10 +1,12 @@
 /** The state of consumer groups: one item for the positions of each group in each topic. */
-import type { Client } from '../../src/client/index.ts';
-import type { FieldsOf } from '../../src/protocol/index.ts';
+import type { Client, TopicInfo } from '../../src/client/index.ts';
+import type { FieldsOf, GroupPartitionInfo } from '../../src/protocol/index.ts';
+import { lineageOf } from '../../src/protocol/lineage.ts';
 import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
+import { findFork } from '../copy/read-batches.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import type { ExportContext, FeatureState, ImportContext } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
@@ -18,6 +20,20 @@ interface GroupValue extends SavedGroup {
   readonly assigned?: number;
 }
 
+/** What a check has found out about a position, and the term that the partition had before it. */
+interface Verdict {
+  readonly checkedIn: number;
+  readonly fork: number | undefined;
+}
+
+interface Verdicts {
+  readonly earlier: ReadonlyMap<string, Verdict> | undefined;
+  readonly latest: Map<string, Verdict>;
+}
+
+/** The verdicts of each client's last export, so that a mirror checks an idle position once per election. */
+const VERDICTS = new WeakMap<Client, ReadonlyMap<string, Verdict>>();
+
 export const groupsState: FeatureState<GroupValue> = {
   stages: ['follow', 'prepare', 'activate'],
 
@@ -30,10 +46,12 @@ export const groupsState: FeatureState<GroupValue> = {
     };
     // A cluster with nodes of 0.1.0 has no groups.
     await attempt(undefined, 'the positions of consumer groups', () => list().catch(ignoring('UNSUPPORTED')));
-    const wanted = new Set(topics.map(({ name }) => name));
+    const wanted = new Map(topics.map((topic) => [topic.name, topic]));
+    const verdicts: Verdicts = { earlier: VERDICTS.get(client), latest: new Map() };
     await concurrently(names, (name) =>
-      attempt(undefined, `the positions of consumer group ${name}`, () => exportGroup(context, name, wanted)),
+      attempt(undefined, `the positions of consumer group ${name}`, () => exportGroup(context, name, wanted, verdicts)),
     );
+    VERDICTS.set(client, verdicts.latest);
   },
 
   importState: (context, items) =>
@@ -83,22 +101,51 @@ export function savedGroups(items: readonly StateItem[]): readonly SavedGroup[] 
 }
 
 async function exportGroup(
-  { lookups, write }: ExportContext,
+  context: ExportContext,
   name: string,
-  wanted: ReadonlySet<string>,
+  wanted: ReadonlyMap<string, TopicInfo>,
+  verdicts: Verdicts,
 ): Promise<void> {
+  const { lookups, write } = context;
   const group = await lookups.run('describeGroup', { group: name }).catch(ignoring('GROUP_NOT_FOUND'));
   if (group === undefined) return;
   const { expiresAfterMs } = group;
-  const items = [...groupedBy(group.partitions, ({ topic }) => topic)].flatMap(([topic, rows]) => {
+  const checked: GroupPartitionInfo[] = [];
+  for (const row of group.partitions) {
+    const topic = wanted.get(row.topic);
+    if (topic !== undefined)
+      checked.push({ ...row, next: (await forkBefore(context, topic, row, verdicts)) ?? row.next });
+  }
+  const items = [...groupedBy(checked, ({ topic }) => topic)].flatMap(([topic, rows]) => {
     const positions = rows.flatMap(({ partition, next, note }) =>
       next === undefined ? [] : [{ partition, next, ...(note !== undefined && { note }) }],
     );
-    if (positions.length === 0 || !wanted.has(topic)) return [];
+    if (positions.length === 0) return [];
     const assigned = Math.max(...rows.map(({ partition }) => partition)) + 1;
     return [groupItem(topic, { name, ...(expiresAfterMs != null && { expiresAfterMs }), positions, assigned })];
   });
   await write(items);
+}
+
+/** An imported position has no term, so one that a loss has made stale is exported as the offset of the fork. */
+async function forkBefore(
+  { client, clusterId }: ExportContext,
+  topic: TopicInfo,
+  { partition, next = 0, term = 0, lag }: GroupPartitionInfo,
+  { earlier, latest }: Verdicts,
+): Promise<number | undefined> {
+  const termNow = topic.partitions[partition]?.term;
+  if (next === 0 || term === 0 || termNow === undefined || term === termNow) return undefined;
+  const lineage = lineageOf(topic, partition, clusterId);
+  const key = `${lineage} ${partition} ${next} ${term}`;
+  let verdict = latest.get(key) ?? earlier?.get(key);
+  // A position has no lag while its partition has no leader. That must not hold up the positions in other partitions.
+  if (verdict?.checkedIn !== termNow && lag !== undefined) {
+    const found = findFork(client.topic(topic.name), partition, { offset: next, seen: { lineage, term } });
+    verdict = { checkedIn: termNow, fork: await found.catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND')) };
+  }
+  if (verdict !== undefined) latest.set(key, verdict);
+  return verdict?.fork;
 }
 
 /** @returns whether any position was saved. */

@@ -5,7 +5,7 @@ const COPIES = 'src/machines/catalog/copies.ts';
 const ELECTION = 'src/raft/election.ts';
 const HOST = 'src/node/host.ts';
 const TIMELINE = 'src/broker/loss-timeline.ts';
-const SOURCE_LOSS = 'bin/mirror/source-loss.ts';
+const BACKUP_TEST = 'test/bin/backup/source-loss.test.ts';
 const MIRROR_TEST = 'test/bin/mirror/source-loss.test.ts';
 const CATALOG_TEST = 'test/machines/catalog-forks.test.ts';
 const LOSS_TEST = 'test/broker/loss-timeline.test.ts';
@@ -178,13 +178,67 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'lost-jobs-settle-new-ones',
     mistake: 'The stored state of lost jobs makes a promotion skip the jobs that reuse their offsets.',
-    edits: [{ file: SOURCE_LOSS, from: 'await state.remove(items);', to: '' }],
+    edits: [{ file: 'bin/mirror/promotion.ts', from: 'forks.get(partition) ?? tail', to: 'tail' }],
     test: MIRROR_TEST,
   },
   {
     id: 'mirror-trusts-stale-term',
     mistake: 'A term that a mirror of 0.6.0 has left stale is taken for a fork.',
     edits: [{ file: 'bin/mirror/state.ts', from: 'progress.hasTerm !== true', to: 'false' }],
+    test: MIRROR_TEST,
+  },
+  {
+    id: 'backup-reads-across-a-fork',
+    mistake: 'A backup that has retried its reads through a rollback reports success.',
+    edits: [{ file: 'bin/backup/save.ts', from: 'writer.blocks > blocks', to: 'false' }],
+    test: BACKUP_TEST,
+  },
+  {
+    id: 'backup-resumes-across-a-fork',
+    mistake: 'A backup is resumed although its source has lost planned records.',
+    edits: [{ file: 'bin/backup/save.ts', from: 'if (saving.resume)', to: 'if (false)' }],
+    test: BACKUP_TEST,
+  },
+  {
+    id: 'revised-plan-hides-a-fork',
+    mistake: 'A backup adopts the timeline of a loss of records that it has saved.',
+    edits: [{ file: 'bin/backup/plan.ts', from: 'now?.partitions[at]?.term', to: 'undefined' }],
+    test: BACKUP_TEST,
+  },
+  {
+    id: 'stale-position-exported',
+    mistake: 'A group skips the records that replace lost ones in a restore or a promoted copy.',
+    edits: [{ file: 'bin/state/groups.ts', from: 'return verdict?.fork;', to: 'return undefined;' }],
+    test: BACKUP_TEST,
+  },
+  {
+    id: 'position-checked-every-round',
+    mistake: 'Every round of a mirror checks each idle position again.',
+    edits: [{ file: 'bin/state/groups.ts', from: 'VERDICTS.set(client, verdicts.latest);', to: '' }],
+    test: BACKUP_TEST,
+  },
+  {
+    id: 'lost-records-stay-carried',
+    mistake: 'A promotion imports the carried records of lost jobs.',
+    edits: [{ file: 'bin/state/job-items.ts', from: '({ offset }) => offset < fork', to: '() => true' }],
+    test: MIRROR_TEST,
+  },
+  {
+    id: 'lost-options-imported',
+    mistake: 'New jobs get the options of lost ones in a promotion.',
+    edits: [{ file: 'bin/state/job-items.ts', from: 'if (isAdmission(item))', to: 'if (false)' }],
+    test: MIRROR_TEST,
+  },
+  {
+    id: 'lost-parcel-counts-as-known',
+    mistake: 'A mirror takes a new parcel for the lost one with its id.',
+    edits: [{ file: 'bin/mirror/round.ts', from: 'state.forksOf(topic).size > 0', to: 'false' }],
+    test: MIRROR_TEST,
+  },
+  {
+    id: 'fork-outlives-its-state',
+    mistake: 'A promotion cuts the state at a fork that a later round has passed.',
+    edits: [{ file: 'bin/mirror/round.ts', from: '(checkpoint) => checkpoint.isComplete', to: '() => false' }],
     test: MIRROR_TEST,
   },
 ];
