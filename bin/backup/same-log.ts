@@ -1,17 +1,24 @@
 /** Keeps a backup from joining the records before a loss or a rollback of its source with those that replace them. */
+import type { Client } from '../../src/client/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
 import { lineageOf } from '../../src/protocol/lineage.ts';
 import { findFork } from '../copy/read-batches.ts';
 import { ignoring } from '../copy/refusal.ts';
 import type { SavedTopic } from './format.ts';
-import type { Saving } from './plan.ts';
+import type { BackupWriter } from './writer.ts';
+
+interface Parts {
+  readonly client: Client;
+  readonly writer: BackupWriter;
+  readonly withoutMajority: boolean;
+}
 
 /**
  * @param termNow The present term of the partition. A fork always changes it.
  * @throws LogError STALE_TOKEN if the partition has lost records below its planned tail.
  */
 export async function expectSameLog(
-  { client, writer, withoutMajority }: Saving,
+  { client, writer, withoutMajority }: Parts,
   planned: SavedTopic,
   partition: number,
   termNow: number | undefined,
