@@ -29,6 +29,8 @@ const SLOW_FLUSHES = 3;
 const OVERDUE_FACTOR = 3;
 /** In election timeouts. A disk that writes 125 MB/s clears the largest backlog sooner, by the default timeouts. */
 const BACKLOG_TIMEOUTS = 4;
+/** Readers do not move back, so they leave only a disk that is further behind than a busy one gets. */
+const FAR_BEHIND_MS = 5_000;
 const WINDOW_MS = 10_000;
 const FAST_AGAIN_MS = 30_000;
 
@@ -95,6 +97,11 @@ export class SlowDiskDetector {
   /** A flush is stalled, and takes much longer than the last slow ones, so the disk may have stopped. */
   get isOverdue(): boolean {
     return this.isStalled && this.#slowFlushes.every(({ tookMs }) => this.flushMs > OVERDUE_FACTOR * tookMs);
+  }
+
+  /** Entries have waited for the disk for so long that readers are better served by another replica. */
+  get isFarBehind(): boolean {
+    return this.#backlogMs >= FAR_BEHIND_MS;
   }
 
   /** Describes the flushes for the health checks. */

@@ -12,7 +12,7 @@ const LIMIT_BYTES = 256 * KIB;
 const BYTES_PER_MS = 100;
 afterEach(killAll);
 
-async function throttledCluster(partitions: number) {
+async function throttledCluster(partitions: number, bytesPerMs = BYTES_PER_MS) {
   // Segments are so small that no flush takes long.
   const cluster = new SimCluster(IDS, { backlogBytesMax: LIMIT_BYTES, segmentBytes: 8 * KIB });
   endLater(cluster);
@@ -23,7 +23,7 @@ async function throttledCluster(partitions: number) {
       override async writeDurable(position: number, chunks: readonly Uint8Array[]): Promise<void> {
         const { nowMs } = cluster.time;
         if (throttled.has(id)) {
-          freeAtMs = Math.max(freeAtMs, nowMs) + chunks.reduce((sum, { length }) => sum + length, 0) / BYTES_PER_MS;
+          freeAtMs = Math.max(freeAtMs, nowMs) + chunks.reduce((sum, { length }) => sum + length, 0) / bytesPerMs;
           await new Promise<void>((resolve) => cluster.time.add(freeAtMs - nowMs, undefined, resolve));
         }
         await super.writeDurable(position, chunks);
@@ -71,6 +71,20 @@ test('a throttled leader refuses appends at the limit of its backlog, and hands 
   expect(errors).toEqual([expect.stringContaining('wait for the disk of the leader')]);
   expect(await leaderOf(cluster)).not.toBe(leader);
   expect((await load(cluster, 1, leader, 500)).errors).toEqual([]);
+});
+
+test('a follower whose disk hangs sends its readers away after five seconds', async () => {
+  const { cluster, throttled } = await throttledCluster(1, 0.01);
+  const leader = await leaderOf(cluster);
+  const follower = IDS.find((id) => id !== leader)!;
+  const tail = { topic: { name: 't' }, partition: 0, start: { kind: 'latest' }, level: 'any' } as const;
+  const readers = await cluster.wait(Promise.all([follower, leader].map((id) => cluster.broker(id).subscribe(tail))));
+  throttled.add(follower);
+  await load(cluster, 1, leader, 10);
+  await cluster.time.advance(3_000);
+  expect(readers.map(({ isStranded }) => isStranded)).toEqual([false, false]);
+  await cluster.time.advance(3_000);
+  expect(readers.map(({ isStranded }) => isStranded)).toEqual([true, false]);
 });
 
 test('a throttled follower of many partitions stays within the limit, and catches up afterwards', async () => {
