@@ -14,7 +14,7 @@ interface Parts {
 }
 
 /**
- * @param termNow The present term of the partition. A fork always changes it.
+ * @param termNow The latest known term of the partition. A fork always changes it.
  * @throws LogError STALE_TOKEN if the partition has lost records below its planned tail.
  */
 export async function expectSameLog(

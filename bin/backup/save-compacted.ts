@@ -40,7 +40,9 @@ export async function saveCompacted(
   /** Newer records are saved up to this offset. */
   let saveUpTo = progress === undefined || planned.endsAtTails === true ? tail : await tailNow();
   let hasMetGaps = false;
+  let term: number | undefined;
   const write = async (read: BatchRead, from: number, below: number): Promise<number | undefined> => {
+    term = Math.max(term ?? 0, read.term);
     if (hasGaps(read, from)) {
       hasMetGaps = true;
       if (planned.endsAtTails !== true) saveUpTo = Math.max(saveUpTo, read.tail);
@@ -94,7 +96,7 @@ export async function saveCompacted(
   const end = Math.max(nextOffset, earliest);
   // The count includes the saved records that were trimmed since.
   const saved = { earliest, tail: end, bytes, records: Math.min(records, end - earliest) };
-  return { saved, damage, hasNewGaps, hasMetGaps };
+  return { saved, damage, term, hasNewGaps, hasMetGaps };
 }
 
 function hasGaps({ batches, nextOffset }: BatchRead, from: number): boolean {

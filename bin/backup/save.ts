@@ -317,7 +317,8 @@ function mayHaveMetErasure(
 /** @returns undefined if the topic was deleted. Partitions that cannot be reached are added to `missing`. */
 async function saveTopic(saving: Writing, at: number, missing: Missing[]): Promise<SavedPartition[] | undefined> {
   const { client, writer, withoutMajority, report } = saving;
-  const { name, id, partitions } = writer.plan.topics[at]!;
+  const planned = writer.plan.topics[at]!;
+  const { name, id, partitions } = planned;
   const saved: SavedPartition[] = [];
   for (const [partition, range] of partitions.entries()) {
     const what = `${name}/${partition}`;
@@ -325,10 +326,9 @@ async function saveTopic(saving: Writing, at: number, missing: Missing[]): Promi
       // A topic that was created again under this name has other records.
       if (range.earliest < range.tail && (await client.admin.describeTopic(name)).id !== id) return undefined;
       if (saving.resume) await checkLog(saving, at, partition).catch(unlessUnavailable);
-      const { blocks } = writer;
       const found = await saveOne(saving, at, partition, range);
       // Reads are retried, so they may have outlasted a loss.
-      if (writer.blocks > blocks) await checkLog(saving, at, partition);
+      await expectSameLog(saving, planned, partition, found.term);
       if (found.damage !== undefined) {
         if (!withoutMajority) throw found.damage;
         report.warn(damageWarning(what, found));

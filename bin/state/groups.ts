@@ -142,7 +142,9 @@ async function forkBefore(
   // A position has no lag while its partition has no leader. That must not hold up the positions in other partitions.
   if (verdict?.checkedIn !== termNow && lag !== undefined) {
     const found = findFork(client.topic(topic.name), partition, { offset: next, seen: { lineage, term } });
-    verdict = { checkedIn: termNow, fork: await found.catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND')) };
+    // A node before 0.6.0 ignores the term, and answers OUT_OF_RANGE for a position beyond its tail.
+    const fork = await found.catch(ignoring('TOPIC_NOT_FOUND', 'PARTITION_NOT_FOUND', 'OUT_OF_RANGE'));
+    verdict = { checkedIn: termNow, fork };
   }
   if (verdict !== undefined) latest.set(key, verdict);
   return verdict?.fork;

@@ -8,7 +8,7 @@ import { NODE_FILES } from '../../../bin/backup/files.ts';
 import { saveBackup } from '../../../bin/backup/save.ts';
 import { savedGroups } from '../../../bin/state/groups.ts';
 import { exportState, type StateItem } from '../../../bin/state/index.ts';
-import { type Client, nodePlatform } from '../../../src/client/index.ts';
+import { type Client, LogError, nodePlatform } from '../../../src/client/index.ts';
 import { ReplaceableNode } from '../../e2e/support/replaceable-node.ts';
 import { intercepted } from '../mirror/support.ts';
 
@@ -48,12 +48,23 @@ test('a backup whose reads outlast a rollback fails', async () => {
   await using node = await startWithImage();
   let rolledBack: Promise<void> | undefined;
   const client = intercepted(node.client, async (method, _, call) => {
-    const result = await call();
     if (method === 'readBatches') rolledBack ??= node.restart('image', 'new', 'newer');
     await rolledBack;
-    return result;
+    return await call();
   });
   await expect(saver()(client)).rejects.toMatchObject(FORKED);
+});
+
+test('a partition that is saved needs no leader anymore', async () => {
+  await using node = await startWithImage();
+  let hasRead = false;
+  const client = intercepted(node.client, async (method, _, call) => {
+    if (hasRead && (method === 'tail' || method === 'readBatches')) throw new LogError('NO_LEADER');
+    hasRead ||= method === 'readBatches';
+    return await call();
+  });
+  await saver()(client);
+  expect(hasRead).toBe(true);
 });
 
 test('a backup does not adopt the timeline of a loss of saved records', async () => {
@@ -100,4 +111,23 @@ test('a stale position is exported as the fork, and a position is checked once p
   expect(await exported()).toEqual({ next: 2, checks: 1 });
   await node.loseFrom('doomed', 'new', 'newer');
   expect(await exported()).toEqual({ next: 1, checks: 2 });
+});
+
+test('a position beyond the tail of a node before 0.6.0 is exported unchanged', async () => {
+  await using node = await ReplaceableNode.start();
+  await node.append('a', 'b');
+  const { term } = await node.client.topic('orders').tail();
+  const positions = [{ topic: 'orders', partition: 0, next: 2, term }];
+  await node.client.admin.run('savePositions', { group: 'billing', positions });
+  await node.restart('kept');
+  await node.client.topic('orders').tail();
+  let checks = 0;
+  const client = intercepted(node.client, async (method, _, call) => {
+    if (method !== 'readBatches') return await call();
+    checks++;
+    throw new LogError('OUT_OF_RANGE');
+  });
+  const items: StateItem[] = [];
+  expect(await exportState({ client, topics: ['orders'] }, async (some) => void items.push(...some))).toEqual([]);
+  expect({ next: savedGroups(items)[0]?.positions[0]?.next, checks }).toEqual({ next: 2, checks: 1 });
 });

@@ -190,7 +190,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'backup-reads-across-a-fork',
     mistake: 'A backup that has retried its reads through a rollback reports success.',
-    edits: [{ file: 'bin/backup/save.ts', from: 'writer.blocks > blocks', to: 'false' }],
+    edits: [{ file: 'bin/backup/save.ts', from: 'partition, found.term)', to: 'partition, undefined)' }],
     test: BACKUP_TEST,
   },
   {
