@@ -14,7 +14,14 @@
  */
 import type { Client, MirrorMark, Timeline, TopicInfo } from '../../src/client/index.ts';
 import { COPIES_LEVEL } from '../../src/protocol/feature-level.ts';
-import { forkOf, historyOf, isSameTimeline, LogError, type OpenTransactions } from '../../src/protocol/index.ts';
+import {
+  followsLoss,
+  forkOf,
+  historyOf,
+  isSameTimeline,
+  LogError,
+  type OpenTransactions,
+} from '../../src/protocol/index.ts';
 import { isTooOld } from '../../src/protocol/refusals.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { Lookups } from '../copy/lookups.ts';
@@ -33,9 +40,8 @@ import {
   STORED_SCHEDULES,
 } from '../state/index.ts';
 import { firstDifference, firstMarker } from './records.ts';
-import { forgetLost, hasLostRecords, lossesSince } from './source-loss.ts';
 import { hashOf, type MirrorState } from './state.ts';
-import { hasFinalStreamsFrom, isCopy, onlyThisCopy, tailOf } from './topics.ts';
+import { hasFinalStreamsFrom, isCopy, onlyThisCopy, startOverFlag, tailOf } from './topics.ts';
 
 export interface AdoptionParts {
   readonly source: Client;
@@ -122,19 +128,23 @@ export class Adoption {
       }
     }
     const confirmed = await this.#confirm(topic);
-    const resumed = isCopy(copy) ? await this.#resumeAfterLoss(confirmed, copy) : undefined;
-    return { copy: resumed ?? (await this.#takeOver(confirmed, copy)), isResumed: resumed !== undefined };
+    if (!this.#lacksLoss(confirmed, copy)) return { copy: await this.#takeOver(confirmed, copy), isResumed: false };
+    if (!this.#parts.discarded.has(startOverFlag(copy))) throw stoppedByLoss(copy);
+    await this.startOver(confirmed, copy);
+    return await this.adopt(confirmed);
   }
 
-  /** See source-loss.ts. @returns undefined if the copy has to be taken over instead. */
-  async #resumeAfterLoss(topic: TopicInfo, copy: TopicInfo): Promise<TopicInfo | undefined> {
-    const { target, state } = this.#parts;
-    const forks = lossesSince(copy.timelines!, topic);
-    if (forks === undefined) return undefined;
-    await target.admin.setMirror(copy.name, this.#markOf(topic), onlyThisCopy(copy));
-    if (await hasLostRecords(target, await this.#describeAgain(copy), forks)) return undefined;
-    await forgetLost(state, copy.name, forks);
-    return await this.#mark(topic, copy, false);
+  /**
+   * Whether the source has accepted a loss since the copy got its history. Such a copy cannot continue, wherever it
+   * ends: its state is exported ahead of its records, so it may describe lost jobs whose offsets are used again.
+   */
+  #lacksLoss(topic: TopicInfo, copy: TopicInfo): boolean {
+    const { clusterId } = this.#parts.receipts;
+    const own = historyOf(copy, clusterId);
+    // A copy that is still on a timeline of the target is in the middle of a takeover.
+    if (!isCopy(copy) || own.at(-1)!.clusterId === clusterId) return false;
+    const isLacking = (timeline: Timeline): boolean => !own.some((one) => isSameTimeline(one, timeline));
+    return this.#historyOf(topic).filter(followsLoss).some(isLacking);
   }
 
   /**
@@ -474,6 +484,12 @@ function preparedReason({ count, ids }: OpenTransactions): string {
 
 function someOf(ids: readonly string[], count: number): string {
   return ids.slice(0, 10).join(', ') + (count > 10 ? ` and ${count - 10} more` : '');
+}
+
+function stoppedByLoss(copy: TopicInfo): Undecided {
+  const what = `The source has accepted a loss in topic "${copy.name}", so its copy is stopped and left as it is.`;
+  const how = `save what you need from the copy, and then delete it or add --discard-from ${startOverFlag(copy)}`;
+  return new Undecided(`${what} To copy the topic anew, ${how}`);
 }
 
 function foreign(name: string, { source, clusterId }: MirrorMark, mark: MirrorMark): Undecided {

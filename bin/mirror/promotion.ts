@@ -28,7 +28,6 @@ import {
   importState,
   STORED_SCHEDULES,
   type StateItem,
-  withoutLostJobs,
 } from '../state/index.ts';
 import { hasLetters } from './dead-letters.ts';
 import { skipWarning } from './held-export.ts';
@@ -207,9 +206,8 @@ class Promotion {
     await concurrently(copies, (topic) => this.#finishTrims(topic));
     await this.#warnOfLosses(copies);
     const conditions = new Map(copies.map((topic) => [topic.name, copyCondition(topic)]));
-    const tails = new Map(copies.map((topic) => [topic.name, this.#endsOfState(topic)]));
     const prepared = await importState(
-      { client: target, stage: 'prepare', tails, conditions, signal: this.#signal, warn },
+      { client: target, stage: 'prepare', tails: this.#tails, conditions, signal: this.#signal, warn },
       this.#load(copies),
     );
     await concurrently(copies, (topic) => this.#receiveSchedules(topic, prepared.get(topic.name)?.skippedSchedules));
@@ -244,18 +242,8 @@ class Promotion {
   *#load(topics: readonly Marked[]): Generator<StateItem> {
     for (const topic of topics) {
       const state = stateOf(this.#rows, topic);
-      const forks = state.forksOf(topic.name);
-      for (const item of state.load(state.itemsOf(topic.name).filter(({ feature }) => feature !== DELAYED))) {
-        const kept = withoutLostJobs(item, forks);
-        if (kept !== undefined) yield kept;
-      }
+      yield* state.load(state.itemsOf(topic.name).filter(({ feature }) => feature !== DELAYED));
     }
-  }
-
-  /** The offsets below which the stored state describes the copied records. */
-  #endsOfState(topic: Marked): readonly number[] {
-    const forks = stateOf(this.#rows, topic).forksOf(topic.name);
-    return this.#tails.get(topic.name)!.map((tail, partition) => Math.min(tail, forks.get(partition) ?? tail));
   }
 
   #dependenciesOf(topic: Marked): ReadonlySet<string> {
@@ -416,7 +404,6 @@ class Promotion {
     const ids = state.itemsOf(name);
     await state.markReceived(ids.filter(({ feature }) => feature !== DELAYED && feature !== STORED_SCHEDULES));
     await state.remove(ids.filter(({ feature }) => feature === STORED_SCHEDULES));
-    for (const partition of state.forksOf(name).keys()) await state.setFork(name, partition, undefined);
     await state.writeReports(new Map([[name, undefined]]));
     await state.setPromotion(name, undefined);
   }

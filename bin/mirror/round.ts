@@ -145,9 +145,7 @@ export class Round {
     const isStale = ({ info, rounds }: ActiveCopy): boolean =>
       info.streams === true && this.#startedAtMs >= rounds.parcelsReadAtMs + PARCELS_KEPT_MS;
     const stale = new Map(copies.filter(isStale).map(({ name, rounds }) => [name, rounds]));
-    // After a loss, new parcels reuse the ids of lost ones.
-    const reread = new Set(topics.filter((topic) => stale.has(topic) || state.forksOf(topic).size > 0));
-    const isKnown = (id: ItemId): boolean => state.has(id) && !(isParcel(id) && reread.has(id.topic));
+    const isKnown = (id: ItemId): boolean => state.has(id) && !(isParcel(id) && stale.has(id.topic));
     const onJobLevel = (topic: string, hasJobOptions: boolean): Promise<void> => this.#prepare(topic, hasJobOptions);
     const withParcels = new Set(topics.filter((topic) => state.itemsOf(topic).some(isParcel)));
     const admissions: StateItem[] = [];
@@ -371,16 +369,13 @@ export class Round {
       // An export with a gap may have displaced a complete one, whose trims must then keep waiting.
       if (checkpoint?.hasAllQueues === true) copy.rounds.storedAtMs = checkpoint.startedAtMs;
       const taken = checkpoint && copy.rounds.takeReached(checkpoint, copy.partitions);
-      return taken === undefined ? [] : [{ ...taken, topic: copy.name, rounds: copy.rounds }];
+      return taken === undefined ? [] : [{ ...taken, rounds: copy.rounds }];
     });
     const vanished = reached.flatMap((checkpoint) => checkpoint.vanished);
     // The delayed records of a copy exist only as items.
     const present = vanished.filter(({ feature }) => feature !== DELAYED);
     await removeState(target, present, this.#conditions);
     await state.remove(vanished);
-    for (const { topic } of reached.filter((checkpoint) => checkpoint.isComplete)) {
-      for (const partition of state.forksOf(topic).keys()) await state.setFork(topic, partition, undefined);
-    }
     for (const {
       rounds,
       vanished: gone,

@@ -23,6 +23,11 @@ export function onlyThisCopy({ id, timelines }: TopicInfo): { readonly topicId?:
   return timelines === undefined ? {} : { topicId: id };
 }
 
+/** The value of --discard-from that lets the mirror delete a copy and start over. */
+export function startOverFlag({ name, id }: TopicInfo): string {
+  return `${name}/copy:${id}`;
+}
+
 /** Whether a mirror with these patterns copies a topic of its source. It skips copies, so that no circle can form. */
 export function isWanted(topic: TopicInfo, patterns: readonly string[]): boolean {
   return isCovered(patterns, topic.name) && topic.name !== STATE_TOPIC && !isCopy(topic);

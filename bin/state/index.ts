@@ -38,7 +38,6 @@ export { isAdmission } from './admission.ts';
 export type { Gap, Imported, Stage } from './feature-state.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
-export { withoutLostJobs } from './job-items.ts';
 export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';
 export { hasParcels, isParcel } from './parcels.ts';
 export { readJobs, readLetterTopics } from './queue-export.ts';

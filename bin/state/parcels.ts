@@ -16,7 +16,7 @@ import { QUEUES } from './queue-items.ts';
 
 export const PARCELS = 'parcels';
 
-export interface ParcelValue {
+interface ParcelValue {
   readonly partition: number;
   /** Record batches in base64. */
   readonly batches: string;

@@ -59,7 +59,7 @@ test('after an accepted loss, cursors and groups name the fork', async () => {
 
 test.each([
   [12, 'has records that its source does not have'],
-  [13, 'has records of its own in the target'],
+  [13, 'has accepted a loss'],
 ])('a running mirror stops at a fork of its source, at feature level %i', async (level, problem) => {
   foundClustersAt(level);
   await using node = await ReplaceableNode.start();

@@ -24,8 +24,11 @@ export interface CopyParts {
 
 export interface Copy {
   beforeOutage?(): void;
-  /** Brings the copy up to date, and compares it. @param hasLost Records were lost since the last call. */
-  check(hasLost: boolean): Promise<void>;
+  /**
+   * Brings the copy up to date, and compares it.
+   * @param hasForked Since the last call, records were lost or a loss has started a timeline.
+   */
+  check(hasForked: boolean): Promise<void>;
 }
 
 const QUICK: Intervals = {
@@ -37,7 +40,7 @@ const QUICK: Intervals = {
   decisionRetryMs: 300,
   sessionMs: SESSION_MS,
 };
-const FORK_PROBLEM = /records that its source does not have|records of its own/;
+const FORK_PROBLEM = /records that its source does not have|records of its own|has accepted a loss/;
 
 function startTarget(world: World): SimCluster {
   const target = world.newCluster({ ...world.plan.cluster, name: 'us', nodeIds: ['us1'] });
@@ -83,7 +86,10 @@ export class Backups implements Copy {
   }
 }
 
-/** A mirror must stop if and only if its source has lost copied records. The operator then deletes the copy. */
+/**
+ * A mirror must stop if and only if its source has lost copied records, or a loss has started a timeline. The operator
+ * then deletes the copy.
+ */
 export class Mirror implements Copy {
   readonly #parts: CopyParts;
   readonly #target: SimCluster;
@@ -100,13 +106,13 @@ export class Mirror implements Copy {
     if (this.#parts.world.plan.random.chance(0.5)) this.#kill();
   }
 
-  async check(hasLost: boolean): Promise<void> {
+  async check(hasForked: boolean): Promise<void> {
     const { world, records, topic, histories } = this.#parts;
     this.#running ??= this.#start();
     const hasStopped = (await this.#settle(true)) === 'stopped';
-    if (hasStopped !== hasLost)
+    if (hasStopped !== hasForked)
       throw new Violation(
-        hasLost ? 'the mirror reports health beyond a fork' : 'the mirror has stopped without a fork',
+        hasForked ? 'the mirror reports health beyond a fork' : 'the mirror has stopped without a fork',
       );
     if (hasStopped) {
       world.count('mirror stopped');

@@ -41,6 +41,8 @@ export class Forks {
   readonly #copy: Copy | undefined;
   /** The tails before the last fork. */
   #formerTails: readonly number[] = [];
+  /** The last fork has started a timeline in the topic. */
+  #hasNewTimeline = false;
   #isAttending = false;
 
   constructor(world: World) {
@@ -91,13 +93,14 @@ export class Forks {
       await this.#records.move(random.pick([random.pick(this.#places), this.#places.at(-1)!]));
     for (const [at, history] of this.#histories.entries()) await this.#fill(history, this.#formerTails[at] ?? 0);
     await this.#checkLogs();
-    await this.#copy?.check(hasLost);
+    await this.#copy?.check(hasLost || this.#hasNewTimeline);
     if (plan.has('trims') && random.chance(0.6)) {
       for (const [at, history] of this.#histories.entries()) await this.#trim(history, this.#formerTails[at] ?? 0);
       await this.#checkLogs();
       await this.#copy?.check(false);
     }
     this.#formerTails = [];
+    this.#hasNewTimeline = false;
     for (const history of this.#histories) await history.saveCursor();
     await this.#jobs?.work();
     await this.#lock();
@@ -226,6 +229,7 @@ export class Forks {
       for (const [at, history] of this.#histories.entries()) {
         const { tail } = await this.#records.read(history.place);
         if (forkOf(at) !== 'none') history.forked(tail, forkOf(at) === 'timeline');
+        this.#hasNewTimeline ||= forkOf(at) === 'timeline';
         world.count(`fork with ${forkOf(at)}`);
       }
       const jobsFork = this.#jobs === undefined ? 'none' : forkOf(this.#histories.length);

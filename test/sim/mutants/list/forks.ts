@@ -170,15 +170,9 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     test: LOSS_TEST,
   },
   {
-    id: 'loss-clears-mirror-state',
-    mistake: 'A loss in the source deletes the stored state of a copy that it has not reached.',
-    edits: [{ file: 'bin/mirror/adoption.ts', from: 'forks === undefined', to: 'true' }],
-    test: MIRROR_TEST,
-  },
-  {
-    id: 'lost-jobs-settle-new-ones',
-    mistake: 'The stored state of lost jobs makes a promotion skip the jobs that reuse their offsets.',
-    edits: [{ file: 'bin/mirror/promotion.ts', from: 'forks.get(partition) ?? tail', to: 'tail' }],
+    id: 'mirror-continues-after-a-loss',
+    mistake: 'A mirror takes its copy over after a loss in the source, which deletes the stored state.',
+    edits: [{ file: 'bin/mirror/adoption.ts', from: '!this.#lacksLoss(confirmed, copy)', to: 'true' }],
     test: MIRROR_TEST,
   },
   {
@@ -216,29 +210,5 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     mistake: 'Every round of a mirror checks each idle position again.',
     edits: [{ file: 'bin/state/groups.ts', from: 'VERDICTS.set(client, verdicts.latest);', to: '' }],
     test: BACKUP_TEST,
-  },
-  {
-    id: 'lost-records-stay-carried',
-    mistake: 'A promotion imports the carried records of lost jobs.',
-    edits: [{ file: 'bin/state/job-items.ts', from: '({ offset }) => offset < fork', to: '() => true' }],
-    test: MIRROR_TEST,
-  },
-  {
-    id: 'lost-options-imported',
-    mistake: 'New jobs get the options of lost ones in a promotion.',
-    edits: [{ file: 'bin/state/job-items.ts', from: 'if (isAdmission(item))', to: 'if (false)' }],
-    test: MIRROR_TEST,
-  },
-  {
-    id: 'lost-parcel-counts-as-known',
-    mistake: 'A mirror takes a new parcel for the lost one with its id.',
-    edits: [{ file: 'bin/mirror/round.ts', from: 'state.forksOf(topic).size > 0', to: 'false' }],
-    test: MIRROR_TEST,
-  },
-  {
-    id: 'fork-outlives-its-state',
-    mistake: 'A promotion cuts the state at a fork that a later round has passed.',
-    edits: [{ file: 'bin/mirror/round.ts', from: '(checkpoint) => checkpoint.isComplete', to: '() => false' }],
-    test: MIRROR_TEST,
   },
 ];
