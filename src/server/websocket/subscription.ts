@@ -37,7 +37,7 @@ const READ_BYTES_MIN = 32 * 1024;
 const SHARED_FRAMES = new WeakMap<ReadResult, Map<number, SharedFrame>>();
 
 interface SharedFrame {
-  /** It differs between the readers of a stream. */
+  /** The start offset, which differs between the readers of a stream. */
   readonly fromOffset: number;
   readonly chunks: readonly Uint8Array[];
 }
