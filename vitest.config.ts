@@ -19,6 +19,9 @@ import { SlowestFirst } from './test/support/slowest-first.ts';
 import { filesOf, STAGE, TEST_FILES } from './test/support/stages.ts';
 import { hasSlowTests, isLongFile, isSlowFile, runsLong, SUITE } from './test/support/suite.ts';
 
+// Commands that tests start must not inherit the keys, endpoints or roles of this machine.
+for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name];
+
 /** The simulator allocates many short-lived objects, so it gets a large young generation, as in `npm run sim`. */
 const execArgv = ['--max-semi-space-size=64', '--min-semi-space-size=32'];
 

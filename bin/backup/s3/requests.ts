@@ -2,7 +2,7 @@
  * Sends signed requests to a bucket, and repeats those that fail for a reason that may pass. The signature covers the
  * body, so the store refuses bytes that have changed on their way. Redirects are not followed.
  */
-import { createHash } from 'node:crypto';
+import { createHash, getFips } from 'node:crypto';
 import { once } from 'node:events';
 import * as http from 'node:http';
 import * as https from 'node:https';
@@ -57,12 +57,16 @@ const PASSING_CODES: readonly string[] = [
   'OperationAborted',
   'ConditionalRequestConflict',
   'IncompleteBody',
+  'BadDigest',
   'XAmzContentSHA256Mismatch',
 ];
 const MISSING_CODES: readonly string[] = ['NoSuchKey', 'NoSuchUpload'];
 /** Matches the errors of a TLS handshake that only an operator can end. */
 const IS_TLS_ERROR = /CERT|SIGNATURE|^ERR_SSL_WRONG_VERSION|^EPROTO$/;
 const MESSAGE_CHARS_MAX = 300;
+
+/** The store lacks a feature that the request uses. */
+export class NotImplementedError extends StoreError {}
 
 export class S3Requests {
   /** The bucket and prefix as an s3:// URL. */
@@ -121,18 +125,24 @@ export class S3Requests {
     const region = headers['x-amz-bucket-region'] ?? this.#settings.region;
     const hint = region === this.#settings.region ? '' : ` (pass --s3-region ${region})`;
     const what = escapeControls(`status ${status}, ${said.slice(0, MESSAGE_CHARS_MAX)}${hint}`);
-    return this.errorOf(request, kindOf(status, code), what);
+    const error = this.errorOf(request, kindOf(status, code), what);
+    return status === 501 || code === 'NotImplemented' ? new NotImplementedError('refused', error.message) : error;
   }
 
   async #exchange(request: S3Request): Promise<S3Response> {
     const { method, body = new Uint8Array() } = request;
     const { url, headers } = await new AwsV4Signer({
-      ...this.#settings.credentials(),
+      ...(await this.#settings.credentials(this.#closed.signal)),
       service: 's3',
       region: this.#settings.region,
       method,
       url: this.#urlOf(request),
-      headers: { ...request.headers, 'x-amz-content-sha256': createHash('sha256').update(body).digest('hex') },
+      headers: {
+        ...request.headers,
+        'x-amz-content-sha256': createHash('sha256').update(body).digest('hex'),
+        // Object Lock demands this checksum. In FIPS mode, computing it would throw.
+        ...(method === 'PUT' && !getFips() && { 'content-md5': createHash('md5').update(body).digest('base64') }),
+      },
     }).sign();
     this.#closed.signal.throwIfAborted();
     const { idleMs } = this.#timing;

@@ -1,19 +1,13 @@
-/**
- * Where a bucket is, and the keys for it: from flags, a credentials file and the variables of the AWS tools. Nothing
- * asks a metadata service or any other host for credentials.
- */
+/** Where a bucket is, and the keys for it: from flags, a credentials file and the variables of the AWS tools. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { variableIn } from '../../../src/config/text.ts';
-import { readCertificates, readTextFile } from '../../../src/config/text-file.ts';
+import { readCertificates } from '../../../src/config/text-file.ts';
 import type { Flags, Invocation } from '../../cli/command.ts';
 import { UsageError } from '../../cli/exit.ts';
-
-export interface Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken?: string;
-}
+import { type Credentials, credentialsIn, readCredentials, type Variable } from './credentials.ts';
+import { type PartSizes, partSizesAt } from './part-sizes.ts';
+import { POD_IDENTITY_VARIABLE, PodIdentity } from './pod-identity.ts';
 
 export interface S3Settings {
   /** The URL of the bucket, without a trailing slash. */
@@ -24,8 +18,9 @@ export interface S3Settings {
   readonly region: string;
   /** The certificates to trust instead of the system's, as PEM. */
   readonly ca?: string | undefined;
+  readonly partBytes: PartSizes;
   /** Returns the current keys. A file is read at each call, so that its keys can be rotated. */
-  credentials(): Credentials;
+  credentials(signal?: AbortSignal): Credentials | Promise<Credentials>;
 }
 
 export const S3_FLAGS: Flags = {
@@ -49,8 +44,6 @@ export const S3_FLAGS: Flags = {
 /** Stands for the bucket's name in the endpoint of a store that wants it in the host name. */
 const BUCKET = '{bucket}';
 
-type Variable = (name: string) => string | undefined;
-
 /** @throws UsageError, LogError INVALID. No message contains a key. */
 export function s3SettingsOf(location: string, invocation: Pick<Invocation, 'text' | 'process'>): S3Settings {
   const variable: Variable = (name) => variableIn(invocation.process.env, name);
@@ -62,10 +55,11 @@ export function s3SettingsOf(location: string, invocation: Pick<Invocation, 'tex
   const bucketUrl = bucketUrlOf(endpoint ?? amazonEndpoint(bucket, region), bucket);
   const bundle = bucketUrl.startsWith('https:') ? variable('AWS_CA_BUNDLE') : undefined;
   const ca = bundle && readCertificates(bundle, 'AWS_CA_BUNDLE').join('');
-  const credentials = credentialsOf(invocation.text('s3-credentials'), variable);
+  const stored = storedKeysOf(invocation.text('s3-credentials'), variable);
   // Missing keys are a usage error now, and not a failure of each backup later.
-  credentials();
-  return { bucketUrl, bucket, prefix, region, ca, credentials };
+  stored?.();
+  const credentials = stored ?? podKeysOf(variable);
+  return { bucketUrl, bucket, prefix, region, ca, partBytes: partSizesAt(new URL(bucketUrl).hostname), credentials };
 }
 
 function parseLocation(location: string): readonly [bucket: string, prefix: string] {
@@ -97,7 +91,7 @@ function bucketUrlOf(endpoint: string, bucket: string): string {
   return endpoint.includes(BUCKET) || url.pathname.replace(/\/+$/, '') === `/${bucket}` ? base : `${base}/${bucket}`;
 }
 
-function credentialsOf(file: string | undefined, variable: Variable): () => Credentials {
+function storedKeysOf(file: string | undefined, variable: Variable): (() => Credentials) | undefined {
   const inFile = (path: string) => (): Credentials => readCredentials(path, variable('AWS_PROFILE') ?? 'default');
   if (file !== undefined) return inFile(file);
   if ((variable('AWS_ACCESS_KEY_ID') ?? variable('AWS_SECRET_ACCESS_KEY')) !== undefined) {
@@ -111,40 +105,15 @@ function credentialsOf(file: string | undefined, variable: Variable): () => Cred
   if (shared !== undefined) return inFile(shared);
   const home = variable('HOME');
   if (home !== undefined && existsSync(join(home, '.aws/credentials'))) return inFile(join(home, '.aws/credentials'));
-  const ways = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --s3-credentials';
-  throw new UsageError(`the bucket needs keys: ${ways}. Instance and pod roles are not used`);
+  return undefined;
 }
 
-function readCredentials(path: string, profile: string): Credentials {
-  const values = new Map<string, string>();
-  let section = 'default';
-  for (const line of readTextFile(path, 'the S3 credentials').split(/\r?\n|\r/)) {
-    section = /^\s*\[\s*(?:profile\s+)?(.*?)\s*\]/.exec(line)?.[1] ?? section;
-    const [, name, value] = /^\s*(?:export\s+)?(\w+)\s*=\s*["']?([^\s"']+)/.exec(line) ?? [];
-    if (section === profile && name !== undefined) values.set(name.toLowerCase(), value!);
+function podKeysOf(variable: Variable): S3Settings['credentials'] {
+  const address = variable(POD_IDENTITY_VARIABLE);
+  if (address === undefined) {
+    const ways = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, pass --s3-credentials, or use EKS Pod Identity';
+    throw new UsageError(`the bucket needs keys: ${ways}. Instance, ECS task and web identity roles are not used`);
   }
-  return credentialsIn(
-    (name) => values.get(name),
-    (name) => `${name} of profile "${profile}" in ${path}`,
-  );
-}
-
-function credentialsIn(lookUp: Variable, describe: (name: string) => string): Credentials {
-  const optional = (name: string): string | undefined => {
-    const value = lookUp(name);
-    // The error for an invalid header would quote it.
-    if (value === undefined || /^[!-~]+$/.test(value)) return value;
-    throw new UsageError(`${describe(name)} contains a space or a character that is not ASCII`);
-  };
-  const required = (name: string): string => {
-    const value = optional(name);
-    if (value === undefined) throw new UsageError(`${describe(name)} is missing`);
-    return value;
-  };
-  const sessionToken = optional('aws_session_token');
-  return {
-    accessKeyId: required('aws_access_key_id'),
-    secretAccessKey: required('aws_secret_access_key'),
-    ...(sessionToken !== undefined && { sessionToken }),
-  };
+  const identity = new PodIdentity(address, variable);
+  return (signal) => identity.credentials(signal);
 }

@@ -1,6 +1,8 @@
 /** A store in an S3-compatible bucket. */
-import { type ObjectWriter, type PartialObject, type Store, type StoredObject, StoreError } from '../store.ts';
-import { S3_TIMING, type S3Request, S3Requests, type S3Timing } from './requests.ts';
+import type { ObjectWriter, PartialObject, Store, StoredObject } from '../store.ts';
+import { S3Commits } from './commits.ts';
+import type { PartSizes } from './part-sizes.ts';
+import { S3_TIMING, S3Requests, type S3Timing } from './requests.ts';
 import type { S3Settings } from './settings.ts';
 import { abortUpload, S3Upload, unlessMissing } from './upload.ts';
 import { childrenOf, type Element, textOf } from './xml.ts';
@@ -11,18 +13,21 @@ export class S3Store implements Store {
   readonly location: string;
   readonly #prefix: string;
   readonly #requests: S3Requests;
-  readonly #warn: (line: string) => void;
-  #isChecked = false;
+  readonly #commits: S3Commits;
+  readonly #partBytes: PartSizes;
+  /** The header Server of the last list. */
+  #server = '';
 
   constructor(settings: S3Settings, warn: (line: string) => void, timing: S3Timing = S3_TIMING) {
     this.#requests = new S3Requests(settings, timing);
     this.location = this.#requests.location;
     this.#prefix = settings.prefix;
-    this.#warn = warn;
+    this.#commits = new S3Commits(this.#requests, this, warn);
+    this.#partBytes = settings.partBytes;
   }
 
   create(name: string): Promise<ObjectWriter> {
-    return Promise.resolve(new S3Upload(this.#requests, name, (put) => this.#checkConditions(put)));
+    return Promise.resolve(new S3Upload(this.#requests, name, this.#commits, this.#partBytes));
   }
 
   async read(name: string, position: number, bytes: number): Promise<Buffer> {
@@ -45,17 +50,13 @@ export class S3Store implements Store {
   }
 
   async *listPartial(): AsyncGenerator<PartialObject> {
-    const nextOf = (page: Element): Query => ({
-      'key-marker': decoded(page, textOf(page, 'NextKeyMarker')),
-      'upload-id-marker': textOf(page, 'NextUploadIdMarker'),
-    });
-    for await (const page of this.#pages('ListMultipartUploadsResult', { uploads: '' }, nextOf)) {
-      for (const upload of childrenOf(page, 'Upload')) {
-        const name = this.#nameOf(page, upload);
-        const uploadId = textOf(upload, 'UploadId');
-        if (name !== undefined) yield { name, remove: () => abortUpload(this.#requests, name, uploadId) };
-      }
+    let isEmpty = true;
+    for await (const upload of this.#uploads({})) {
+      isEmpty = false;
+      yield upload;
     }
+    // MinIO takes a prefix for a whole key, but lists the uploads of the whole bucket.
+    if (isEmpty && this.#server.startsWith('MinIO')) yield* this.#uploads({ prefix: '', delimiter: '' });
   }
 
   async remove(name: string): Promise<void> {
@@ -67,12 +68,28 @@ export class S3Store implements Store {
     return Promise.resolve();
   }
 
+  async *#uploads(scope: Query): AsyncGenerator<PartialObject> {
+    const nextOf = (page: Element): Query => ({
+      'key-marker': decoded(page, textOf(page, 'NextKeyMarker')),
+      'upload-id-marker': textOf(page, 'NextUploadIdMarker'),
+    });
+    for await (const page of this.#pages('ListMultipartUploadsResult', { uploads: '', ...scope }, nextOf)) {
+      for (const upload of childrenOf(page, 'Upload')) {
+        const name = this.#nameOf(page, upload);
+        const uploadId = textOf(upload, 'UploadId');
+        if (name !== undefined) yield { name, remove: () => abortUpload(this.#requests, name, uploadId) };
+      }
+    }
+  }
+
   /** A page may be short or empty although others follow. Keys are encoded, because XML cannot hold all characters. */
   async *#pages(document: string, first: Query, nextOf: (page: Element) => Query): AsyncGenerator<Element> {
     for (let next: Query = {}; ; ) {
       const query = { prefix: this.#prefix, delimiter: '/', 'encoding-type': 'url', ...first, ...next };
       const request = { method: 'GET', query, document } as const;
-      const page = (await this.#requests.send(request)).root!;
+      const { root, headers } = await this.#requests.send(request);
+      const page = root!;
+      this.#server = String(headers.server ?? '');
       yield page;
       if (textOf(page, 'IsTruncated') !== 'true') return;
       const previous = next;
@@ -88,20 +105,6 @@ export class S3Store implements Store {
     const key = decoded(page, textOf(entry, 'Key'));
     const name = key.slice(this.#prefix.length);
     return key.startsWith(this.#prefix) && name !== '' && !name.includes('/') ? name : undefined;
-  }
-
-  /** Some stores ignore If-None-Match. Repeating a request that has succeeded shows that, and changes nothing. */
-  async #checkConditions(put: S3Request): Promise<void> {
-    if (this.#isChecked) return;
-    try {
-      await this.#requests.send(put);
-      this.#warn(`${this.location} ignores conditional writes. Never let two commands write to it at the same time.`);
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      // The object is stored, so the next commit can repeat a check that has failed.
-      if (error.kind !== 'exists') return;
-    }
-    this.#isChecked = true;
   }
 }
 

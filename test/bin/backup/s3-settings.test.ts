@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
+import { PARTS_MAX, partSizesAt } from '../../../bin/backup/s3/part-sizes.ts';
 import { s3SettingsOf } from '../../../bin/backup/s3/settings.ts';
-import { PARTS_MAX, partBytes } from '../../../bin/backup/s3/upload.ts';
 
 const KEYS = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'hush' };
 const folder = mkdtempSync(join(tmpdir(), 'logdrive-'));
@@ -79,10 +79,14 @@ test('a credentials file has profiles, and is read again after a rotation', () =
 });
 
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/qfacts.html
-test('parts stay within the limits of Amazon S3, and hold 1 TiB', () => {
-  const sizes = Array.from({ length: PARTS_MAX }, (_, index) => partBytes(index));
-  expect(PARTS_MAX).toBeLessThanOrEqual(10_000);
-  expect(Math.min(...sizes)).toBeGreaterThanOrEqual(5 * 2 ** 20);
-  expect(Math.max(...sizes)).toBeLessThanOrEqual(5 * 2 ** 30);
-  expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(2 ** 40);
-});
+test.each(['s3.example', 'account.r2.cloudflarestorage.com'])(
+  'parts at %s stay within the limits of S3, and hold 1 TiB',
+  (host) => {
+    const partBytes = partSizesAt(host);
+    const sizes = Array.from({ length: PARTS_MAX }, (_, index) => partBytes(index));
+    expect(PARTS_MAX).toBeLessThanOrEqual(10_000);
+    expect(Math.min(...sizes)).toBeGreaterThanOrEqual(5 * 2 ** 20);
+    expect(Math.max(...sizes)).toBeLessThanOrEqual(5 * 2 ** 30);
+    expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(2 ** 40);
+  },
+);

@@ -6,12 +6,12 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { partBytes } from '../../../bin/backup/s3/part-sizes.ts';
 import { s3SettingsOf } from '../../../bin/backup/s3/settings.ts';
 import { S3Store } from '../../../bin/backup/s3/store.ts';
-import { partBytes } from '../../../bin/backup/s3/upload.ts';
-import type { Store } from '../../../bin/backup/store.ts';
 import { type Seaweed, startSeaweed } from '../../support/seaweedfs.ts';
 import { skipWithout } from '../../support/tools.ts';
+import { namesOf, put } from './support/objects.ts';
 
 let started: Promise<Seaweed> | undefined;
 let weed: Seaweed;
@@ -59,23 +59,6 @@ async function setUp({ folder = `test-${++folders}`, env = {}, idleMs = 600_000,
   return Object.assign(state, { store, folder, relay });
 }
 
-async function put(store: Store, name: string, bytes: Uint8Array | string): Promise<void> {
-  const writer = await store.create(name);
-  try {
-    await writer.write(Buffer.from(bytes));
-    await writer.commit();
-  } catch (error) {
-    await writer.abort();
-    throw error;
-  }
-}
-
-async function namesOf(rows: AsyncIterable<{ name: string }>): Promise<string[]> {
-  const names = [];
-  for await (const { name } of rows) names.push(name);
-  return names;
-}
-
 function fail(response: ServerResponse, status: number, code: string, headers = {}): true {
   response
     .writeHead(status, headers)
@@ -104,6 +87,26 @@ test.for([
   await store.remove('a.1');
   await store.remove('a.1');
   expect([await namesOf(store.list()), warnings]).toEqual([[], []]);
+});
+
+test('with a default retention of Object Lock, objects are written, and a removal only hides them', async () => {
+  const admin = async (path: string, init?: RequestInit): Promise<string> => {
+    const response = await weed.fetch(`-locked${path}`, init);
+    expect(response.status).toBe(200);
+    return await response.text();
+  };
+  await admin('', { method: 'PUT', headers: { 'x-amz-bucket-object-lock-enabled': 'true' } });
+  const rule = '<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule>';
+  const body = `<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>${rule}</ObjectLockConfiguration>`;
+  await admin('?object-lock', { method: 'PUT', body });
+  const { store, folder, warnings } = await setUp({ bucket: `${weed.bucket}-locked` });
+  await put(store, 'a', 'x');
+  await put(store, 'b', LARGE);
+  await expect(put(store, 'a', 'y')).rejects.toMatchObject({ kind: 'exists' });
+  await store.remove('a');
+  expect([await namesOf(store.list()), warnings]).toEqual([['b'], []]);
+  await expect(store.read('a', 0, 1)).rejects.toMatchObject({ kind: 'missing' });
+  expect(await admin('?versions')).toContain(`<Version><Key>${folder}/a</Key>`);
 });
 
 test('a list continues beyond 1,000 objects, and leaves out other folders', async () => {
@@ -216,6 +219,7 @@ test('a store that ignores ranges is refused, and one that ignores conditions ge
   setup.fault = (_, response) => Boolean(response.end('whole'));
   await expect(setup.store.read('a', 1, 9)).rejects.toThrow('ignores the header Range');
   await expect(setup.store.read('a', 0, 2)).rejects.toThrow('more than 2 bytes');
+  setup.fault = ({ method }, response) => method === 'PUT' && Boolean(response.end());
   await put(setup.store, 'a', 'x');
   await put(setup.store, 'b', 'x');
   expect(setup.warnings).toEqual([expect.stringContaining('ignores conditional writes')]);
