@@ -1,11 +1,19 @@
 # The values of the chart. docs/kubernetes.md explains them, and values.schema.json checks them.
 
+# For a parent chart whose dependency has `condition: logdrive.enabled`.
+enabled: true
+# Replaces RELEASE in all names. Never change it in an installed release: that starts a new, empty cluster.
+fullnameOverride: ''
+
 # 1, 3 or 5 nodes. To change this in a running cluster, follow "Scaling" in docs/kubernetes.md.
 replicas: 3
+# RollingUpdate, or OnDelete to restart each node yourself. See "Upgrading" in docs/kubernetes.md.
+updateStrategy: RollingUpdate
 
 image:
   # An image that was built from the Dockerfile, and pushed to a registry or loaded onto the hosts.
   repository: logdrive
+  # Give each version its own tag. Otherwise an upgrade of the chart does not upgrade the nodes.
   tag: ''
   pullPolicy: IfNotPresent
   # Names of Secrets.
@@ -30,6 +38,14 @@ spread:
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+# Labels of all pods, beside `app`. No selector uses them.
+podLabels: {}
+
+# An existing service account for the nodes. Its API token is not mounted.
+serviceAccountName: ''
+# Further volumes of the nodes, and their mounts, as in a pod's spec.
+extraVolumes: []
+extraVolumeMounts: []
 
 # Variables of docs/configuration.md, such as `LOGDRIVE_WAL__PACK_AFTER_MS: 10m`.
 settings: {}
@@ -77,6 +93,11 @@ backup:
   keep: 14d
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_REGION or AWS_ENDPOINT_URL.
   credentialsSecret: ''
+  # An existing service account for the backup pod. With EKS Pod Identity, it replaces the keys.
+  serviceAccountName: ''
+  # Further volumes of the backup pod, such as one with the file that AWS_CA_BUNDLE names.
+  extraVolumes: []
+  extraVolumeMounts: []
   # With `tls`, a Secret whose key `token` has the permission `admin`. Empty: auth.firstTokenSecret.
   tokenSecret: ''
   resources:

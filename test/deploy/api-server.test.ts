@@ -33,7 +33,17 @@ function listOf(manifests: string): string {
 }
 
 async function acceptsEveryOption(kube: Kube): Promise<void> {
+  const ofPod = {
+    serviceAccountName: 'shop',
+    extraVolumes: [{ name: 'ca', configMap: { name: 'ca' } }],
+    extraVolumeMounts: [{ name: 'ca', mountPath: '/ca' }],
+  };
   const others = {
+    ...ofPod,
+    backup: { enabled: true, repository: 's3://backups/', ...ofPod },
+    fullnameOverride: 'shop-log',
+    updateStrategy: 'OnDelete',
+    podLabels: { team: 'shop' },
     replicas: 5,
     image: { repository: 'registry.example:5000/team/logdrive', tag: '0.6.0', pullSecrets: ['registry'] },
     storage: { size: '1.5Ti', className: 'fast' },
@@ -103,6 +113,45 @@ async function installsAndUpgrades(kube: Kube): Promise<void> {
   await kube.ok('kubectl', ['get', 'deployment/logdrive-backup', 'ingress/logdrive']);
 }
 
+/** The server has filled in defaults for rolling updates, which it refuses beside another strategy. */
+async function upgradesRelease(kube: Kube, program: 'helm' | 'helm3'): Promise<void> {
+  await restrict(kube, program);
+  const scope = ['--namespace', program];
+  const values = JSON.stringify({ backup: valuesOfManual().backup });
+  await kube.ok(program, ['install', 'logdrive', kube.releasedChart(), '--values', '-', ...scope], values);
+  // --reuse-values leaves out the defaults of new values.
+  const upgrade = (...flags: string[]): Promise<string> =>
+    kube.ok(program, ['upgrade', 'logdrive', CHART, '--reuse-values', ...scope, ...flags]);
+  const strategies = (): Promise<string> =>
+    kube.ok('kubectl', [
+      'get',
+      'deployments,statefulsets',
+      ...scope,
+      '-o',
+      'jsonpath={..strategy.type}{..maxSurge} {..updateStrategy.type}',
+    ]);
+  expect(await upgrade()).toContain('image.tag names no version');
+  expect(await strategies()).toBe('RollingUpdate0 RollingUpdate');
+  await upgrade();
+  expect(await strategies()).toBe('Recreate RollingUpdate');
+  const [manual, wait] = blocksOf('kubernetes', 'One pod at a time', 'sh')[0]!
+    .split('\n')
+    .map((line) => [...wordsOf(line).slice(1), ...scope]);
+  if (program === 'helm') {
+    expect((await kube.run(program, manual!)).all).toContain('spec.updateStrategy.rollingUpdate');
+    manual!.push('--server-side=false');
+  }
+  expect(await kube.ok(program, manual!)).not.toContain('WARNING');
+  expect(await strategies()).toBe('Recreate OnDelete');
+  for (const count of [2, 3]) {
+    const patch = JSON.stringify({ status: { replicas: 3, readyReplicas: count, availableReplicas: count } });
+    await kube.ok('kubectl', ['patch', 'statefulset/logdrive', '--subresource=status', '-p', patch, ...scope]);
+    expect((await kube.run('kubectl', [...wait!, '--timeout=0'])).code).toBe(count === 3 ? 0 : 1);
+  }
+  await upgrade('--set', 'updateStrategy=RollingUpdate');
+  expect(await strategies()).toBe('Recreate RollingUpdate');
+}
+
 async function appliesOverRelease(kube: Kube, name: string): Promise<void> {
   await restrict(kube, name);
   execFileSync('tar', ['-x', '-C', kube.dir], {
@@ -129,5 +178,6 @@ test('accepts the chart with every option, installs and upgrades it, and applies
   await acceptsEveryOption(kube);
   await refusesMistakes(kube);
   await installsAndUpgrades(kube);
+  for (const program of ['helm3', 'helm'] as const) await upgradesRelease(kube, program);
   for (const name of ['base', 'secure']) await appliesOverRelease(kube, name);
 });

@@ -2,7 +2,7 @@
  * The Helm chart, as far as that goes without a cluster. api-server.test.ts installs it, and
  * test/processes/kubernetes.long.test.ts runs its pods. `UPDATE_DOCS=1` rewrites the settings in values.schema.json.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
@@ -51,6 +51,11 @@ describe('Helm', { tags: 'slow' }, () => {
     ['replicas=2', 'replicas'],
     ['replicaCount=3', 'replicaCount'],
     ['tls.enable=true', 'enable'],
+    ['enabled=false', 'condition: logdrive.enabled'],
+    ['fullnameOverride=a.b', 'part of host names'],
+    ['updateStrategy=Recreate', 'updateStrategy'],
+    ['podLabels.app=shop', 'remove podLabels.app'],
+    ['extraVolumes[0].name=data', 'its own volume'],
     ['tls=true', 'tls'],
     ['storage.size=100', 'size'],
     ['image.repository=logdrive:1', 'repository'],
@@ -95,6 +100,65 @@ describe('Helm', { tags: 'slow' }, () => {
         .match(/"\w+":"logdrive"/g)!
         .sort(),
     ).toEqual(['"image":"logdrive"', '"image":"logdrive"', '"name":"logdrive"']);
+  });
+
+  test('renders the values of 0.6.0 as that release did, except for the strategy of the backup', async (context) => {
+    const kube = await Kube.offline(context);
+    const released = kube.releasedChart();
+    const monitoring = { ...valuesOfManual().monitoring, alerts: false, dashboard: false };
+    const all = { ...valuesOfManual(), monitoring, tls: { enabled: true, certManager: true } };
+    for (const values of [{}, { backup: valuesOfManual().backup }, all]) {
+      const render = async (chart: string): Promise<KubeObject[]> =>
+        objectsIn(await kube.ok('helm', ['template', 'jobs', chart, '--values', '-'], JSON.stringify(values)));
+      const expected = (await render(released)).map((object) =>
+        object.kind === 'Deployment'
+          ? { ...object, spec: { ...object.spec!, strategy: { type: 'Recreate' } } }
+          : object,
+      );
+      expect(await render(CHART)).toEqual(expected);
+    }
+  });
+
+  test.for(['helm', 'helm3'] as const)('is a dependency with a name of its own in %s', async (program, context) => {
+    const kube = await Kube.offline(context);
+    const parent = join(kube.dir, 'shop');
+    const [dependencies, defaults] = blocksOf('kubernetes', 'As a dependency', 'yaml');
+    cpSync(CHART, join(parent, 'charts/logdrive'), { recursive: true });
+    writeFileSync(join(parent, 'Chart.yaml'), `apiVersion: v2\nname: shop\nversion: 1.0.0\n${dependencies}`);
+    writeFileSync(join(parent, 'values.yaml'), defaults!);
+    const render = async (release: string, chart: string, values: object): Promise<KubeObject[]> =>
+      objectsIn(await kube.ok(program, ['template', release, chart, '--values', '-'], JSON.stringify(values)));
+    const logdrive = { ...valuesOfManual(), tls: { enabled: true, certManager: true } };
+    expect(await render('shop.1', parent, { logdrive })).toEqual(await render('shop-log', CHART, logdrive));
+    expect(await render('shop', parent, { logdrive: { enabled: false } })).toEqual([]);
+  });
+
+  test('gives the nodes and the backup their own accounts and volumes, and labels that no selector has', async (context) => {
+    const own = (name: string) => ({
+      serviceAccountName: name,
+      extraVolumes: [{ name, emptyDir: {} }],
+      extraVolumeMounts: [{ name, mountPath: '/extra' }],
+    });
+    const podLabels = { 'example.com/team': 'true' };
+    const values = {
+      podLabels,
+      ...own('logdrive'),
+      backup: { enabled: true, repository: 's3://b/', ...own('logdrive-backup') },
+    };
+    const manifests = await (await Kube.offline(context)).render([], values);
+    for (const [of, app] of Object.entries({ StatefulSet: 'logdrive', Deployment: 'logdrive-backup' })) {
+      const { spec } = objectsIn(manifests).find(({ kind }) => kind === of)!;
+      const { extraVolumes: volumes, extraVolumeMounts } = own(app);
+      const containers = [{ volumeMounts: expect.arrayContaining(extraVolumeMounts) }];
+      expect(spec).toHaveProperty('selector', { matchLabels: { app } });
+      expect(spec).toMatchObject({
+        template: {
+          metadata: { labels: { app, ...podLabels } },
+          spec: { serviceAccountName: app, volumes, containers },
+        },
+      });
+    }
+    expect(manifests).not.toContain('envFrom');
   });
 
   test('passes settings on as text, and adds the host of the ingress to the origins', async (context) => {

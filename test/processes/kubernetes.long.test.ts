@@ -96,6 +96,21 @@ describe.runIf(process.platform === 'linux')('docs/kubernetes.md', { timeout: HA
     await expectMembers(operator, ['0']);
   });
 
+  test('an upgrade with OnDelete keeps the majority while a pod is down', async (context) => {
+    await using operator = await Operator.create(context, QUICK);
+    const { pods } = operator;
+    await operator.type(`${block('Kubernetes')}\n${block('Upgrading').replace('NEW_TAG', 'old')}`);
+    await pods.pod('logdrive-0').delete();
+    const before = pods.all.map(({ address }) => address);
+    const [upgrade, wait, restart] = block('One pod at a time').split('\n') as [string, string, string];
+    await operator.type(upgrade);
+    const produced = await pods.pod('logdrive-1').exec(['produce', 'greetings', '--create'], { stdin: 'hello\n' });
+    expect([produced.code, pods.all.map(({ address }) => address)], produced.stderr).toEqual([0, before]);
+    for (const ordinal of ['0', '2', '1']) await operator.type(`${restart.replace('2', ordinal)}\n${wait}`);
+    for (const { spec } of pods.all) expect(spec.containers).toMatchObject([{ image: 'logdrive:NEW_TAG' }]);
+    await expectMembers(operator, ['0', '1', '2']);
+  });
+
   test('`secure` of Kustomize serves a first user, and a stopping pod serves until it has left its service', async (context) => {
     await using operator = await Operator.create(context);
     const output = await operator.type(`${CERTIFICATE}\n${block('Kustomize')}`);
@@ -116,9 +131,10 @@ describe.runIf(process.platform === 'linux')('docs/kubernetes.md', { timeout: HA
     expect(operator.pods.pod(pod.name).address).not.toBe(pod.address);
   });
 
-  test('with every option, the ingress and Prometheus are served, and the backup pod fills its bucket', async (context) => {
+  test('with every option, the ingress and Prometheus are served, and the backup pod saves and restores', async (context) => {
     skipWithout(context, 'weed');
-    await using operator = await Operator.create(context, { ...valuesOfManual(), ...QUICK, replicas: 1 });
+    const values = { ...valuesOfManual(), backup: { ...valuesOfManual().backup, tokenSecret: 'saver' } };
+    await using operator = await Operator.create(context, { ...values, ...QUICK, replicas: 1 });
     await using bucket = await startSeaweed();
     // Within a pod, 127.0.0.1 is the pod.
     operator.pods.hosts['bucket.test'] = '127.0.0.1';
@@ -140,6 +156,8 @@ describe.runIf(process.platform === 'linux')('docs/kubernetes.md', { timeout: HA
     const monitor = readFileSync(join(operator.dir, 'monitor-token'), 'utf8');
     expect(await statusOf('/metrics', `${node.address}:4437`, monitor)).toBe(200);
 
+    mkdirSync(join(operator.dir, 'saver'));
+    writeFileSync(join(operator.dir, 'saver/token'), (await node.exec(['user', 'add', 'saver', '--admin'])).stdout);
     const own = (text: string): string => text.replace('s3://backups/', `s3://${bucket.bucket}/`);
     const deployment = operator.objects.find(({ kind }) => kind === 'Deployment')!;
     const { template }: { template: { spec: PodSpec } } = JSON.parse(own(JSON.stringify(deployment.spec)));
@@ -154,6 +172,19 @@ describe.runIf(process.platform === 'linux')('docs/kubernetes.md', { timeout: HA
         return true;
       };
       await eventually(isSaved, { what: 'a recovery point', timeoutMs: WAIT_MS, pollMs: 500 });
+
+      await operator.type('kubectl delete pvc data-logdrive-0 --wait=false\nkubectl delete pod logdrive-0');
+      await operator.pods.rolledOut();
+      const [oldId] = /\b[0-9a-f]{32}\b/.exec(`${(await backup.exec(inspect)).stdout}`)!;
+      const lines = own(block('Restore into a new release')).replace('OLD_CLUSTER_ID', oldId);
+      const [restore, takeOver] = lines.match(/snapshot [^'\n]+/g)!.map(wordsOf);
+      const asAdmin = { env: { LOGDRIVE_TOKEN: token } };
+      const isKnown = async (): Promise<boolean> => (await backup.exec(['user', 'whoami'], asAdmin)).code === 0;
+      await eventually(isKnown, { what: 'the first token to be valid', timeoutMs: WAIT_MS });
+      expect((await backup.exec(restore!)).stderr).toContain('UNAUTHENTICATED');
+      expect(await backup.exec(restore!, asAdmin)).toMatchObject({ code: 0 });
+      expect(await backup.exec(takeOver!)).toMatchObject({ code: 0 });
+      await expectMembers(operator, ['0']);
       expect(await backup.delete()).toBe(0);
     } finally {
       await backup.delete('SIGKILL');

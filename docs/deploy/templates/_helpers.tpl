@@ -1,10 +1,20 @@
+{{/* The name of the StatefulSet, with which all other names begin. */}}
+{{- define "logdrive.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
+{{/* The entries of `podLabels`, to follow `app` in a flow mapping. */}}
+{{- define "logdrive.podLabels" -}}
+{{ range $key, $value := .Values.podLabels }}, {{ quote $key }}: {{ quote $value }}{{ end }}
+{{- end }}
+
 {{- define "logdrive.image" -}}
 image: {{ .Values.image.repository }}{{ with .Values.image.tag }}:{{ . }}{{ end }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end }}
 
 {{- define "logdrive.tlsSecret" -}}
-{{ .Values.tls.secretName | default (printf "%s-tls" .Release.Name) }}
+{{ .Values.tls.secretName | default (printf "%s-tls" (include "logdrive.name" .)) }}
 {{- end }}
 
 {{/* What the pods of the nodes and of the backup have in common. It meets the Pod Security level `restricted`. */}}

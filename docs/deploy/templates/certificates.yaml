@@ -1,5 +1,5 @@
 {{- if .Values.tls.certManager }}
-{{- $name := .Release.Name }}
+{{- $name := include "logdrive.name" . }}
 {{- $namespace := .Release.Namespace -}}
 apiVersion: cert-manager.io/v1
 kind: Issuer

@@ -1,8 +1,19 @@
 {{- /* Rules between values. They are not in values.schema.json, whose messages cannot name a remedy. */}}
-{{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" .Release.Name) }}
-  {{- fail "The release name becomes part of host names: begin it with a letter, and use at most 40 letters, digits and dashes." }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" (include "logdrive.name" .)) }}
+  {{- fail "The release name, or fullnameOverride if it is set, becomes part of host names: begin it with a letter, and use at most 40 letters, digits and dashes." }}
 {{- end }}
 {{- with .Values }}
+  {{- if eq (toString .enabled) "false" }}
+    {{- fail "enabled=false works only in a dependency: add `condition: logdrive.enabled` to it in the parent's Chart.yaml." }}
+  {{- end }}
+  {{- if hasKey (.podLabels | default dict) "app" }}
+    {{- fail "The chart selects its pods by the label `app`: remove podLabels.app." }}
+  {{- end }}
+  {{- range concat (.extraVolumes | default list) (.backup.extraVolumes | default list) }}
+    {{- if has .name (list "data" "tls") }}
+      {{- fail (printf "The chart has its own volume `%s`: rename the one in extraVolumes." .name) }}
+    {{- end }}
+  {{- end }}
   {{- if and (not .tls.enabled) (or .tls.certManager .tls.secretName .auth.firstTokenSecret .monitoring.tokenSecret .backup.tokenSecret) }}
     {{- fail "A certificate or a token is set, but without tls.enabled the nodes accept everyone: set tls.enabled=true." }}
   {{- end }}
@@ -17,7 +28,7 @@
   {{- end }}
   {{- if .backup.enabled }}
     {{- $_ := required "Backups need backup.repository, such as s3://bucket/logdrive/." .backup.repository }}
-    {{- $_ := required "Backups need the keys of the bucket: set backup.credentialsSecret." .backup.credentialsSecret }}
+    {{- $_ := required "Backups need the keys of the bucket: set backup.credentialsSecret, or backup.serviceAccountName for EKS Pod Identity." (or .backup.credentialsSecret .backup.serviceAccountName) }}
     {{- if and .tls.enabled (not (or .backup.tokenSecret .auth.firstTokenSecret)) }}
       {{- fail "With TLS, backups need a token: set backup.tokenSecret or auth.firstTokenSecret." }}
     {{- end }}

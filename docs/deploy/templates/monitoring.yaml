@@ -1,5 +1,5 @@
 {{- if .Values.monitoring.enabled }}
-{{- $name := .Release.Name }}
+{{- $name := include "logdrive.name" . }}
 {{- $monitoring := .Values.monitoring -}}
 # Pods are scraped, not the Service, so that a node that is not ready can report it.
 apiVersion: monitoring.coreos.com/v1

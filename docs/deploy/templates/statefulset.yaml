@@ -1,5 +1,5 @@
 {{- /* Kubernetes refuses a change of serviceName, podManagementPolicy, selector or volumeClaimTemplates. */}}
-{{- $name := .Release.Name }}
+{{- $name := include "logdrive.name" . }}
 {{- $scheme := .Values.tls.enabled | ternary ", scheme: HTTPS" "" -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -10,16 +10,22 @@ spec:
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel # the first node is ready only when the others answer
   minReadySeconds: 10
+  {{- if eq (toString .Values.updateStrategy) "OnDelete" }}
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
+  {{- end }}
   selector:
     matchLabels: { app: {{ $name }} }
   template:
     metadata:
-      labels: { app: {{ $name }} }
+      labels: { app: {{ $name }}{{ include "logdrive.podLabels" . }} }
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       {{- include "logdrive.pod" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- if .Values.spread.hosts }}
       affinity:
         podAntiAffinity:
@@ -85,11 +91,21 @@ spec:
           {{- include "logdrive.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - { name: data, mountPath: /data }
-      {{- if .Values.tls.enabled }}
+            {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      {{- if or .Values.tls.enabled .Values.extraVolumes }}
       volumes:
+        {{- if .Values.tls.enabled }}
         - name: tls
           secret: { secretName: {{ include "logdrive.tlsSecret" . | quote }}, defaultMode: 288 } # 0440
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -2,7 +2,7 @@
  * Runs Helm and kubectl against a server that the test has started, and against nothing else: they get an explicit
  * kubeconfig, an empty home directory, and no other variable of this machine than PATH.
  */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -14,6 +14,7 @@ import { expect, type TestContext } from 'vitest';
 import { parseAllDocuments } from 'yaml';
 import { eventually } from '../../support/eventually.ts';
 import { freePorts } from '../../support/free-ports.ts';
+import { commitOf, hasReleased } from '../../support/released.ts';
 import { skipWithout } from '../../support/tools.ts';
 
 export const CHART = './docs/deploy';
@@ -121,6 +122,14 @@ export class Kube {
   /** The manifests of the release `logdrive`. */
   render(flags: readonly string[] = [], values: object = {}): Promise<string> {
     return this.ok('helm', ['template', 'logdrive', CHART, '--values', '-', ...flags], JSON.stringify(values));
+  }
+
+  /** Unpacks the chart of 0.6.0, the first release that had one. @returns its path. */
+  releasedChart(): string {
+    this.#context.skip(!hasReleased, 'this clone lacks the history');
+    const input = execFileSync('git', ['archive', '--prefix=released/', `${commitOf('0.6.0')}:docs/deploy`]);
+    execFileSync('tar', ['-x', '-C', this.dir], { input });
+    return join(this.dir, 'released');
   }
 
   get #env(): NodeJS.ProcessEnv {

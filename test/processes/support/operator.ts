@@ -56,6 +56,7 @@ export class Operator implements AsyncDisposable {
         this.#release([...this.#flags, ...flags]),
       'kubectl apply -k': async ([path]) => this.#apply(await this.#kube.ok('kubectl', ['kustomize', path!])),
       'kubectl rollout status statefulset/logdrive': () => this.pods.rolledOut(),
+      'kubectl wait statefulset/logdrive': () => this.pods.rolledOut(),
       'kubectl create secret generic': ([name, , source]) => this.#createSecret(name!, source!),
       'kubectl delete pod': ([name]) => this.pods.deletePod(name!),
       'kubectl delete pvc': async (words) => {

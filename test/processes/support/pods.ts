@@ -1,7 +1,8 @@
 /**
  * A model of the StatefulSet controller with `podManagementPolicy: Parallel`, and of the DNS of its service. It creates
  * and deletes pods as `replicas` says. It replaces outdated ones from the last to the first, each when all later ones
- * are ready. It ignores `minReadySeconds`, so restarts follow each other faster than they do in Kubernetes.
+ * are ready, unless the strategy is `OnDelete`. It ignores `minReadySeconds`, so restarts follow each other faster than
+ * they do in Kubernetes.
  */
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,6 +18,7 @@ interface StatefulSet extends KubeObject {
     readonly serviceName: string;
     readonly replicas: number;
     readonly podManagementPolicy?: string;
+    readonly updateStrategy?: { readonly type: string };
     readonly template: { readonly spec: PodSpec };
   };
 }
@@ -127,8 +129,10 @@ export class Pods implements AsyncDisposable {
   async #update(set: StatefulSet): Promise<boolean> {
     const doomed = this.all.findIndex(({ name }) => this.#doomed.has(name));
     if (doomed >= 0) return this.#replace(set, doomed).then(() => false);
+    const isRolling = set.spec.updateStrategy?.type !== 'OnDelete';
     for (const [at, pod] of [...this.all.entries()].reverse()) {
-      if (!isDeepStrictEqual(pod.spec, set.spec.template.spec)) return this.#replace(set, at).then(() => false);
+      if (isRolling && !isDeepStrictEqual(pod.spec, set.spec.template.spec))
+        return this.#replace(set, at).then(() => false);
       if (!(await pod.answers('readinessProbe'))) return false;
     }
     return true;
