@@ -43,7 +43,7 @@ export async function prepareNewDeadLetters(
   const isTrimmed = (job: ExportedJob): boolean => hasTrimmedLetter(job, atRisk);
   const isSpanAtRisk = (item: StateItem): boolean =>
     spansIn([item]).some(({ jobs }) => check.stateStartOf(item.topic) !== undefined || jobs.some(isTrimmed));
-  const saved = await readSummarizedItems(writer.digest, backup, isSpanAtRisk);
+  const saved = await readSummarizedItems(writer.digest, backup, undefined, isSpanAtRisk);
   const needed = new Set<string>();
   const added: StateItem[] = [];
   const redriven: StateItem[] = [];

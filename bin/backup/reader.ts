@@ -347,14 +347,16 @@ export interface WholeBackup {
   readonly check: BackupCheck;
 }
 
-/** A verified backup, which is one file or a chain of them. */
+/** A backup, which is one file or a chain of them. Its plan is verified, and so is any state that is read from it. */
 export interface BackupSource extends BlockSource {
   /** The file for messages. In a chain it is the last one, which `backup` describes. */
   readonly path: string;
   readonly backup: WholeBackup;
   /** How many blocks a restore requests before it needs them. */
   readonly readsAhead: number;
-  /** @param topic The index of the topic in the plan. */
+  /** Verifies the records and the state of these topics, unless that is done. @throws if any of it is damaged. */
+  verify(topics: ReadonlySet<string>): Promise<void>;
+  /** @param topic The index in the plan of a topic that the last call of verify() has named. */
   blocksOf(topic: number, partition: number): Pick<Progress, 'locations' | 'firstOffset' | 'gapEnd'> | undefined;
 }
 
@@ -372,7 +374,8 @@ export async function withBackup<T>(
       throw new BackupError(path, 0, 'this is an increment, which needs earlier files; name its repository instead');
     }
     const read: BlockSource['read'] = (location) => file.read(location);
-    return await use({ path, backup, read, readsAhead: 0, blocksOf: (...place) => check.progressOf(...place) });
+    const blocksOf: BackupSource['blocksOf'] = (...place) => check.progressOf(...place);
+    return await use({ path, backup, read, readsAhead: 0, verify: () => Promise.resolve(), blocksOf });
   } finally {
     await file.close();
   }

@@ -50,6 +50,8 @@ export interface SourceOptions extends Omit<RestoreOptions, 'files' | 'path'> {
 interface Restoring extends SourceOptions {
   readonly backup: WholeBackup;
   readonly file: BackupSource;
+  /** The selected topics, with SCHEDULES_TOPIC if the schedules are selected. */
+  readonly wanted: ReadonlySet<string>;
   readonly nodes: number;
 }
 
@@ -72,9 +74,11 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
   const { client, replacesUnused, report } = options;
   const { path, backup } = file;
   const selected = selectTopics(options.topics, backup);
+  const wanted = new Set(options.topics.length > 0 ? options.topics : [...selected.keys(), SCHEDULES_TOPIC]);
+  await file.verify(wanted);
   const replaceable = await replaceableTopics(options, selected.keys());
   const { nodes } = await client.admin.cluster();
-  const restoring = { ...options, backup, file, nodes: nodes.length };
+  const restoring = { ...options, backup, file, wanted, nodes: nodes.length };
   const created = new Map<string, CreatedTopic>();
   let imported: ReadonlyMap<string, Imported>;
   // A repeated restore recognizes the topics of this one only while they are copies.
@@ -95,7 +99,7 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
     if (created.size > 0) report.info(`logdrive: the restore failed; ${advice}: ${names}`);
     throw error;
   }
-  const items = await readSummarizedItems(file, backup);
+  const items = await readSummarizedItems(file, backup, wanted);
   warnOfIds(report, created, (name) => summaryOfItems(items.get(name) ?? [], 0).queues.length > 0);
   const summary = summaryOf(path, backup, items);
   const topics = summary.topics
@@ -158,7 +162,7 @@ async function fill(
   created: ReadonlyMap<string, CreatedTopic>,
   beforePromotion: () => void,
 ): Promise<ReadonlyMap<string, Imported>> {
-  const { client, file, backup, topics: selected, report } = restoring;
+  const { client, file, backup, wanted, report } = restoring;
   const topicIds = new Map([...created].map(([name, { info }]) => [name, info.id]));
   const partitions = [...created.values()].flatMap((topic) => topic.partitions);
   for (const partition of partitions) {
@@ -170,11 +174,8 @@ async function fill(
     await verify(client, partition);
   }
   const tails = new Map([...created].map(([name, topic]) => [name, topic.partitions.map(({ saved }) => saved.tail)]));
-  const wantsSchedules = selected.length === 0 || selected.includes(SCHEDULES_TOPIC);
   async function* items(isWanted: (item: StateItem) => boolean = () => true): AsyncGenerator<StateItem> {
-    for await (const item of savedItems(file, backup)) {
-      if ((wantsSchedules || item.topic !== SCHEDULES_TOPIC) && isWanted(item)) yield item;
-    }
+    for await (const item of savedItems(file, backup, wanted)) if (isWanted(item)) yield item;
   }
   const options = { client, tails, keepsPositions: true, warn: (line: string) => report.warn(line) };
   // The ids keep the import and the promotion away from a topic that has replaced one of the copies.
@@ -205,8 +206,8 @@ async function demoteForDelayed(
   copies: ReadonlyMap<string, CreatedTopic>,
 ): Promise<ReadonlySet<string>> {
   const needsNewIds = new Map<string, boolean>();
-  for await (const item of savedItems(file, backup)) {
-    if (item.feature !== DELAYED || !copies.has(item.topic)) continue;
+  for await (const item of savedItems(file, backup, new Set(copies.keys()))) {
+    if (item.feature !== DELAYED) continue;
     const keepsId = isImportable(item, copies.get(item.topic)!.info);
     needsNewIds.set(item.topic, needsNewIds.get(item.topic) === true || !keepsId);
   }

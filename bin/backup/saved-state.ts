@@ -2,8 +2,13 @@
 import { DELAYED, delayedItem, itemsOfSummary, type StateItem } from '../state/index.ts';
 import type { BlockSource, WholeBackup } from './reader.ts';
 
-/** The items of the topics that the backup contains, and of the schedules. */
-export async function* savedItems(file: BlockSource, { plan, end, check }: WholeBackup): AsyncGenerator<StateItem> {
+/** @param topics The topics whose items are read, by default all. SCHEDULES_TOPIC stands for the schedules. */
+export async function* savedItems(
+  file: BlockSource,
+  { plan, end, check }: WholeBackup,
+  topics?: ReadonlySet<string>,
+): AsyncGenerator<StateItem> {
+  const isWanted = (topic: string): boolean => topics?.has(topic) ?? true;
   // A repeated export lacks the delayed records that were delivered since the first one. Without a majority the saved
   // records may lack them too, so the first export still counts for them.
   const keepsDelayed = end.withoutMajority === true;
@@ -11,7 +16,7 @@ export async function* savedItems(file: BlockSource, { plan, end, check }: Whole
   const seen = new Set<string>();
   const isNew = ({ topic, key }: StateItem): boolean => seen.size < seen.add(`${topic}/${key}`).size;
   for (const [at, topic] of plan.topics.entries()) {
-    if (end.deleted?.includes(at) === true) continue;
+    if (end.deleted?.includes(at) === true || !isWanted(topic.name)) continue;
     // The plan has `retention.settled` even if queues are missing, whose records it would then remove.
     const summary = plan.lacking?.includes(topic.name) === true ? {} : topic;
     if (check.stateStartOf(topic.name) === undefined) yield* itemsOfSummary(topic.name, summary);
@@ -26,6 +31,7 @@ export async function* savedItems(file: BlockSource, { plan, end, check }: Whole
     if (block.kind !== 'state') continue;
     const { items, exportedAt } = block.state;
     yield* items.filter((item) => {
+      if (!isWanted(item.topic)) return false;
       const start = check.stateStartOf(item.topic);
       if (exportedAt !== undefined && exportedAt !== start) return false;
       if (start === undefined) return true;

@@ -44,15 +44,19 @@ export interface BackupSummary {
 
 /**
  * Reads the items that describe groups, queues and schedules, by topic.
+ * @param topics See savedItems().
  * @param isAlsoWanted Selects further items.
  */
 export async function readSummarizedItems(
   source: BlockSource,
   backup: WholeBackup,
+  topics?: ReadonlySet<string>,
   isAlsoWanted: (item: StateItem) => boolean = () => false,
 ): Promise<ReadonlyMap<string, readonly StateItem[]>> {
   const items: StateItem[] = [];
-  for await (const item of savedItems(source, backup)) if (isSummarized(item) || isAlsoWanted(item)) items.push(item);
+  for await (const item of savedItems(source, backup, topics)) {
+    if (isSummarized(item) || isAlsoWanted(item)) items.push(item);
+  }
   return groupedBy(items, ({ topic }) => topic);
 }
 

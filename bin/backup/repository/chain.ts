@@ -62,6 +62,7 @@ export async function verifyChain(
     backup,
     readsAhead: READS_AHEAD,
     read: async (location) => ({ block: await readBlock(store, location.file ?? point.file, location) }),
+    verify: () => Promise.resolve(),
     blocksOf(topic, partition) {
       const { earliest, tail } = backup.end.topics[topic]![partition]!;
       const all = blocks.get(`${backup.plan.topics[topic]!.id}/${partition}`) ?? [];
