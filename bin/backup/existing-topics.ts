@@ -11,53 +11,49 @@
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
 import { LogError } from '../../src/protocol/index.ts';
+import { backupSourceOf, isBeingRestored, UNNAMED_BACKUP } from '../../src/protocol/restores.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { demotionObstacle, setDemotion, withDemotion } from '../copy/demotion.ts';
+import { Lookups } from '../copy/lookups.ts';
 import { ignoring, isRefusal } from '../copy/refusal.ts';
 import { copyCondition, ifCopy } from '../state/index.ts';
+import type { BackupPlan, SavedTopic } from './format.ts';
 import type { Report } from './summary.ts';
-
-/** The `mirror.source` of a topic until its restore is complete. */
-export const RESTORE_SOURCE = 'a backup that is being restored';
 
 export interface Replacing {
   readonly client: Client;
   /**
-   * An unused dead-letter topic, such as an earlier restore creates with a queue, can always be replaced. With this,
-   * so can any topic that never had a record, and the copy that an interrupted restore has left.
+   * An unused dead-letter topic, such as an earlier restore creates with a queue, and the copy that an interrupted
+   * restore has left can always be replaced. With this, so can any topic that never had a record.
    */
   readonly replacesUnused: boolean;
   readonly report: Report;
 }
 
-/** @throws LogError TOPIC_EXISTS if a topic that cannot be replaced has one of these names. */
-export async function replaceableTopics(replacing: Replacing, names: Iterable<string>): Promise<ReadonlySet<string>> {
-  const replaceable = new Set<string>();
-  const taken: string[] = [];
-  await concurrently(names, async (name) => {
-    const topic = await replacing.client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
-    if (topic === undefined) return;
-    if (await isReplaceable(replacing, topic)) replaceable.add(name);
-    else taken.push(name);
-  });
-  if (taken.length > 0) throw existsError(replacing, taken.sort());
-  return replaceable;
+export function findTopic(client: Client, name: string): Promise<TopicInfo | undefined> {
+  return new Lookups(client).run('describeTopic', { topic: name }).catch(ignoring('TOPIC_NOT_FOUND'));
+}
+
+/** Whether an unfinished restore of the same backup has created the topic. */
+export function isResumable(topic: TopicInfo | undefined, plan: BackupPlan, saved: SavedTopic): boolean {
+  if (topic === undefined || !isBeingRestored(topic)) return false;
+  const { source, clusterId, topicId } = topic.mirror!;
+  return source === backupSourceOf(saved.name, plan.takenAtMs) && clusterId === plan.clusterId && topicId === saved.id;
 }
 
 /**
- * Deletes one of replaceableTopics().
+ * Deletes a topic that holds nothing.
  * @param clusterId The cluster of the backup.
  * @throws LogError TOPIC_EXISTS if an application has begun to use the topic.
  */
-export async function removeReplaceable(replacing: Replacing, name: string, clusterId: string): Promise<void> {
+export async function removeReplaceable(replacing: Replacing, topic: TopicInfo, clusterId: string): Promise<void> {
   const { client, report } = replacing;
-  const topic = await client.admin.describeTopic(name).catch(ignoring('TOPIC_NOT_FOUND'));
-  if (topic === undefined) return;
+  const { name } = topic;
   if (!(await isReplaceable(replacing, topic))) throw existsError(replacing, [name]);
   // Restores into clusters without demotions have always replaced an unused dead-letter topic.
-  if (!isUnfinished(topic) && !(await canDemote(client, name))) return await client.admin.deleteTopic(name);
+  if (!isBeingRestored(topic) && !(await canDemote(client, name))) return await client.admin.deleteTopic(name);
   try {
-    if (!isUnfinished(topic) && !(await makeCopyIfEmpty(client, topic, clusterId)))
+    if (!isBeingRestored(topic) && !(await makeCopyIfEmpty(client, topic, clusterId)))
       throw existsError(replacing, [name]);
     await ifCopy(copyCondition(topic), (fields) => client.admin.run('deleteTopic', { topic: name, ...fields }));
   } catch (error) {
@@ -73,34 +69,30 @@ async function makeCopyIfEmpty(client: Client, topic: TopicInfo, clusterId: stri
   await setDemotion(client, topic, demotion);
   // Partitions may have been added before the demotion.
   if (await isEmpty(client, await client.admin.run('describeTopic', { topic: name, linearizable: true }))) {
-    await client.admin.setMirror(name, { source: RESTORE_SOURCE, clusterId, topicId, epoch: 1 }, { topicId });
+    await client.admin.setMirror(name, { source: UNNAMED_BACKUP, clusterId, topicId, epoch: 1 }, { topicId });
     return true;
   }
   if (demotion.reason === 'restore') await setDemotion(client, withDemotion(topic, demotion), undefined);
   return false;
 }
 
-function existsError({ replacesUnused }: Replacing, [first, ...others]: readonly string[]): LogError {
+export function existsError({ replacesUnused }: Replacing, [first, ...others]: readonly string[]): LogError {
   const more = others.length === 0 ? '' : ` The same is true of ${others.join(', ')}.`;
   const rule = replacesUnused
     ? 'replaces only topics that never had a record, which needs feature level 11'
     : 'only creates new topics';
-  return new LogError('TOPIC_EXISTS', `Topic "${first}" already exists.${more} A restore ${rule}.`);
+  const advice = 'To keep a topic, restore beside it with --topic and --as NEW_NAME.';
+  return new LogError('TOPIC_EXISTS', `Topic "${first}" already exists.${more} A restore ${rule}. ${advice}`);
 }
 
-async function isReplaceable({ client, replacesUnused }: Replacing, topic: TopicInfo): Promise<boolean> {
-  if (replacesUnused && isUnfinished(topic)) return true;
+export async function isReplaceable({ client, replacesUnused }: Replacing, topic: TopicInfo): Promise<boolean> {
+  if (isBeingRestored(topic)) return true;
   if (replacesUnused && (await canDemote(client, topic.name))) return await isEmpty(client, topic);
   return await isUnusedForDeadLetters(client, topic);
 }
 
 async function canDemote(client: Client, name: string): Promise<boolean> {
   return (await demotionObstacle(client, name)) === undefined;
-}
-
-/** A copy that was promoted by hand still names its source, but applications may have written to it. */
-function isUnfinished({ mirror }: TopicInfo): boolean {
-  return mirror?.source === RESTORE_SOURCE && mirror.isPromoted !== true;
 }
 
 async function isEmpty(client: Client, { name, partitions, mirror }: TopicInfo): Promise<boolean> {

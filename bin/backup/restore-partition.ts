@@ -56,15 +56,18 @@ export function partitionsOf(
   });
 }
 
+/** Continues at the tail of the partition, which an interrupted restore may have filled in part. */
 export async function load(client: Client, topicId: number, restored: RestoredPartition): Promise<void> {
   const { topic, partition, saved, firstOffset, mirrorEpoch, batches } = restored;
   if (firstOffset === saved.tail) return;
+  const { offset: tail } = await client.topic(topic.name).tail(partition);
   const asMirror = mirrorEpoch === undefined ? {} : { mirrorEpoch };
   const appender = await client.topic(topic.name).batchAppender(partition, { ...asMirror, topicId });
   const markedJobs = new MarkedJobsCheck(client, topic.name);
-  const writer = new CopyWriter(appender, firstOffset);
+  const writer = new CopyWriter(appender, tail);
   try {
     for await (const batch of batches()) {
+      if (nextOffsetOf(batch) <= tail) continue;
       await markedJobs.admit([batch]);
       await writer.write(batch);
     }

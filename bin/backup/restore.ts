@@ -1,69 +1,71 @@
 /**
- * Restores a backup into a cluster that does not have its topics. Each topic is created as a copy with the saved
- * history, so that nobody else writes to it and retention is suspended. It gets its records, which are read back, and
- * its queues, positions and delayed records. Then it is promoted, which starts a new timeline. A topic with delayed
- * records is demoted until then, so that none is delivered early. If that is impossible, they follow the promotion.
+ * Restores topics from a backup, while applications may be waiting for them.
+ *
+ *   1. Each topic is created as a copy with the saved history, which is closed to other callers and has no retention.
+ *      Topics come before their related ones, so that no job runs without its steps.
+ *   2. It gets its records, which are read back, and its queues, positions and delayed records. It is demoted for the
+ *      last, so that none is delivered early. If that is impossible, they follow in step 4.
+ *   3. Once all topics are complete, each is promoted after its related ones. That opens it, and starts a timeline.
+ *   4. The schedules of clients are imported.
+ *
+ * After a crash, every topic is missing, closed or complete. A repeated restore fences the earlier run, continues the
+ * records of closed topics at their tails, and imports their state again, which nobody has changed.
  *
  * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
-import { historyOf, SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
-import { UsageError } from '../cli/exit.ts';
+import { SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { isUnknownField } from '../../src/protocol/refusals.ts';
+import { isClosedForRestore } from '../../src/protocol/restores.ts';
 import { countOf } from '../cli/render.ts';
-import { concurrently } from '../copy/concurrently.ts';
+import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
-import { ignoring } from '../copy/refusal.ts';
-import { sendRetention, specOf } from '../copy/topic-settings.ts';
 import {
   copyCondition,
   DELAYED,
   type Imported,
+  type ImportOptions,
   importState,
   isImportable,
+  renamedItem,
   type StateItem,
-  summaryOfItems,
 } from '../state/index.ts';
-import { RESTORE_SOURCE, removeReplaceable, replaceableTopics } from './existing-topics.ts';
 import type { Files } from './files.ts';
-import { type BackupSource, type WholeBackup, withBackup } from './reader.ts';
+import { type BackupSource, withBackup } from './reader.ts';
+import { Renaming } from './renaming.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
+import { relatedFirst, type SelectedTopic, selectTopics } from './restore-selection.ts';
+import { type Claiming, claimTopic } from './restore-topic.ts';
 import { savedItems } from './saved-state.ts';
-import { raisedSizeLimit } from './size-limit.ts';
 import { type BackupSummary, type Report, readSummarizedItems, summaryOf } from './summary.ts';
 
 export interface RestoreOptions {
+  /** A client whose id is RESTORE_CLIENT_ID. */
   readonly client: Client;
   readonly files: Files;
   readonly path: string;
-  /** The topics to restore. An empty list selects all topics and the schedules. */
+  /** The topics to restore, beside their missing related ones. An empty list selects all topics and the schedules. */
   readonly topics: readonly string[];
+  /** Another name for the one selected topic. */
+  readonly as?: string | undefined;
   /** The replication factor. It defaults to the saved one, capped at the number of nodes. */
   readonly replicas?: number | undefined;
   readonly report: Report;
 }
 
 export interface SourceOptions extends Omit<RestoreOptions, 'files' | 'path'> {
-  /** Also replaces the empty topics that a restarted application has created, and those of an interrupted restore. */
+  /** Also replaces the named topics that a restarted application has created, if they are empty. */
   readonly replacesUnused: boolean;
 }
 
-interface Restoring extends SourceOptions {
-  readonly backup: WholeBackup;
-  readonly file: BackupSource;
-  /** The selected topics, with SCHEDULES_TOPIC if the schedules are selected. */
+interface Restoring extends Claiming {
+  /** The saved names of the selected topics, with SCHEDULES_TOPIC if the schedules are selected. */
   readonly wanted: ReadonlySet<string>;
-  readonly nodes: number;
 }
 
-interface CreatedTopic {
+interface Target extends SelectedTopic {
   readonly info: TopicInfo;
-  /** False below feature level 10. */
-  readonly isCopy: boolean;
-  readonly partitions: readonly RestoredPartition[];
 }
-
-/** The mirror epoch can be constant, because no mirror competes with a restore. */
-const MIRROR_EPOCH = 1;
 
 export function restoreBackup({ files, path, ...options }: RestoreOptions): Promise<BackupSummary> {
   options.report.progress(`verifying ${path}`);
@@ -71,169 +73,176 @@ export function restoreBackup({ files, path, ...options }: RestoreOptions): Prom
 }
 
 export async function restoreFrom(file: BackupSource, options: SourceOptions): Promise<BackupSummary> {
-  const { client, replacesUnused, report } = options;
-  const { path, backup } = file;
-  const selected = selectTopics(options.topics, backup);
-  const wanted = new Set(options.topics.length > 0 ? options.topics : [...selected.keys(), SCHEDULES_TOPIC]);
+  const { client, topics: names, as, report } = options;
+  const renaming = as === undefined ? undefined : new Renaming(names, as);
+  const selecting = { ...options, file, renaming, replacesUnused: options.replacesUnused && as === undefined };
+  const { missing, promoted } = await selectTopics(selecting, names);
+  const wanted = new Set([...missing, ...promoted].map(({ saved }) => saved.name));
+  if (names.length === 0 || names.includes(SCHEDULES_TOPIC)) wanted.add(SCHEDULES_TOPIC);
   await file.verify(wanted);
-  const replaceable = await replaceableTopics(options, selected.keys());
-  const { nodes } = await client.admin.cluster();
-  const restoring = { ...options, backup, file, wanted, nodes: nodes.length };
-  const created = new Map<string, CreatedTopic>();
+  const restoring = { ...selecting, wanted, nodes: (await client.admin.cluster()).nodes.length };
+  const claimed: Target[] = [];
+  const earlier = promoted.map((topic) => ({ ...topic, info: topic.existing! }));
+  let isOpen = false;
   let imported: ReadonlyMap<string, Imported>;
-  // A repeated restore recognizes the topics of this one only while they are copies.
-  let isRepeatable = replacesUnused;
   try {
-    for (const [name, at] of selected) {
-      if (replaceable.has(name)) await removeReplaceable(options, name, backup.plan.clusterId);
-      const topic = await createTopic(restoring, at);
-      created.set(name, topic);
-      isRepeatable &&= topic.isCopy;
-    }
-    imported = await fill(restoring, created, () => {
-      isRepeatable = false;
+    for (const topic of relatedFirst(missing).reverse().flat())
+      claimed.push({ ...topic, info: await claimTopic(restoring, topic) });
+    await loadRecords(restoring, claimed);
+    imported = await importAndOpen(restoring, claimed, earlier, () => {
+      isOpen = true;
     });
   } catch (error) {
-    const names = [...created.keys()].join(', ');
-    const advice = isRepeatable ? 'repeat it, or delete these topics' : 'delete these topics before you repeat it';
-    if (created.size > 0) report.info(`logdrive: the restore failed; ${advice}: ${names}`);
+    const isResumable = !isOpen && claimed.every(({ info }) => isClosedForRestore(info));
+    const advice = isResumable ? 'repeat it, or delete these topics' : 'delete these topics before you repeat it';
+    if (claimed.length > 0) report.info(`logdrive: the restore failed; ${advice}: ${namesOf(claimed)}`);
     throw error;
   }
-  const items = await readSummarizedItems(file, backup, wanted);
-  warnOfIds(report, created, (name) => summaryOfItems(items.get(name) ?? [], 0).queues.length > 0);
-  const summary = summaryOf(path, backup, items);
-  const topics = summary.topics
-    .filter(({ name }) => selected.has(name))
-    .map((topic) => {
-      const { groups = [], queues = [] } = imported.get(topic.name) ?? {};
-      return { ...topic, groups: groups.sort((a, b) => (a.name < b.name ? -1 : 1)), queues };
-    });
-  return { ...summary, topics, schedules: [...imported.values()].reduce((sum, one) => sum + one.schedules, 0) };
+  return await summarize(restoring, [...claimed, ...earlier], imported);
 }
 
-/** The indexes of the selected topics in the plan, by name. */
-function selectTopics(names: readonly string[], { plan, end }: WholeBackup): ReadonlyMap<string, number> {
-  const saved = plan.topics.map(({ name }, at) => [name, at] as const).filter(([, at]) => !end.deleted?.includes(at));
-  const known = [...saved.map(([name]) => name), ...(plan.hasSchedules === true ? [SCHEDULES_TOPIC] : [])];
-  const unknown = names.find((name) => !known.includes(name));
-  if (unknown !== undefined)
-    throw new UsageError(`the backup does not contain topic ${unknown}; it contains ${known.join(', ')}`);
-  return new Map(saved.filter(([name]) => names.length === 0 || names.includes(name)));
-}
-
-async function createTopic(restoring: Restoring, at: number): Promise<CreatedTopic> {
-  const { client, backup, file, nodes, report } = restoring;
-  const { clusterId, topics } = backup.plan;
-  const topic = topics[at]!;
-  // Streams may have been enabled after a saved tail. A marker below that offset would not close or delete its stream.
-  const streamsFrom = topic.streamsFrom?.map((from, partition) =>
-    Math.min(from, backup.end.topics[at]![partition]!.tail),
-  );
-  const maxBytes = raisedSizeLimit(file, at);
-  if (maxBytes !== undefined) {
-    const what = `retention.maxBytes is ${maxBytes} instead of ${topic.retention.maxBytes}`;
-    const why = 'because the increments may have records that were compacted or erased since';
-    report.warn(`${topic.name}: ${what}, ${why}. Set it back once this cluster has removed those`);
+async function loadRecords(restoring: Restoring, targets: readonly Target[]): Promise<void> {
+  const { client, report } = restoring;
+  const all = targets.flatMap((target) => partitionsIn(restoring, target).map((restored) => ({ target, restored })));
+  for (const { target, restored } of all) {
+    report.progress(`loading ${target.name}/${restored.partition}`);
+    await load(client, target.info.id, restored);
   }
-  const retention = { ...topic.retention, ...(maxBytes !== undefined && { maxBytes }) };
-  const create = async (mirrorEpoch: number | undefined): Promise<CreatedTopic> => {
-    const partitions = partitionsOf(file, at, mirrorEpoch);
-    const firstOffsets = partitions.map(({ firstOffset }) => firstOffset);
-    const spec = specOf(
-      { ...topic, retention, ...(streamsFrom && { streamsFrom }) },
-      firstOffsets,
-      restoring.replicas ?? Math.min(topic.replicas, nodes),
-    );
-    const mirror = { source: RESTORE_SOURCE, clusterId, topicId: topic.id, epoch: MIRROR_EPOCH };
-    const copy = mirrorEpoch !== undefined && { mirror, timelines: historyOf(topic, clusterId) };
-    const info = await sendRetention(
-      spec.retention,
-      (sent) => client.admin.createTopic({ ...spec, ...copy, retention: sent }),
-      ({ message }) => report.warn(`${topic.name}: retention.trimDeleted was not restored. Set it again. ${message}`),
-    );
-    return { info, isCopy: mirrorEpoch !== undefined, partitions };
-  };
-  return (await create(MIRROR_EPOCH).catch(ignoring('UNSUPPORTED'))) ?? (await create(undefined));
+  for (const { target, restored } of all) {
+    report.progress(`verifying ${target.name}/${restored.partition}`);
+    await verify(client, restored);
+  }
 }
 
-/** @returns the groups, queues and schedules that were restored. */
-async function fill(
+function partitionsIn({ file, renaming }: Restoring, { name, at, info }: Target): readonly RestoredPartition[] {
+  const partitions = partitionsOf(file, at, info.mirror?.epoch);
+  if (renaming === undefined) return partitions;
+  return partitions.map((partition) => ({
+    ...partition,
+    topic: { ...partition.topic, name },
+    async *batches() {
+      for await (const batch of partition.batches()) yield renaming.batchOf(batch);
+    },
+  }));
+}
+
+async function* itemsOf(
+  { file, wanted, renaming }: Restoring,
+  isWanted: (item: StateItem) => boolean = () => true,
+): AsyncGenerator<StateItem> {
+  for await (const saved of savedItems(file, file.backup, wanted)) {
+    const item = renaming === undefined ? saved : renamedItem(saved, renaming);
+    if (item !== undefined && isWanted(item)) yield item;
+  }
+}
+
+/**
+ * @param earlier The topics that lack only step 4.
+ * @returns the groups, queues and schedules that were restored.
+ */
+async function importAndOpen(
   restoring: Restoring,
-  created: ReadonlyMap<string, CreatedTopic>,
-  beforePromotion: () => void,
+  claimed: readonly Target[],
+  earlier: readonly Target[],
+  onOpen: () => void,
 ): Promise<ReadonlyMap<string, Imported>> {
-  const { client, file, backup, wanted, report } = restoring;
-  const topicIds = new Map([...created].map(([name, { info }]) => [name, info.id]));
-  const partitions = [...created.values()].flatMap((topic) => topic.partitions);
-  for (const partition of partitions) {
-    report.progress(`loading ${partition.topic.name}/${partition.partition}`);
-    await load(client, topicIds.get(partition.topic.name)!, partition);
-  }
-  for (const partition of partitions) {
-    report.progress(`verifying ${partition.topic.name}/${partition.partition}`);
-    await verify(client, partition);
-  }
-  const tails = new Map([...created].map(([name, topic]) => [name, topic.partitions.map(({ saved }) => saved.tail)]));
-  async function* items(isWanted: (item: StateItem) => boolean = () => true): AsyncGenerator<StateItem> {
-    for await (const item of savedItems(file, backup, wanted)) if (isWanted(item)) yield item;
-  }
-  const options = { client, tails, keepsPositions: true, warn: (line: string) => report.warn(line) };
-  // The ids keep the import and the promotion away from a topic that has replaced one of the copies.
-  const copies = [...created].filter(([, { isCopy }]) => isCopy);
-  const conditions = new Map(copies.map(([name, { info }]) => [name, copyCondition(info)]));
-  const prepared = await importState({ ...options, stage: 'prepare', conditions, holdsSchedules: true }, items());
-  const demoted = await demoteForDelayed(restoring, new Map(copies));
-  const isEarly = ({ feature, topic }: StateItem): boolean => feature === DELAYED && demoted.has(topic);
-  const activation = { ...options, stage: 'activate', topicIds } as const;
-  const early = await importState({ ...activation, mirrorEpoch: MIRROR_EPOCH }, items(isEarly));
-  beforePromotion();
-  await concurrently(copies, async ([name, { info }]) => {
-    await client.admin.promoteTopic(name, { forgetSource: true, topicId: info.id });
+  const { client, file, report } = restoring;
+  const { plan, end } = file.backup;
+  const all = [...claimed, ...earlier];
+  const optionsFor = (targets: readonly Target[]): Omit<ImportOptions, 'stage'> => ({
+    client,
+    tails: new Map(targets.map(({ name, at }) => [name, end.topics[at]!.map(({ tail }) => tail)])),
+    topicIds: new Map(targets.map(({ name, info }) => [name, info.id])),
+    keepsPositions: true,
+    holdsSchedules: true,
+    warn: (line) => report.warn(line),
   });
-  const activated = await importState(
-    activation,
-    items((item) => !isEarly(item)),
+  const copies = claimed.filter(({ info }) => isClosedForRestore(info));
+  const conditions = new Map(copies.map(({ name, info }) => [name, copyCondition(info, info.mirror!.epoch)]));
+  const prepared = await importState({ ...optionsFor(claimed), stage: 'prepare', conditions }, itemsOf(restoring));
+  const withEarly = await topicsWithEarlyDelays(restoring, [...copies, ...earlier]);
+  const isEarly = ({ feature, topic }: StateItem): boolean => feature === DELAYED && withEarly.has(topic);
+  const demoted = copies.filter(({ name }) => withEarly.has(name));
+  await concurrently(demoted, ({ info }) =>
+    setDemotion(client, info, { reason: 'restore', clusterId: plan.clusterId }),
   );
-  for (const [name, { delayed }] of [...early, ...activated]) {
-    if (delayed > 0) report.info(`${name}: ${countOf(delayed, 'delayed record')}`);
+  for (const [mirrorEpoch, some] of groupedBy(demoted, ({ info }) => info.mirror!.epoch)) {
+    const early = { ...optionsFor(some), stage: 'activate', mirrorEpoch } as const;
+    reportDelayed(report, await importState(early, itemsOf(restoring, isEarly)));
   }
+  for (const some of relatedFirst(copies)) await concurrently(some, ({ info }) => promote(restoring, info));
+  onOpen();
+  const late = itemsOf(restoring, (item) => !isEarly(item));
+  const activated = await importState({ ...optionsFor(all), stage: 'activate' }, late);
+  reportDelayed(report, activated);
   return new Map([...activated, ...prepared]);
 }
 
-/** Demotes the copies that can get all their delayed records before the promotion. @returns their names. */
-async function demoteForDelayed(
-  { client, file, backup, report }: Restoring,
-  copies: ReadonlyMap<string, CreatedTopic>,
-): Promise<ReadonlySet<string>> {
+/** The topics that can get all their delayed records before the promotion. */
+async function topicsWithEarlyDelays(restoring: Restoring, targets: readonly Target[]): Promise<ReadonlySet<string>> {
+  const { client, report } = restoring;
+  const infos = new Map(targets.map(({ name, info }) => [name, info]));
   const needsNewIds = new Map<string, boolean>();
-  for await (const item of savedItems(file, backup, new Set(copies.keys()))) {
-    if (item.feature !== DELAYED) continue;
-    const keepsId = isImportable(item, copies.get(item.topic)!.info);
-    needsNewIds.set(item.topic, needsNewIds.get(item.topic) === true || !keepsId);
+  for await (const item of itemsOf(restoring, ({ feature, topic }) => feature === DELAYED && infos.has(topic))) {
+    needsNewIds.set(item.topic, needsNewIds.get(item.topic) === true || !isImportable(item, infos.get(item.topic)!));
   }
-  const demoted = new Set<string>();
+  const names = new Set<string>();
   await concurrently(needsNewIds, async ([name, isRenamed]) => {
     const obstacle = isRenamed ? 'Some of them need new ids.' : await demotionObstacle(client, name);
-    if (obstacle !== undefined)
-      return report.info(`${name} is writable before it has its delayed records. ${obstacle}`);
-    await setDemotion(client, copies.get(name)!.info, { reason: 'restore', clusterId: backup.plan.clusterId });
-    demoted.add(name);
+    if (obstacle === undefined) names.add(name);
+    else report.info(`${name} is writable before it has its delayed records. ${obstacle}`);
   });
-  return demoted;
+  return names;
 }
 
-function warnOfIds(
-  report: Report,
-  created: ReadonlyMap<string, CreatedTopic>,
-  hasQueues: (topic: string) => boolean,
-): void {
-  const withJobs = [...created].filter(([name]) => hasQueues(name));
-  const renamed = withJobs.filter(([, { isCopy }]) => !isCopy).map(([name]) => name);
-  if (renamed.length > 0) {
-    const why = 'Keeping them needs every node running with version 0.4.0.';
-    report.warn(`the jobs of ${renamed.join(', ')} have new ids, so their steps run again. ${why}`);
+function reportDelayed(report: Report, imported: ReadonlyMap<string, Imported>): void {
+  for (const [name, { delayed }] of imported) {
+    if (delayed > 0) report.info(`${name}: ${countOf(delayed, 'delayed record')}`);
   }
-  if (renamed.length < withJobs.length) {
+}
+
+async function promote({ client: { admin }, renaming }: Restoring, { name, id, mirror }: TopicInfo): Promise<void> {
+  const fields = { topic: name, topicId: id, forgetSource: renaming === undefined };
+  try {
+    await admin.run('promoteTopic', { ...fields, mirrorEpoch: mirror!.epoch });
+  } catch (error) {
+    if (!isUnknownField(error, 'mirrorEpoch')) throw error;
+    await admin.run('promoteTopic', fields);
+  }
+}
+
+async function summarize(
+  { file, wanted, renaming, report }: Restoring,
+  targets: readonly Target[],
+  imported: ReadonlyMap<string, Imported>,
+): Promise<BackupSummary> {
+  const summary = summaryOf(file.path, file.backup, await readSummarizedItems(file, file.backup, wanted));
+  const bySavedName = new Map(targets.map((target) => [target.saved.name, target]));
+  const saved = summary.topics.filter(({ name }) => bySavedName.has(name));
+  const withJobs = saved.filter(({ queues }) => queues.length > 0).map(({ name }) => bySavedName.get(name)!);
+  if (saved.length > 0) report.info('reads by time and retention by age count the restored records as appended now');
+  warnOfIds(report, withJobs);
+  const topics = saved.map((topic) => {
+    const { name } = bySavedName.get(topic.name)!;
+    const { groups = [], queues = [] } = imported.get(name) ?? {};
+    return { ...topic, name, groups: groups.sort((a, b) => (a.name < b.name ? -1 : 1)), queues };
+  });
+  for (const line of renaming?.adviceFor(topics) ?? []) report.warn(line);
+  return { ...summary, topics, schedules: [...imported.values()].reduce((sum, one) => sum + one.schedules, 0) };
+}
+
+function warnOfIds(report: Report, withJobs: readonly Target[]): void {
+  const withNewIds = withJobs.filter(({ info }) => info.timelines === undefined);
+  if (withNewIds.length > 0) {
+    const why = 'Keeping them needs every node running with version 0.4.0.';
+    report.warn(`the jobs of ${namesOf(withNewIds)} have new ids, so their steps run again. ${why}`);
+  }
+  if (withNewIds.length < withJobs.length) {
     report.info('jobs keep their ids. Workers before 0.4.0 compute other ids, and run stored steps again');
   }
+}
+
+function namesOf(targets: readonly Target[]): string {
+  const names = targets.map(({ name }) => name);
+  return names.sort().join(', ');
 }

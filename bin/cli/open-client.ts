@@ -21,11 +21,11 @@ export function requestTimeoutMs(invocation: Invocation): number {
 export async function withClient(
   invocation: Invocation,
   use: (client: Client) => Promise<void>,
-  options: Pick<ConnectOptions, 'discover' | 'requestTimeoutMs'> = {},
+  options: Pick<ConnectOptions, 'clientId' | 'discover' | 'requestTimeoutMs'> = {},
 ): Promise<void> {
   const timeoutMs = options.requestTimeoutMs ?? requestTimeoutMs(invocation);
   const times = { connectTimeoutMs: Math.min(timeoutMs, CONNECT_TIMEOUT_MS_MAX), requestTimeoutMs: timeoutMs };
-  const common = { clientId: 'logdrive-cli', ...times };
+  const common = { clientId: options.clientId ?? 'logdrive-cli', ...times };
   const node = await localNodeOf(invocation);
   const client =
     node === undefined

@@ -1,6 +1,7 @@
 /** What the mirror and its commands ask a cluster about its topics. */
 import type { Client, MirrorMark, RetentionSpec, TopicInfo } from '../../src/client/index.ts';
 import { isCovered, LogError } from '../../src/protocol/index.ts';
+import { hasRestoreMark } from '../../src/protocol/restores.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { ignoring } from '../copy/refusal.ts';
@@ -68,7 +69,10 @@ export async function currentTopicsOf(client: Client): Promise<ReadonlyMap<strin
 /** Selects the topics among `patterns` that are or were copies, in the order of their names. */
 export function markedAmong(topics: Iterable<TopicInfo>, patterns: readonly string[]): readonly Marked[] {
   return [...topics]
-    .filter((topic): topic is Marked => topic.mirror !== undefined && isCovered(patterns, topic.name))
+    .filter(
+      (topic): topic is Marked =>
+        topic.mirror !== undefined && !hasRestoreMark(topic) && isCovered(patterns, topic.name),
+    )
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 

@@ -168,7 +168,7 @@ async function findLetters(
 }
 
 /** Applications may write to a dead-letter topic too, so the header may be absent or hold anything. */
-function readDeadLetter({ headers }: DecodedRecord): Partial<DeadLetter> | undefined {
+export function readDeadLetter({ headers }: DecodedRecord): Partial<DeadLetter> | undefined {
   const header = headers.findLast(({ key }) => key === DEAD_LETTER_HEADER);
   try {
     return header && (JSON.parse(Buffer.from(header.value).toString()) ?? undefined);

@@ -74,6 +74,13 @@ export interface ImportContext {
   warn(line: string): void;
 }
 
+/** The names under which topics are restored beside their originals. */
+export interface NewNames {
+  nameOf(topic: string): string;
+  /** Renames the topics in the headers of record batches, which are in base64. */
+  base64Of(batches: string): string;
+}
+
 export interface FeatureState<Value = unknown> {
   /** The stages in which importState() is called. */
   readonly stages: readonly Stage[];
@@ -85,6 +92,8 @@ export interface FeatureState<Value = unknown> {
    */
   readonly exportState: ((context: ExportContext) => Promise<void>) | string;
   importState(context: ImportContext, items: readonly StateItem<Value>[]): Promise<void>;
+  /** Returns a value as it is imported beside its original, or undefined to leave it out. By default it is unchanged. */
+  renamed?(value: Value, names: NewNames): unknown;
   /** Removes state that the source no longer has, or that a topic had before it became a copy. */
   removeState?(client: Client, ids: readonly ItemId[], conditions: CopyConditions): Promise<void>;
 }

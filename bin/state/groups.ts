@@ -73,6 +73,9 @@ export const groupsState: FeatureState<GroupValue> = {
       }
     }),
 
+  // The expiry applies to the whole group, which may be live.
+  renamed: ({ expiresAfterMs: _, ...group }) => group,
+
   removeState: ({ admin }, ids, conditions) =>
     concurrently(
       groupedBy(ids, ({ key }) => decodeURIComponent(key)),

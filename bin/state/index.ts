@@ -11,7 +11,7 @@ import { type ExportedJob, HIDDEN_TOPIC, LogError, SCHEDULES_TOPIC } from '../..
 import { groupedBy } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
 import { isAdmission } from './admission.ts';
-import type { ExportContext, FeatureState, Gap, ImportContext, Imported } from './feature-state.ts';
+import type { ExportContext, FeatureState, Gap, ImportContext, Imported, NewNames } from './feature-state.ts';
 import { GROUPS, groupItem, groupsState, savedGroups } from './groups.ts';
 import type { CopyConditions } from './if-copy.ts';
 import type { ItemId, StateItem } from './items.ts';
@@ -205,6 +205,13 @@ export async function importState(
   }
   for (const [state, rest] of pending) if (rest.length > 0) await state.importState(context, rest);
   return imported;
+}
+
+/** The item for a topic that is restored beside its original. Undefined if it is left out. */
+export function renamedItem(item: StateItem, names: NewNames): StateItem | undefined {
+  const { renamed } = stateOf(item);
+  const value = renamed === undefined ? item.value : renamed(item.value, names);
+  return value === undefined ? undefined : { ...item, topic: names.nameOf(item.topic), value };
 }
 
 /** Whether the stage `follow` uses an item. */

@@ -64,6 +64,8 @@ export const laterState: FeatureState<DelayedValue> = {
         importTopic(context, await context.lookups.run('describeTopic', { topic: name }), ofTopic),
     ),
 
+  renamed: (value, names) => ({ ...value, batch: names.base64Of(value.batch) }),
+
   // The batches of a committed transaction are due, and cannot be canceled.
   removeState: ({ admin }, ids, conditions) =>
     concurrently(

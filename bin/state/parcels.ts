@@ -39,6 +39,8 @@ export const parcelsState: FeatureState<ParcelValue> = {
         }
       },
     ),
+
+  renamed: (value, names) => ({ ...value, batches: names.base64Of(value.batches) }),
 };
 
 export function isParcel({ feature }: Pick<ItemId, 'feature'>): boolean {

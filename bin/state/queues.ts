@@ -5,7 +5,7 @@ import { Lookups } from '../copy/lookups.ts';
 import { boundsOf, settingsOf } from '../copy/topic-settings.ts';
 import { importAdmission } from './admission.ts';
 import { linkDeadLetters } from './dead-letter-links.ts';
-import type { FeatureState, ImportContext } from './feature-state.ts';
+import type { FeatureState, ImportContext, NewNames } from './feature-state.ts';
 import { ifCopy } from './if-copy.ts';
 import { inKeyOrder } from './key-order.ts';
 import { exportQueues } from './queue-export.ts';
@@ -34,12 +34,38 @@ export const queuesState: FeatureState<QueueValue> = {
       },
     ),
 
+  renamed: renamedValue,
+
   removeState: (client, ids, conditions) =>
     concurrently(ids, async ({ topic, key }) => {
       if (key === SETTLED_KEY) await setSettled(client, topic, false, conditions.get(topic));
       else if (!key.includes('/')) await deleteQueue(client, topic, decodeURIComponent(key), conditions.get(topic));
     }),
 };
+
+/** The queue keeps its name, on which steps and idempotency keys depend. It waits for the operator, however long. */
+function renamedValue(value: QueueValue, names: NewNames): QueueValue {
+  switch (value.kind) {
+    case 'settings': {
+      const { expiresAfterMs: _, deadLetters, ...others } = value.settings;
+      return {
+        ...value,
+        settings: { ...others, deadLetters: deadLetters !== false && names.nameOf(deadLetters), paused: true },
+      };
+    }
+    case 'letters':
+      return { ...value, deadLetters: names.nameOf(value.deadLetters) };
+    case 'span': {
+      const jobs = value.jobs.map((job) => {
+        const { letter } = job;
+        return letter?.topic === undefined ? job : { ...job, letter: { ...letter, topic: names.nameOf(letter.topic) } };
+      });
+      return { ...value, jobs };
+    }
+    default:
+      return value;
+  }
+}
 
 /**
  * A queue with exact state in only some partitions is imported as a summary, which cannot write a dead letter again.

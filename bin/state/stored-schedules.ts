@@ -52,6 +52,9 @@ export const storedSchedulesState: FeatureState<string | null> = {
     );
   },
 
+  // The name of a schedule is unique in the cluster.
+  renamed: () => undefined,
+
   removeState: (client, ids, conditions) =>
     concurrently(
       groupedBy(ids, ({ topic }) => topic),

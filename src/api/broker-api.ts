@@ -46,6 +46,8 @@ export interface BrokerApi {
    * @throws LogError UNAUTHENTICATED; NO_LEADER while this node may not know the newest users.
    */
   login(credential: Credential): BrokerApi | Promise<BrokerApi>;
+  /** The same caller, who also reaches the topics that are closed for a restore. */
+  forRestore(): BrokerApi;
   /** The time until the credential expires, or undefined if it never does. */
   readonly expiresInMs: number | undefined;
   /** Replaces the caller's token. @throws LogError as login() does; the previous token then stays in force. */

@@ -57,6 +57,7 @@ import type { ApiContext } from './context.ts';
 import { GuardedReader } from './guarded-reader.ts';
 import type { OperationDetails } from './operation-log.ts';
 import type { OperationTable } from './operations.ts';
+import { expectRestored, waitsForRestore } from './restore-gate.ts';
 
 /** The members of BrokerApi that need no permission. */
 type Others =
@@ -64,6 +65,7 @@ type Others =
   | 'version'
   | 'caller'
   | 'login'
+  | 'forRestore'
   | 'renew'
   | 'expiresInMs'
   | 'connected'
@@ -91,15 +93,17 @@ export class Guard implements BrokerApi {
   readonly #context: ApiContext;
   readonly #operations: OperationTable;
   readonly #permissions: Permissions;
+  readonly #isRestore: boolean;
   readonly #appendOrder = new AppendOrder();
   /** Delayed appends always wait for the catalog, and must not hold back the others. */
   readonly #delayedOrder = new AppendOrder();
 
-  constructor(context: ApiContext, operations: OperationTable, principal: Principal) {
+  constructor(context: ApiContext, operations: OperationTable, principal: Principal, isRestore = false) {
     this.caller = { ...principal.identity, inflightBytes: 0 };
     this.#context = context;
     this.#operations = operations;
     this.#permissions = new Permissions(context, principal);
+    this.#isRestore = isRestore;
   }
 
   get nodeId(): string {
@@ -144,6 +148,10 @@ export class Guard implements BrokerApi {
     }
   }
 
+  forRestore(): BrokerApi {
+    return new Guard(this.#context, this.#operations, this.#permissions.principal, true);
+  }
+
   get expiresInMs(): number | undefined {
     return this.#permissions.principal.expiresInMs;
   }
@@ -175,7 +183,10 @@ export class Guard implements BrokerApi {
 
   expectOnStream(right: StreamRight, topic: string, stream: string): Promise<void> {
     const resources = { topics: [{ name: topic }], streams: () => [stream] };
-    return this.#decided(() => this.#permissions.expect(right, resources));
+    return this.#decided(() => {
+      this.#permissions.expect(right, resources);
+      this.#expectRestored(resources.topics);
+    });
   }
 
   append(request: AppendRequest): Promise<AppendResult> {
@@ -205,6 +216,7 @@ export class Guard implements BrokerApi {
       // The caller's permissions may have changed meanwhile.
       this.#expectAppender(request);
     }
+    this.#expectRestored([topic]);
     const batch = isUnchecked
       ? request.batch
       : permissions.allowedBatch(topic, request.batch, features.queues, isDeferred);
@@ -272,7 +284,7 @@ export class Guard implements BrokerApi {
   async read(request: ReadRequest): Promise<ReadResult> {
     const permissions = this.#permissions;
     const { fetch } = this.#context;
-    const expectAllowed = (): void => this.#expect(NEEDED.read, resourcesOf(request));
+    const expectAllowed = (): void => this.#expectUsable(NEEDED.read, resourcesOf(request));
     const { recordsMax } = request;
     const readBatches = (part: ReadRequest): Promise<ReadResult> => withoutEffect(fetch.read(part, this.caller));
     const read = (signal?: AbortSignal): Promise<ReadResult> => {
@@ -292,7 +304,7 @@ export class Guard implements BrokerApi {
 
   async subscribe(request: SubscribeRequest): Promise<Reader> {
     const { fetch } = this.#context;
-    const expectAllowed = (): void => this.#expect(NEEDED.subscribe, resourcesOf(request));
+    const expectAllowed = (): void => this.#expectUsable(NEEDED.subscribe, resourcesOf(request));
     const reader = await this.#decided(() => {
       expectAllowed();
       return withoutEffect(fetch.subscribe(request, this.caller));
@@ -302,7 +314,7 @@ export class Guard implements BrokerApi {
 
   take(request: Omit<TakeBody, 'kind'>, signal?: AbortSignal): Promise<TakeResult> {
     const permissions = this.#permissions;
-    const expectAllowed = (): void => this.#expect(NEEDED.take, { topics: [request.topic] });
+    const expectAllowed = (): void => this.#expectUsable(NEEDED.take, { topics: [request.topic] });
     const { waitMs } = request;
     const take = async (waitSignal?: AbortSignal): Promise<TakeResult> => {
       const result = await this.#takeWithinQuota(request, waitSignal);
@@ -336,6 +348,7 @@ export class Guard implements BrokerApi {
   tail(topic: TopicRef, partition: number, wanted?: WantedLevel, stream?: string): Promise<TailResult> {
     return this.#decided(() => {
       this.#permissions.expect(NEEDED.tail, resourcesOf({ topic, stream }));
+      this.#expectRestored([topic]);
       this.#permissions.quota?.use('requestsPerSecond', 1);
       return withoutEffect(this.#context.fetch.tail(topic, partition, this.caller, wanted));
     });
@@ -344,6 +357,7 @@ export class Guard implements BrokerApi {
   streamEnds(topic: string, stream: string, findsSequence?: boolean): Promise<StreamEnds | undefined> {
     return this.#decided(() => {
       this.#permissions.expect(NEEDED.streamEnds, { topics: [{ name: topic }] });
+      this.#expectRestored([{ name: topic }]);
       return withoutEffect(this.#context.features.streams.streamEnds(topic, stream, findsSequence));
     });
   }
@@ -440,6 +454,7 @@ export class Guard implements BrokerApi {
     const expectAllowed = (): void =>
       this.#expect(operation.permission?.(fields, permissions.principal.rights) ?? permission, resources);
     const handle = async (waitSignal?: AbortSignal): Promise<object> => {
+      if (waitsForRestore(name)) this.#expectRestored(resources.topics);
       if (typeof ifCopy === 'string') this.#expectCopy(ifCopy);
       const hidden = operation.hiddenTopic?.(fields, permissions.principal.rights);
       // The audit neither delays the change nor fails it: what cannot be recognized as housekeeping is recorded.
@@ -469,6 +484,16 @@ export class Guard implements BrokerApi {
   #expect(permission: Permission, resources?: Resources): void {
     this.#context.lag.expectNotBehind();
     this.#permissions.expect(permission, resources);
+  }
+
+  #expectUsable(permission: Permission, resources: Resources): void {
+    this.#expect(permission, resources);
+    this.#expectRestored(resources.topics);
+  }
+
+  /** This follows the check of the permission, because its error reveals the topic. */
+  #expectRestored(topics: readonly TopicRef[] = []): void {
+    if (!this.#isRestore) expectRestored(this.#context.host.catalog, topics);
   }
 
   #expectCopy(ifCopy: string): void {

@@ -112,6 +112,11 @@ function rulesOf(context: ApiContext): Rules {
       resources: (fields) => ({ ...namedResources(fields), newTopics: relatedTopicsOf(fields.topic) }),
     },
     enableStreams: readsCatalog,
+    promoteTopic: {
+      authorize: async ({ mirrorEpoch }) => {
+        if (mirrorEpoch !== undefined) await expectCurrentCatalog(context);
+      },
+    },
     setDemotion: {
       ...needsDemotions,
       handle: async (fields) => {

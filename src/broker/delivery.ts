@@ -260,7 +260,7 @@ export class Sender<Batch> {
    */
   async #findOutcome(refusal: LogError, fence: () => Promise<Appended | LogError>): Promise<Appended | undefined> {
     const needsFence = isStreamRefusal(refusal) || refusal.code === 'PRODUCER_FENCED';
-    const isDemoted = refusal.code === 'FORBIDDEN' && this.isSuspended;
+    const isDemoted = (refusal.code === 'FORBIDDEN' || refusal.code === 'NOT_YET') && this.isSuspended;
     if ((needsFence || isDemoted) && (await this.#context.tryRaiseLevel(FENCE_LEVEL))) {
       const result = await fence();
       if (LogError.is(result)) throw this.#unresolved(result);

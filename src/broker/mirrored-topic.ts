@@ -1,18 +1,20 @@
 /** Restricts writes to a topic that is demoted, or mirrors a topic of another cluster. */
 import { type CatalogTopic, mirrorOf } from '../machines/index.ts';
 import { LogError } from '../protocol/index.ts';
+import { beingRestored, isBeingRestored } from '../protocol/restores.ts';
 import type { AppendRequest } from './api.ts';
 
 /**
  * Only its mirror may write to a copy, so that both topics have the same offsets.
  * @param mirrorEpoch The epoch of the writing mirror, or undefined for any other writer.
- * @throws LogError FORBIDDEN, PRODUCER_FENCED
+ * @throws LogError FORBIDDEN, NOT_YET, PRODUCER_FENCED
  */
 export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {
   const { name } = topic;
   const mirror = mirrorOf(topic);
   if (mirror === undefined) expectNotDemoted(topic);
   if (mirror?.epoch === mirrorEpoch && topic.isPromoting !== true) return;
+  if (mirrorEpoch === undefined && isBeingRestored(topic)) throw beingRestored(name);
   const details = { topic: name };
   if (topic.isPromoting === true) {
     const advice = `If that was interrupted: logdrive mirror promote -t ${name}`;
@@ -26,10 +28,15 @@ export function expectWriter(topic: CatalogTopic, mirrorEpoch?: number): void {
     const advice = `If that cluster is lost: logdrive mirror promote -t ${name}`;
     throw new LogError('FORBIDDEN', `${what} ${advice}`, { details });
   }
-  throw new LogError('PRODUCER_FENCED', `Another mirror copies topic "${name}" now.`, {
-    outcome: 'none',
-    details: { ...details, epoch: mirror.epoch },
-  });
+  expectEpoch(topic, mirrorEpoch);
+}
+
+/** @throws LogError PRODUCER_FENCED if the topic is a copy with another epoch. */
+export function expectEpoch(topic: CatalogTopic, mirrorEpoch: number): void {
+  const { epoch = mirrorEpoch } = mirrorOf(topic) ?? {};
+  if (epoch === mirrorEpoch) return;
+  const what = `Another ${isBeingRestored(topic) ? 'restore' : 'mirror'} copies topic "${topic.name}" now.`;
+  throw new LogError('PRODUCER_FENCED', what, { outcome: 'none', details: { topic: topic.name, epoch } });
 }
 
 /** Like expectWriter(), but a demoted topic accepts a fence: it appends no record, and settles a batch in flight. */
@@ -40,10 +47,11 @@ export function expectAppender(
   if (isFence !== true || topic.demotion === undefined) expectWriter(topic, mirrorEpoch);
 }
 
-/** @throws LogError FORBIDDEN */
+/** @throws LogError FORBIDDEN, NOT_YET */
 export function expectNotDemoted(topic: CatalogTopic | undefined): void {
   if (topic?.demotion === undefined) return;
   const { name, demotion } = topic;
+  if (demotion.reason === 'restore') throw beingRestored(name);
   const what = `Topic "${name}" was demoted by a ${demotion.reason}: write to the other cluster.`;
   const advice = `If the ${demotion.reason} was abandoned: logdrive mirror reinstate -t ${name}`;
   throw new LogError('FORBIDDEN', `${what} ${advice}`, { details: { topic: name } });

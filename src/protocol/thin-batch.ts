@@ -8,6 +8,7 @@
  */
 import type { Crc32c } from './crc32c.ts';
 import { LogError } from './errors.ts';
+import { joined } from './joined.ts';
 import {
   BATCH_OVERHEAD_BYTES,
   type BatchHeader,
@@ -15,7 +16,7 @@ import {
   readBatchHeader,
   writeBatchHeader,
 } from './record-batch.ts';
-import { Cursor, type DecodedHeader, decodeHeaders } from './records.ts';
+import { Cursor, type DecodedHeader, decodeHeaders, type RecordHeader } from './records.ts';
 import { writeZigzag, zigzagBytes } from './varint.ts';
 
 /** A record as compaction sees it. Borrowed: its fields change with the next record. */
@@ -127,6 +128,33 @@ export function withoutFirst(batch: Uint8Array, count: number, crc32c: Crc32c): 
   const cut = rest.slice(0, at);
   writeBatchHeader(cut, { recordCount, baseTimestampMs, maxTimestampMs }, crc32c);
   return cut;
+}
+
+/**
+ * The batch with other headers in the records at some offsets. All else keeps its bytes.
+ * @throws LogError INVALID when the batch is malformed.
+ */
+export function withHeaders(
+  batch: Uint8Array,
+  byOffset: ReadonlyMap<number, readonly RecordHeader[]>,
+  crc32c: Crc32c,
+): Uint8Array {
+  const numberOf = (value: number): Uint8Array => {
+    const bytes = new Uint8Array(zigzagBytes(value));
+    writeZigzag(bytes, 0, value);
+    return bytes;
+  };
+  const withLength = (bytes: Uint8Array): Uint8Array[] => [numberOf(bytes.length), bytes];
+  const parts = [batch.subarray(0, BATCH_OVERHEAD_BYTES)];
+  const header = walk(batch, ({ offset, start, attributesAt, headersAt, end }) => {
+    const headers = byOffset.get(offset);
+    if (headers === undefined) return void parts.push(batch.subarray(start, end));
+    const fields = headers.flatMap(({ key, value }) => [new TextEncoder().encode(key), value]).flatMap(withLength);
+    parts.push(...withLength(joined([batch.subarray(attributesAt, headersAt), numberOf(headers.length), ...fields])));
+  });
+  const changed = joined(parts);
+  correctBatchHeader(changed, header, crc32c);
+  return changed;
 }
 
 /** One object for all records: nothing is allocated for each of them. */

@@ -106,7 +106,16 @@ describe('stalled queues', () => {
       { length: 50 },
       (_, at) => ({ severity: 'note', kind: 'other', text: `${at}` }) as const,
     );
-    const problems = problemsOf({ cluster, peers: [], reports: [], queues, leaderless: [], placement, nowMs: 0 });
+    const problems = problemsOf({
+      cluster,
+      peers: [],
+      reports: [],
+      queues,
+      leaderless: [],
+      restoring: [],
+      placement,
+      nowMs: 0,
+    });
     expect(problems).toMatchObject([
       ...queues.slice(0, 10).map(({ queue }) => ({ kind: 'queue-no-worker', queue })),
       ...placement,

@@ -299,8 +299,8 @@ test('no job starts while the options of imported jobs cannot be read, and the q
   await using us = await Region.start();
   const story = await tell(eu, STORIES['a new queue revives finished jobs']!);
   await scene.save('backup', { client: story.replaying(0, 1)(eu.client) });
-  const client = intercepted(us.client, (method, _, call) => {
-    if (method === 'promoteTopic') vi.spyOn(Reads.prototype, 'read').mockResolvedValue({ kind: 'damaged' } as never);
+  const client = intercepted(us.client, (_, [operation], call) => {
+    if (operation === 'promoteTopic') vi.spyOn(Reads.prototype, 'read').mockResolvedValue({ kind: 'damaged' } as never);
     return call();
   });
   onTestFinished(() => void vi.restoreAllMocks());

@@ -39,6 +39,7 @@ export async function inspectPoint(store: Store, atMs: number, report: Report): 
 export async function restorePoint({ store, atMs, withoutUsers, ...options }: PointOptions): Promise<PointSummary> {
   const { client, topics: selected, report } = options;
   const isNamed = selected.includes(USERS);
+  if (isNamed && options.as !== undefined) throw new UsageError(`--as contradicts --topic ${USERS}`);
   if (isNamed && withoutUsers) throw new UsageError(`--without-users contradicts --topic ${USERS}`);
   const { manifest, source } = await openPoint(store, atMs, report);
   const wantsUsers = isNamed || (selected.length === 0 && !withoutUsers);

@@ -31,6 +31,7 @@ import {
   sumOfCounts,
   type TopicOverview,
 } from '../../protocol/index.ts';
+import { isBeingRestored } from '../../protocol/restores.ts';
 import { CachedResult } from './cached-result.ts';
 import { OVERVIEW_CALLS, type OverviewCalls } from './calls.ts';
 import type { NodeReport } from './node-report.ts';
@@ -109,6 +110,10 @@ export class Overviews {
         reports,
         queues,
         leaderless,
+        restoring: host.catalog
+          .topics()
+          .filter(isBeingRestored)
+          .map(({ name }) => name),
         placement,
         nowMs: env.clock.nowMs(),
       }),

@@ -2,6 +2,7 @@
 import type { PeerDescription } from '../../cluster/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
 import type { ClusterInfo, Problem } from '../../protocol/index.ts';
+import { beingRestored } from '../../protocol/restores.ts';
 import { downReason } from './down-reason.ts';
 import type { NodeReport } from './node-report.ts';
 
@@ -11,6 +12,8 @@ interface Facts {
   readonly reports: readonly NodeReport[];
   readonly queues: readonly QueueUse[];
   readonly leaderless: readonly { readonly topic: string; readonly partition: number }[];
+  /** The topics whose restore has not finished. */
+  readonly restoring: readonly string[];
   /** See placement-problems.ts. */
   readonly placement: readonly Problem[];
   readonly nowMs: number;
@@ -32,6 +35,7 @@ export function problemsOf(facts: Facts): readonly Problem[] {
   const all = [
     ...memberProblems(facts),
     ...partitionProblems(facts),
+    ...restoreProblems(facts),
     ...facts.reports.flatMap((report) => nodeProblems(report, facts)),
   ];
   const sorted = [...all, ...facts.placement, ...consumerProblems(facts), ...scheduleProblems(facts)].sort(bySeverity);
@@ -83,6 +87,15 @@ function partitionProblems({ leaderless }: Facts): readonly Problem[] {
       ? `There is no leader for ${which}: it takes no records.`
       : `${leaderless.length} partitions have no leader and take no records, such as ${which}.`;
   return [{ severity: 'error', kind: 'no-leader', text, topic: first.topic }];
+}
+
+function restoreProblems({ restoring }: Facts): readonly Problem[] {
+  return restoring.map((topic) => ({
+    severity: 'warning',
+    kind: 'restore',
+    text: beingRestored(topic).message,
+    topic,
+  }));
 }
 
 function nodeProblems(report: NodeReport, { nowMs }: Facts): readonly Problem[] {

@@ -37,10 +37,10 @@ import {
   shownDetails,
   type WelcomeMessage,
 } from '../../protocol/index.ts';
+import { joined } from '../../protocol/joined.ts';
 import type { When } from '../producer/send-queue.ts';
 import type { Credentials } from './credentials.ts';
 import { Heartbeat } from './heartbeat.ts';
-import { joined } from './joined.ts';
 import { JOB_OPTIONS_FEATURE, tooOldError } from './new-fields.ts';
 import type { Platform, Trust } from './platform.ts';
 import type { SocketLike } from './socket.ts';

@@ -32,6 +32,7 @@ import {
   SESSION_MS_MIN,
   WAIT_MS_MAX,
 } from '../../protocol/index.ts';
+import { beingRestored, isClosedForRestore } from '../../protocol/restores.ts';
 import { GROUP_CALLS, type GroupCalls } from './calls.ts';
 import { CoordinatorLeader } from './coordinator-leader.ts';
 import { knownTopics } from './known-topics.ts';
@@ -130,7 +131,11 @@ export class Groups implements Feature {
     if (revokeMs > REVOKE_MS_MAX) throw new LogError('INVALID', `revokeMs is at most ${REVOKE_MS_MAX}.`);
     const stray = draining?.find((name) => !fields.topics.includes(name));
     if (stray !== undefined) throw new LogError('INVALID', `The draining topic "${stray}" is not among the topics.`);
-    const topicIds = new Set(fields.topics.map((name) => routes.topic({ name }).id));
+    const topics = [...new Set(fields.topics)].map((name) => routes.topic({ name }));
+    // A topic joins only once its positions are restored. Meanwhile the consumer reads its others.
+    const closed = topics.filter(isClosedForRestore);
+    if (closed.length === topics.length) throw beingRestored(closed[0]!.name);
+    const topicIds = new Set(topics.filter((topic) => !isClosedForRestore(topic)).map(({ id }) => id));
     const sessionMs = sessionOf(fields.sessionMs);
     const nowMs = env.clock.nowMs();
     const request: SyncRequest = {
@@ -142,7 +147,7 @@ export class Groups implements Feature {
       startedAtMs: startedAgoMs === undefined ? (startedAtMs ?? nowMs) : Math.max(0, nowMs - startedAgoMs),
       isNewest: startedAtMs === undefined && startedAgoMs === undefined,
       topicIds: [...topicIds].sort((a, b) => a - b),
-      draining: draining?.map((name) => routes.topic({ name }).id),
+      draining: draining?.map((name) => routes.topic({ name }).id).filter((id) => topicIds.has(id)),
       keepsTopics,
       seen,
       // A deleted topic has no partitions left to release.
@@ -166,6 +171,8 @@ export class Groups implements Feature {
       const topic = host.catalog.topicById(topicId)?.name;
       return topic === undefined ? [] : [{ topic, partition }];
     });
+    for (const { name, partitions } of closed)
+      awaited.push(...partitions.map(({ partition }) => ({ topic: name, partition })));
     const owned = { seen: answer.seen, sessionMs, partitions: partitions.sort(byTopicPartition) };
     return awaited.length === 0 ? owned : { ...owned, awaited };
   }

@@ -26,6 +26,7 @@ import {
   type ResultOf,
   topicNameProblem,
 } from '../../protocol/index.ts';
+import { isRestoredBeside } from '../../protocol/restores.ts';
 import type { QueueCalls } from './calls.ts';
 import type { QueueContext } from './context.ts';
 import { resultDespiteCrowd } from './history/crowded-result.ts';
@@ -250,6 +251,7 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       expectSame(existing, fields);
       return existing;
     }
+    if (queue === name) expectNoRestoredQueue(topic);
     this.#checkDeadLetters(settings.deadLetters);
     if (originalPartitions !== undefined && host.catalog.level < IMPORT_LEVEL)
       await topics.change({ kind: 'raise-level', level: IMPORT_LEVEL });
@@ -344,6 +346,15 @@ export class QueueOperations implements Handlers<typeof QUEUE_OPERATIONS> {
       if (!LogError.is(error) || error.code !== 'TOPIC_EXISTS') throw error;
     }
   }
+}
+
+/** client.queue() names its queue after the topic. Beside a restored queue, it would run every finished job again. */
+function expectNoRestoredQueue(topic: CatalogTopic): void {
+  const { name, queues: [restored] = [] } = topic;
+  if (restored === undefined || !isRestoredBeside(topic)) return;
+  const what = `Topic "${name}" was restored with queue "${restored.name}". A new queue would repeat its finished jobs.`;
+  const advice = `Use client.topic('${name}', json()).queue('${restored.name}').`;
+  throw new LogError('INVALID', `${what} ${advice}`, { details: { topic: name } });
 }
 
 /** @throws LogError QUEUE_EXISTS */

@@ -33,6 +33,7 @@ import {
   SUBSCRIPTIONS_PER_CONNECTION_MAX,
   type SubscribeMessage,
 } from '../../protocol/index.ts';
+import { RESTORE_CLIENT_ID } from '../../protocol/restores.ts';
 import { toLogError } from '../socket/client-errors.ts';
 import type { ClientSocket, ClientSocketEvents } from '../socket/client-socket.ts';
 import { Pacer } from './pacer.ts';
@@ -441,8 +442,9 @@ export class Session implements ClientSocketEvents, SubscriptionHost {
       .catch((error: unknown) => this.#refuse(this.toLogError(error)));
   }
 
-  #welcome({ clientId, agent, isLowPriority = false, isPaced }: HelloMessage, broker: BrokerApi): void {
+  #welcome({ clientId, agent, isLowPriority = false, isPaced }: HelloMessage, login: BrokerApi): void {
     this.#isLowPriority = isLowPriority;
+    const broker = clientId === RESTORE_CLIENT_ID ? login.forRestore() : login;
     try {
       this.#stopWatching = broker.connected((reason) => this.#refuse(reason));
     } catch (error) {

@@ -9,7 +9,7 @@ import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
 import { withoutJobs, withoutLeaders } from './support/outages.ts';
-import { createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from './support/scene.ts';
+import { AS_RESTORE, createJobs, DAY_MS, jobsIn, lettersWritten, listOf, Scene, work } from './support/scene.ts';
 
 /** A client that runs `change` just before its first read of the records of a topic. */
 function beforeRead(client: Client, change: () => Promise<unknown>, name = 'orders'): Client {
@@ -814,9 +814,9 @@ test.each([
   if (kind === 'unscanned') {
     // A queue that is restored before its dead letters finds them with its first redrive.
     await source.admin.run('setRetention', { topic: 'orders', settled: true });
-    await scene.save('first');
+    for (const topic of ['orders', 'orders.dead']) await scene.save(topic, { topics: [topic] });
     for (const topic of ['orders', 'orders.dead']) await source.admin.deleteTopic(topic);
-    for (const topic of ['orders', 'orders.dead']) await scene.restore('first', { client: source, topics: [topic] });
+    for (const topic of ['orders', 'orders.dead']) await scene.restore(topic, { client: scene.eu.client(AS_RESTORE) });
     await source.admin.run('setRetention', { topic: 'orders', settled: false });
   }
   const change = async (): Promise<void> => {

@@ -566,14 +566,14 @@ describe('a restore', () => {
     await site.save('a');
     await scene.save('file', { topics: [name] });
     await createJobs(scene.target, ['job']);
-    const topic = scene.target.topic(name, utf8);
+    const topic = scene.us.client({ requestTimeoutMs: 1_000 }).topic(name, utf8);
     const write = (): Promise<unknown> =>
       kind === 'record' ? topic.append({ value: 'new' }) : topic.appendLater({ value: 'new' }, { afterMs: DAY_MS });
     for (let at = 0, isAcknowledged = true; isAcknowledged; at++) {
       await admin.ensureTopic({ name });
       let calls = 0;
       const client = intercepted(scene.target, async (_method, _words, call) => {
-        if (calls++ === at) isAcknowledged = (await write().catch(ignoring('FORBIDDEN'))) !== undefined;
+        if (calls++ === at) isAcknowledged = (await write().catch(ignoring('NOT_YET'))) !== undefined;
         return call();
       });
       const restoring = name === 'log' ? site.restore({ client, topics: [name] }) : scene.restore('file', { client });
@@ -622,8 +622,8 @@ describe('a restore', () => {
     await using site = await Site.start();
     const { target } = site.scene;
     await site.save('a');
-    const client = intercepted(target, (method, _, call) =>
-      method === 'promoteTopic' ? Promise.reject(new Error('away')) : call(),
+    const client = intercepted(target, (_, [operation], call) =>
+      operation === 'promoteTopic' ? Promise.reject(new Error('away')) : call(),
     );
     await expect(site.restore({ client })).rejects.toThrow('away');
     await target.admin.promoteTopic('log');
@@ -649,14 +649,14 @@ describe('a restore', () => {
 
   test.each([
     ['createTopic', 'repeat it, or delete these topics: log'],
-    ['promoteTopic', 'delete these topics before you repeat it: log, other'],
+    ['promoteTopic', 'repeat it, or delete these topics: log, other'],
   ])('that fails at its second %s advises: %s', async (failing, advice) => {
     await using site = await Site.start();
     await site.scene.source.admin.createTopic({ name: 'other' });
     await site.save('a');
     let calls = 0;
-    const client = intercepted(site.scene.target, (method, _, call) =>
-      method === failing && ++calls === 2 ? Promise.reject(new Error('away')) : call(),
+    const client = intercepted(site.scene.target, (method, [operation], call) =>
+      [method, operation].includes(failing) && ++calls === 2 ? Promise.reject(new Error('away')) : call(),
     );
     await expect(site.restore({ client })).rejects.toThrow('away');
     expect(site.scene.lines.at(-1)).toContain(advice);

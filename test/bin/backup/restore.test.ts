@@ -9,7 +9,7 @@ import { testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { foundClustersAt } from '../../support/initial-level.ts';
 import { intercepted } from '../mirror/support.ts';
-import { createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from './support/scene.ts';
+import { AS_RESTORE, createJobs, DAY_MS, delayInEachPartition, jobsIn, listOf, Scene, work } from './support/scene.ts';
 
 test('a topic has all its delayed records before it becomes writable, and then delivers the overdue ones', async () => {
   await using scene = await Scene.start();
@@ -20,8 +20,8 @@ test('a topic has all its delayed records before it becomes writable, and then d
   await scene.save();
   await scene.us.advance(2 * DAY_MS);
   const pending: unknown[] = [];
-  const client = intercepted(target, async (method, _, call) => {
-    if (method !== 'promoteTopic') return await call();
+  const client = intercepted(target, async (_, [operation], call) => {
+    if (operation !== 'promoteTopic') return await call();
     await scene.us.advance(5_000);
     pending.push(...(await listOf(target.admin.listLater('orders'))));
     return await call();
@@ -197,7 +197,7 @@ describe('delayed records', () => {
     // Ids of both timelines survive the next restore.
     await scene.save('second', { client: target });
     await source.admin.deleteTopic('reminders');
-    await scene.restore('second', { client: source });
+    await scene.restore('second', { client: scene.eu.client(AS_RESTORE) });
     for (const { id } of [bob, fresh[0]!]) expect(await source.admin.cancelLater('reminders', id)).toBe(true);
     expect(await waiting(source)).toMatchObject([{ key: 'f', id: fresh[3]!.id }]);
     await scene.us.advance(DAY_MS + 60_000);
@@ -285,7 +285,7 @@ test('a topic with gaps is restored without filler records, and can be saved and
   await scene.restore();
   await source.admin.deleteTopic('prices');
   await scene.save('second', { client: target });
-  await scene.restore('second', { client: source });
+  await scene.restore('second', { client: scene.eu.client(AS_RESTORE) });
   const { records } = await source.topic('prices', utf8).read({ partition: 0 });
   expect(records).toMatchObject([{ offset: 1_000_000_000, key: 'tea' }]);
   expect(await source.topic('prices').tail(1)).toMatchObject({ offset: 1_000_000_000 });
@@ -447,7 +447,7 @@ test('trimDeleted is held and restored, and left out with a warning below featur
   await using us = await testBroker({ nodes: 3 });
   const target = us.client();
   await us.kill('n3');
-  await scene.restore('backup', { client: target, replicas: 1 });
+  await scene.restore('backup', { client: us.client(AS_RESTORE), replicas: 1 });
   expect(scene.lines.join('\n')).toMatch(/chats: retention.trimDeleted was not restored/);
   expect((await target.admin.describeTopic('chats')).retention).toEqual({});
   expect(await target.topic('chats').stream('ann').info()).toMatchObject({ records: 1 });

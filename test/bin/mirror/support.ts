@@ -8,6 +8,7 @@ import { readStatus, type StatusRow } from '../../../bin/mirror/status.ts';
 import { INTERVALS, type Intervals, type MirrorEnv } from '../../../bin/mirror/timing.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import { type Client, createClient, LogError, nodePlatform, type TopicInfo, utf8 } from '../../../src/client/index.ts';
+import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 
@@ -51,7 +52,8 @@ export class Region implements AsyncDisposable {
   }
 
   connect(requestTimeoutMs: number = WAIT_MS, platform: Platform = nodePlatform): Client {
-    return createClient(platform, this.url, { requestTimeoutMs });
+    // Tests also restore into a region.
+    return createClient(platform, this.url, { requestTimeoutMs, clientId: RESTORE_CLIENT_ID });
   }
 
   async append(topic: string, ...values: readonly string[]): Promise<void> {

@@ -4,6 +4,7 @@ import type { Answer, Recorder } from '../../../bin/crash-lab/history/index.ts';
 import { type Client, createClient } from '../../../src/client/client.ts';
 import type { Platform } from '../../../src/client/connection/platform.ts';
 import { crc32cPortable, LogError } from '../../../src/protocol/index.ts';
+import { RESTORE_CLIENT_ID } from '../../../src/protocol/restores.ts';
 import { Prng } from '../../raft/support/prng.ts';
 import type { SimCluster } from '../world/cluster.ts';
 import type { SimProcess } from '../world/process.ts';
@@ -51,7 +52,7 @@ export class SimClient {
     const servers = [...cluster.nodes.keys()].map((id) => `ws://${id}/v1/ws`);
     const platform = { ...platformOf(cluster, this.process), ...change?.(this.process) };
     return createClient(platform, servers, {
-      clientId: this.name,
+      clientId: this.name === 'restore' ? RESTORE_CLIENT_ID : this.name,
       ...(token !== undefined && { auth: { token }, plaintext: true }),
       requestTimeoutMs: Math.max(this.random.pick([1_000, 3_000, 10_000]), this.world.slowRequestMs ?? 0),
       connectTimeoutMs: 1_000,

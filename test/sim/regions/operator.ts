@@ -18,6 +18,7 @@ import type { Application, Fork } from './applications/application.ts';
 import { JobLedger } from './applications/job-ledger.ts';
 import { Deployment } from './deployment.ts';
 import { Lineage, type TopicRules } from './lineage.ts';
+import { type Restore, restoreAll } from './live-restore.ts';
 import { MemoryFiles } from './memory-files.ts';
 import { MirrorService } from './mirror-service.ts';
 import type { Region } from './region.ts';
@@ -179,16 +180,11 @@ export class Operator {
     await world.command(this.#active, 'save', save, COMMAND_MS);
     await this.#work();
     await this.#loseActive();
-    const restore = async (it: SimClient): Promise<void> => {
-      await deleteTopics(it);
-      await restoreBackup({ ...partsOf(it), topics: [] });
-    };
-    await world.command(this.#standby, 'restore', restore, 2 * COMMAND_MS);
+    await this.#restoreAll((it, selection) => restoreBackup({ ...partsOf(it), ...selection }));
     return { recoveryMs, attempts: 1, isRestore: true, warnings };
   }
 
   async #restoreFromRepository(): Promise<Recovery> {
-    const world = this.#world;
     const warnings: string[] = [];
     const report = this.#reportInto(warnings);
     this.#repository.start(this.#active, report);
@@ -197,12 +193,13 @@ export class Operator {
     await this.#work();
     await this.#loseActive();
     const point = await this.#repository.stop(report);
-    const restore = async (it: SimClient): Promise<void> => {
-      await deleteTopics(it);
-      await this.#repository.restore(it, point, report);
-    };
-    await world.command(this.#standby, 'restore', restore, 2 * COMMAND_MS);
+    await this.#restoreAll((it, selection) => this.#repository.restore(it, point, report, selection));
     return { recoveryMs: point.takenAtMs!, attempts: 1, isRestore: true, warnings };
+  }
+
+  #restoreAll(restore: Restore): Promise<void> {
+    const names = this.#topics.map(({ name }) => name);
+    return restoreAll(this.#world, this.#standby, names, restore);
   }
 
   #reportInto(warnings: string[]): Report {
@@ -356,11 +353,4 @@ export class Operator {
   #say(line: string): void {
     this.#world.trace(() => `OPERATOR ${line}`);
   }
-}
-
-/** A restore only creates topics, so those of an earlier attempt or of an earlier life of the cluster must go. */
-async function deleteTopics({ sdk: { admin } }: SimClient): Promise<void> {
-  const names: string[] = [];
-  for await (const { name } of admin.listTopics()) names.push(name);
-  for (const name of names) await admin.deleteTopic(name);
 }

@@ -29,6 +29,7 @@ export const MIRROR_FAULTS = ['mirror-kill', 'mirror-outage', 'mirror-pause', 'm
  * - `steady`: reminders keep coming due during switches and failbacks.
  * - `reclaiming`: the steps of waiting jobs are relocated, and their topic is trimmed.
  * - `store-faults`: requests to the store of a repository fail, take effect late, or find their writer paused.
+ * - `live-restore`: callers wait for a restore, a failed one is resumed, and a topic is restored under another name.
  */
 const HABITS = [
   'same-setup',
@@ -41,6 +42,7 @@ const HABITS = [
   'steady',
   'reclaiming',
   'store-faults',
+  'live-restore',
 ] as const;
 
 /** Restores come from a repository of incremental backups, and not from a file. */

@@ -11,6 +11,7 @@ import type { Report } from '../../../bin/backup/summary.ts';
 import { type Link, MemoryObjects } from '../../bin/backup/support/memory-store.ts';
 import type { Prng } from '../../raft/support/prng.ts';
 import { failure, type SimClient } from '../clients/client-world.ts';
+import type { Restore } from './live-restore.ts';
 import type { Region } from './region.ts';
 import { overSlowLink } from './slow-link.ts';
 import type { World } from './world.ts';
@@ -84,10 +85,16 @@ export class Repository {
     return chosen;
   }
 
-  async restore(it: SimClient, { number, endedAtMs }: PointRow, report: Report): Promise<void> {
-    const options = { store: this.#memory.through(), atMs: endedAtMs!, topics: [], withoutUsers: false };
+  async restore(
+    it: SimClient,
+    { number, endedAtMs }: PointRow,
+    report: Report,
+    selection: Parameters<Restore>[1],
+  ): ReturnType<Restore> {
+    const options = { store: this.#memory.through(), atMs: endedAtMs!, ...selection, withoutUsers: false };
     const restored = await restorePoint({ ...options, client: it.sdk, report });
     if (restored.number !== number) this.#world.anomalies.add('lost-backup', `${restored.number} is not ${number}`);
+    return restored;
   }
 
   #startWriter(region: Region, report: Report, takesOver: string | undefined): void {

@@ -7,15 +7,20 @@ import { type RestoreOptions, restoreBackup } from '../../../../bin/backup/resto
 import { type SaveOptions, saveBackup } from '../../../../bin/backup/save.ts';
 import type { BackupSummary, Report } from '../../../../bin/backup/summary.ts';
 import { type Client, type Job, type JobInfo, nodePlatform, utf8 } from '../../../../src/client/index.ts';
+import { RESTORE_CLIENT_ID } from '../../../../src/protocol/restores.ts';
 import { type TestBroker, testBroker } from '../../../../src/testing/index.ts';
 import { eventually } from '../../../support/eventually.ts';
 
 export const DAY_MS: number = 24 * 3_600_000;
 
+/** The options of a client that runs restores. */
+export const AS_RESTORE = { clientId: RESTORE_CLIENT_ID } as const;
+
 export class Scene implements AsyncDisposable {
   readonly eu: TestBroker;
   readonly us: TestBroker;
   readonly source: Client;
+  /** The client of restores. Unlike `us.client()`, it reaches a topic that is being restored. */
   readonly target: Client;
   /** What the commands have printed. */
   readonly lines: string[] = [];
@@ -27,7 +32,7 @@ export class Scene implements AsyncDisposable {
   };
 
   private constructor(eu: TestBroker, us: TestBroker) {
-    [this.eu, this.us, this.source, this.target] = [eu, us, eu.client(), us.client()];
+    [this.eu, this.us, this.source, this.target] = [eu, us, eu.client(), us.client(AS_RESTORE)];
   }
 
   static async start(): Promise<Scene> {

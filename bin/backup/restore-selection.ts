@@ -1,0 +1,157 @@
+/** Decides which topics of a backup a restore writes: the named ones, and the related ones that the cluster lacks. */
+import type { TopicInfo } from '../../src/client/index.ts';
+import { TIMELINES_LEVEL } from '../../src/protocol/feature-level.ts';
+import {
+  forkOf,
+  historyOf,
+  isCovered,
+  isSameTimeline,
+  LogError,
+  relatedTopicsOf,
+  SCHEDULES_TOPIC,
+} from '../../src/protocol/index.ts';
+import { isBeingRestored } from '../../src/protocol/restores.ts';
+import { UsageError } from '../cli/exit.ts';
+import { concurrently } from '../copy/concurrently.ts';
+import { ignoring } from '../copy/refusal.ts';
+import { jobsTopicOf } from '../copy/steps.ts';
+import { dependenciesOf } from '../state/index.ts';
+import { existsError, findTopic, isReplaceable, isResumable, type Replacing } from './existing-topics.ts';
+import type { SavedTopic } from './format.ts';
+import type { BackupSource, WholeBackup } from './reader.ts';
+import type { Renaming } from './renaming.ts';
+import { readSummarizedItems } from './summary.ts';
+
+export interface Selecting extends Replacing {
+  readonly file: BackupSource;
+  readonly renaming: Renaming | undefined;
+}
+
+export interface SelectedTopic {
+  /** The name in the cluster. */
+  readonly name: string;
+  readonly saved: SavedTopic;
+  /** The index of `saved` in the plan. */
+  readonly at: number;
+  /** The saved names of its steps topic and its dead-letter topics. */
+  readonly related: readonly string[];
+  /** Set if it was not named, and comes only if the cluster lacks it. */
+  readonly isImplied: boolean;
+  /** The topic of that name at the time of the selection. */
+  readonly existing: TopicInfo | undefined;
+}
+
+export interface Selection {
+  readonly missing: readonly SelectedTopic[];
+  /** The topics that an interrupted run of this restore has already promoted. */
+  readonly promoted: readonly SelectedTopic[];
+}
+
+/**
+ * @param names The saved names. An empty list selects all topics.
+ * @throws LogError TOPIC_EXISTS
+ */
+export async function selectTopics(selecting: Selecting, names: readonly string[]): Promise<Selection> {
+  const { file, renaming, report } = selecting;
+  const { backup } = file;
+  const indexes = indexesOf(backup, names);
+  const seen = new Set(names.length === 0 ? indexes.keys() : names.filter((name) => indexes.has(name)));
+  let round = await describe(selecting, indexes, [...seen], false);
+  const isResumed = round.some(({ existing, saved }) => isResumable(existing, backup.plan, saved));
+  // A script may restore a topic, and then each related one, which has come with it by then.
+  const ofOthers = new Set([...indexes.keys()].filter((name) => !seen.has(name)).flatMap(relatedTopicsOf));
+  const [missing, promoted, taken]: [SelectedTopic[], SelectedTopic[], string[]] = [[], [], []];
+  while (round.length > 0) {
+    await concurrently(round, async (topic) => {
+      const { name, existing, isImplied } = topic;
+      if (isResumed && isRestoredFrom(backup, topic)) promoted.push(topic);
+      else if (isImplied) {
+        if (await isLacking(selecting, topic)) missing.push(topic);
+      } else if (existing === undefined || (await isReplaceable(selecting, existing))) missing.push(topic);
+      else if (ofOthers.has(name) && isRestoredFrom(backup, topic))
+        report.warn(`${name} was already restored from this backup, and stays as it is`);
+      else taken.push(name);
+    });
+    if (taken.length > 0) throw existsError(selecting, taken.sort());
+    const next = new Set([...missing, ...promoted].flatMap(({ related }) => related).filter((name) => !seen.has(name)));
+    for (const name of next) seen.add(name);
+    round = await describe(selecting, indexes, [...next], renaming === undefined);
+  }
+  return { missing: missing.sort((a, b) => a.at - b.at), promoted };
+}
+
+/** Divides topics into groups, such that the related topics of each are in earlier groups. */
+export function relatedFirst<Topic extends SelectedTopic>(topics: readonly Topic[]): (readonly Topic[])[] {
+  const names = new Set(topics.map(({ saved }) => saved.name));
+  const waits = ({ related }: Topic): boolean => related.some((name) => names.has(name));
+  const later = topics.filter(waits);
+  // Former dead-letter topics can form a cycle.
+  if (later.length === 0 || later.length === topics.length) return [topics];
+  return [topics.filter((topic) => !waits(topic)), ...relatedFirst(later)];
+}
+
+/** The indexes of all saved topics in the plan, by name. @throws UsageError if one of `names` is not among them. */
+function indexesOf({ plan, end }: WholeBackup, names: readonly string[]): ReadonlyMap<string, number> {
+  const saved = plan.topics.map(({ name }, at) => [name, at] as const).filter(([, at]) => !end.deleted?.includes(at));
+  const known = [...saved.map(([name]) => name), ...(plan.hasSchedules === true ? [SCHEDULES_TOPIC] : [])];
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw new UsageError(`the backup does not contain topic ${unknown}; it contains ${known.join(', ')}`);
+  return new Map(saved);
+}
+
+async function describe(
+  { client, file, renaming }: Selecting,
+  indexes: ReadonlyMap<string, number>,
+  names: readonly string[],
+  isImplied: boolean,
+): Promise<readonly SelectedTopic[]> {
+  if (names.length === 0) return [];
+  const items = await readSummarizedItems(file, file.backup, new Set(names));
+  const topics: SelectedTopic[] = [];
+  await concurrently(names, async (savedName) => {
+    const at = indexes.get(savedName)!;
+    const name = renaming?.nameOf(savedName) ?? savedName;
+    const letters = (items.get(savedName) ?? []).flatMap(dependenciesOf);
+    const related = [...relatedTopicsOf(savedName), ...letters].filter((other) => indexes.has(other));
+    const existing = await findTopic(client, name);
+    topics.push({ name, saved: file.backup.plan.topics[at]!, at, related, isImplied, existing });
+  });
+  return topics;
+}
+
+/** Whether the last timeline of the existing topic starts where the saved topic ends. */
+function isRestoredFrom({ plan, end }: WholeBackup, { existing, saved, at }: SelectedTopic): boolean {
+  const [before, last] = existing?.timelines?.slice(-2) ?? [];
+  if (last === undefined || isBeingRestored(existing!)) return false;
+  const startsAtTails = end.topics[at]!.every(({ tail }, partition) => last.firstOffsets[partition] === tail);
+  return startsAtTails && isSameTimeline(before!, historyOf(saved, plan.clusterId).at(-1)!);
+}
+
+/**
+ * Whether a related topic is to be restored. If not, it says why.
+ * @throws LogError TOPIC_EXISTS if the jobs would lose all their steps.
+ */
+async function isLacking(selecting: Selecting, { name, saved, at, existing }: SelectedTopic): Promise<boolean> {
+  const { client, file, report } = selecting;
+  const { plan, end } = file.backup;
+  const jobs = end.topics[at]!.some(({ earliest, tail }) => earliest < tail) ? jobsTopicOf(saved) : undefined;
+  const leave = (why: string): false => {
+    const effect = jobs === undefined ? '' : `. The jobs of ${jobs} repeat any steps that it lacks`;
+    report.warn(`${name} is not restored, because ${why}${effect}`);
+    return false;
+  };
+  const { clusterId = '', featureLevel = 0 } = await client.admin.cluster();
+  // Nodes of 0.1.0 have no users.
+  const rights = await client.admin.whoami().catch(ignoring('UNSUPPORTED'));
+  const lacks = (right: 'manage' | 'append' | 'read'): boolean => !isCovered(rights?.[right], name);
+  if (rights !== undefined && rights.admin !== true && (lacks('manage') || lacks('append') || lacks('read')))
+    return leave('that needs the permissions `manage`, `append` and `read` on it');
+  if (existing === undefined || isBeingRestored(existing)) return true;
+  const isOriginal = forkOf(historyOf(saved, plan.clusterId), historyOf(existing, clusterId), 0) !== undefined;
+  if (!isOriginal && (await isReplaceable({ ...selecting, replacesUnused: true }, existing))) return true;
+  // Below that level, jobs get new ids, and find no steps in any case.
+  if (isOriginal || jobs === undefined || featureLevel < TIMELINES_LEVEL) return leave('it exists');
+  const what = `Topic "${name}" was created again, so the jobs of "${jobs}" would repeat their steps.`;
+  throw new LogError('TOPIC_EXISTS', `${what} Delete it, or restore beside it with --as.`);
+}

@@ -1,0 +1,48 @@
+/**
+ * A restore fills its topics as copies. The `source` of their mark names the backup, which tells nodes and tools that
+ * the topic is incomplete. Released nodes store that text too, so it needs no feature level.
+ */
+import { LogError } from './errors.ts';
+import type { MirrorMark } from './topics.ts';
+
+/** The client id that passes to a closed topic. It grants no permission. */
+export const RESTORE_CLIENT_ID = 'logdrive-restore';
+
+/** The source in restores before 0.7.0. They read their records back like any client, so their topics stay readable. */
+export const UNNAMED_BACKUP = 'a backup that is being restored';
+
+const NAMED_BACKUP = 'the backup of ';
+
+interface Marked {
+  readonly mirror?: MirrorMark | undefined;
+}
+
+export function backupSourceOf(topic: string, takenAtMs: number): string {
+  return `${NAMED_BACKUP}${topic} from ${new Date(takenAtMs).toISOString()}`;
+}
+
+export function hasRestoreMark({ mirror }: Marked): boolean {
+  return mirror?.source.startsWith(NAMED_BACKUP) === true;
+}
+
+/** Whether only the restore may use the topic. */
+export function isClosedForRestore(topic: Marked): boolean {
+  return hasRestoreMark(topic) && topic.mirror!.isPromoted !== true;
+}
+
+/** Whether a restore of any release is filling the topic, or has died while it did. */
+export function isBeingRestored(topic: Marked): boolean {
+  return isClosedForRestore(topic) || (topic.mirror?.source === UNNAMED_BACKUP && topic.mirror.isPromoted !== true);
+}
+
+/** Whether the topic was restored under another name. Only such a topic keeps its mark. */
+export function isRestoredBeside(topic: Marked): boolean {
+  return hasRestoreMark(topic) && topic.mirror!.isPromoted === true;
+}
+
+/** The clients of every release retry after this error. */
+export function beingRestored(topic: string): LogError {
+  const advice = 'If that restore has died, repeat its command, or delete the topic.';
+  const details = { topic, retryAfterMs: 250 };
+  return new LogError('NOT_YET', `Topic "${topic}" is being restored. ${advice}`, { details });
+}

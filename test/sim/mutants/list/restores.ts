@@ -1,0 +1,25 @@
+/** Mistakes in restores into a cluster that is in use. */
+import type { Mutant } from '../mutant.ts';
+
+export const RESTORE_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'restore-is-readable',
+    mistake: 'Other callers can read a topic whose restore has not finished.',
+    edits: [{ file: 'src/api/guard.ts', from: 'if (!this.#isRestore) ', to: 'if (false) ' }],
+    regions: ['restore', 'live-restore'],
+  },
+  {
+    id: 'restore-opens-jobs-first',
+    mistake: 'A restore opens a topic before its steps and dead letters.',
+    edits: [{ file: 'bin/backup/restore.ts', from: 'relatedFirst(copies)', to: 'relatedFirst(copies).reverse()' }],
+    regions: ['restore', 'live-restore'],
+  },
+  {
+    id: 'renamed-jobs-lose-options',
+    mistake: 'The options of jobs that are restored under another name stay bound to the saved name.',
+    edits: [
+      { file: 'bin/backup/renaming.ts', from: 'optionsHeaderOf(options, name,', to: 'optionsHeaderOf(options, saved,' },
+    ],
+    regions: ['restore', 'live-restore', 'job-options'],
+  },
+];
