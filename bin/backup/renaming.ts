@@ -11,12 +11,11 @@ import {
   relatedTopicsOf,
   splitBatches,
   topicNameProblem,
+  withHeaders,
 } from '../../src/protocol/index.ts';
-import { withHeaders } from '../../src/protocol/thin-batch.ts';
 import { crc32c } from '../../storage/index.ts';
 import { UsageError } from '../cli/exit.ts';
-import { readDeadLetter } from '../state/dead-letter-links.ts';
-import type { NewNames } from '../state/feature-state.ts';
+import { type NewNames, readDeadLetter } from '../state/index.ts';
 import type { BackupSummary } from './summary.ts';
 
 export class Renaming implements NewNames {

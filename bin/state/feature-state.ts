@@ -92,7 +92,7 @@ export interface FeatureState<Value = unknown> {
    */
   readonly exportState: ((context: ExportContext) => Promise<void>) | string;
   importState(context: ImportContext, items: readonly StateItem<Value>[]): Promise<void>;
-  /** Returns a value as it is imported beside its original, or undefined to leave it out. By default it is unchanged. */
+  /** Returns a value as it is imported beside its original, or undefined to leave it out. Default: unchanged. */
   renamed?(value: Value, names: NewNames): unknown;
   /** Removes state that the source no longer has, or that a topic had before it became a copy. */
   removeState?(client: Client, ids: readonly ItemId[], conditions: CopyConditions): Promise<void>;

@@ -35,7 +35,8 @@ import { STORED_SCHEDULES, storedSchedulesState } from './stored-schedules.ts';
 import type { TopicState } from './summary.ts';
 
 export { isAdmission } from './admission.ts';
-export type { Gap, Imported, Stage } from './feature-state.ts';
+export { readDeadLetter } from './dead-letter-links.ts';
+export type { Gap, Imported, NewNames, Stage } from './feature-state.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';

@@ -20,6 +20,7 @@ export type * from './job-details.ts';
 export * from './job-history.ts';
 export * from './job-marks.ts';
 export * from './job-options.ts';
+export * from './joined.ts';
 export * from './key-partition.ts';
 export * from './later.ts';
 export * from './leases.ts';

@@ -71,6 +71,7 @@ const MODULES: readonly Module[] = [
       'feature-level.ts',
       'lineage.ts',
       'refusals.ts',
+      'restores.ts',
       'schedule/index.ts',
     ],
     modules: [],

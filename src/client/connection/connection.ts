@@ -26,6 +26,7 @@ import {
   type Failure,
   FRAME_BYTES_MAX,
   type Frame,
+  joined,
   LogError,
   type Message,
   type PositionMessage,
@@ -37,7 +38,6 @@ import {
   shownDetails,
   type WelcomeMessage,
 } from '../../protocol/index.ts';
-import { joined } from '../../protocol/joined.ts';
 import type { When } from '../producer/send-queue.ts';
 import type { Credentials } from './credentials.ts';
 import { Heartbeat } from './heartbeat.ts';

@@ -1,6 +1,5 @@
 /** SocketLike on the WebSocket of browsers, which masks and buffers by itself and has no back-pressure. */
-import { SUBPROTOCOL } from '../../protocol/index.ts';
-import { joined } from '../../protocol/joined.ts';
+import { joined, SUBPROTOCOL } from '../../protocol/index.ts';
 import type { SocketLike } from './socket.ts';
 
 /** The only code below 3000 that the WebSocket API lets a page close with; it replaces others. */
