@@ -164,6 +164,8 @@ export interface DropOptions extends JobFilter, AdminCallOptions {
   readonly key?: string | Uint8Array | undefined;
   /** Selects all jobs in this state. */
   readonly state?: JobState;
+  /** Ends the `keepNameMs` of the dropped jobs, or of a finished job that `job` or `name` alone selects. */
+  readonly freeName?: boolean;
 }
 
 export interface ListJobsOptions extends AdminCallOptions {
@@ -207,6 +209,8 @@ export interface RemoveCompletedOptions extends AdminCallOptions {
   readonly all?: boolean;
   /** The maximum number of jobs, oldest first. Default: no limit. */
   readonly count?: number;
+  /** Ends the `keepNameMs` of the removed jobs. */
+  readonly freeName?: boolean;
 }
 
 /** The queue settings to change. Omitted settings keep their current values, and `null` removes a limit. */
@@ -1072,11 +1076,18 @@ export class ClientAdmin implements Admin {
   }
 
   async dropJobs(topic: string, queue: string, options: DropOptions): Promise<number> {
-    checkOptions('dropJobs()', options, { ...JOB_FILTER, name: true, key: true, state: true, signal: true });
+    checkOptions('dropJobs()', options, {
+      ...JOB_FILTER,
+      name: true,
+      key: true,
+      state: true,
+      freeName: true,
+      signal: true,
+    });
     const { key, ...which } = options;
     if (key !== undefined && which.name === undefined) throw new LogError('INVALID', 'key needs the name of a job.');
     const dropped = this.#changeJobs('dropJobs', { topic, queue, ...keyFieldsOf(key) }, which);
-    return await requiringNewFields(['name', ...KEY_FIELDS], dropped);
+    return await requiringNewFields(['name', 'freeName', ...KEY_FIELDS], dropped);
   }
 
   async removeCompletedJobs(topic: string, queue: string, options: RemoveCompletedOptions): Promise<number> {
@@ -1085,9 +1096,10 @@ export class ClientAdmin implements Admin {
       olderThanMs: true,
       all: true,
       count: true,
+      freeName: true,
       signal: true,
     });
-    return await this.#changeJobs('removeCompletedJobs', { topic, queue }, options);
+    return await requiringNewFields(['freeName'], this.#changeJobs('removeCompletedJobs', { topic, queue }, options));
   }
 
   async redriveQueue(topic: string, queue: string, options: RedriveOptions = {}): Promise<number> {

@@ -115,6 +115,7 @@ export type { ProducerOptions } from './producer/producer-options.ts';
 export type { QueueOptions } from './queue/ensure.ts';
 export { type Job, type PostponeOptions, Reject, type RetryOptions, type WaitOptions } from './queue/job.ts';
 export type { WithValue } from './queue/job-value.ts';
+export type { JobLease, JobLeases, LeasedJob, LeaseSettlement, TakeOptions } from './queue/leases.ts';
 export type { ResultOptions } from './queue/result.ts';
 export type { JobsOptions, PriorityOptions, QueueCounts, WorkOptions, WorkQueue } from './queue/work-queue.ts';
 export type { Worker } from './queue/worker.ts';

@@ -356,6 +356,9 @@ export const PARTS = {
     priority: [11, 'priority?'],
     hasNewStep: [12, 'flag?', 'new_step'], // the attempt that ends with this retry or return has stored a new step
     isStrict: [13, 'flag?', 'strict'], // lists the jobs of this acknowledgment in not_held if they were canceled
+    // this acknowledgment or rejection stores no history, dead letter or attempt; allowed only in a manual take
+    discards: [14, 'flag?'],
+    freesName: [15, 'flag?'], // this acknowledgment or rejection ends keepNameMs; allowed only in a manual take
   },
   // The output of one delivery. A node before 0.5.0 ignores it.
   JobReport: {
@@ -388,10 +391,14 @@ export const PARTS = {
     withholdsResults: [19, 'flag?'], // acknowledged jobs have results that are not in reports
     // the worker runs one job at a time, so it prefetches none that would overtake a job of a higher priority
     isSerial: [20, 'flag?', 'serial'],
+    isManual: [21, 'flag?', 'manual'], // see "Manual takes" in protocol.md; needs feature level 13
   },
   TakenRange: {
     '...': [1, 'JobRange', 'jobs'],
     deliveries: [2, 'u32'],
+    failures: [3, 'u32?'], // for a manual take: the earlier deliveries that count toward maxDeliveries
+    crashes: [4, 'u32?'], // for a manual take: the expired leases that count toward maxCrashes
+    isRedriven: [5, 'flag?', 'redriven'], // for a manual take: the job was dead, and its counts have started again
   },
   // Jobs from first_offset on, up to the start of a later timeline, have the id NUMBER-PARTITION-OFFSET.
   PartitionTimeline: {
@@ -416,6 +423,7 @@ export const PARTS = {
     marksLast: [13, 'flag?'], // sent with jobs by a leader that fills the next two fields
     lastAttempts: [14, 'JobRange[]?'], // the taken jobs that become dead if this delivery fails
     lastAttemptsOfStep: [15, 'JobRange[]?'], // those that do so only if it has stored no new step
+    isManual: [16, 'flag?', 'manual'], // confirms a manual take; a node before 0.7.0 ignores that field
   },
   // Replaces the token of this connection by a new one for the same caller. Nothing is interrupted.
   Authenticate: {

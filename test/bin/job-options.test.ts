@@ -117,6 +117,25 @@ async function fillEnded(eu: TestBroker, source: Client): Promise<(us: TestBroke
 }
 
 describe('a backup', () => {
+  test('keeps discarded jobs ended, freed names free, and the counts of manual takes', async () => {
+    await using scene = await Scene.start();
+    const jobs = ['freed', 'kept', 'postponed'].map((name) => ({ name, value: name, keepNameMs: DAY_MS }));
+    const queue = await scene.source.queue('mails');
+    await queue.enqueue(jobs);
+    const leases = queue.leases();
+    const [freed, kept, postponed] = await leases.take({ max: 3 });
+    await leases.settle(freed!, { how: 'ack', discard: true, freeName: true });
+    await leases.settle(kept!, { how: 'reject', discard: true });
+    await leases.settle(postponed!, { how: 'postpone', afterMs: 0 });
+    await scene.save();
+    await scene.restore();
+    const copy = await scene.target.queue('mails');
+    const taken = await copy.leases().take({ max: 3, waitMs: 5_000 });
+    expect(taken).toMatchObject([{ id: postponed!.id, deliveries: 2, failures: 0 }]);
+    expect(await copy.counts()).toMatchObject({ completed: 0, dead: 0 });
+    expect((await copy.enqueue(jobs)).map(({ isNew }) => isNew)).toEqual([true, false, false]);
+  });
+
   test('keeps the names and records of jobs that have ended', async () => {
     await using scene = await Scene.start();
     const check = await fillEnded(scene.eu, scene.source);

@@ -79,3 +79,18 @@ describe.runIf(hasReleased).each(PAIRS)('a worker of $worker with a node of $nod
     expect(signals.length).toBeLessThanOrEqual(1);
   });
 });
+
+test.runIf(hasReleased)('a node of 0.6.0 refuses leases() and freeName, and changes no job', async () => {
+  const { topic } = await withJob({ node: '0.6.0', worker: 'today' }, { history: true });
+  const queue = topic.queue('send');
+  const { id } = await queue.enqueue({ value: 'second' });
+  const leases = queue.leases();
+  const calls = [
+    () => leases.take(),
+    () => leases.settle({ id, grant: 1 }, { how: 'ack', discard: true }),
+    () => queue.dropJobs({ job: id, freeName: true }),
+    () => queue.removeCompletedJobs({ all: true, freeName: true }),
+  ];
+  for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  expect(await queue.counts()).toMatchObject({ waiting: 2, running: 0 });
+});

@@ -16,6 +16,7 @@ import {
   REASON_CHARS_MAX,
   RESULT_BYTES_MAX,
   releasedOptionsIn,
+  type TakenRange,
 } from '../../protocol/index.ts';
 import { onAbort } from '../connection/on-abort.ts';
 import { checkOptions, number } from '../connection/options.ts';
@@ -60,6 +61,8 @@ export class HeldJob {
   hasNewStep = false;
   /** Whether the previous delivery ended with a lost lease. */
   isStalled = false;
+  /** What a manual take has reported of the earlier deliveries. */
+  counts: Pick<TakenRange, 'failures' | 'crashes' | 'isRedriven'> | undefined;
   /** Whether the job becomes dead if this delivery fails. Undefined if the leader is too old to say. */
   isLastOfJob: boolean | undefined;
   /** Whether it does so only if this delivery has stored no new step. */
@@ -545,7 +548,7 @@ export class ClientJob<V, K> implements Job<V, K> {
   }
 }
 
-function delayOf(afterMs: number): number {
+export function delayOf(afterMs: number): number {
   return Math.min(Math.ceil(number('afterMs', afterMs, 0, Number.POSITIVE_INFINITY)), NUMBER_MAX);
 }
 

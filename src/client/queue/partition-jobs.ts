@@ -10,6 +10,7 @@ import {
   type JobRange,
   type JobReport,
   type JobSettlement,
+  jobIdOf,
   LEASE_EXPIRED_REASON,
   LogError,
   RESULTS_BYTES_MAX,
@@ -27,9 +28,12 @@ import type { PartitionRef } from '../connection/topic-directory.ts';
 import type { SubscriptionHost } from '../consumer/topic-subscription.ts';
 import { REQUESTS_PER_SESSION, Session } from '../session.ts';
 import { HeldJob, INTERRUPTED, type JobHolder } from './client-job.ts';
+import { rejectionOf } from './failure.ts';
 import { type HowSettled, merged, packed, sendable, splitBySize } from './settlements.ts';
 
 export interface PartitionEvents {
+  /** Set if the application takes each job itself. See leases.ts. */
+  readonly isManual?: true;
   /** @param tookMs The round trip. Undefined if the node may have held the request. */
   onAnswer(tookMs: number | undefined): void;
   onJobs(jobs: readonly HeldJob[]): void;
@@ -173,12 +177,36 @@ export class PartitionJobs implements JobHolder {
     return this.#end === undefined && this.#retry === undefined && (this.#inFlight.size === 0 || this.mustSend);
   }
 
+  /** Whether requests have ended, or pause after a failure. */
+  get isBlocked(): boolean {
+    return this.#end !== undefined || this.#retry !== undefined;
+  }
+
+  /** Whether the worker has as many jobs as a request may list. */
+  get isFull(): boolean {
+    return this.#held.size - this.#pending.length >= WORKER_JOBS_MAX;
+  }
+
+  get hasSettlements(): boolean {
+    return this.#pending.length > 0;
+  }
+
+  get isRenewalDue(): boolean {
+    return this.#isRenewalDue && this.#inFlight.size === 0;
+  }
+
+  /** Whether a long poll is in flight that no later request has ended. */
+  get isPolling(): boolean {
+    return this.#inFlight.get(this.#lastRequest)?.isWaiting === true;
+  }
+
   get hasSent(): boolean {
     return this.#lastRequest > 0;
   }
 
   /** Whether the requests so far have only announced the worker, and none has succeeded. */
   get #isAnnouncing(): boolean {
+    if (this.#events.isManual) return false;
     return Math.max(this.#askedMs, this.#answeredMs) === Number.NEGATIVE_INFINITY;
   }
 
@@ -238,6 +266,16 @@ export class PartitionJobs implements JobHolder {
     return job.settled;
   }
 
+  /** Rejects a job whose record cannot be decoded, because another attempt would fail in the same way. */
+  rejectUnreadable(held: HeldJob, error: Error): void {
+    const { record, source, deliveries } = held;
+    const { topic, partition } = this.ref;
+    // If the settlement fails, the next worker repeats it.
+    void this.settle(held, rejectionOf(error));
+    const place = { topic, queue: this.#queue, partition, offset: record.offset };
+    this.#host.failures.report({ kind: 'job-failed', ...place, deliveries, error, job: jobIdOf(record, source) });
+  }
+
   tick(nowMs: number): void {
     if (this.#aborted.size > 0) this.#findStuck(nowMs);
     // Renews early if jobs run without a request in flight, as when the worker is full or draining.
@@ -289,6 +327,13 @@ export class PartitionJobs implements JobHolder {
     }
   }
 
+  /** Ends a long poll and returns the jobs that it has brought, but lets the leases of the others expire. */
+  async abandon(): Promise<void> {
+    const none = { slots: 0, ahead: 0, waits: false };
+    if (this.#end === undefined && this.#inFlight.size > 0) await this.ask(none);
+    await Promise.allSettled(this.#awaited);
+  }
+
   /** The settlements of the application that the cluster has not acknowledged. */
   get #awaited(): readonly (Promise<void> | undefined)[] {
     return [...this.#settling, ...this.#pending].flatMap(({ job, resolve }) => (resolve ? [job.settled] : []));
@@ -315,8 +360,8 @@ export class PartitionJobs implements JobHolder {
     for (const job of [...this.#held.values()]) if (job.settled === undefined) this.#lose(job, why);
   }
 
-  /** Sends the pending settlements, and takes new jobs. */
-  async ask({ slots, ahead, waits, isIdle = false }: Ask): Promise<void> {
+  /** Sends the pending settlements, and takes new jobs. @returns whether it has asked for jobs and found none. */
+  async ask({ slots, ahead, waits, isIdle = false }: Ask): Promise<boolean> {
     const [pending, left] = this.#settling.length > 0 ? [[], this.#pending] : splitForRequest(this.#pending);
     this.#pending = left;
     if (pending.length > 0) this.#settling = pending;
@@ -368,8 +413,10 @@ export class PartitionJobs implements JobHolder {
       this.#settled(pending, answer.notHeld);
       // The jobs in a late response may belong to another worker by now. Those that are still leased here are resent.
       if (isInTime) this.#received(answer.jobs, isSerial && request <= this.#outdatedRequest);
+      return hasAsked && answer.jobs.length === 0;
     } catch (caught) {
       this.#failed(asLogError(caught), pending);
+      return false;
     } finally {
       this.#inFlight.delete(request);
       this.#forgetEnded();
@@ -412,7 +459,7 @@ export class PartitionJobs implements JobHolder {
       if (this.#end !== undefined) return;
       this.stop(error);
       // During a shutdown, the application receives the failures through its settlements.
-      if (!this.#isHurried || !error.retriable) this.#events.onFailure(error);
+      if (!this.#isHurried || !error.retriable || this.#events.isManual) this.#events.onFailure(error);
       return;
     }
     // Settling twice is safe.
@@ -469,12 +516,15 @@ export class PartitionJobs implements JobHolder {
         bytesMax: BYTES_MAX,
         mayResend: true,
         stuck: this.#stuck,
+        isManual: this.#events.isManual,
         ...options,
         settle: packed(options.settle),
       },
       'taken',
       { prefer: { node: directory.known(topic)?.partitions[partition]?.leader }, extraMs: options.waitMs, timeoutMs },
     );
+    if (this.#events.isManual && body.isManual !== true)
+      throw new LogError('UNSUPPORTED', 'A node is too old for leases(): upgrade all nodes to 0.7.0.');
     // A node of 0.3.0 does not send its time.
     const { taken, notHeld, holdMs, timelines, stalled, nowMs = platform.clock.nowMs() } = body;
     this.hasHistory = body.hasHistory === true;
@@ -494,6 +544,7 @@ export class PartitionJobs implements JobHolder {
         const { grant, deliveries } = range;
         const job = new HeldJob(record, { grant, deliveries, source, receivedMs, clockOffsetMs, problem });
         const isAmong = (ranges: readonly JobRange[] = []): boolean => ranges.some((one) => isIn(job, one));
+        job.counts = range;
         job.isStalled = isAmong(stalled);
         job.isLastOfJob = body.marksLast && isAmong(body.lastAttempts);
         job.isLastOfStep = isAmong(body.lastAttemptsOfStep);

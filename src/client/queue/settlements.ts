@@ -109,6 +109,8 @@ function continues(before: JobSettlement | undefined, next: JobSettlement): bool
     before.timeoutMs === next.timeoutMs &&
     before.priority === next.priority &&
     before.hasNewStep === next.hasNewStep &&
+    before.discards === next.discards &&
+    before.freesName === next.freesName &&
     before.isStrict === next.isStrict &&
     before.isSurplus === next.isSurplus &&
     before.isUntilAnswered === next.isUntilAnswered

@@ -6,7 +6,7 @@
  * See lead-time.ts. A serial worker also returns the jobs behind it, which would otherwise start first.
  */
 import type { Random, TimerHandle } from '../../base/env.ts';
-import { isForQueue, jobIdOf, LogError, type TopicInfo } from '../../protocol/index.ts';
+import { isForQueue, LogError, type TopicInfo } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { Backoff, retryDelayMs } from '../connection/backoff.ts';
 import { onAbort } from '../connection/on-abort.ts';
@@ -19,7 +19,6 @@ import { isPromise } from '../records/schema.ts';
 import { RoundTrip } from '../round-trip.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { ClientJob, type HeldJob } from './client-job.ts';
-import { rejectionOf } from './failure.ts';
 import { GRACE_MS, leadMsOf } from './lead-time.ts';
 import { PartitionJobs } from './partition-jobs.ts';
 
@@ -50,7 +49,7 @@ export interface QueueRef<V, K> {
 }
 
 /** A placeholder batch, because jobs have no append time. */
-const NO_BATCH = { appendTime: undefined } as ReceivedBatch;
+export const NO_BATCH: ReceivedBatch = { appendTime: undefined } as ReceivedBatch;
 /** A request that only ends a long poll, or makes the worker known. */
 const NO_JOBS = { slots: 0, ahead: 0, waits: false } as const;
 /** The share of the lead time for which jobs that have arrived are kept. The pace varies while they are in flight. */
@@ -444,18 +443,7 @@ export class TakenJobs<V, K> {
     } catch (error) {
       if (held.settled !== undefined) return;
       this.#sharing?.onSkipped();
-      // Another attempt would fail in the same way. If the settlement fails, the next worker repeats it.
-      partition.settle(held, rejectionOf(error)).catch(() => undefined);
-      this.#host.failures.report({
-        kind: 'job-failed',
-        topic: this.#ref.topic,
-        queue: this.#ref.queue,
-        partition: number,
-        offset: held.record.offset,
-        deliveries: held.deliveries,
-        error: error as Error,
-        job: jobIdOf(held.record, held.source),
-      });
+      partition.rejectUnreadable(held, error as Error);
     }
   }
 
@@ -517,6 +505,6 @@ export class TakenJobs<V, K> {
   }
 }
 
-function newWorkerId(random: Random): string {
+export function newWorkerId(random: Random): string {
   return [...random.bytes(16)].map((byte) => byte.toString(16).padStart(2, '0')).join('');
 }

@@ -41,8 +41,10 @@ import { leavable } from '../stream/leaving.ts';
 import type { StreamHost } from '../stream/stream.ts';
 import { Handle, type TypedTopic, typedTopicOf } from '../topic-record.ts';
 import { continueTrace } from '../trace.ts';
+import { ClientLeases } from './client-leases.ts';
 import type { Job } from './job.ts';
 import { type WithValue, withValue } from './job-value.ts';
+import type { JobLeases } from './leases.ts';
 import { awaitResult, type ResultOptions } from './result.ts';
 import type { QueueRef } from './taken-jobs.ts';
 import { CONCURRENCY_MAX, HandlerWorker, JobLoop, type TimeLimit, type Worker } from './worker.ts';
@@ -129,6 +131,8 @@ export interface WorkQueue<V, K = Uint8Array, In = V> {
   ): Promise<Result>;
   /** Iterates over jobs that the application settles itself. */
   jobs(options?: JobsOptions): AsyncIterable<Job<V, K>>;
+  /** Opens a handle that takes, renews and settles jobs call by call. The topic must have one partition. */
+  leases(): JobLeases<V, K>;
   /** Counts the jobs of all partitions by state. */
   counts(options?: CallOptions): Promise<QueueCounts>;
   /** Counts the retained jobs that completed or died in each recent interval. */
@@ -310,6 +314,10 @@ export class ClientQueue<V, K, In = V> extends Handle implements WorkQueue<V, K,
     } finally {
       await loop.leave();
     }
+  }
+
+  leases(): JobLeases<V, K> {
+    return new ClientLeases(this.#host, this.#ref);
   }
 
   async counts(options: CallOptions = {}): Promise<QueueCounts> {

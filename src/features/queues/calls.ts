@@ -63,6 +63,8 @@ export interface JobChange {
   readonly isForced?: boolean | undefined;
   /** The user who drops the jobs. */
   readonly by?: string | undefined;
+  /** Ends the `keepNameMs` of the dropped jobs, or of a finished one at `offset`. Needs feature level 13. */
+  readonly freesNames?: boolean | undefined;
   /** The offset at which the scan starts. */
   readonly from: number;
   readonly max: number;
@@ -293,6 +295,14 @@ const ROWS = {
     form: 'jobName',
     fields: { groupId: 'count', jobName: 'text', jobKey: 'text?', isInTableOnly: 'flag?', runningIn: 'text?' },
     answer: { offset: 'count?', running: 'count[]?' }, // the replaced jobs of the name in the queue `runningIn`
+    isRepeatable: true,
+  },
+  // Ends the `keepNameMs` of the jobs at these ascending offsets. Needs feature level 13.
+  'free-names': {
+    method: 'take',
+    form: 'freedNames',
+    fields: { groupId: 'count', queue: 'text', freedNames: 'count[]', catalogIndex: 'count?' },
+    answer: {},
     isRepeatable: true,
   },
   // See name-fence.ts. Needs feature level 12.

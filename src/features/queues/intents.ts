@@ -13,7 +13,7 @@ import {
   REFUSED_STEP_PREFIX,
   waitingReasonOf,
 } from '../../protocol/index.ts';
-import type { Queue } from './machine/index.ts';
+import { ANY_GRANT, type Queue } from './machine/index.ts';
 
 interface Delay {
   readonly delayMs: number;
@@ -44,6 +44,7 @@ export interface RetryIntent {
 
 export type Intent =
   | { readonly kind: 'ack' }
+  | { readonly kind: 'discard'; readonly isCompleted: boolean }
   | RetryIntent
   | { readonly kind: 'reject'; readonly reason: string }
   /** The job has not started. It is surplus if the worker had no free handler for it. */
@@ -58,6 +59,7 @@ export interface DecodedSettlement extends JobRange {
   readonly priority: number | undefined;
   /** Whether the attempt has stored a step that no earlier one had. */
   readonly hasNewStep: boolean;
+  readonly freesName?: boolean | undefined;
 }
 
 const WAITS_FOR: string = waitingReasonOf([]);
@@ -65,8 +67,8 @@ const WAITS_FOR: string = waitingReasonOf([]);
 const QUOTED = /"(?:[^"\\\p{Cc}]|[\u007f-\u009f]|\\["\\bfnrt]|\\u00[01][\da-f])+"/gu;
 
 export function decodeSettlement(settlement: JobSettlement): DecodedSettlement {
-  const { first, last, grant, priority, hasNewStep = false } = settlement;
-  return { first, last, grant, intent: intentOf(settlement), priority, hasNewStep };
+  const { first, last, grant, priority, hasNewStep = false, freesName } = settlement;
+  return { first, last, grant, intent: intentOf(settlement), priority, hasNewStep, freesName };
 }
 
 /** @returns whether any of the settlements sets a priority. @throws LogError INVALID */
@@ -81,6 +83,15 @@ export function checkPriorities(settlements: readonly JobSettlement[]): boolean 
     hasAny = true;
   }
   return hasAny;
+}
+
+/** @throws LogError INVALID for a settlement that may not discard its jobs, or free their names. */
+export function checkEndings(settlements: readonly JobSettlement[], isManual = false): void {
+  for (const { how, discards, freesName, grant } of settlements) {
+    if (discards !== true && freesName !== true) continue;
+    if (isManual && grant !== ANY_GRANT && (how === 'ack' || how === 'reject')) continue;
+    throw new LogError('INVALID', 'discards and frees_name need a manual take, and an ack or reject with a grant.');
+  }
 }
 
 /** See RetryIntent. */
@@ -99,6 +110,7 @@ export function isDelay(settlement: JobSettlement): settlement is JobSettlement 
 
 function intentOf(settlement: JobSettlement): Intent {
   const { how, delayMs, isUntilAnswered = false, timeoutMs } = settlement;
+  if (settlement.discards === true) return { kind: 'discard', isCompleted: how === 'ack' };
   if (how === 'ack') return { kind: 'ack' };
   const reason = settlement.reason && firstChars(settlement.reason, REASON_CHARS_MAX);
   if (how === 'retry') return { kind: 'retry', reason, delayMs, isGivenUp: isGivenUp(settlement) };

@@ -28,6 +28,7 @@ import { canonicalJobId, expectJob, findJobOfStream } from './job-ids.ts';
 import { findJobsNamed, jobIdIn, jobNameIn } from './job-names.ts';
 import { type JobOfPartition, withKeys } from './job-records.ts';
 import { ANSWERED_BY_HEADER, recordsIn } from './job-timeline.ts';
+import { raiseManualLevel } from './jobs-level.ts';
 import { checkAgeFilter, hasAgeFilter } from './leader/jobs/job-changes.ts';
 import { isPaged, listPage } from './pages/list.ts';
 import { expectQueue } from './settings.ts';
@@ -86,8 +87,9 @@ export class JobOperations {
       throw new LogError('INVALID', 'Name a job, or the state of the jobs that are to be dropped.');
     }
     checkAgeFilter(fields, state);
+    if (fields.freeName === true) await raiseManualLevel(this.#context);
     // A leader of 0.3.0 would treat a job that is not dead as zero seconds old.
-    const wanted = { state: hasAgeFilter(fields) ? 'dead' : state, by } as const;
+    const wanted = { state: hasAgeFilter(fields) ? 'dead' : state, by, freesNames: fields.freeName } as const;
     if (name === undefined) return await this.#changeAll(topic, fields, wanted);
     const [latest, ...running] = await findJobsNamed(this.#context, topic, name, fields.queue);
     if (latest === undefined) return { records: 0, more: false };
@@ -242,7 +244,7 @@ export class JobOperations {
   async #changeAll(
     topic: CatalogTopic,
     fields: FieldsOf<'dropJobs'>,
-    wanted: Pick<JobChange, 'to' | 'state' | 'copy' | 'isForced' | 'by'>,
+    wanted: Pick<JobChange, 'to' | 'state' | 'copy' | 'isForced' | 'by' | 'freesNames'>,
   ): Promise<ResultOf<'dropJobs'>> {
     const { queue, job, count = NUMBER_MAX, reason, olderThanMs, newerThanMs, after, partial = false } = fields;
     await this.#context.jobsLevel.raise();

@@ -46,11 +46,11 @@ import { type Append, enqueue } from './enqueue.ts';
 import { HistoryEviction } from './history/eviction.ts';
 import { FinishedIndexes } from './history/finished-indexes.ts';
 import { liveStreamsAmong } from './history/steps-topic.ts';
-import { checkPriorities, isDelay } from './intents.ts';
+import { checkEndings, checkPriorities, isDelay } from './intents.ts';
 import { jobSourceOf } from './job-ids.ts';
 import { JobStreams } from './job-streams.ts';
 import { ANSWERED_BY_HEADER } from './job-timeline.ts';
-import { JobsLevel } from './jobs-level.ts';
+import { JobsLevel, raiseManualLevel } from './jobs-level.ts';
 import { KeptAttempts } from './kept-attempts.ts';
 import { admissionPage, parcelPage, storeAdmission, storeParcel } from './leader/export/partition-export.ts';
 import { growthVersionOf, storeCuts } from './leader/keys/order-cuts.ts';
@@ -83,6 +83,7 @@ export interface TakeResult extends TakeAnswer {
   readonly nowMs?: number;
   /** Whether a settlement may set a priority. Absent without jobs. */
   readonly mayPrioritize?: true;
+  readonly isManual?: true;
 }
 
 const NO_JOBS = { waiting: 0, running: 0, postponed: 0, dead: 0, oldestSeconds: 0, donePerSecond: 0 };
@@ -140,6 +141,10 @@ export class Queues implements Feature {
       'claim-keys': (leader, request) => leader.claimKeys(request),
       'store-cut': (leader, { queue, cut }) => leader.storeCut(queue, cut),
       'find-name': (leader, request) => findName(this.#context, leader, request),
+      'free-names': (leader, { queue, freedNames, catalogIndex }) => {
+        leader.expectWritable(catalogIndex);
+        return leader.expectQueue(queue).freeNames(freedNames);
+      },
       'count-names': async (leader, { fencedEpoch }) => ({ taken: await leader.enqueuer.countNames(fencedEpoch) }),
       'read-carried': async (leader, { carried }) => {
         const { batches, next } = await leader.carrier.read(carried);
@@ -246,6 +251,8 @@ export class Queues implements Feature {
     checkJobCount('held', asked.held);
     checkJobCount('settled', asked.settle);
     if (asked.reports !== undefined) checkReports(asked.reports);
+    checkEndings(asked.settle, asked.isManual);
+    if (asked.isManual === true) await raiseManualLevel(this.#context);
     if (checkPriorities(asked.settle) && host.catalog.level < OPTIONS_LEVEL)
       await topics.change({ kind: 'raise-level', level: OPTIONS_LEVEL });
     const waitMs = Math.min(asked.waitMs, WAIT_MS_MAX);
@@ -255,9 +262,11 @@ export class Queues implements Feature {
     const withSource = (answer: TakeAnswer, leaderMs?: number): TakeResult => {
       // The history may have grown during a long poll.
       const topic = this.#context.host.catalog.topicById(route.topic.id) ?? route.topic;
-      if (answer.taken.length === 0) return { topicId: topic.id, ...answer };
+      const manual = asked.isManual === true && { isManual: true as const };
+      if (answer.taken.length === 0) return { topicId: topic.id, ...answer, ...manual };
       const { timelines } = jobSourceOf(topic, partition);
       const optional = {
+        ...manual,
         ...(timelines && { timelines }),
         ...(topics.mayUseLevel(OPTIONS_LEVEL) && { mayPrioritize: true as const }),
       };

@@ -759,6 +759,42 @@ const later: readonly Omit<Sample, 'channel'>[] = [
   },
   { name: 'hello of a browser', message: { kind: 'hello', versionMin: 1, versionMax: 1, isPaced: true } },
   { name: 'part', message: { kind: 'part', isLast: true }, hasBatch: true },
+  {
+    name: 'manual take',
+    message: {
+      kind: 'request',
+      requestId: 32,
+      body: {
+        kind: 'take',
+        topic: { id: 7 },
+        partition: 0,
+        queue: 'mail',
+        worker: 'ab'.repeat(16),
+        held: [],
+        settle: [{ first: 3, last: 4, grant: 12, how: 'ack', discards: true, freesName: true }],
+        recordsMax: 1,
+        bytesMax: 1_024,
+        waitMs: 0,
+        isLeaving: false,
+        isManual: true,
+      },
+    },
+  },
+  {
+    name: 'taken manually',
+    message: {
+      kind: 'response',
+      requestId: 32,
+      body: {
+        kind: 'taken',
+        taken: [{ first: 5, last: 5, grant: 14, deliveries: 4, failures: 2, crashes: 1, isRedriven: true }],
+        notHeld: [],
+        holdMs: 1_000,
+        topicId: 7,
+        isManual: true,
+      },
+    },
+  },
 ];
 
 export const SAMPLES: readonly Sample[] = [

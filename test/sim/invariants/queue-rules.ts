@@ -188,6 +188,10 @@ function changedRecordProblem(
     const isOwn = change.grant === grant && isIn(offset, change.ranges);
     return isOwn && worker === old.worker && deliveries === old.deliveries ? undefined : 'was adjusted wrongly';
   }
+  if (change.kind === 'forgive') {
+    const isOwn = change.grant === grant && isIn(offset, change.ranges) && worker !== undefined;
+    return isOwn && worker === old.worker && deliveries === old.deliveries + 1 ? undefined : 'was forgiven wrongly';
+  }
   if (change.kind === 'reopen') {
     // An answer ends the delay of a job.
     const isWoken = old.worker === undefined && worker === undefined && deliveries === old.deliveries;
@@ -202,7 +206,11 @@ function changedRecordProblem(
 function maySettle(before: Queue, offset: number, { grant, reason, worker }: OpenRecord, change: QueueChange): boolean {
   switch (change.kind) {
     case 'settle':
-      return isAck(change.settlement) && change.grant === grant && isIn(offset, change.ranges);
+      return (
+        (isAck(change.settlement) || change.settlement.kind === 'discard') &&
+        change.grant === grant &&
+        isIn(offset, change.ranges)
+      );
     case 'delivered':
     case 'dead-lettered': {
       const route = before.targets.get(change.target);

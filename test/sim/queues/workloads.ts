@@ -16,6 +16,7 @@ import { HISTORY } from './history.ts';
 import { JOB_ORDER } from './job-order.ts';
 import { KEPT_JOBS } from './kept-jobs.ts';
 import { LEASES } from './leases.ts';
+import { MANUAL_TAKES } from './manual-takes.ts';
 import { ON_CALL } from './on-call.ts';
 import { PRIORITIES } from './priorities.ts';
 import { QUEUE_EXPIRY } from './queue-expiry.ts';
@@ -50,4 +51,5 @@ export const JOB_WORKLOADS: readonly Workload[] = [
   COMPLETED_JOBS,
   DROPPED_TOPICS,
   JOB_ORDER,
+  MANUAL_TAKES,
 ];

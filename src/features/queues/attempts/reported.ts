@@ -26,7 +26,7 @@ export function reportedAttempts(
   const base = settlements.find(({ error, errorTail }) => error !== undefined && !errorTail)?.error ?? '';
   return settlements.flatMap((settlement) => {
     const { how, grant } = settlement;
-    if (how !== 'retry' && how !== 'reject') return [];
+    if ((how !== 'retry' && how !== 'reject') || settlement.discards === true) return [];
     const isExpired = isGivenUp(settlement);
     const report = isExpired ? `${grant} expired` : `${grant}`;
     let error = isExpired ? LEASE_EXPIRED : undefined;

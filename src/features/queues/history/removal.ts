@@ -3,9 +3,11 @@
  *
  * Crash argument: a job's answers are deleted first, then the steps that name them, and its history last. An
  * interrupted removal thus leaves the job listed, and a repeat finds the rest. Nothing is deleted before the queue has
- * dropped its pending row of the job, from which a new leader would write the history again.
+ * dropped its pending row of the job, from which a new leader would write the history again. With `freeName`, the
+ * names are freed before any deletion, because a repeat would not find a job without its history.
  */
-import { asUnknown } from '../../../broker/leader-requests.ts';
+import { groupBy } from '../../../base/group-by.ts';
+import { asUnknown, REQUEST_MS } from '../../../broker/leader-requests.ts';
 import { expectJobsChangeable } from '../../../broker/mirrored-topic.ts';
 import type { CatalogPartition, CatalogTopic } from '../../../machines/index.ts';
 import {
@@ -23,6 +25,7 @@ import type { QueueContext } from '../context.ts';
 import { inspectJobs } from '../job-details.ts';
 import { answeredIdsAt, expectJob, jobIdAt } from '../job-ids.ts';
 import { readAwaitedNames } from '../job-timeline.ts';
+import { raiseManualLevel } from '../jobs-level.ts';
 import { expectPagesLevel, firstRows } from '../pages/merge.ts';
 import { jobKeyOf } from './finished-index.ts';
 import { expectHistory, type FinishedJob, FinishedJobs } from './finished-jobs.ts';
@@ -38,7 +41,7 @@ const ROUNDS_MS = 2_000;
 type Fields = FieldsOf<'removeCompletedJobs'>;
 
 export async function removeCompleted(context: QueueContext, fields: Fields): Promise<ResultOf<'removeCompletedJobs'>> {
-  const { queue, job, olderThanMs, all = false, count = NUMBER_MAX } = fields;
+  const { queue, job, olderThanMs, all = false, count = NUMBER_MAX, freeName = false } = fields;
   const { clock } = context.env;
   const untilMs = clock.monotonicMs() + ROUNDS_MS;
   const topic = context.routes.topic({ name: fields.topic });
@@ -46,11 +49,12 @@ export async function removeCompleted(context: QueueContext, fields: Fields): Pr
   if ([job !== undefined, olderThanMs !== undefined, all].filter(Boolean).length !== 1)
     throw new LogError('INVALID', 'Give one of job, olderThanMs and all.');
   expectJobsChangeable(topic);
+  if (freeName) await raiseManualLevel(context);
   await expectPagesLevel(context);
   const finished = new FinishedJobs(context, topic, queue);
   await finished.expectFlushed();
   const removal = new Removal(context, topic, queue, finished);
-  if (job !== undefined) return { records: await removal.remove(await removal.find(job)), more: false };
+  if (job !== undefined) return { records: await removal.remove(await removal.find(job), freeName), more: false };
   // The limit is fixed by the first request, or the removal would never end in a busy queue.
   const lastMs = fields.after === undefined ? await removal.lastMs(olderThanMs) : parseCursor(fields.after);
   let records = 0;
@@ -58,7 +62,7 @@ export async function removeCompleted(context: QueueContext, fields: Fields): Pr
     do {
       const max = Math.min(JOBS_AT_ONCE, count - records);
       const jobs = (await removal.first(max, false)).filter(({ place }) => place[0] <= lastMs);
-      records += await removal.remove(jobs);
+      records += await removal.remove(jobs, freeName);
       if (jobs.length < max || records === count) return { records, more: false };
     } while (clock.monotonicMs() < untilMs);
   } catch (error) {
@@ -104,7 +108,7 @@ class Removal {
   }
 
   /** @returns the number of jobs. */
-  async remove(jobs: readonly FinishedJob[]): Promise<number> {
+  async remove(jobs: readonly FinishedJob[], freesNames: boolean): Promise<number> {
     if (jobs.length === 0) return 0;
     await this.#finished.expectFlushed();
     const { steps } = this.#finished;
@@ -122,17 +126,29 @@ class Removal {
       historyStreamOf(this.#queue, jobIdAt(this.#topic, partition, offset)),
     );
     const answerStreams = await this.#existing(answers);
-    let hasDeleted = false;
+    let hasChanged = false;
     try {
+      for (const [partition, some] of groupBy(freesNames ? jobs : [], (job) => job.partition)) {
+        await this.#freeNames(partition, some);
+        hasChanged = true;
+      }
       for (const streams of [answerStreams, stepStreams, histories]) {
         await deleteStreams(this.#context, steps.name, streams, () => {
-          hasDeleted = true;
+          hasChanged = true;
         });
       }
     } catch (error) {
-      throw hasDeleted && LogError.is(error) ? asUnknown(error) : error;
+      throw hasChanged && LogError.is(error) ? asUnknown(error) : error;
     }
     return jobs.length;
+  }
+
+  async #freeNames(partition: number, jobs: readonly FinishedJob[]): Promise<void> {
+    const { env, ask, lag } = this.#context;
+    const { groupId } = this.#topic.partitions[partition]!;
+    const freedNames = jobs.map(({ offset }) => offset).sort((a, b) => a - b);
+    const call = { groupId, queue: this.#queue, freedNames, catalogIndex: lag.appliedIndex };
+    await ask(groupId, 'free-names', call, env.clock.monotonicMs() + REQUEST_MS);
   }
 
   /** Leaves out the jobs that run again, as in a queue that was recreated: they need their steps. */

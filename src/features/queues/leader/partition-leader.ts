@@ -360,6 +360,8 @@ export class PartitionLeader implements Leader {
     const view = (): JobsView => this.#viewOf(leader, name);
     // The dead letters of earlier releases count as dead jobs too.
     if (state === 'dead' || offset !== undefined) await this.#adopt(name);
+    // A job has no name to free before it is admitted.
+    if (change.freesNames === true) await this.admission.reach(this.log.reads.tail);
     const certain = await applyMarks(leader.dispatcher.gate, change, this.log.reads);
     const isDead = offset !== undefined && stateOf(view(), offset) === 'dead';
     if (state === 'dead' || (state === undefined && isDead)) await this.#archive.restore(name);
@@ -378,7 +380,11 @@ export class PartitionLeader implements Leader {
         nextTick,
         change: async (offsets) => {
           if (to === undefined) {
-            await leader.drop(rangesOf(offsets), change.by);
+            // The names go first in the log, because a repeated request would not select a dropped job again.
+            await Promise.all([
+              change.freesNames && leader.freeNames(offsets),
+              leader.drop(rangesOf(offsets), change.by),
+            ]);
             return offsets.length;
           }
           if (change.isForced === true) return await this.#reopen(leader, offsets, to, name);
@@ -393,6 +399,9 @@ export class PartitionLeader implements Leader {
       },
       change,
     );
+    const isFinished = offset !== undefined && this.machine.get(name)?.isSettled(offset) && changed.state === undefined;
+    if (change.freesNames === true && isFinished && (state ?? change.reason) === undefined)
+      await leader.freeNames([offset]);
     // A deposed leader would report a job that its successor has accepted as settled.
     if (changed.records === 0) await expectLeading(this.log);
     return { ...changed, awaits };

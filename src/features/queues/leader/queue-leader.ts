@@ -10,7 +10,6 @@ import {
   type JobCounts,
   type JobRange,
   type JobReport,
-  type JobSettlement,
   jobCountsOf,
   LogError,
   type QueuePartitionInfo,
@@ -23,6 +22,7 @@ import type { QueueContext } from '../context.ts';
 import { decodeSettlement, type Intent, isSurplus } from '../intents.ts';
 import { answeredIdsAt, jobIdAt } from '../job-ids.ts';
 import {
+  ANY_GRANT,
   countOf,
   isAck,
   type OffsetRange,
@@ -50,13 +50,8 @@ import { JobReports } from './workers/job-reports.ts';
 import { type LastAttempts, lastAttemptsAmong } from './workers/last-attempts.ts';
 import { Leases, type Renewal } from './workers/leases.ts';
 import { hasCutNames, withAllNames } from './workers/long-waits.ts';
-import {
-  adjustCommand,
-  notCompleted,
-  SETTLEMENT_LABELS,
-  type SettleCommand,
-  settleCommands,
-} from './workers/settlements.ts';
+import { manualCommand, withCounts } from './workers/manual-takes.ts';
+import { adjustCommand, labelOf, notCompleted, type SettleCommand, settleCommands } from './workers/settlements.ts';
 import { droppedJobs, revokedJobs, type Worker } from './workers/worker.ts';
 
 export interface TakeAnswer extends Dispatched, LastAttempts {
@@ -253,7 +248,7 @@ export class QueueLeader {
     const capacity = { recordsMax: recordsMax - countOf(missing), ahead, bytesMax, budget };
     const poll = { worker, capacity, settings, signal };
     const deferred = missing.length === 0 && this.#mayDefer(request) ? this.#defer(request, poll) : undefined;
-    const settled = deferred?.settled ?? this.#storeAndSettle(settle, settings, worker, request.reports);
+    const settled = deferred?.settled ?? this.#storeAndSettle(request, settings, worker);
     const released = isLeaving ? this.#release(worker, request) : undefined;
     const dispatching = isLeaving ? NOTHING : (deferred?.polled ?? this.#dispatchBeside(request, poll, settled));
     const revoked = revokedJobs(this.#log.state, request);
@@ -291,7 +286,7 @@ export class QueueLeader {
     const stalled = this.#leases.stalled.among(taken);
     worker.needsHandler = (ahead > 0 || worker.needsHandler) && this.#dispatcher.needsHandler(worker.id, settings);
     return {
-      taken,
+      taken: request.isManual === true ? withCounts(taken, this.#log.state) : taken,
       batches: [...resent.batches, ...dispatched.batches],
       notHeld: [...fenced, ...revokedByNow, ...droppedJobs(this.#log.state, request)],
       holdMs,
@@ -310,7 +305,10 @@ export class QueueLeader {
     const { settle } = request;
     const dispatch = (): Promise<Dispatched> =>
       this.#dispatcher.dispatch(worker, capacity, this.#log.settings ?? settings);
-    if (capacity.recordsMax <= 0 || !(settle.some(isSurplus) || this.#dispatcher.blocksUrgent(settle)))
+    // A manual take reports an empty response as an empty queue, so it must see the room that its settlements make.
+    const makesRoom =
+      request.isManual === true && settle.length > 0 && (settings.concurrency ?? this.rules) !== undefined;
+    if (capacity.recordsMax <= 0 || !(makesRoom || settle.some(isSurplus) || this.#dispatcher.blocksUrgent(settle)))
       return dispatch();
     // A later request may have been the worker's last one.
     return settled.then(() => (worker.request === request ? dispatch() : NOTHING));
@@ -334,14 +332,17 @@ export class QueueLeader {
 
   /** Polls briefly before it proposes the acknowledgments, so that they share the round of the next job. */
   #defer(
-    { settle, reports, waitMs }: TakeRequest,
+    request: TakeRequest,
     poll: Poll,
   ): { readonly settled: Promise<readonly JobRange[]>; readonly polled: Promise<Dispatched | undefined> } {
     let proposeAcks!: () => void;
     const settled = new Promise<readonly JobRange[]>((resolve) => {
-      proposeAcks = () => resolve(this.#settle(settle, poll.settings, poll.worker.name, reports));
+      proposeAcks = () => resolve(this.#settle(request, poll.settings, poll.worker.name));
     });
-    return { settled, polled: this.#dispatcher.poll({ ...poll, proposeAcks }, Math.min(waitMs, DEFER_MS_MAX), 0) };
+    return {
+      settled,
+      polled: this.#dispatcher.poll({ ...poll, proposeAcks }, Math.min(request.waitMs, DEFER_MS_MAX), 0),
+    };
   }
 
   tick(): void {
@@ -440,6 +441,17 @@ export class QueueLeader {
     this.#dispatcher.wake();
   }
 
+  /** Ends the `keepNameMs` of jobs in any state. The command is proposed synchronously. */
+  async freeNames(offsets: readonly number[]): Promise<object> {
+    await this.#log.propose({
+      kind: 'free-names',
+      queue: this.#queue.name,
+      grant: ANY_GRANT,
+      ranges: rangesOf(offsets),
+    });
+    return {};
+  }
+
   /**
    * Redrives dead jobs into the queue `to`, or into this one if it is empty.
    * @param proposeNext Proposes the commands that must follow with nothing in between.
@@ -502,25 +514,20 @@ export class QueueLeader {
   }
 
   /** Failed attempts are stored first: see attempts/attempts.ts. Without any, the proposal is made at once. */
-  #storeAndSettle(
-    settlements: readonly JobSettlement[],
-    settings: CatalogQueue,
-    { id, name }: Worker,
-    reports: readonly JobReport[] | undefined,
-  ): Promise<readonly JobRange[]> {
+  #storeAndSettle(request: TakeRequest, settings: CatalogQueue, { id, name }: Worker): Promise<readonly JobRange[]> {
+    const { settle: settlements } = request;
     const { env, attempts } = this.#context;
     const failed = reportedAttempts(this.#log.state, settlements, { worker: name || id, timeMs: env.clock.nowMs() });
     const hasWholeError = failed.length > 0 && settlements.some(({ error }) => error !== undefined);
-    const settle = (): Promise<readonly JobRange[]> => this.#settle(settlements, settings, name, reports);
+    const settle = (): Promise<readonly JobRange[]> => this.#settle(request, settings, name);
     return attempts.store(this.#queue, failed, settings.holdMs, hasWholeError)?.then(settle) ?? settle();
   }
 
   /** @returns the jobs that were not settled because the worker's grant is outdated. */
   async #settle(
-    settlements: readonly JobSettlement[],
+    { settle: settlements, reports = [], isManual }: Pick<TakeRequest, 'settle' | 'reports' | 'isManual'>,
     settings: CatalogQueue,
     worker: string,
-    reports: readonly JobReport[] = [],
   ): Promise<readonly JobRange[]> {
     const { env, host, topics } = this.#context;
     if (settlements.some(({ isUntilAnswered }) => isUntilAnswered)) await topics.tryRaiseLevel(WAITS_LEVEL);
@@ -535,8 +542,12 @@ export class QueueLeader {
       const { state } = this.#log;
       const { candidates } = this.#dispatcher;
       const inputs = { state, candidates, settings, worker, level: host.catalog.level, nowMs: env.clock.nowMs() };
-      const adjust = adjustCommand(jobs, settings);
-      const adjusted = adjust === undefined ? [] : [this.#log.propose(adjust).then((): readonly JobRange[] => [])];
+      const adjusted = [
+        adjustCommand(jobs, settings),
+        isManual === true ? manualCommand(jobs, settings.name) : undefined,
+      ]
+        .filter((command) => command !== undefined)
+        .map((command) => this.#log.propose(command).then((): readonly JobRange[] => []));
       const applied = settleCommands(jobs, inputs, env.random).map((command) =>
         this.#applySettlement(complete?.(command) ?? command, jobs.intent),
       );
@@ -555,7 +566,7 @@ export class QueueLeader {
     const { outcome } = await this.#log.propose(command);
     settled();
     this.history.schedule();
-    metrics.add('logdrive_queue_settled_total', countOf(ranges), { how: SETTLEMENT_LABELS[settlement.kind] });
+    metrics.add('logdrive_queue_settled_total', countOf(ranges), { how: labelOf(settlement) });
     if (isAck(settlement)) this.#completed.add(countOf(ranges));
     const nowMs = env.clock.nowMs();
     const delayMs = 'delayMs' in intent ? (intent.delayMs ?? 0) : 0;
@@ -583,9 +594,10 @@ export class QueueLeader {
   }
 
   /** An attempt that ends in a sleep or a wait has not failed. A returned job may not have started at all. */
-  #noteAttempt({ kind }: SettleCommand['settlement'], intent: Intent): void {
+  #noteAttempt(settlement: SettleCommand['settlement'], intent: Intent): void {
+    const { kind } = settlement;
     const isRefused = kind === 'wait' && intent.kind === 'step-refused';
-    const how = SETTLEMENT_LABELS[kind];
+    const how = labelOf(settlement);
     if (how === 'retry' || how === 'reject' || isRefused) this.stallTimer.noteFailure();
     else if (how !== 'return' && kind !== 'postpone') this.stallTimer.noteSuccess();
   }
@@ -601,7 +613,7 @@ export class QueueLeader {
       const isSurplus = mayResend === true && !isIn(held, offset);
       return { first: offset, last: offset, grant, how: 'return', isSurplus } as const;
     });
-    if (settings !== undefined) await this.#settle(returns, settings, '');
+    if (settings !== undefined) await this.#settle({ settle: returns }, settings, '');
     this.#leases.forget(id);
   }
 

@@ -398,6 +398,14 @@ export class Admitted {
     }
   }
 
+  /** Ends the `keepNameMs` of a job. The next review frees its name, unless a queue has yet to finish it. */
+  stopKeeping(offset: number, nowMs: number): void {
+    const { table } = this.#state;
+    const row = table.get(offset);
+    if (row === undefined || row.keepNameMs === 0) return;
+    table.set({ ...row, keepNameMs: 0, untilMs: row.stage === 'kept' ? Math.min(row.untilMs, nowMs) : row.untilMs });
+  }
+
   /** To be called before dead jobs are redriven. An operator wants them to run, even if they were replaced. */
   redriving(from: Queue, to: Queue, ranges: readonly OffsetRange[]): void {
     const { skipped } = this.#state;

@@ -180,6 +180,7 @@ const settlement = union<Settlement>((tag) => `settlement ${tag} of a work queue
   complete: [9, { jobs: list(varint, struct<CompletedJob>({ offset: varint, result: text, progress: text })) }],
   crash: [10, {}],
   unlease: [11, { isDeferred: flag }],
+  discard: [12, { isCompleted: flag }],
 });
 
 const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
@@ -208,6 +209,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   listed: [23, { queue: text, sequence: varint, jobs: granted }],
   adjust: [70, { queue: text, grant: varint, priority: optionalPriority, isRestart: flag, ranges: RANGES }],
   'import-standings': [71, { queue: text, jobs: standings }],
+  forgive: [72, { queue: text, grant: varint, ranges: RANGES }],
   slot: [100, { queue: text }],
   'pace-keys': [101, { queue: text, intervalMs: varint }],
   'letter-topic': [24, { queue: text, topic: LETTER_TOPIC }],
@@ -228,6 +230,7 @@ const COMMAND = union<QueueCommand>((tag) => `command ${tag} of a work queue`, {
   recover: [95, { secret: NAME_HASH, namesMax: varint, jobs: scanned.jobs, disputed: list(varint, varint) }],
   'end-import': [96, { secret: NAME_HASH }],
   'keep-names': [97, {}],
+  'free-names': [98, { queue: text, grant: varint, ranges: RANGES }],
   configure: [25, { queue: text, hasHistory: flag, catalogIndex: varint }],
   drop: [26, { queue: text, ranges: RANGES }],
   cancel: [110, { queue: text, ranges: RANGES, by: text }],

@@ -15,7 +15,15 @@ import type { DispatchOptions } from './option-table.ts';
 import { DROPPED_RANGES_MAX, Outcomes } from './outcomes.ts';
 import { Pace } from './pace.ts';
 import { RemovedJobs } from './removed-jobs.ts';
-import { type Adjustment, adjusted, afterCrash, afterRedrive, STANDING, type Standing } from './standing.ts';
+import {
+  type Adjustment,
+  adjusted,
+  afterCrash,
+  afterForgiving,
+  afterRedrive,
+  STANDING,
+  type Standing,
+} from './standing.ts';
 import type {
   Adopted,
   Barrier,
@@ -344,6 +352,16 @@ export class Queue {
     }
   }
 
+  /** Adds the delivery that the postponement after this command takes back. */
+  forgive(ranges: readonly OffsetRange[], grant: number): void {
+    this.raiseLevel(READY_TIMES_LEVEL);
+    for (const offset of offsetsOf(ranges)) {
+      const record = this.#open.get(offset);
+      if (record?.grant !== grant || record.worker === undefined) continue;
+      this.set(offset, { ...record, deliveries: record.deliveries + 1, standing: afterForgiving(record.standing) });
+    }
+  }
+
   importStandings(jobs: readonly ImportedStanding[]): void {
     this.raiseLevel(READY_TIMES_LEVEL);
     for (const { offset, standing, isDeferred, isParked, readyMs } of jobs) {
@@ -377,8 +395,9 @@ export class Queue {
         if (record === undefined && this.isDispatched(offset)) continue;
         if (record?.grant === grant && !this.isParked(offset)) {
           this.#settleOne(offset, record, settlement);
-          if (isAck(settlement) && record.reason === undefined)
-            this.#noteCompleted(offset, record, nowMs, outputs?.get(offset));
+          if (record.reason !== undefined) continue;
+          if (settlement.kind === 'discard') this.#noteDiscarded(offset, settlement.isCompleted);
+          else if (isAck(settlement)) this.#noteCompleted(offset, record, nowMs, outputs?.get(offset));
           continue;
         }
         const run = notHeld.at(-1);
@@ -426,6 +445,11 @@ export class Queue {
       progress,
       ...(startedMs !== undefined && { startedMs }),
     });
+  }
+
+  #noteDiscarded(offset: number, isCompleted: boolean): void {
+    if (isCompleted) this.outcomes.markCompleted(offset);
+    else this.outcomes.markDropped([{ first: offset, last: offset }]);
   }
 
   /** Notes that open, postponed or dead jobs are about to leave the queue without success. */
@@ -1037,8 +1061,9 @@ function isAt(delivery: DeliveryState, epoch: number, sequence: number): boolean
   return delivery.epoch === epoch && delivery.sequence === sequence;
 }
 
-export function isAck({ kind }: Settlement): boolean {
-  return kind === 'ack' || kind === 'complete';
+export function isAck(settlement: Settlement): boolean {
+  const { kind } = settlement;
+  return kind === 'ack' || kind === 'complete' || (kind === 'discard' && settlement.isCompleted);
 }
 
 /** Whether the record can be leased. */
@@ -1052,6 +1077,7 @@ function settled(record: OpenRecord, settlement: Settlement): OpenRecord | undef
   switch (settlement.kind) {
     case 'ack':
     case 'complete':
+    case 'discard':
       return undefined;
     case 'retry':
       return { ...record, worker: undefined, dueMs: settlement.dueMs };

@@ -11,13 +11,16 @@ import { Carried } from './carried.ts';
 import { applyCarry, firstActiveOf, uncarriedOf } from './carrying.ts';
 import { decodeQueueCommand } from './commands.ts';
 import { type EnqueueCommand, Enqueues } from './enqueues.ts';
-import { type OffsetRange, rangesOf } from './offset-set.ts';
+import { type OffsetRange, offsetsOf, rangesOf } from './offset-set.ts';
 import { Queue, REDRIVE } from './queue.ts';
 import { decodeState, encodeState, writeState } from './state.ts';
 import type { CarryCommand, QueueCommand, QueueOutcome } from './types.ts';
 
 /** Prefix of an archive: a queue that only keeps the dead jobs of deleted queues, and does not hold back retention. */
 export const ARCHIVE_PREFIX = '.archive.';
+
+/** The grant of a `free-names` command that comes from no worker. No lease has it. */
+export const ANY_GRANT = 0;
 
 type CommandOfQueue = Exclude<QueueCommand, { kind: 'open' } | AdmissionCommand | CarryCommand | EnqueueCommand>;
 
@@ -233,6 +236,15 @@ export class Queues implements StateMachine {
         return DONE;
       case 'adjust':
         queue.adjust(command.ranges, command.grant, command);
+        return DONE;
+      case 'forgive':
+        queue.forgive(command.ranges, command.grant);
+        return DONE;
+      case 'free-names':
+        for (const offset of offsetsOf(command.ranges)) {
+          const isHeld = queue.find(offset)?.grant === command.grant && !queue.isDecided(offset);
+          if (isHeld || command.grant === ANY_GRANT) this.#admitted.stopKeeping(offset, appendTimeMs);
+        }
         return DONE;
       case 'import-standings':
         queue.importStandings(command.jobs);

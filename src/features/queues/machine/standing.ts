@@ -7,7 +7,10 @@ import type { Layout } from '../../../machines/index.ts';
 export interface Standing {
   /** The priority that a worker has set. It replaces the one that the job was enqueued with. */
   readonly priority: number | undefined;
-  /** How many deliveries do not count toward `maxDeliveries`: crashes, and those before the last new step. */
+  /**
+   * How many deliveries do not count toward `maxDeliveries`: crashes, those before the last new step, and
+   * the postponed ones of manual takes.
+   */
   readonly forgiven: number;
   /** How many expired leases count toward `maxCrashes`. */
   readonly crashes: number;
@@ -60,6 +63,10 @@ export function adjusted(
 
 export function afterCrash({ priority, forgiven, crashes }: Standing = NONE): Standing | undefined {
   return asStored({ priority, forgiven: forgiven + 1, crashes: crashes + 1 });
+}
+
+export function afterForgiving(standing: Standing = NONE): Standing | undefined {
+  return asStored({ ...standing, forgiven: standing.forgiven + 1 });
 }
 
 /** A redriven job keeps its priority, and gets a new budget. */

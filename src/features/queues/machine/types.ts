@@ -150,6 +150,8 @@ export type Settlement =
   | { readonly kind: 'ack' }
   /** Like `ack`, with the output of some of the jobs. Needs feature level 11. */
   | { readonly kind: 'complete'; readonly jobs: readonly CompletedJob[] }
+  /** Ends the job as completed or as dropped, without a history or a dead letter. Needs feature level 13. */
+  | { readonly kind: 'discard'; readonly isCompleted: boolean }
   /** Dispatch the job again, but not before `dueMs`. */
   | { readonly kind: 'retry'; readonly dueMs: number }
   /** Move the job to the dead-letter topic. */
@@ -202,6 +204,12 @@ export type CarryCommand =
     }
   /** Frees the copies below an offset in one parcel. A job that has no other record is removed, as by a trim. */
   | { readonly kind: 'uncarry'; readonly parcel: number; readonly before: number };
+
+interface JobsOfGrant {
+  readonly queue: string;
+  readonly grant: number;
+  readonly ranges: readonly OffsetRange[];
+}
 
 export type QueueCommand =
   | CarryCommand
@@ -318,6 +326,13 @@ export type QueueCommand =
       readonly grant: number;
       readonly ranges: readonly OffsetRange[];
     } & Adjustment)
+  /**
+   * Precedes the postponement of the jobs that are leased under this grant, and keeps that delivery in their count. It
+   * still does not count toward `maxDeliveries`. Needs feature level 13.
+   */
+  | ({ readonly kind: 'forgive' } & JobsOfGrant)
+  /** Sets `keepNameMs` to 0 for the undecided jobs of this grant, or for all with ANY_GRANT. Needs feature level 13. */
+  | ({ readonly kind: 'free-names' } & JobsOfGrant)
   /** Gives rows to the jobs that are still undispatched, so that they can be carried. Needs feature level 12. */
   | { readonly kind: 'park'; readonly queue: string; readonly jobs: readonly ParkedJob[] }
   /** A time slot of a slow rate is being granted. Needs feature level 12. */

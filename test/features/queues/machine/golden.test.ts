@@ -200,6 +200,25 @@ const KEPT_NAME_COMMANDS: readonly QueueCommand[] = [
   { kind: 'settle', queue, grant: 5, settlement: { kind: 'reject', reason: 'no' }, ranges: [{ first: 0, last: 0 }] },
 ];
 
+const MANUAL_COMMANDS: readonly QueueCommand[] = [
+  { kind: 'open', queue, next: 0 },
+  { kind: 'configure', queue, hasHistory: true, catalogIndex: 1 },
+  { kind: 'admit', secret, before: 0, namesMax: 0, jobs: [] },
+  { kind: 'admit', secret, before: 3, namesMax: 99, jobs: [{ ...job, keepNameMs: 60_000, claim: 'unique' }] },
+  { kind: 'take', queue, worker: A, perKey: 0, ranges: [{ first: 0, last: 2, keyHash: 0, after: -1 }] },
+  { kind: 'free-names', queue, grant: 5, ranges: [{ first: 0, last: 0 }] },
+  ...[true, false].map((isCompleted, first): QueueCommand => {
+    return {
+      kind: 'settle',
+      queue,
+      grant: 5,
+      settlement: { kind: 'discard', isCompleted },
+      ranges: [{ first, last: first }],
+    };
+  }),
+  { kind: 'forgive', queue, grant: 5, ranges: [{ first: 2, last: 2 }] },
+];
+
 const ENQUEUE_COMMANDS: readonly QueueCommand[] = [
   { kind: 'open', queue, next: 5 },
   { kind: 'fence-names', epoch: 2 },
@@ -265,6 +284,7 @@ test.each([
   ['v5-carried', CARRY_COMMANDS],
   ['v5-enqueues', ENQUEUE_COMMANDS],
   ['v5-unlease', UNLEASE_COMMANDS],
+  ['v5-manual', MANUAL_COMMANDS],
 ])('commands and states of %s have the bytes that they always had', (version, commands) => {
   const path = fileURLToPath(new URL(`../../../golden/machines/queues.${version}.txt`, import.meta.url));
   const written = commands.map(encodeQueueCommand);

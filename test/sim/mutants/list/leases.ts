@@ -19,7 +19,9 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     id: 'deferred-ack-not-stored',
     mistake: 'An acknowledgment that has waited for the next job is confirmed, but never proposed.',
-    edits: [{ file: LEADER, from: 'this.#settle(settle, poll.settings,', to: 'this.#settle([], poll.settings,' }],
+    edits: [
+      { file: LEADER, from: 'this.#settle(request, poll.settings,', to: 'this.#settle({ settle: [] }, poll.settings,' },
+    ],
   },
   {
     id: 'lease-follows-the-setting',

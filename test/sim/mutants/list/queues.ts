@@ -18,6 +18,29 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     edits: [{ file: QUEUE, from: 'if (record?.grant === grant && ', to: 'if (record !== undefined && ' }],
   },
   {
+    id: 'name-freed-under-any-grant',
+    mistake: 'A worker frees the name of a job that it has lost.',
+    edits: [
+      { file: 'src/features/queues/machine/queues.ts', from: 'isHeld || command.grant === ANY_GRANT', to: 'true' },
+    ],
+  },
+  {
+    id: 'discarded-job-has-history',
+    mistake: 'A job that is completed with `discard` gets a history.',
+    edits: [
+      {
+        file: QUEUE,
+        from: "if (settlement.kind === 'discard')",
+        to: "if (settlement.kind === 'discard' && !isAck(settlement))",
+      },
+    ],
+  },
+  {
+    id: 'postponement-is-a-failure',
+    mistake: 'A delivery that `leases()` has postponed counts toward `maxDeliveries`.',
+    edits: [{ file: QUEUE, from: ', standing: afterForgiving(record.standing)', to: '' }],
+  },
+  {
     id: 'settled-before-applied',
     mistake: 'A settlement is answered before it is committed.',
     edits: [

@@ -7,6 +7,7 @@ import { firstChars, TIME_MS_MAX } from '../../../../protocol/index.ts';
 import { type DecodedSettlement, type DelayIntent, namesInNote, type RetryIntent } from '../../intents.ts';
 import {
   ERROR_CHARS_MAX,
+  isAck,
   type OffsetRange,
   offsetsOf,
   type Queue,
@@ -33,8 +34,7 @@ export interface SettleInputs {
 /** Jobs that fail together get at most this many different delays, because each delay needs a command. */
 const JITTER_GROUPS_MAX = 32;
 
-/** The label `how` of logdrive_queue_settled_total. */
-export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
+const LABELS: Readonly<Record<Settlement['kind'], string>> = {
   ack: 'ack',
   complete: 'ack',
   retry: 'retry',
@@ -42,12 +42,18 @@ export const SETTLEMENT_LABELS: Readonly<Record<Settlement['kind'], string>> = {
   crash: 'retry',
   reject: 'reject',
   refuse: 'reject',
+  discard: 'reject',
   return: 'return',
   unlease: 'return',
   postpone: 'postpone',
   wait: 'postpone',
   await: 'postpone',
 };
+
+/** The label `how` of logdrive_queue_settled_total. */
+export function labelOf(settlement: Settlement): string {
+  return isAck(settlement) ? 'ack' : LABELS[settlement.kind];
+}
 
 /** The command that must precede the settlement, if it changes the priority or the budget of its jobs. */
 export function adjustCommand(jobs: DecodedSettlement, settings: CatalogQueue): QueueCommand | undefined {
@@ -79,6 +85,8 @@ export function settleCommands(
   switch (intent.kind) {
     case 'ack':
       return [command({ kind: 'ack' })];
+    case 'discard':
+      return [command(intent)];
     case 'retry':
       if (intent.isGivenUp && maxCrashes !== undefined) return [command({ kind: 'crash' })];
       return retries(jobs, intent, inputs, random).map(({ settlement, ranges }) => command(settlement, ranges));
