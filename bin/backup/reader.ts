@@ -59,12 +59,15 @@ export interface BlockSource {
 
 export type ReadableFile = Pick<File, 'size' | 'read' | 'close'>;
 
+const FIRST_BLOCK = { position: FILE_HEADER_BYTES, number: 0 };
+
 export class BackupFile implements BlockSource {
   readonly #path: string;
   readonly #file: ReadableFile;
   readonly #size: number;
 
-  private constructor(path: string, file: ReadableFile, size: number) {
+  /** Reads a part of a file, without checking its header. @param size The position at which that part ends. */
+  constructor(path: string, file: ReadableFile, size: number) {
     this.#path = path;
     this.#file = file;
     this.#size = size;
@@ -102,8 +105,8 @@ export class BackupFile implements BlockSource {
   }
 
   /** All blocks, each verified. Stops at the end of the file, even if the end block is missing. */
-  async *blocks(): AsyncGenerator<ReadBlock, void, undefined> {
-    let next = { position: FILE_HEADER_BYTES, number: 0 };
+  async *blocks(first: Omit<BlockLocation, 'end'> = FIRST_BLOCK): AsyncGenerator<ReadBlock, void, undefined> {
+    let next = first;
     while (next.position < this.#size) {
       const read = await this.read(next);
       yield read;
@@ -169,6 +172,7 @@ export interface LaterProgress {
 /** Checks that each block of a backup is consistent with the blocks before it. */
 export class BackupCheck {
   readonly #path: string;
+  readonly #topicIds: ReadonlySet<number> | undefined;
   readonly #progress = new Map<string, Progress>();
   readonly #later = new Map<number, LaterProgress>();
   readonly #trims = new Map<string, number>();
@@ -180,8 +184,10 @@ export class BackupCheck {
   /** Where the last block of each kind is. */
   readonly lastLocations: Partial<Record<Block['kind'], BlockLocation>> = {};
 
-  constructor(path: string) {
+  /** @param topicIds The topics whose batches will be added, by default all. */
+  constructor(path: string, topicIds?: ReadonlySet<number>) {
     this.#path = path;
+    this.#topicIds = topicIds;
   }
 
   progressOf(topic: number, partition: number): Progress | undefined {
@@ -201,6 +207,12 @@ export class BackupCheck {
   /** The number of the block from which the state of a topic counts. Undefined if its first export still counts. */
   stateStartOf(topic: string): number | undefined {
     return this.#stateStarts.get(topic);
+  }
+
+  /** Whether the items of a topic in the state block with this number count, because no other export replaces them. */
+  isCurrentState(topic: string, number: number, exportedAt: number | undefined): boolean {
+    const start = this.stateStartOf(topic);
+    return exportedAt === undefined ? number >= (start ?? 0) : exportedAt === start;
   }
 
   /** @throws BackupError */
@@ -316,7 +328,7 @@ export class BackupCheck {
         const where = `partition ${partition} of topic ${name}`;
         if (saved === undefined) throw this.#error(position, `the end block has no entry for ${where}`);
         const found = this.progressOf(topic, partition);
-        if (saved.earliest === saved.tail) return;
+        if (saved.earliest === saved.tail || this.#topicIds?.has(planned.id) === false) return;
         const isFollowed = found !== undefined && found.nextOffset === saved.tail && found.gapEnd <= saved.earliest;
         if (!isFollowed || (found.firstOffset > saved.earliest && !mayHaveGaps(planned)))
           throw this.#error(position, `the records of ${where} do not match the end block`);

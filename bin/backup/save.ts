@@ -167,6 +167,11 @@ export async function summarize(
   }
   const summary = summaryOf(path, backup, items);
   for (const topic of summary.topics) if (topic.lostRecords > 0) report.warn(describeLoss(topic));
+  for (const { name } of summary.topics.filter(({ missedRecords }) => missedRecords !== undefined)) {
+    // The count is in the summary. Without it, continuous backups recognize this warning and do not repeat it.
+    const what = 'records were appended and removed between two recovery points, so no backup has them';
+    report.warn(`${name}: ${what}. If you need them, save more often or keep them longer`);
+  }
   return summary;
 }
 

@@ -1,6 +1,11 @@
 /** Reads the state of features from a backup of any version, as items for importState(). */
+
+import { inOrder } from '../copy/concurrently.ts';
 import { DELAYED, delayedItem, itemsOfSummary, type StateItem } from '../state/index.ts';
-import type { BlockSource, WholeBackup } from './reader.ts';
+import { type Block, contentHashOf, type Piece } from './format.ts';
+import { BackupError, type BlockSource, type WholeBackup } from './reader.ts';
+
+const PIECES_AHEAD = 15;
 
 /** @param topics The topics whose items are read, by default all. SCHEDULES_TOPIC stands for the schedules. */
 export async function* savedItems(
@@ -9,6 +14,15 @@ export async function* savedItems(
   topics?: ReadonlySet<string>,
 ): AsyncGenerator<StateItem> {
   const isWanted = (topic: string): boolean => topics?.has(topic) ?? true;
+  if (end.index !== undefined) {
+    const roots = end.index.state.flatMap(([topic, pieces]) => (isWanted(topic) ? pieces : []));
+    for await (const block of inOrder(await expandLists(file, roots), PIECES_AHEAD, (piece) =>
+      readPiece(file, piece),
+    )) {
+      if (block.kind === 'state') yield* block.state.items;
+    }
+    return;
+  }
   // A repeated export lacks the delayed records that were delivered since the first one. Without a majority the saved
   // records may lack them too, so the first export still counts for them.
   const keepsDelayed = end.withoutMajority === true;
@@ -32,10 +46,26 @@ export async function* savedItems(
     const { items, exportedAt } = block.state;
     yield* items.filter((item) => {
       if (!isWanted(item.topic)) return false;
-      const start = check.stateStartOf(item.topic);
-      if (exportedAt !== undefined && exportedAt !== start) return false;
-      if (start === undefined) return true;
-      return keepsDelayed && item.feature === DELAYED ? isNew(item) : location.number >= start;
+      const isCurrent = check.isCurrentState(item.topic, location.number, exportedAt);
+      const mayOverlap = keepsDelayed && item.feature === DELAYED && check.stateStartOf(item.topic) !== undefined;
+      return mayOverlap ? (isCurrent || exportedAt === undefined) && isNew(item) : isCurrent;
     });
   }
+}
+
+/** Replaces each list with the pieces that it names. @throws BackupError */
+export async function expandLists(file: BlockSource, pieces: readonly Piece[]): Promise<readonly Piece[]> {
+  const expand = async (piece: Piece): Promise<readonly Piece[]> => {
+    const block = piece.kind === 'list' ? await readPiece(file, piece) : undefined;
+    return block?.kind === 'list' ? block.list : [piece];
+  };
+  const expanded: (readonly Piece[])[] = [];
+  for await (const some of inOrder(pieces, PIECES_AHEAD, expand)) expanded.push(some);
+  return expanded.flat();
+}
+
+async function readPiece(file: BlockSource, piece: Piece): Promise<Block> {
+  const { block } = await file.read(piece);
+  if (block.kind === piece.kind && contentHashOf(block) === piece.sha256) return block;
+  throw new BackupError(piece.file, piece.position, 'this is not the state that was saved');
 }

@@ -36,6 +36,8 @@ export interface BackupSummary {
     readonly queues: readonly SavedQueue[];
     /** An upper bound of the records that the source lost before they were saved. */
     readonly lostRecords: number;
+    /** An upper bound of the records that were appended and removed since the previous recovery point, if any. */
+    readonly missedRecords?: number;
     readonly partitions: readonly (SavedPartition & { readonly partition: number; readonly records: number })[];
   }[];
   /** The number of schedules. */
@@ -75,7 +77,9 @@ export function summaryOf(
       ...saved,
     }));
     const { groups, queues } = summaryOfItems(items.get(name) ?? [], partitions.length);
-    return [{ name, retention, groups, queues, lostRecords: lostRecordsOf(topic, partitions), partitions }];
+    const missedRecords = end.missed?.[at] ?? 0;
+    const losses = { lostRecords: lostRecordsOf(topic, partitions), ...(missedRecords > 0 && { missedRecords }) };
+    return [{ name, retention, groups, queues, ...losses, partitions }];
   });
   const isSchedule = ({ feature, topic }: StateItem): boolean =>
     topic === SCHEDULES_TOPIC || feature === STORED_SCHEDULES;
@@ -97,14 +101,19 @@ export function describeLoss({
   return `${name}: lacks up to ${countOf(lostRecords, 'record')} that the source had when the backup began`;
 }
 
+export function describeMissed(records: number): string {
+  return `up to ${countOf(records, 'record')} expired unsaved since the previous recovery point`;
+}
+
 export function describeSummary({ file, clusterId, takenAtMs, bytes, topics, schedules }: BackupSummary): string {
   const lines = [`${file}: ${formatBytes(bytes)}, of cluster ${clusterId}, taken ${new Date(takenAtMs).toISOString()}`];
-  for (const { name, groups, queues, lostRecords, partitions } of topics) {
+  for (const { name, groups, queues, lostRecords, missedRecords, partitions } of topics) {
     for (const { partition, earliest, tail, records } of partitions) {
       const range = `offsets [${groupDigits(earliest)}, ${groupDigits(tail)})`;
       lines.push(`  ${name}/${partition}: ${range}, ${groupDigits(records)} records`);
     }
     if (lostRecords > 0) lines.push(`  ${describeLoss({ name, lostRecords })}`);
+    if (missedRecords !== undefined) lines.push(`  ${name}: ${describeMissed(missedRecords)}`);
     if (groups.length > 0) lines.push(`  ${name}: positions of ${groups.map((group) => group.name).join(', ')}`);
     if (queues.length > 0) lines.push(`  ${name}: queues ${queues.map((queue) => queue.name).join(', ')}`);
   }

@@ -2,7 +2,8 @@
  * Writes a backup to `<file>.partial`, which is flushed and renamed when it is complete. So a file with the final name
  * is always complete. A partial file can be resumed: a damaged end is truncated and saved again.
  *
- * A backup can also be written as a stream, which is neither read back nor resumed.
+ * A backup can also be written as a stream, which is neither read back nor resumed, or to a sink that arranges the
+ * blocks itself.
  */
 import { needsLevel12 } from '../state/index.ts';
 import { type File, type Files, NODE_FILES } from './files.ts';
@@ -15,8 +16,8 @@ import {
   encodeFileHeader,
   FILE_HEADER_BYTES,
   JOB_OPTIONS_VERSION,
+  lengthOf,
   STATE_VERSION,
-  VERSION_MAX,
   versionOf,
 } from './format.ts';
 import { BackupCheck, BackupError, type ReadBlock, readBlocks } from './reader.ts';
@@ -28,12 +29,19 @@ interface Destination extends ObjectWriter {
   setVersion?(version: number): Promise<void>;
 }
 
+/** Stores blocks in a layout of its own. The numbers and positions that the writer has for them are not the file's. */
+export interface BlockSink extends Omit<ObjectWriter, 'write'> {
+  readonly bytes: number;
+  /** @param check Has accepted this block already. */
+  add(read: ReadBlock, check: BackupCheck): Promise<void>;
+}
+
 export class BackupWriter {
   /** Stands in for the file when the backup needs its own state again. */
   readonly digest: StateDigest = new StateDigest();
   readonly #path: string;
   readonly #check: BackupCheck;
-  #destination: Destination | undefined;
+  #destination: Destination | BlockSink | undefined;
   #blocks = 0;
   #position = FILE_HEADER_BYTES;
 
@@ -50,7 +58,7 @@ export class BackupWriter {
   }
 
   /** Like create(), for a destination that can only be appended to. @param path Its name in messages. */
-  static streamTo(path: string, stream: ObjectWriter): BackupWriter {
+  static streamTo(path: string, stream: ObjectWriter | BlockSink): BackupWriter {
     const writer = new BackupWriter(path);
     writer.#destination = stream;
     return writer;
@@ -102,24 +110,27 @@ export class BackupWriter {
   }
 
   async write(block: Block): Promise<void> {
-    const chunks = encodeBlock(block, this.#blocks);
-    const bodyBytes = chunks.reduce((sum, chunk) => sum + chunk.length, -BLOCK_HEADER_BYTES);
-    if (bodyBytes > BODY_BYTES_MAX) {
-      const what = `the ${block.kind} block needs ${bodyBytes} bytes, and ${BODY_BYTES_MAX} fit`;
-      throw new BackupError(this.#path, this.#position, `${what}: save some of the topics at a time, with --topic`);
-    }
     const destination = this.#destination!;
+    const position = this.#position;
+    if ('add' in destination) {
+      const read = { block, position, number: this.#blocks, end: position };
+      this.#add(read);
+      await destination.add(read, this.#check);
+      this.#position = destination.bytes;
+      return;
+    }
+    const chunks = encodeBlock(block, this.#blocks);
+    const end = endOfBlock(this.#path, position, block, chunks);
     // The header has the lowest version that can hold the blocks, so that older releases can read the file.
     if (destination.setVersion === undefined) {
-      if (this.#blocks === 0) chunks.unshift(encodeFileHeader(VERSION_MAX));
+      if (this.#blocks === 0) chunks.unshift(encodeFileHeader(JOB_OPTIONS_VERSION));
     } else if (block.kind === 'state' && block.state.items.some(needsLevel12)) {
       await destination.setVersion(JOB_OPTIONS_VERSION);
     } else if (this.#check.stateLocations.length === 0 && ['state', 'plan', 'trim'].includes(block.kind)) {
       await destination.setVersion(block.kind === 'plan' ? versionOf(block.plan) : STATE_VERSION);
     }
     // A block that a reader would reject is never written.
-    const position = this.#position;
-    this.#add({ block, position, number: this.#blocks, end: position + BLOCK_HEADER_BYTES + bodyBytes });
+    this.#add({ block, position, number: this.#blocks, end });
     for (const chunk of chunks) await destination.write(chunk);
   }
 
@@ -139,6 +150,14 @@ export class BackupWriter {
     this.#position = read.end;
     this.#blocks++;
   }
+}
+
+/** The position after an encoded block. @throws BackupError if the block is too large for a reader. */
+export function endOfBlock(path: string, position: number, { kind }: Block, chunks: readonly Uint8Array[]): number {
+  const bodyBytes = lengthOf(chunks) - BLOCK_HEADER_BYTES;
+  if (bodyBytes <= BODY_BYTES_MAX) return position + BLOCK_HEADER_BYTES + bodyBytes;
+  const what = `the ${kind} block needs ${bodyBytes} bytes, and ${BODY_BYTES_MAX} fit`;
+  throw new BackupError(path, position, `${what}: save some of the topics at a time, with --topic`);
 }
 
 function fileDestination(files: Files, path: string, file: File, start: number): Destination {

@@ -244,3 +244,11 @@ groups:
         annotations:
           summary: The newest backup is unknown or older than two intervals and 15 minutes, or no backup command runs.
           description: Check that `logdrive snapshot save --every` runs. Its log says why backups fail.
+
+      - alert: LogdriveFullBackupFails
+        expr: max by (job) (logdrive_backup_full_failures) >= 3
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A full backup has failed three times. Increments continue, but their chain grows and cannot expire.
+          description: The log of `logdrive snapshot save --every` says why. Check that the store accepts large files.

@@ -277,6 +277,17 @@ tests:
           - { labels: '{alertname="LogdriveBackupStale", job="dead"}', value: 1 }
           - { labels: '{alertname="LogdriveBackupStale", job="logdrive-backup"}', value: 1 }
 
+  - name: a full backup that keeps failing, but not one that succeeds at its third attempt
+    interval: 1m
+    input_series:
+      - { series: 'logdrive_backup_full_failures{job="failing", instance="b1"}', values: '1x2 2x4 3x8 4x20' }
+      - { series: 'logdrive_backup_full_failures{job="cured", instance="b1"}', values: '1x2 2x20 0x20' }
+    promql_expr_test:
+      - expr: count by (alertname, job) (count_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="LogdriveFullBackupFails", job="failing"}', value: 1 }
+
   - name: mirrors that are stuck, unconnected or dead, but not a takeover by the standby
     interval: 1m
     input_series:

@@ -1,9 +1,12 @@
 /** The files that the executable of each release writes can be restored. */
 import { execFile } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { utf8 } from '../../src/client/index.ts';
+import { FolderStore } from '../../bin/backup/folder-store.ts';
+import { RepositoryWriter } from '../../bin/backup/repository/repository-writer.ts';
+import { restorePoint } from '../../bin/backup/repository/restore-point.ts';
+import { nodePlatform, utf8 } from '../../src/client/index.ts';
 import { listOf, Scene } from '../bin/backup/support/scene.ts';
 import { hasReleased, Released, type Version } from '../support/released.ts';
 import { expectFilled, fill, startNode } from './support/backup-node.ts';
@@ -36,4 +39,34 @@ test.runIf(hasReleased).each([
   if (format >= 3)
     expect(await listOf(prices.stream('tea').read({ follow: false }))).toMatchObject([{ offset: 0 }, { offset: 2 }]);
   expect(await prices.append({ key: 'tea', value: '3' })).toMatchObject({ offset: 3 });
+});
+
+test.runIf(hasReleased)('a chain of 0.6.0 is continued, after which 0.6.0 refuses it and changes nothing', async () => {
+  await using scene = await Scene.start();
+  const { client, address } = await startNode('0.6.0');
+  const { executable } = await Released.build('0.6.0');
+  const store = new FolderStore(scene.pathOf('repository'));
+  const released = (...words: string[]): Promise<unknown> =>
+    promisify(execFile)(process.execPath, [executable, 'snapshot', ...words, '-s', address]);
+  await fill(client, '0.6.0');
+  await client.admin.createTopic({ name: 'log' });
+  await client.topic('log', utf8).append({ value: 'old' });
+  await released('save', store.location);
+  await client.topic('log', utf8).append({ value: 'new' });
+  const { report, target } = scene;
+  const writer = new RepositoryWriter({ env: nodePlatform, store, topics: [], report });
+  await writer.save(client);
+  const { manifest } = await writer.save(client);
+  expect(manifest).toMatchObject({ number: 3, point: { chain: { number: 1 } } });
+  const base = await writer.saveBase(client, manifest);
+  const names = await readdir(store.location);
+  await expect(released('save', store.location, '--full', '--keep', '1ms')).rejects.toThrow('a newer version');
+  await expect(released('restore', store.location)).rejects.toThrow('a newer version');
+  await expect(released('restore', store.location + base.saved.file)).rejects.toThrow('version 7 is not supported');
+  expect(await readdir(store.location)).toEqual(names);
+  for (const topics of [['log'], ['orders', '.schedules']]) {
+    await restorePoint({ client: target, store, report, topics, atMs: Number.POSITIVE_INFINITY, withoutUsers: false });
+  }
+  await expectFilled(target, '0.6.0');
+  expect((await target.topic('log', utf8).read()).records).toMatchObject([{ value: 'old' }, { value: 'new' }]);
 });

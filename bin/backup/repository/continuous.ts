@@ -1,4 +1,8 @@
-/** Adds a recovery point at every interval, whatever fails, and reports the age of the newest one for Prometheus. */
+/**
+ * Adds a recovery point at every interval, whatever fails, and reports the age of the newest one for Prometheus. When a
+ * new chain is due, its full backup runs beside the increments of the old one.
+ */
+import { SerialQueue } from '../../../src/base/serial-queue.ts';
 import { sleep } from '../../../src/base/sleep.ts';
 import type { Client } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
@@ -6,10 +10,16 @@ import { UsageError } from '../../cli/exit.ts';
 import { formatBytes } from '../../cli/render.ts';
 import { BackupError } from '../reader.ts';
 import { StoreError } from '../store.ts';
-import type { Report } from '../summary.ts';
+import { describeMissed, type Report } from '../summary.ts';
 import { RepositoryError } from './manifest.ts';
-import { isoTime } from './points.ts';
-import { type RepositoryOptions, RepositoryWriter, type SavedPoint } from './repository-writer.ts';
+import { addedBytes, isoTime, type PointManifest } from './points.ts';
+import {
+  type Base,
+  type RepositoryOptions,
+  RepositoryWriter,
+  type SavedPoint,
+  UnusableBaseError,
+} from './repository-writer.ts';
 
 /** The metrics of `snapshot save --every`, with their help texts. */
 export const BACKUP_METRICS = {
@@ -17,6 +27,8 @@ export const BACKUP_METRICS = {
   logdrive_backup_interval_seconds: 'The value of --every.',
   logdrive_backup_duration_seconds: 'Duration of the last backup that succeeded.',
   logdrive_backup_failures_total: 'Backups that failed.',
+  logdrive_backup_full_failures: 'Full backups that failed since the current chain began.',
+  logdrive_backup_missed_records_total: 'Records that were appended and removed between two recovery points.',
   logdrive_backup_written_bytes_total: 'Bytes of backups that were sent to the store.',
   logdrive_backup_repository_bytes: 'Size of the repository.',
 } as const;
@@ -29,8 +41,17 @@ export interface ContinuousOptions extends RepositoryOptions {
   onSaved(saved: SavedPoint, line: string): void;
 }
 
+/** The attempts to replace one chain. */
+interface Renewal {
+  readonly chain: number;
+  /** Aborts when the chain has ended. */
+  readonly ended: AbortController;
+  failures: number;
+}
+
 const RETRY_MS_FIRST = 5_000;
 const RETRY_MS_MAX = 300_000;
+const FULL_RETRY_MS_MAX = 3_600_000;
 /** Backups hold retention, so they pause this long even if they are late, or for half of a shorter interval. */
 const PAUSE_MS = 10_000;
 const EXPECTED_ERRORS = [LogError, StoreError, RepositoryError, BackupError, UsageError];
@@ -40,6 +61,10 @@ export class ContinuousBackup {
   readonly #writer: RepositoryWriter;
   /** The messages of the previous and the current backup. A message is printed again only after a backup without it. */
   #said: readonly [Set<string>, Set<string>] = [new Set(), new Set()];
+  /** Recovery points are added one at a time. */
+  readonly #turns = new SerialQueue();
+  #renewal: Renewal | undefined;
+  #missedRecords = 0;
   #durationMs = 0;
   #failures = 0;
 
@@ -56,25 +81,69 @@ export class ContinuousBackup {
 
   /** Runs until the signal aborts. A backup that is under way then is discarded. */
   async run(signal: AbortSignal): Promise<void> {
+    const failed = new AbortController();
+    const endRenewal = (): void => this.#renewal?.ended.abort();
+    signal.addEventListener('abort', endRenewal);
+    let renewing = Promise.resolve();
+    try {
+      await this.#extendForever(AbortSignal.any([signal, failed.signal]), (manifest) => {
+        if (this.#renewal !== undefined || !this.#writer.isDue(manifest.point.chain)) return;
+        const renewal = { chain: manifest.point.chain.number, ended: new AbortController(), failures: 0 };
+        this.#renewal = renewal;
+        renewing = renewing.then(() => this.#renew(manifest, renewal)).catch((error: unknown) => failed.abort(error));
+      });
+    } finally {
+      endRenewal();
+      signal.removeEventListener('abort', endRenewal);
+      await renewing;
+    }
+    failed.signal.throwIfAborted();
+  }
+
+  async #extendForever(signal: AbortSignal, onAdded: (manifest: PointManifest) => void): Promise<void> {
     const { env, everyMs } = this.#options;
     let retryMs = RETRY_MS_FIRST;
     while (!signal.aborted) {
       const startMs = env.clock.monotonicMs();
       let waitMs: number;
       try {
-        await this.#save(startMs, signal);
+        await this.#add((client) => this.#writer.extend(client, signal), onAdded);
         retryMs = RETRY_MS_FIRST;
         waitMs = Math.max(startMs + everyMs - env.clock.monotonicMs(), Math.min(PAUSE_MS, everyMs / 2));
       } catch (error) {
-        if (signal.aborted && error === signal.reason) return;
-        if (!EXPECTED_ERRORS.some((kind) => error instanceof kind)) throw error;
-        if (signal.aborted) return;
+        if (isStop(error, signal)) return;
         this.#failures += 1;
         this.#say('warn', `the backup failed, and will be repeated: ${(error as Error).message}`);
         waitMs = Math.min(retryMs, everyMs);
         retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
       }
       await sleep(env.timers, waitMs, signal);
+    }
+  }
+
+  /** Writes a base and begins a chain with it. Each step is repeated until the old chain has ended. */
+  async #renew(manifest: PointManifest, renewal: Renewal): Promise<void> {
+    const { env, everyMs, withClient } = this.#options;
+    const { signal } = renewal.ended;
+    let base: Base | undefined;
+    while (!signal.aborted) {
+      try {
+        await withClient(async (client) => {
+          base ??= await this.#writer.saveBase(client, manifest, signal);
+        });
+        await this.#add((client) => this.#writer.beginChain(client, base!, signal));
+      } catch (error) {
+        if (isStop(error, signal)) return;
+        if (error instanceof UnusableBaseError) base = undefined;
+        this.#failures += 1;
+        renewal.failures += 1;
+        this.#say('warn', `the full backup failed, and increments continue: ${(error as Error).message}`);
+        await sleep(
+          env.timers,
+          Math.min(everyMs * 2 ** renewal.failures, Math.max(everyMs, FULL_RETRY_MS_MAX)),
+          signal,
+        );
+      }
     }
   }
 
@@ -86,6 +155,8 @@ export class ContinuousBackup {
       logdrive_backup_interval_seconds: this.#options.everyMs / 1_000,
       logdrive_backup_duration_seconds: Math.round(this.#durationMs) / 1_000,
       logdrive_backup_failures_total: this.#failures,
+      logdrive_backup_full_failures: this.#renewal?.failures ?? 0,
+      logdrive_backup_missed_records_total: this.#missedRecords,
       logdrive_backup_written_bytes_total: writtenBytes,
       logdrive_backup_repository_bytes: repositoryBytes,
     };
@@ -96,20 +167,41 @@ export class ContinuousBackup {
     return lines.join('');
   }
 
-  #save(startMs: number, signal: AbortSignal): Promise<void> {
-    const { env, withClient, onSaved } = this.#options;
-    return withClient(async (client) => {
-      const saved = await this.#writer.save(client, signal);
-      this.#durationMs = env.clock.monotonicMs() - startMs;
-      this.#said = [this.#said[1], new Set()];
-      const { number, point } = saved.manifest;
-      const what = `${point.chain.number === number ? 'a full backup' : 'an increment'} of ${formatBytes(point.bytes)}`;
-      onSaved(saved, `${isoTime(point.takenAtMs)} recovery point ${number}: ${what}`);
+  #add(save: (client: Client) => Promise<SavedPoint>, onAdded?: (manifest: PointManifest) => void): Promise<void> {
+    const { env, withClient } = this.#options;
+    return this.#turns.run(() => {
+      const startMs = env.clock.monotonicMs();
+      return withClient(async (client) => {
+        const saved = await save(client);
+        this.#durationMs = env.clock.monotonicMs() - startMs;
+        if (this.#renewal?.chain !== saved.manifest.point.chain.number) {
+          this.#renewal?.ended.abort();
+          this.#renewal = undefined;
+        }
+        this.#announce(saved);
+        onAdded?.(saved.manifest);
+      });
     });
+  }
+
+  #announce(saved: SavedPoint): void {
+    const { number, point } = saved.manifest;
+    const missed = saved.summary.topics.reduce((sum, { missedRecords = 0 }) => sum + missedRecords, 0);
+    this.#missedRecords += missed;
+    this.#said = [this.#said[1], new Set()];
+    const kind = point.chain.number === number ? 'a full backup' : 'an increment';
+    const what = `${kind} of ${formatBytes(addedBytes(saved.manifest))}${missed > 0 ? `; ${describeMissed(missed)}` : ''}`;
+    this.#options.onSaved(saved, `${isoTime(point.takenAtMs)} recovery point ${number}: ${what}`);
   }
 
   #say(kind: 'warn' | 'info', line: string): void {
     const { env, report } = this.#options;
     report[kind](`${isoTime(env.clock.nowMs())} ${line}`);
   }
+}
+
+/** Whether a backup ended because it was stopped. @throws the error if it is a defect, which no repetition cures. */
+function isStop(error: unknown, signal: AbortSignal): boolean {
+  if (error !== signal.reason && !EXPECTED_ERRORS.some((kind) => error instanceof kind)) throw error;
+  return signal.aborted;
 }

@@ -6,7 +6,15 @@
  *   logdrive-000000000042-20261201T080000Z-c81e728d9d4c2f63.incr   an increment, whose parent has the number before
  *   logdrive-000000000042.json
  *
+ * A full backup that is written while increments continue is a base. It has the number of the chain that it is to
+ * replace, and is no recovery point, because it is older than those increments:
+ *
+ *   logdrive-000000000041-20261208T075900Z-0b1e6f3a7c9d2e48.base
+ *   logdrive-000000010180-20261208T085800Z-9a4d0c7e5b3f1a26.first  an increment of that base, which begins a chain
+ *   logdrive-000000010180.json
+ *
  * The time in a name is the start of its backup. No file with any other name is ever read or removed.
+ * Version 2 of the manifest adds bases, and files with an index. A chain may have manifests of both versions.
  */
 import { createHash } from 'node:crypto';
 import type { BlockLocation } from '../reader.ts';
@@ -22,16 +30,21 @@ export interface Manifest {
   readonly point?: Point;
 }
 
-export interface Point {
-  /** The recovery point: when the backup began. */
-  readonly takenAtMs: number;
-  readonly endedAtMs: number;
+export interface SavedFile {
   readonly file: string;
   readonly bytes: number;
   readonly sha256: string;
   /** The blocks that the next increment reads. */
   readonly plan: BlockLocation;
   readonly end: BlockLocation;
+  /** The content hash of the end block, whose index has the hashes of all else. Absent before version 2. */
+  readonly endSha256?: string;
+}
+
+export interface Point extends SavedFile {
+  /** The recovery point: when the backup began. */
+  readonly takenAtMs: number;
+  readonly endedAtMs: number;
   readonly chain: Chain;
   readonly topics: number;
   /** The topics were selected by name, so the cluster may have had others. */
@@ -42,9 +55,11 @@ export interface Point {
 
 /** A full backup and its increments, up to one recovery point. */
 export interface Chain {
-  /** The number and the start of the full backup. */
+  /** The number of the first recovery point, and the start of the full backup. */
   readonly number: number;
   readonly takenAtMs: number;
+  readonly base?: SavedFile;
+  /** The size of the data files, without the base. */
   readonly bytes: number;
   /** What reading the full backup and the increments costs, in bytes. */
   readonly fullCost: number;
@@ -53,7 +68,7 @@ export interface Chain {
 
 export interface FileName {
   readonly number: number;
-  readonly kind: 'json' | 'full' | 'incr';
+  readonly kind: 'json' | 'full' | 'incr' | 'base' | 'first';
   /** The time of a data file, rounded down to a second. */
   readonly takenAtMs: number;
 }
@@ -64,9 +79,10 @@ export class RepositoryError extends Error {
 }
 
 const FORMAT = 'logdrive repository';
-const VERSION = 1;
+const VERSION = 2;
 const MANIFEST_BYTES_MAX = 16 * 1024;
-const NAME = /^logdrive-(\d{12})(?:\.json|-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)-[0-9a-f]{16}\.(full|incr))$/;
+const NAME =
+  /^logdrive-(\d{12})(?:\.json|-(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\dZ)-[0-9a-f]{16}\.(full|incr|base|first))$/;
 
 /** The names of all files with this number or a higher one sort after the result. */
 export function prefixOf(number: number): string {
@@ -116,7 +132,7 @@ export async function readManifest(store: Store, number: number, bytes?: number)
   const { sha256, ...content } = parsed ?? {};
   if (sha256 !== checksumOf(content) || content.format !== FORMAT) return `${path} is damaged`;
   const { format: _, version, ...manifest } = content;
-  if (version !== VERSION) throw new RepositoryError(`a newer version of logdrive wrote ${path}`);
+  if (version !== 1 && version !== VERSION) throw new RepositoryError(`a newer version of logdrive wrote ${path}`);
   return manifest.number === number ? (manifest as unknown as Manifest) : `${path} is a copy of another manifest`;
 }
 

@@ -2,7 +2,7 @@
 import { UsageError } from '../../cli/exit.ts';
 import { inOrder } from '../../copy/concurrently.ts';
 import type { Store } from '../store.ts';
-import { fileProblem, type Listing, listRepository, manifestIn, numbersIn } from './listing.ts';
+import { baseProblem, fileProblem, type Listing, listRepository, manifestIn, numbersIn } from './listing.ts';
 import { type Manifest, type Point, RepositoryError } from './manifest.ts';
 
 /** A row of `snapshot inspect`. Only `number` and `problem` are known if the manifest cannot be read. */
@@ -30,6 +30,11 @@ const MANIFESTS_AHEAD = 32;
 
 export function hasPoint(manifest: Manifest | string | undefined): manifest is PointManifest {
   return typeof manifest === 'object' && manifest.point !== undefined;
+}
+
+/** The size of a recovery point. The first one of a chain includes the base. */
+export function addedBytes({ number, point: { bytes, chain } }: Pick<PointManifest, 'number' | 'point'>): number {
+  return bytes + (chain.number === number ? (chain.base?.bytes ?? 0) : 0);
 }
 
 export function isoTime(ms: number): string {
@@ -66,8 +71,9 @@ export async function listPoints(store: Store): Promise<readonly PointRow[]> {
     const isFull = point?.chain.number === number;
     if (typeof manifest === 'string') problem = manifest;
     else if (point === undefined) continue;
-    else problem = fileProblem(store, listing, point) ?? (isFull ? undefined : problem);
-    const { takenAtMs, endedAtMs, bytes, topics, users, file } = point ?? {};
+    else problem = fileProblem(store, listing, point) ?? (isFull ? baseProblem(store, listing, point.chain) : problem);
+    const { takenAtMs, endedAtMs, topics, users, file } = point ?? {};
+    const bytes = point && addedBytes({ number, point });
     const kind = point && (isFull ? 'full' : 'increment');
     const isSelection = point && point.isSelection === true;
     rows.push({ number, takenAtMs, endedAtMs, kind, bytes, topics, isSelection, users, clusterId, file, problem });

@@ -2,15 +2,17 @@
  * Decides which chains expire, and removes the files that no recovery point needs. A file is removed only for a reason
  * that can never end, so a removal may be interrupted, repeated, or take effect an hour late:
  *
- * - Its number is below the `keptFrom` of a committed manifest.
+ * - Its number is below the `keptFrom` of a committed manifest, and it is not a base.
  * - The manifest with its number is committed, and names another file.
+ * - It is a base, its chain has ended, and the next chain has expired or begins without it.
  * - It is partial. If its writer still runs, that fails before it commits a manifest.
  */
 import { concurrently } from '../../copy/concurrently.ts';
-import type { PartialObject, Store } from '../store.ts';
-import { type Listing, manifestIn } from './listing.ts';
-import { manifestName, parseName } from './manifest.ts';
-import { hasPoint } from './points.ts';
+import { type PartialObject, type Store, StoreError } from '../store.ts';
+import type { Report } from '../summary.ts';
+import { baseProblem, fileProblem, type Listing, manifestIn } from './listing.ts';
+import { type Manifest, manifestName, parseName } from './manifest.ts';
+import { hasPoint, type PointManifest } from './points.ts';
 
 const MARGIN_MS_MAX = 86_400_000;
 /** This many attempts at the next recovery point may belong to other writers. Older ones count as abandoned. */
@@ -26,11 +28,11 @@ export async function firstToKeep(store: Store, listing: Listing, keepMs: number
   for (const [number, startMs] of cautiousStarts(listing, nowMs).toReversed()) {
     if (number <= keptFrom) break;
     const { files } = listing.entries.get(number)!;
-    if (number > listing.head || startMs > beforeMs || !files.some(({ kind }) => kind === 'full')) continue;
+    if (number > listing.head || startMs > beforeMs || files.every(({ kind }) => kind === 'incr')) continue;
     const manifest = await manifestIn(store, listing, number);
     if (!hasPoint(manifest)) continue;
-    const { chain, endedAtMs, file, bytes } = manifest.point;
-    const isPresent = files.some((each) => each.name === file && each.bytes === bytes);
+    const { chain, endedAtMs } = manifest.point;
+    const isPresent = (fileProblem(store, listing, manifest.point) ?? baseProblem(store, listing, chain)) === undefined;
     if (chain.number === number && endedAtMs <= beforeMs && isPresent) return number;
   }
   return keptFrom;
@@ -54,7 +56,8 @@ function cautiousStarts({ entries }: Listing, nowMs: number): readonly (readonly
 }
 
 /** @returns the number of bytes that were removed. */
-export async function removeUnneeded(store: Store, listing: Listing, keptFrom: number, head: number): Promise<number> {
+export async function removeUnneeded(store: Store, listing: Listing, newest: PointManifest): Promise<number> {
+  const { keptFrom, number: head } = newest;
   let removed = 0;
   await concurrently(listing.entries, async ([number, { manifestBytes, files }]) => {
     let unneeded = files;
@@ -76,13 +79,39 @@ export async function removeUnneeded(store: Store, listing: Listing, keptFrom: n
   return removed;
 }
 
-/** Removes the partial files that can no longer become a recovery point, and all but the last few that can. */
-export async function removeAbandoned(store: Store, head: number): Promise<void> {
-  const [abandoned, open]: [PartialObject[], PartialObject[]] = [[], []];
+/** Only the chain after the one that a base is named for can have that base. @returns the bytes removed. */
+export async function removeBases(store: Store, listing: Listing, { keptFrom, point }: PointManifest): Promise<number> {
+  const hasOld = listing.bases.some(({ number }) => number < keptFrom);
+  const oldest = hasOld ? await manifestIn(store, listing, keptFrom) : undefined;
+  const replaced = point.chain.base && parseName(point.chain.base.file)!.number;
+  let removed = 0;
+  await concurrently(listing.bases, async ({ number, name, bytes }) => {
+    const successor = number === replaced ? point : number < keptFrom && hasPoint(oldest) ? oldest.point : undefined;
+    if (successor === undefined || successor.chain.base?.file === name) return;
+    await store.remove(name);
+    removed += bytes;
+  });
+  return removed;
+}
+
+/** Removes the partial files that can no longer become part of a chain, and all but the last few that can. */
+export async function removeAbandoned(store: Store, head: number, newest: Manifest | undefined): Promise<void> {
+  const [abandoned, points, bases]: [PartialObject[], PartialObject[], PartialObject[]] = [[], [], []];
   for await (const partial of store.listPartial()) {
-    const { number } = parseName(partial.name) ?? {};
-    if (number !== undefined && number <= head + 1) (number <= head ? abandoned : open).push(partial);
+    const { number, kind } = parseName(partial.name) ?? {};
+    const [next, open] = kind === 'base' ? [newest?.point?.chain.number ?? head, bases] : [head + 1, points];
+    if (number !== undefined && number <= next) (number < next ? abandoned : open).push(partial);
   }
-  const older = open.sort((a, b) => (a.name < b.name ? 1 : -1)).slice(ATTEMPTS_KEPT);
+  const older = [points, bases].flatMap((open) => open.sort((a, b) => (a.name < b.name ? 1 : -1)).slice(ATTEMPTS_KEPT));
   await concurrently([...abandoned, ...older], (partial) => partial.remove());
+}
+
+/** A removal that fails takes nothing from the recovery point, and a later one repeats it. */
+export async function tryRemoval(report: Report, remove: () => Promise<void>): Promise<void> {
+  try {
+    await remove();
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    report.warn(`files that are no longer needed stay for now: ${error.message}`);
+  }
 }

@@ -11,26 +11,20 @@
  * - Files expire only after a manifest says so, and the chain of that manifest never does. So the parent of a recovery
  *   point that counts is never removed before it.
  * - A takeover is a manifest too, so the previous cluster can commit nothing after it.
+ * - A base takes no number, so increments continue while it is written. It counts only once the manifest of its first
+ *   increment is committed, directly after a recovery point of the chain that it replaces. Until then a kill leaves
+ *   that chain as it was, and a file that nothing reads.
+ * - An increment refers only to state that its parent has or refers to, so no reference leaves a chain.
  */
-import { createHash } from 'node:crypto';
-import type { Env } from '../../../src/base/env.ts';
 import type { Client } from '../../../src/client/index.ts';
+import { LogError } from '../../../src/protocol/index.ts';
 import { UsageError } from '../../cli/exit.ts';
-import { isRefusal } from '../../copy/refusal.ts';
-import { exportAccess, type SavedAccess } from '../access.ts';
-import type { Block } from '../format.ts';
-import { inherit, type Parent, StaleParentError, withLastBatches } from '../increment.ts';
-import type { Saving } from '../plan.ts';
-import { BackupError } from '../reader.ts';
-import { clusterIdOf, summarize, writeBackup } from '../save.ts';
-import { type ObjectWriter, type Store, StoreError } from '../store.ts';
-import type { BackupSummary, Report } from '../summary.ts';
-import { BackupWriter } from '../writer.ts';
-import { readBlock } from './chain.ts';
-import { fileProblem, type Listing, listRepository, numbersIn } from './listing.ts';
+import { StaleParentError } from '../increment.ts';
+import { clusterIdOf } from '../save.ts';
+import { StoreError } from '../store.ts';
+import { type Listing, listRepository, numbersIn } from './listing.ts';
 import {
   type Chain,
-  dataName,
   encodeManifest,
   type Manifest,
   manifestName,
@@ -38,22 +32,19 @@ import {
   RepositoryError,
   readManifest,
 } from './manifest.ts';
-import { hasPoint, manifestsIn, type PointManifest } from './points.ts';
-import { firstToKeep, removeAbandoned, removeUnneeded } from './removal.ts';
+import { chainProblem, readParent, readPrevious } from './parent.ts';
+import { hasPoint, type PointManifest } from './points.ts';
+import { firstToKeep, removeAbandoned, removeBases, removeUnneeded, tryRemoval } from './removal.ts';
 import { type PointSummary, pointSummary } from './restore-point.ts';
+import { type FileAttempt, type FileOptions, type WrittenFile, writeFile } from './write-file.ts';
 
-export interface RepositoryOptions {
-  readonly env: Pick<Env, 'clock' | 'timers' | 'random'>;
-  readonly store: Store;
-  /** The topics to save. An empty list selects all topics and the schedules. */
-  readonly topics: readonly string[];
+export interface RepositoryOptions extends FileOptions {
   /** The retention period of recovery points. Without it, none expires. */
   readonly keepMs?: number | undefined;
   /** The id of the cluster whose repository this cluster may continue. */
   readonly takesOver?: string | undefined;
   /** The first recovery point begins a new chain. */
   readonly startsChain?: boolean | undefined;
-  readonly report: Report;
 }
 
 export interface SavedPoint {
@@ -61,26 +52,30 @@ export interface SavedPoint {
   readonly summary: PointSummary;
 }
 
-/** What one attempt builds on. */
-interface Attempt {
-  readonly client: Client;
-  readonly clusterId: string;
-  readonly number: number;
-  readonly parent: (Parent & { readonly chain: Chain }) | undefined;
-  /** The ids of the topics that an increment saves whole. */
-  readonly excluded: ReadonlySet<number>;
-  readonly signal: AbortSignal | undefined;
+/** A full backup that is complete, but not yet part of a chain. */
+export interface Base extends Pick<WrittenFile, 'saved' | 'takenAtMs' | 'cost'> {
+  /** The number of the chain that it is to replace. */
+  readonly replaces: number;
+  /** Whether a manifest that names it was sent, which may take effect at any time. */
+  isOffered: boolean;
 }
 
-interface Written {
-  readonly point: Point;
-  readonly summary: BackupSummary;
-  readonly access: SavedAccess | undefined;
+/** The call that adds a recovery point. */
+interface Request {
+  readonly client: Client;
+  readonly signal: AbortSignal | undefined;
+  readonly base?: Base;
+  /** Decides whether a full backup follows a chain that could be continued. */
+  endsChain?(chain: Chain): boolean;
 }
+
+/** What a data file builds on. `chain` is absent for a full backup. */
+type Origin = Pick<FileAttempt, 'kind' | 'parent' | 'previous'> & { readonly chain?: Chain };
+
+/** A base cannot begin a chain, now or later. */
+export class UnusableBaseError extends RepositoryError {}
 
 const CHAIN_MS_MAX = 7 * 86_400_000;
-/** A request of a restore takes about as long as reading this many bytes. */
-const REQUEST_COST = 32 * 1024;
 /** The increments of a small full backup may cost this much before a new chain begins. */
 const INCREMENTS_COST_MIN = 4 * 1024 * 1024;
 /** The whole repository is listed so rarely that this many files are listed per recovery point, on average. */
@@ -104,13 +99,64 @@ export class RepositoryWriter {
     this.#startsChain = options.startsChain === true;
   }
 
-  /** Adds one recovery point, and removes what has expired. @param signal Ends the backup at its next write. */
-  async save(client: Client, signal?: AbortSignal): Promise<SavedPoint> {
+  /**
+   * Adds one recovery point, and removes what has expired. If a new chain is due, its full backup gets one attempt.
+   * @throws the error of that attempt, after an increment was added instead.
+   */
+  async save(client: Client): Promise<SavedPoint> {
+    const { report } = this.#options;
+    let attempts = 0;
+    try {
+      return await this.#add({
+        client,
+        signal: undefined,
+        endsChain: (chain) => this.isDue(chain) && ++attempts === 1,
+      });
+    } catch (error) {
+      if (attempts !== 1 || !(error instanceof StoreError || LogError.is(error))) throw error;
+      report.warn(`the full backup failed, so an increment is saved instead: ${error.message}`);
+      report.info(`added recovery point ${(await this.extend(client)).manifest.number}`);
+      throw error;
+    }
+  }
+
+  /** Like save(), but continues any chain that is intact. @param signal Ends the backup at its next block. */
+  extend(client: Client, signal?: AbortSignal): Promise<SavedPoint> {
+    return this.#add({ client, signal });
+  }
+
+  /** Whether a chain is so old or so long that a new one should begin. */
+  isDue({ takenAtMs, fullCost, incrementsCost }: Chain): boolean {
+    const { env, keepMs = CHAIN_MS_MAX } = this.#options;
+    if (Math.abs(env.clock.nowMs() - takenAtMs) >= Math.min(CHAIN_MS_MAX, keepMs)) return true;
+    return incrementsCost > Math.max(fullCost, INCREMENTS_COST_MIN);
+  }
+
+  /** Writes the base for the chain after that of a recovery point. Only this call may overlap with others. */
+  async saveBase(client: Client, { clusterId, point }: PointManifest, signal?: AbortSignal): Promise<Base> {
+    const { number } = point.chain;
+    const { saved, takenAtMs, cost } = await this.#write({ client, clusterId, number, kind: 'base', signal });
+    return { saved, takenAtMs, cost, replaces: number, isOffered: false };
+  }
+
+  /** Adds the first recovery point of a new chain. @throws UnusableBaseError. After other errors it can be repeated. */
+  async beginChain(client: Client, base: Base, signal?: AbortSignal): Promise<SavedPoint> {
+    const { store, report } = this.#options;
+    try {
+      return await this.#add({ client, signal, base });
+    } catch (error) {
+      const isUnneeded = error instanceof UnusableBaseError && !base.isOffered;
+      if (isUnneeded) await tryRemoval(report, () => store.remove(base.saved.file));
+      throw error;
+    }
+  }
+
+  async #add(request: Request): Promise<SavedPoint> {
     const { store, report } = this.#options;
     const excluded = new Set<number>();
     for (let races = 0; races < RACES_MAX; ) {
       try {
-        const saved = await this.#attempt(client, excluded, signal);
+        const saved = await this.#attempt(request, excluded);
         if (saved !== undefined) return saved;
         races += 1;
       } catch (error) {
@@ -123,10 +169,11 @@ export class RepositoryWriter {
   }
 
   /** @returns undefined if a manifest without this recovery point was committed, so that the writer starts again. */
-  async #attempt(client: Client, excluded: ReadonlySet<number>, signal?: AbortSignal): Promise<SavedPoint | undefined> {
-    const { env, store, keepMs, report } = this.#options;
+  async #attempt(request: Request, excluded: ReadonlySet<number>): Promise<SavedPoint | undefined> {
+    const { env, store, topics, keepMs, report } = this.#options;
+    const { client, signal, base } = request;
     const clusterId = await clusterIdOf(client);
-    const isSurvey = this.#untilSurvey <= 0;
+    const isSurvey = this.#untilSurvey <= 0 || base !== undefined;
     const listing = await listRepository(store, isSurvey ? 0 : this.#head);
     const { head, newest } = listing;
     this.#head = head;
@@ -140,30 +187,35 @@ export class RepositoryWriter {
     }
     this.#startsChain = false;
     if (hasPoint(newest)) this.recoveryPointMs = newest.point.takenAtMs;
-    await this.#removing(() => removeAbandoned(store, head));
-    const parent = await this.#parentIn(listing, isSurvey);
-    const attempt = { client, clusterId, number: head + 1, parent, excluded, signal };
+    await tryRemoval(report, () => removeAbandoned(store, head, newest));
+    const origin = await this.#originIn(listing, isSurvey, request);
+    const attempt = { ...origin, client, clusterId, number: head + 1, excluded, signal };
     const written = await this.#write(attempt).catch(async (error: unknown) => {
       // The writer that was first removes the partial files of its number.
       if (!(error instanceof StoreError) || (await listRepository(store, head)).head === head) throw error;
     });
     if (written === undefined) return undefined;
-    const { point, summary, access } = written;
+    const point = pointOf(written, head + 1, origin.chain, topics.length > 0);
     if (isSurvey && keepMs !== undefined) keptFrom = await firstToKeep(store, listing, keepMs, env.clock.nowMs());
     const manifest = { number: head + 1, clusterId, keptFrom, point };
+    if (base !== undefined) base.isOffered = true;
     if (!(await this.#commit(manifest))) {
       report.info(`another writer added recovery point ${manifest.number} first`);
-      await this.#removing(() => store.remove(point.file));
+      await tryRemoval(report, () => store.remove(point.file));
       return undefined;
     }
     this.recoveryPointMs = point.takenAtMs;
     this.repositoryBytes += point.bytes;
     this.#untilSurvey = (isSurvey ? (2 * listing.entries.size) / LISTED_PER_POINT : this.#untilSurvey) - 1;
-    await this.#removing(async () => {
-      this.repositoryBytes -= await removeUnneeded(store, listing, keptFrom, manifest.number);
-      await removeAbandoned(store, manifest.number);
+    await tryRemoval(report, async () => {
+      this.repositoryBytes -= await removeUnneeded(store, listing, manifest);
+      await removeAbandoned(store, manifest.number, manifest);
     });
-    return { manifest, summary: pointSummary(manifest, summary, access) };
+    // A bucket with a lock refuses to remove young files, which must not keep old ones of the other kind.
+    await tryRemoval(report, async () => {
+      this.repositoryBytes -= await removeBases(store, listing, manifest);
+    });
+    return { manifest, summary: pointSummary(manifest, written.summary, written.access) };
   }
 
   /** @returns whether this cluster takes the repository over now. @throws unless it may write. */
@@ -187,86 +239,32 @@ export class RepositoryWriter {
     throw new UsageError(`${what}. ${advice}`);
   }
 
-  /** The recovery point that the next one continues. Undefined if that begins a chain. */
-  async #parentIn(listing: Listing, isSurvey: boolean): Promise<Attempt['parent']> {
-    const { env, store, keepMs = CHAIN_MS_MAX, report } = this.#options;
-    const { newest } = listing;
-    const broken = (problem: string): undefined => void report.warn(`${problem}, so a new chain begins`);
-    if (listing.problem !== undefined) return broken(listing.problem);
-    if (!hasPoint(newest)) return undefined;
-    const { point } = newest;
-    const { file, sha256, chain } = point;
-    if (Math.abs(env.clock.nowMs() - chain.takenAtMs) >= Math.min(CHAIN_MS_MAX, keepMs)) return undefined;
-    if (chain.incrementsCost > Math.max(chain.fullCost, INCREMENTS_COST_MIN)) return undefined;
-    const problem =
-      fileProblem(store, listing, point) ?? (isSurvey ? await chainProblem(store, listing, newest) : undefined);
-    if (problem !== undefined) return broken(problem);
-    try {
-      const [{ plan }, { end }] = (await Promise.all(
-        [point.plan, point.end].map((at) => readBlock(store, file, at)),
-      )) as [Extract<Block, { kind: 'plan' }>, Extract<Block, { kind: 'end' }>];
-      return { file, sha256, chain, plan, end };
-    } catch (error) {
-      if (!(error instanceof BackupError)) throw error;
-      return broken(error.message);
+  async #originIn(listing: Listing, isSurvey: boolean, { base, endsChain }: Request): Promise<Origin> {
+    const { store, report } = this.#options;
+    const { newest, head } = listing;
+    const found = await readPrevious(store, listing);
+    const previous = typeof found === 'string' ? undefined : found;
+    if (base !== undefined) {
+      const { saved, takenAtMs, cost, replaces } = base;
+      const isNext = newest?.number === head && newest.point?.chain.number === replaces;
+      const parent = isNext ? await readParent(store, listing, saved) : 'the chain that it was to replace has ended';
+      if (typeof parent === 'string') throw new UnusableBaseError(parent);
+      const chain = { number: head + 1, takenAtMs, base: saved, bytes: 0, fullCost: cost, incrementsCost: 0 };
+      return { kind: 'first', parent, previous, chain };
     }
+    let problem = typeof found === 'string' ? found : undefined;
+    if (isSurvey && hasPoint(newest)) problem ??= await chainProblem(store, listing, newest);
+    if (problem !== undefined) report.warn(`${problem}, so a new chain begins`);
+    const chain = problem === undefined ? newest?.point?.chain : undefined;
+    if (chain === undefined || endsChain?.(chain) === true) return { kind: 'full', previous };
+    return { kind: 'incr', parent: previous, previous, chain };
   }
 
-  /** Writes the data file. */
-  async #write(attempt: Attempt): Promise<Written> {
-    const { env, store, topics, report } = this.#options;
-    const { client, clusterId, number, parent, excluded, signal } = attempt;
-    const takenAtMs = env.clock.nowMs();
-    const file = dataName({ number, kind: parent === undefined ? 'full' : 'incr', takenAtMs }, env.random.bytes(8));
-    const path = `${store.location}${file}`;
-    const access = await readAccess(client, clusterId, report);
-    const object = await store.create(file);
-    const hash = createHash('sha256');
-    let endedAtMs = takenAtMs;
-    const writer = BackupWriter.streamTo(path, {
-      write: async (bytes) => {
-        signal?.throwIfAborted();
-        hash.update(bytes);
-        await object.write(bytes);
-        this.writtenBytes += bytes.length;
-      },
-      commit: async () => {
-        endedAtMs = Math.max(takenAtMs, env.clock.nowMs());
-        await expectCluster(client, clusterId);
-        // No other writer has this name.
-        await commitOnce(object);
-      },
-      abort: () => object.abort(),
-    });
-    const afterPlan = async (saving: Saving): Promise<void> => {
-      if (parent !== undefined) await inherit(saving, parent, excluded);
-      if (access !== undefined) await writer.write({ kind: 'users', users: access });
+  #write(attempt: Omit<FileAttempt, 'onWritten'>): Promise<WrittenFile> {
+    const onWritten = (bytes: number): void => {
+      this.writtenBytes += bytes;
     };
-    const options = { env, client, path, topics, report, writer, clusterId, takenAtMs, afterPlan };
-    const atStart = await writeBackup({
-      ...options,
-      resume: false,
-      withoutMajority: false,
-      endOf: (end) => withLastBatches(end, writer.check),
-    }).catch(async (error: unknown) => {
-      await this.#removing(() => writer.abandon());
-      throw error;
-    });
-    const summary = await summarize(options, writer, atStart);
-    const { bytes, blocks, check } = writer;
-    const cost = bytes + blocks * REQUEST_COST;
-    const chain =
-      parent === undefined
-        ? { number, takenAtMs, bytes, fullCost: cost, incrementsCost: 0 }
-        : { ...parent.chain, bytes: parent.chain.bytes + bytes, incrementsCost: parent.chain.incrementsCost + cost };
-    const locations = { plan: check.lastLocations.plan!, end: check.lastLocations.end! };
-    const contents = {
-      topics: summary.topics.length,
-      ...(topics.length > 0 && { isSelection: true as const }),
-      ...(access && { users: access.users.length }),
-    };
-    const point = { takenAtMs, endedAtMs, file, bytes, sha256: hash.digest('hex'), ...locations, chain, ...contents };
-    return { point, summary, access };
+    return writeFile(this.#options, { ...attempt, onWritten });
   }
 
   /**
@@ -274,7 +272,7 @@ export class RepositoryWriter {
    * @throws StoreError if that is unknown, so its data file must stay.
    */
   async #commit(manifest: Manifest): Promise<boolean> {
-    const { store } = this.#options;
+    const { store, report } = this.#options;
     const { number } = manifest;
     const bytes = encodeManifest(manifest);
     const object = await store.create(manifestName(number));
@@ -284,7 +282,7 @@ export class RepositoryWriter {
       await object.commit();
       isOwn = true;
     } catch (error) {
-      await this.#removing(() => object.abort());
+      await tryRemoval(report, () => object.abort());
       if (!(error instanceof StoreError)) throw error;
       const found = await readManifest(store, number);
       // A manifest that cannot be read may still appear, unless its number has expired.
@@ -297,16 +295,6 @@ export class RepositoryWriter {
   async #keptFrom(head: number): Promise<number> {
     return (await listRepository(this.#options.store, head)).newest?.keptFrom ?? 0;
   }
-
-  /** A removal that fails takes nothing from the recovery point, and a later one repeats it. */
-  async #removing(remove: () => Promise<void>): Promise<void> {
-    try {
-      await remove();
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      this.#options.report.warn(`files that are no longer needed stay for now: ${error.message}`);
-    }
-  }
 }
 
 /** Whether one of the last manifests cannot be read, and has no data file, like that of a takeover. */
@@ -316,55 +304,19 @@ function mayHideTakeover({ entries, head, newest }: Listing): boolean {
   return false;
 }
 
-async function commitOnce(object: ObjectWriter): Promise<void> {
-  try {
-    await object.commit();
-  } catch (error) {
-    if (!(error instanceof StoreError) || error.kind !== 'exists') throw error;
-    await object.abort();
-  }
+/** @param before The chain that the file continues, unless it is a full backup. */
+function pointOf(written: WrittenFile, number: number, before: Chain | undefined, isSelection: boolean): Point {
+  const { saved, takenAtMs, endedAtMs, cost, summary, access } = written;
+  const chain =
+    before === undefined
+      ? { number, takenAtMs, bytes: saved.bytes, fullCost: cost, incrementsCost: 0 }
+      : { ...before, bytes: before.bytes + saved.bytes, incrementsCost: before.incrementsCost + cost };
+  const contents = { ...(isSelection && { isSelection }), ...(access && { users: access.users.length }) };
+  return { takenAtMs, endedAtMs, ...saved, chain, topics: summary.topics.length, ...contents };
 }
 
-/** The client may have connected to an empty replacement at the same address. */
-async function expectCluster(client: Client, clusterId: string): Promise<void> {
-  const now = await clusterIdOf(client);
-  if (now === clusterId) return;
-  throw new RepositoryError(`cluster ${now} has replaced cluster ${clusterId} during the backup`);
-}
-
-/** @returns undefined if the caller may not export users. */
-async function readAccess(client: Client, clusterId: string, report: Report): Promise<SavedAccess | undefined> {
-  try {
-    return await exportAccess(client, clusterId);
-  } catch (error) {
-    // Such a cluster cannot have users.
-    if (isRefusal(error, 'UNSUPPORTED')) return { users: [], issuers: [] };
-    if (!isRefusal(error, 'FORBIDDEN')) throw error;
-    report.warn('users and issuers are not saved, because that needs the permission `admin`');
-    return undefined;
-  }
-}
-
-/** Names a file of the chain that is missing or has the wrong size. It reads manifests only if the list is doubtful. */
-async function chainProblem(
-  store: Store,
-  listing: Listing,
-  { number, point }: PointManifest,
-): Promise<string | undefined> {
-  const { chain } = point;
-  const entries = Array.from(numbersIn(chain.number, number), (each) => listing.entries.get(each));
-  const bytes = entries.reduce((sum, entry) => sum + (entry?.files[0]?.bytes ?? 0), 0);
-  if (bytes === chain.bytes && entries.every((entry) => (entry?.manifestBytes ?? 0) > 0)) return undefined;
-  for await (const [, manifest] of manifestsIn(store, listing, chain.number, number)) {
-    const problem =
-      typeof manifest === 'string' ? manifest : manifest.point && fileProblem(store, listing, manifest.point);
-    if (problem !== undefined) return problem;
-  }
-  return undefined;
-}
-
-function bytesOf({ entries }: Listing): number {
-  let sum = 0;
+function bytesOf({ entries, bases }: Listing): number {
+  let sum = bases.reduce((ofBases, { bytes }) => ofBases + bytes, 0);
   for (const { manifestBytes = 0, files } of entries.values()) {
     sum += files.reduce((ofFiles, { bytes }) => ofFiles + bytes, manifestBytes);
   }

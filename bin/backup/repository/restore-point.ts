@@ -7,7 +7,7 @@ import type { BackupSource } from '../reader.ts';
 import { restoreFrom, type SourceOptions } from '../restore.ts';
 import type { Store } from '../store.ts';
 import { type BackupSummary, describeSummary, type Report, readSummarizedItems, summaryOf } from '../summary.ts';
-import { verifyChain } from './chain.ts';
+import { openChain } from './chain.ts';
 import { manifestName } from './manifest.ts';
 import { isoTime, listExisting, type PointManifest, pointAt } from './points.ts';
 
@@ -31,7 +31,7 @@ export interface PointSummary extends BackupSummary {
 }
 
 export async function inspectPoint(store: Store, atMs: number, report: Report): Promise<PointSummary> {
-  const { manifest, source } = await openPoint(store, atMs, report);
+  const { manifest, source } = await openPoint(store, atMs, report, true);
   const summary = summaryOf(source.path, source.backup, await readSummarizedItems(source, source.backup));
   return pointSummary(manifest, summary, await accessIn(source));
 }
@@ -41,7 +41,7 @@ export async function restorePoint({ store, atMs, withoutUsers, ...options }: Po
   const isNamed = selected.includes(USERS);
   if (isNamed && options.as !== undefined) throw new UsageError(`--as contradicts --topic ${USERS}`);
   if (isNamed && withoutUsers) throw new UsageError(`--without-users contradicts --topic ${USERS}`);
-  const { manifest, source } = await openPoint(store, atMs, report);
+  const { manifest, source } = await openPoint(store, atMs, report, selected.length === 0);
   const wantsUsers = isNamed || (selected.length === 0 && !withoutUsers);
   const access = wantsUsers ? await accessIn(source) : undefined;
   if (wantsUsers && access === undefined) {
@@ -92,6 +92,7 @@ async function openPoint(
   store: Store,
   atMs: number,
   report: Report,
+  isWhole: boolean,
 ): Promise<{ readonly manifest: PointManifest; readonly source: BackupSource }> {
   const listing = await listExisting(store);
   const manifest = await pointAt(store, listing, atMs);
@@ -101,7 +102,7 @@ async function openPoint(
     if (takenAtMs <= atMs) report.warn(`${what}. Its backup may have been interrupted`);
   }
   report.progress(`verifying recovery point ${manifest.number}`);
-  return { manifest, source: await verifyChain(store, listing, manifest, report) };
+  return { manifest, source: await openChain(store, listing, manifest, report, isWhole) };
 }
 
 async function accessIn(source: BackupSource): Promise<SavedAccess | undefined> {

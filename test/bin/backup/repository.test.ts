@@ -4,109 +4,18 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { ContinuousBackup } from '../../../bin/backup/repository/continuous.ts';
 import { listPoints } from '../../../bin/backup/repository/points.ts';
-import { type RepositoryOptions, RepositoryWriter } from '../../../bin/backup/repository/repository-writer.ts';
-import {
-  inspectPoint,
-  type PointOptions,
-  type PointSummary,
-  restorePoint,
-} from '../../../bin/backup/repository/restore-point.ts';
+import { RepositoryWriter } from '../../../bin/backup/repository/repository-writer.ts';
 import { StoreError } from '../../../bin/backup/store.ts';
 import { ignoring } from '../../../bin/copy/refusal.ts';
 import { SerialQueue } from '../../../src/base/serial-queue.ts';
 import { sleep } from '../../../src/base/sleep.ts';
-import { type Client, nodePlatform, type ReadOptions, utf8 } from '../../../src/client/index.ts';
+import { nodePlatform, type ReadOptions, utf8 } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { intercepted } from '../mirror/support.ts';
-import { type Link, MemoryObjects, type StoreRequest } from './support/memory-store.ts';
-import { createJobs, DAY_MS, listOf, Scene, work } from './support/scene.ts';
-
-const NEVER = new Promise<never>(() => undefined);
-const LATEST = Number.POSITIVE_INFINITY;
-
-/** The topic `log` in a source cluster, a repository in memory, and an empty cluster. */
-class Site implements AsyncDisposable {
-  readonly scene: Scene;
-  readonly memory = new MemoryObjects();
-  /** How far the clock of the writers is ahead. */
-  aheadMs = 0;
-
-  private constructor(scene: Scene) {
-    this.scene = scene;
-  }
-
-  static async start(): Promise<Site> {
-    const site = new Site(await Scene.start());
-    await site.scene.source.admin.createTopic({ name: 'log' });
-    return site;
-  }
-
-  get names(): string[] {
-    return [...this.memory.objects.keys()].sort();
-  }
-
-  options(options: Partial<RepositoryOptions> & { link?: Link } = {}): RepositoryOptions {
-    const env = { ...nodePlatform, clock: { ...nodePlatform.clock, nowMs: () => Date.now() + this.aheadMs } };
-    return { env, store: this.memory.through(options.link), topics: [], report: this.scene.report, ...options };
-  }
-
-  /** Appends a record, and saves a recovery point with a new writer. */
-  async save(value?: string, options: Parameters<Site['options']>[0] = {}, client?: Client): Promise<PointSummary> {
-    if (value !== undefined) await this.scene.source.topic('log', utf8).append({ value });
-    await sleep(nodePlatform.timers, 2);
-    return (await new RepositoryWriter(this.options(options)).save(client ?? this.scene.source)).summary;
-  }
-
-  restore(options: Partial<PointOptions> = {}): Promise<PointSummary> {
-    const { target: client, report } = this.scene;
-    const store = this.memory.through();
-    return restorePoint({ client, report, store, atMs: LATEST, topics: [], withoutUsers: false, ...options });
-  }
-
-  /** Restores a recovery point into the emptied target. @returns the values of a topic there. */
-  async restored(atMs = LATEST, topic = 'log'): Promise<string[]> {
-    const { admin } = this.scene.target;
-    for (const { name } of await listOf(admin.listTopics())) await admin.deleteTopic(name);
-    await this.restore({ atMs });
-    return await valuesOf(this.scene.target, topic);
-  }
-
-  /** Verifies every byte of every recovery point. @returns their kinds. */
-  async verified(): Promise<string[]> {
-    const store = this.memory.through();
-    const rows = await listPoints(store);
-    expect(rows.flatMap(({ problem }) => problem ?? [])).toEqual([]);
-    for (const { endedAtMs } of rows) await inspectPoint(store, endedAtMs!, this.scene.report);
-    return rows.map(({ kind }) => kind!);
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.scene[Symbol.asyncDispose]();
-  }
-}
-
-async function valuesOf(client: Client, topic: string): Promise<string[]> {
-  const records = client.topic(topic, utf8).subscribe({ from: 'earliest', to: 'tail' });
-  return (await listOf(records)).map(({ value }) => value);
-}
-
-/** A link that runs `act` before the first request that matches. */
-function pausingAt(isMatch: (request: StoreRequest) => boolean, act: () => Promise<unknown>): Link {
-  let isDue = true;
-  return async (request, effect) => {
-    if (isDue && isMatch(request)) {
-      isDue = false;
-      await act();
-    }
-    return effect();
-  };
-}
-
-const isManifestWrite =
-  (wanted: StoreRequest['kind']) =>
-  ({ kind, name }: StoreRequest): boolean =>
-    kind === wanted && name.endsWith('.json');
+import type { Link } from './support/memory-store.ts';
+import { createJobs, DAY_MS, listOf, work } from './support/scene.ts';
+import { isManifestWrite, LATEST, NEVER, pausingAt, Site, valuesOf } from './support/site.ts';
 
 describe('increments', () => {
   test('hold only the new records, and each restores its own moment', async () => {
@@ -712,14 +621,17 @@ test('continuous backups outlast a store that is away, and report the age of the
 });
 
 /** `UPDATE_GOLDEN=1` writes the file, but only if it is missing: a new format gets a new version and file. */
-test('a repository of version 1 restores', async () => {
-  const golden = 'test/golden/backup/repository.v1.json';
+test.each([1, 2])('a repository of version %i restores', async (version) => {
+  const golden = `test/golden/backup/repository.v${version}.json`;
   await using site = await Site.start();
   if (process.env.UPDATE_GOLDEN === '1' && !existsSync(golden)) {
     await site.scene.source.admin.setUser({ name: 'root', admin: true });
     await createJobs(site.scene.source, ['job']);
     await site.save('a');
-    await site.save('b', { startsChain: true });
+    const writer = new RepositoryWriter(site.options());
+    const { source } = site.scene;
+    await source.topic('log', utf8).append({ value: 'b' });
+    await writer.beginChain(source, await writer.saveBase(source, (await writer.extend(source)).manifest));
     await site.save('c');
     const files = site.names.map((name) => [name, site.memory.objects.get(name)!.toString('base64')]);
     writeFileSync(golden, `${JSON.stringify(Object.fromEntries(files), undefined, 2)}\n`);
@@ -727,7 +639,9 @@ test('a repository of version 1 restores', async () => {
   for (const [name, text] of Object.entries<string>(JSON.parse(readFileSync(golden, 'utf8')))) {
     site.memory.objects.set(name, Buffer.from(text, 'base64'));
   }
-  expect(await site.verified()).toEqual(['full', 'full', 'increment']);
+  expect(await site.verified()).toEqual(['full', ...(version === 1 ? [] : ['increment']), 'full', 'increment']);
+  await site.restore({ topics: ['log'] });
+  await site.scene.target.admin.deleteTopic('log');
   expect(await site.restore()).toMatchObject({ number: 4, users: ['root'] });
   expect([await valuesOf(site.scene.target, 'log'), await work(site.scene.target, 1)]).toEqual([[...'abc'], ['job']]);
 });

@@ -27,6 +27,7 @@ import { RAFT_MUTANTS } from './list/raft.ts';
 import { READ_MUTANTS } from './list/reads.ts';
 import { RECLAIMING_MUTANTS, TESTED_RECLAIMING_MUTANTS } from './list/reclaiming.ts';
 import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
+import { REPOSITORY_MUTANTS } from './list/repository.ts';
 import { RESTORE_MUTANTS } from './list/restores.ts';
 import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
@@ -92,4 +93,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...HISTORY_MUTANTS,
   ...REGION_MUTANTS,
   ...RESTORE_MUTANTS,
+  ...REPOSITORY_MUTANTS,
 ];

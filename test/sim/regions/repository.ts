@@ -2,15 +2,24 @@
  * Continuous backups by two writers into one repository, which outlives the regions. Its oracle checks the recovery
  * points as a whole. The operator then restores a random one, to which all other oracles apply (P26).
  */
+import { openChain } from '../../../bin/backup/repository/chain.ts';
+import { ContinuousBackup } from '../../../bin/backup/repository/continuous.ts';
 import { RepositoryError } from '../../../bin/backup/repository/manifest.ts';
-import { listPoints, type PointRow } from '../../../bin/backup/repository/points.ts';
-import { RepositoryWriter } from '../../../bin/backup/repository/repository-writer.ts';
-import { inspectPoint, restorePoint } from '../../../bin/backup/repository/restore-point.ts';
+import { listExisting, listPoints, type PointRow, pointAt } from '../../../bin/backup/repository/points.ts';
+import {
+  type RepositoryOptions,
+  RepositoryWriter,
+  type SavedPoint,
+  UnusableBaseError,
+} from '../../../bin/backup/repository/repository-writer.ts';
+import { inspectPoint, restorePoint, USERS } from '../../../bin/backup/repository/restore-point.ts';
 import { StoreError } from '../../../bin/backup/store.ts';
 import type { Report } from '../../../bin/backup/summary.ts';
+import type { Client } from '../../../src/client/index.ts';
+import { LogError, SCHEDULES_TOPIC } from '../../../src/protocol/index.ts';
 import { type Link, MemoryObjects } from '../../bin/backup/support/memory-store.ts';
 import type { Prng } from '../../raft/support/prng.ts';
-import { failure, type SimClient } from '../clients/client-world.ts';
+import type { SimClient } from '../clients/client-world.ts';
 import type { Restore } from './live-restore.ts';
 import type { Region } from './region.ts';
 import { overSlowLink } from './slow-link.ts';
@@ -82,7 +91,30 @@ export class Repository {
     const { endedAtMs } = this.#random.pick([own.at(-1)!, this.#random.pick(own)]);
     const chosen = own.findLast((row) => row.endedAtMs! <= endedAtMs!)!;
     world.count(`${chosen.kind} restored`);
+    await this.#checkTopics(chosen, report);
     return chosen;
+  }
+
+  /** A restore of one topic must find the same blocks as one of everything. */
+  async #checkTopics({ endedAtMs }: PointRow, report: Report): Promise<void> {
+    const world = this.#world;
+    const store = this.#memory.through();
+    const listing = await listExisting(store);
+    const manifest = await pointAt(store, listing, endedAtMs!);
+    const whole = await openChain(store, listing, manifest, report, true);
+    const single = await openChain(store, listing, manifest, report, false);
+    const { plan, end } = whole.backup;
+    for (const [at, { name, partitions }] of plan.topics.entries()) {
+      await single.verify(new Set([name]));
+      const [expected, found] = [whole, single].map((source) =>
+        JSON.stringify(partitions.map((_, partition) => source.blocksOf(at, partition))),
+      );
+      if (found !== expected) world.anomalies.add('broken-backup', `${name} alone has ${found}, not ${expected}`);
+    }
+    const { file, chain } = manifest.point;
+    if (chain.base !== undefined) world.count('base restored');
+    if (end.index!.state.some(([, pieces]) => pieces.some((piece) => piece.file !== file)))
+      world.count('inherited state restored');
   }
 
   async restore(
@@ -92,7 +124,11 @@ export class Repository {
     selection: Parameters<Restore>[1],
   ): ReturnType<Restore> {
     const options = { store: this.#memory.through(), atMs: endedAtMs!, ...selection, withoutUsers: false };
-    const restored = await restorePoint({ ...options, client: it.sdk, report });
+    const { topics: saved } = await inspectPoint(options.store, options.atMs, report);
+    // Topics that are named are read through the indexes.
+    const keepsSelection = selection.topics.length > 0 || it.random.chance(0.5);
+    const topics = keepsSelection ? selection.topics : [...saved.map(({ name }) => name), SCHEDULES_TOPIC, USERS];
+    const restored = await restorePoint({ ...options, topics, client: it.sdk, report });
     if (restored.number !== number) this.#world.anomalies.add('lost-backup', `${restored.number} is not ${number}`);
     return restored;
   }
@@ -104,7 +140,7 @@ export class Repository {
     const store = this.#memory.through(this.#linkOf(it));
     const options = { env: it.process.env, store, topics: [], keepMs: this.#keepMs, takesOver, report };
     it.process.in(0, 'client', () => {
-      this.#saveForever(it, new RepositoryWriter(options)).catch((error: unknown) => {
+      this.#saveForever(it, options).catch((error: unknown) => {
         if (!it.process.isOver) world.fail(error);
       });
     });
@@ -116,24 +152,44 @@ export class Repository {
     });
   }
 
-  async #saveForever(it: SimClient, writer: RepositoryWriter): Promise<void> {
-    const world = this.#world;
-    const client = overSlowLink(world, it, it.sdk);
-    for (; ; await it.sleep(it.random.below(2 * this.#everyMs))) {
-      try {
-        const { number, point, clusterId } = (await writer.save(client)).manifest;
-        world.trace(() => `BACKUP ${point.file}`);
-        if (this.#saved.has(number)) world.anomalies.add('lost-backup', `two backups were saved as number ${number}`);
-        this.#saved.set(number, point.file);
-        this.#clusterId = clusterId;
-        world.count(point.chain.number === number ? 'full backup' : 'increment');
-      } catch (error) {
-        const isOvertaken = error instanceof RepositoryError && error.message.includes('another writer');
-        if (!isOvertaken && !(error instanceof StoreError)) failure(error);
-        world.trace(() => `BACKUP has failed: ${(error as Error).message}`);
-        world.count('save repeated');
-      }
+  /** Saves as `--every` does, or as a command that a timer starts. */
+  async #saveForever(it: SimClient, options: RepositoryOptions): Promise<void> {
+    const client = overSlowLink(this.#world, it, it.sdk);
+    const onSaved = (saved: SavedPoint): void => this.#onSaved(saved);
+    if (it.random.chance(0.5)) {
+      const withClient = (use: (client: Client) => Promise<void>): Promise<void> =>
+        use(client).catch((error: unknown) => {
+          // A full backup is aborted when the other writer has replaced its chain.
+          if ((error as Error).name !== 'AbortError') this.#onFailed(it, error);
+          throw error;
+        });
+      const backup = new ContinuousBackup({ ...options, everyMs: this.#everyMs, withClient, onSaved });
+      return await backup.run(new AbortController().signal);
     }
+    const writer = new RepositoryWriter(options);
+    for (; ; await it.sleep(it.random.below(2 * this.#everyMs))) {
+      await writer.save(client).then(onSaved, (error: unknown) => this.#onFailed(it, error));
+    }
+  }
+
+  #onSaved({ manifest: { number, point, clusterId } }: SavedPoint): void {
+    const world = this.#world;
+    world.trace(() => `BACKUP ${point.file}`);
+    if (this.#saved.has(number)) world.anomalies.add('lost-backup', `two backups were saved as number ${number}`);
+    this.#saved.set(number, point.file);
+    this.#clusterId = clusterId;
+    world.count(point.chain.number === number ? 'full backup' : 'increment');
+  }
+
+  #onFailed(it: SimClient, error: unknown): void {
+    const world = this.#world;
+    const isOvertaken =
+      error instanceof UnusableBaseError ||
+      (error instanceof RepositoryError && error.message.includes('another writer'));
+    const isExpected = isOvertaken || error instanceof StoreError || (LogError.is(error) && error.code !== 'INTERNAL');
+    if (!isExpected && !it.process.isOver) world.fail(error);
+    world.trace(() => `BACKUP has failed: ${(error as Error).message}`);
+    world.count('save repeated');
   }
 
   /** With `store-faults`, a request may be refused, lose its response, take effect late, or find its writer paused. */

@@ -1,0 +1,33 @@
+/** Mistakes in the indexes, the shared state and the bases of a repository. */
+import type { Mutant } from '../mutant.ts';
+
+const REPOSITORY = 'bin/backup/repository';
+
+export const REPOSITORY_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'base-expires-with-old-chain',
+    mistake: 'A base is removed with the chain that it has replaced.',
+    edits: [
+      { file: `${REPOSITORY}/removal.ts`, from: 'successor.chain.base?.file === name', to: 'number >= keptFrom' },
+    ],
+    regions: ['restore', 'repository'],
+  },
+  {
+    id: 'state-shared-across-chains',
+    mistake: 'A new chain refers to state in the previous one, which expires first.',
+    edits: [{ file: `${REPOSITORY}/write-file.ts`, from: 'parent?.pieces', to: 'previous?.pieces' }],
+    regions: ['restore', 'repository'],
+  },
+  {
+    id: 'section-spans-topics',
+    mistake: 'The index assigns the batches of a topic to the topic before it.',
+    edits: [
+      {
+        file: `${REPOSITORY}/indexed-file.ts`,
+        from: 'section.topicId !== topicId',
+        to: 'typeof section.topicId !== typeof topicId',
+      },
+    ],
+    regions: ['restore', 'repository'],
+  },
+];
