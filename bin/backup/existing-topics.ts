@@ -23,10 +23,11 @@ import type { Report } from './summary.ts';
 export interface Replacing {
   readonly client: Client;
   /**
-   * An unused dead-letter topic, such as an earlier restore creates with a queue, and the copy that an interrupted
-   * restore has left can always be replaced. With this, so can any topic that never had a record.
+   * Which topics that never had a record may be replaced: all, those without queues and stored schedules, or only
+   * unused dead-letter topics, such as an earlier restore creates with a queue. All three include the copy that
+   * another restore has left.
    */
-  readonly replacesUnused: boolean;
+  readonly replaces: 'empty' | 'bare' | 'letters' | 'nothing';
   readonly report: Report;
 }
 
@@ -50,6 +51,7 @@ export async function removeReplaceable(replacing: Replacing, topic: TopicInfo, 
   const { client, report } = replacing;
   const { name } = topic;
   if (!(await isReplaceable(replacing, topic))) throw existsError(replacing, [name]);
+  report.info(`${name}: replacing ${isBeingRestored(topic) ? 'what another restore has left' : 'an empty topic'}`);
   // Restores into clusters without demotions have always replaced an unused dead-letter topic.
   if (!isBeingRestored(topic) && !(await canDemote(client, name))) return await client.admin.deleteTopic(name);
   try {
@@ -76,19 +78,27 @@ async function makeCopyIfEmpty(client: Client, topic: TopicInfo, clusterId: stri
   return false;
 }
 
-export function existsError({ replacesUnused }: Replacing, [first, ...others]: readonly string[]): LogError {
+export function existsError({ replaces }: Replacing, [first, ...others]: readonly string[]): LogError {
   const more = others.length === 0 ? '' : ` The same is true of ${others.join(', ')}.`;
-  const rule = replacesUnused
-    ? 'replaces only topics that never had a record, which needs feature level 11'
-    : 'only creates new topics';
+  const rule =
+    replaces === 'empty'
+      ? 'replaces only topics that never had a record, which needs feature level 11'
+      : 'only creates new topics';
   const advice = 'To keep a topic, restore beside it with --topic and --as NEW_NAME.';
   return new LogError('TOPIC_EXISTS', `Topic "${first}" already exists.${more} A restore ${rule}. ${advice}`);
 }
 
-export async function isReplaceable({ client, replacesUnused }: Replacing, topic: TopicInfo): Promise<boolean> {
+export async function isReplaceable({ client, replaces }: Replacing, topic: TopicInfo): Promise<boolean> {
+  if (replaces === 'nothing') return false;
   if (isBeingRestored(topic)) return true;
-  if (replacesUnused && (await canDemote(client, topic.name))) return await isEmpty(client, topic);
-  return await isUnusedForDeadLetters(client, topic);
+  if (replaces === 'letters' || !(await canDemote(client, topic.name)))
+    return await isUnusedForDeadLetters(client, topic);
+  return (await isEmpty(client, topic)) && (replaces === 'empty' || (await isBare(client, topic.name)));
+}
+
+async function isBare({ admin }: Client, topic: string): Promise<boolean> {
+  const stored = await admin.run('listSchedules', { topic, max: 1 }).catch(ignoring('UNSUPPORTED'));
+  return (stored?.schedules.length ?? 0) === 0 && (await hasNone(admin.listQueues(topic)));
 }
 
 async function canDemote(client: Client, name: string): Promise<boolean> {

@@ -28,7 +28,7 @@ export class Renaming implements NewNames {
   constructor(topics: readonly string[], to: string) {
     const from = topics.find((one) => topics.every((other) => [one, ...relatedTopicsOf(one)].includes(other)));
     if (from === undefined || from.startsWith('.')) throw new UsageError('--as needs one topic: name it with --topic');
-    if (from === to) throw new UsageError(`--as needs another name than ${from}`);
+    if (from === to) throw new UsageError(`--as needs a name other than ${from}`);
     this.#from = from;
     this.#to = to;
   }

@@ -6,7 +6,6 @@ import {
   historyOf,
   isCovered,
   isSameTimeline,
-  LogError,
   relatedTopicsOf,
   SCHEDULES_TOPIC,
 } from '../../src/protocol/index.ts';
@@ -45,6 +44,8 @@ export interface Selection {
   readonly missing: readonly SelectedTopic[];
   /** The topics that an interrupted run of this restore has already promoted. */
   readonly promoted: readonly SelectedTopic[];
+  /** The topics whose jobs might repeat stored steps. Their queues begin paused. */
+  readonly withoutSteps: ReadonlySet<string>;
 }
 
 /**
@@ -61,13 +62,25 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   // A script may restore a topic, and then each related one, which has come with it by then.
   const ofOthers = new Set([...indexes.keys()].filter((name) => !seen.has(name)).flatMap(relatedTopicsOf));
   const [missing, promoted, taken]: [SelectedTopic[], SelectedTopic[], string[]] = [[], [], []];
+  const withoutSteps = new Set<string>();
+  const addRelated = async (topic: SelectedTopic): Promise<void> => {
+    const obstacle = await obstacleOf(selecting, topic);
+    if (obstacle === undefined) return void missing.push(topic);
+    report.warn(`${topic.name} is not restored, because ${obstacle}`);
+    const jobs = jobsTopicOf(topic.saved);
+    if (jobs !== undefined && (await mayLackSteps(selecting, topic))) withoutSteps.add(jobs);
+  };
   while (round.length > 0) {
     await concurrently(round, async (topic) => {
       const { name, existing, isImplied } = topic;
       if (isResumed && isRestoredFrom(backup, topic)) promoted.push(topic);
-      else if (isImplied) {
-        if (await isLacking(selecting, topic)) missing.push(topic);
-      } else if (existing === undefined || (await isReplaceable(selecting, existing))) missing.push(topic);
+      else if (isImplied) await addRelated(topic);
+      else if (
+        existing === undefined ||
+        isResumable(existing, backup.plan, topic.saved) ||
+        (await isReplaceable(selecting, existing))
+      )
+        missing.push(topic);
       else if (ofOthers.has(name) && isRestoredFrom(backup, topic))
         report.warn(`${name} was already restored from this backup, and stays as it is`);
       else taken.push(name);
@@ -77,7 +90,7 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
     for (const name of next) seen.add(name);
     round = await describe(selecting, indexes, [...next], renaming === undefined);
   }
-  return { missing: missing.sort((a, b) => a.at - b.at), promoted };
+  return { missing: missing.sort((a, b) => a.at - b.at), promoted, withoutSteps };
 }
 
 /** Divides topics into groups, such that the related topics of each are in earlier groups. */
@@ -128,30 +141,40 @@ function isRestoredFrom({ plan, end }: WholeBackup, { existing, saved, at }: Sel
   return startsAtTails && isSameTimeline(before!, historyOf(saved, plan.clusterId).at(-1)!);
 }
 
-/**
- * Whether a related topic is to be restored. If not, it says why.
- * @throws LogError TOPIC_EXISTS if the jobs would lose all their steps.
- */
-async function isLacking(selecting: Selecting, { name, saved, at, existing }: SelectedTopic): Promise<boolean> {
-  const { client, file, report } = selecting;
-  const { plan, end } = file.backup;
-  const jobs = end.topics[at]!.some(({ earliest, tail }) => earliest < tail) ? jobsTopicOf(saved) : undefined;
-  const leave = (why: string): false => {
-    const effect = jobs === undefined ? '' : `. The jobs of ${jobs} repeat any steps that it lacks`;
-    report.warn(`${name} is not restored, because ${why}${effect}`);
-    return false;
-  };
-  const { clusterId = '', featureLevel = 0 } = await client.admin.cluster();
+/** Why a related topic is not restored, if so. */
+async function obstacleOf(selecting: Selecting, topic: SelectedTopic): Promise<string | undefined> {
+  const { admin } = selecting.client;
+  const { name, existing } = topic;
   // Nodes of 0.1.0 have no users.
-  const rights = await client.admin.whoami().catch(ignoring('UNSUPPORTED'));
+  const rights = await admin.whoami().catch(ignoring('UNSUPPORTED'));
   const lacks = (right: 'manage' | 'append' | 'read'): boolean => !isCovered(rights?.[right], name);
   if (rights !== undefined && rights.admin !== true && (lacks('manage') || lacks('append') || lacks('read')))
-    return leave('that needs the permissions `manage`, `append` and `read` on it');
-  if (existing === undefined || isBeingRestored(existing)) return true;
-  const isOriginal = forkOf(historyOf(saved, plan.clusterId), historyOf(existing, clusterId), 0) !== undefined;
-  if (!isOriginal && (await isReplaceable({ ...selecting, replacesUnused: true }, existing))) return true;
+    return 'that needs the permissions `manage`, `append` and `read` on it';
+  if (existing === undefined || isBeingRestored(existing)) return undefined;
+  const isOriginal = (await forkIn(selecting, topic, 0)) !== undefined;
+  return !isOriginal && (await isReplaceable({ ...selecting, replaces: 'bare' }, existing)) ? undefined : 'it exists';
+}
+
+/** Whether a topic that is not restored may lack steps that the backup has. Any later record may delete some. */
+async function mayLackSteps(selecting: Selecting, topic: SelectedTopic): Promise<boolean> {
+  const { client, file } = selecting;
   // Below that level, jobs get new ids, and find no steps in any case.
-  if (isOriginal || jobs === undefined || featureLevel < TIMELINES_LEVEL) return leave('it exists');
-  const what = `Topic "${name}" was created again, so the jobs of "${jobs}" would repeat their steps.`;
-  throw new LogError('TOPIC_EXISTS', `${what} Delete it, or restore beside it with --as.`);
+  if (((await client.admin.cluster()).featureLevel ?? 0) < TIMELINES_LEVEL) return false;
+  for (const [partition, { earliest, tail }] of file.backup.end.topics[topic.at]!.entries()) {
+    if (earliest === tail) continue;
+    const now = topic.existing?.partitions[partition];
+    const fork = (await forkIn(selecting, topic, partition)) ?? 0;
+    if (fork < tail || now?.tail !== tail || now.earliest > earliest) return true;
+  }
+  return false;
+}
+
+/** The offset below which the existing topic has the saved records. Undefined if the two have no history in common. */
+async function forkIn(
+  { client, file }: Selecting,
+  { saved, existing }: SelectedTopic,
+  partition: number,
+): Promise<number | undefined> {
+  const { clusterId = '' } = await client.admin.cluster();
+  return existing && forkOf(historyOf(saved, file.backup.plan.clusterId), historyOf(existing, clusterId), partition);
 }

@@ -20,9 +20,9 @@ const REPLACEMENTS_MAX = 10;
 
 /** @returns a closed copy, or an ordinary topic below feature level 10. */
 export async function claimTopic(claiming: Claiming, topic: SelectedTopic): Promise<TopicInfo> {
-  const { client, file, replacesUnused } = claiming;
+  const { client, file } = claiming;
   const { plan } = file.backup;
-  const replacing = { ...claiming, replacesUnused: replacesUnused || topic.isImplied };
+  const replacing: Claiming = topic.isImplied ? { ...claiming, replaces: 'bare' } : claiming;
   for (let attempt = 1; ; attempt += 1) {
     const existing = await findTopic(client, topic.name);
     if (isResumable(existing, plan, topic.saved)) return await takeOver(claiming, existing!);

@@ -6,15 +6,15 @@
  *   2. It gets its records, which are read back, and its queues, positions and delayed records. It is demoted for the
  *      last, so that none is delivered early. If that is impossible, they follow in step 4.
  *   3. Once all topics are complete, each is promoted after its related ones. That opens it, and starts a timeline.
- *   4. The schedules of clients are imported.
+ *   4. The schedules of clients are imported, and groups get their expiry.
  *
- * After a crash, every topic is missing, closed or complete. A repeated restore fences the earlier run, continues the
- * records of closed topics at their tails, and imports their state again, which nobody has changed.
+ * After a crash, every topic is missing, closed, or lacks only step 4. While one is closed, a repeated restore fences
+ * the earlier run, continues the records at their tails, and imports the state again, which nobody has changed.
  *
  * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
  */
 import type { Client, TopicInfo } from '../../src/client/index.ts';
-import { SCHEDULES_TOPIC } from '../../src/protocol/index.ts';
+import { SCHEDULES_TOPIC, stepsTopicOf } from '../../src/protocol/index.ts';
 import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { isClosedForRestore } from '../../src/protocol/restores.ts';
 import { countOf } from '../cli/render.ts';
@@ -27,6 +27,7 @@ import {
   type ImportOptions,
   importState,
   isImportable,
+  pausedItem,
   renamedItem,
   type StateItem,
 } from '../state/index.ts';
@@ -34,7 +35,7 @@ import type { Files } from './files.ts';
 import { type BackupSource, withBackup } from './reader.ts';
 import { Renaming } from './renaming.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
-import { relatedFirst, type SelectedTopic, selectTopics } from './restore-selection.ts';
+import { relatedFirst, type SelectedTopic, type Selection, selectTopics } from './restore-selection.ts';
 import { type Claiming, claimTopic } from './restore-topic.ts';
 import { savedItems } from './saved-state.ts';
 import { type BackupSummary, type Report, readSummarizedItems, summaryOf } from './summary.ts';
@@ -44,7 +45,7 @@ export interface RestoreOptions {
   readonly client: Client;
   readonly files: Files;
   readonly path: string;
-  /** The topics to restore, beside their missing related ones. An empty list selects all topics and the schedules. */
+  /** The topics to restore, along with their missing related ones. Empty: all topics and the schedules. */
   readonly topics: readonly string[];
   /** Another name for the one selected topic. */
   readonly as?: string | undefined;
@@ -54,11 +55,11 @@ export interface RestoreOptions {
 }
 
 export interface SourceOptions extends Omit<RestoreOptions, 'files' | 'path'> {
-  /** Also replaces the named topics that a restarted application has created, if they are empty. */
-  readonly replacesUnused: boolean;
+  /** Which of the named topics may be replaced. */
+  readonly replaces: 'empty' | 'letters';
 }
 
-interface Restoring extends Claiming {
+interface Restoring extends Claiming, Pick<Selection, 'withoutSteps'> {
   /** The saved names of the selected topics, with SCHEDULES_TOPIC if the schedules are selected. */
   readonly wanted: ReadonlySet<string>;
 }
@@ -69,18 +70,18 @@ interface Target extends SelectedTopic {
 
 export function restoreBackup({ files, path, ...options }: RestoreOptions): Promise<BackupSummary> {
   options.report.progress(`verifying ${path}`);
-  return withBackup(path, files, (source) => restoreFrom(source, { ...options, replacesUnused: false }));
+  return withBackup(path, files, (source) => restoreFrom(source, { ...options, replaces: 'letters' }));
 }
 
 export async function restoreFrom(file: BackupSource, options: SourceOptions): Promise<BackupSummary> {
   const { client, topics: names, as, report } = options;
   const renaming = as === undefined ? undefined : new Renaming(names, as);
-  const selecting = { ...options, file, renaming, replacesUnused: options.replacesUnused && as === undefined };
-  const { missing, promoted } = await selectTopics(selecting, names);
+  const selecting = { ...options, file, renaming, ...(renaming && { replaces: 'nothing' as const }) };
+  const { missing, promoted, withoutSteps } = await selectTopics(selecting, names);
   const wanted = new Set([...missing, ...promoted].map(({ saved }) => saved.name));
   if (names.length === 0 || names.includes(SCHEDULES_TOPIC)) wanted.add(SCHEDULES_TOPIC);
   await file.verify(wanted);
-  const restoring = { ...selecting, wanted, nodes: (await client.admin.cluster()).nodes.length };
+  const restoring = { ...selecting, wanted, withoutSteps, nodes: (await client.admin.cluster()).nodes.length };
   const claimed: Target[] = [];
   const earlier = promoted.map((topic) => ({ ...topic, info: topic.existing! }));
   let isOpen = false;
@@ -93,8 +94,11 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
       isOpen = true;
     });
   } catch (error) {
-    const isResumable = !isOpen && claimed.every(({ info }) => isClosedForRestore(info));
-    const advice = isResumable ? 'repeat it, or delete these topics' : 'delete these topics before you repeat it';
+    const next = isOpen
+      ? 'restore any schedules and users with -t .schedules and -t .users. These topics are already in use'
+      : 'repeat it, or delete these topics';
+    const areCopies = claimed.every(({ info }) => isClosedForRestore(info));
+    const advice = areCopies ? next : 'delete these topics before you repeat it';
     if (claimed.length > 0) report.info(`logdrive: the restore failed; ${advice}: ${namesOf(claimed)}`);
     throw error;
   }
@@ -127,12 +131,13 @@ function partitionsIn({ file, renaming }: Restoring, { name, at, info }: Target)
 }
 
 async function* itemsOf(
-  { file, wanted, renaming }: Restoring,
+  { file, wanted, withoutSteps, renaming }: Restoring,
   isWanted: (item: StateItem) => boolean = () => true,
 ): AsyncGenerator<StateItem> {
   for await (const saved of savedItems(file, file.backup, wanted)) {
     const item = renaming === undefined ? saved : renamedItem(saved, renaming);
-    if (item !== undefined && isWanted(item)) yield item;
+    if (item === undefined || !isWanted(item)) continue;
+    yield renaming !== undefined || withoutSteps.has(item.topic) ? pausedItem(item) : item;
   }
 }
 
@@ -212,7 +217,7 @@ async function promote({ client: { admin }, renaming }: Restoring, { name, id, m
 }
 
 async function summarize(
-  { file, wanted, renaming, report }: Restoring,
+  { file, wanted, withoutSteps, renaming, report }: Restoring,
   targets: readonly Target[],
   imported: ReadonlyMap<string, Imported>,
 ): Promise<BackupSummary> {
@@ -227,6 +232,13 @@ async function summarize(
     const { groups = [], queues = [] } = imported.get(name) ?? {};
     return { ...topic, name, groups: groups.sort((a, b) => (a.name < b.name ? -1 : 1)), queues };
   });
+  for (const { name: topic, queues } of topics.filter(({ name }) => withoutSteps.has(name))) {
+    for (const { name } of queues) {
+      const what = `queue ${name} is paused, because its jobs repeat any saved steps that ${stepsTopicOf(topic)} lacks`;
+      const accept = `logdrive queue set ${topic} ${name} --no-paused`;
+      report.warn(`${topic}: ${what}. Delete both topics and restore them, or accept that with: ${accept}`);
+    }
+  }
   for (const line of renaming?.adviceFor(topics) ?? []) report.warn(line);
   return { ...summary, topics, schedules: [...imported.values()].reduce((sum, one) => sum + one.schedules, 0) };
 }

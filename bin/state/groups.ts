@@ -56,13 +56,12 @@ export const groupsState: FeatureState<GroupValue> = {
 
   importState: (context, items) =>
     concurrently(items, async ({ topic, value: group }) => {
-      const { client, stage, keepsPositions, conditions } = context;
+      const { client, stage, conditions } = context;
       const { name, expiresAfterMs } = group;
-      if (stage === 'activate' && keepsPositions) return;
       const hasPositions = stage === 'activate' || (await importPositions(context, topic, group));
       if (!hasPositions || expiresAfterMs === undefined) return;
       // Nobody uses the group in a copy, so it must not expire there.
-      const expiry = stage === 'activate' || keepsPositions ? expiresAfterMs : null;
+      const expiry = stage === 'activate' ? expiresAfterMs : null;
       try {
         await ifCopy(conditions.get(topic), (condition) =>
           client.admin.setGroup(name, { expiresAfterMs: expiry, ...condition }),

@@ -49,6 +49,7 @@ export {
   isRestorable,
   lettersItem,
   partitionOfItem,
+  pausedItem,
   pendingHistoryIn,
   type Span,
   spanItems,

@@ -187,6 +187,14 @@ export function withPendingHistory(item: StateItem, finished: readonly FinishedJ
   return value.exact === undefined ? item : { ...item, value: { ...value, exact: { ...value.exact, finished } } };
 }
 
+/** Pauses the queue whose settings the item has, if any. */
+export function pausedItem(item: StateItem): StateItem {
+  const value = item.feature === QUEUES ? (item.value as QueueValue) : undefined;
+  return value?.kind === 'settings'
+    ? { ...item, value: { ...value, settings: { ...value.settings, paused: true } } }
+    : item;
+}
+
 export function settledItem(topic: string): StateItem<QueueValue> {
   return { feature: QUEUES, topic, key: SETTLED_KEY, value: { kind: 'settled' } };
 }

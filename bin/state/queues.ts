@@ -43,14 +43,14 @@ export const queuesState: FeatureState<QueueValue> = {
     }),
 };
 
-/** The queue keeps its name, on which steps and idempotency keys depend. It waits for the operator, however long. */
+/** The queue keeps its name, on which steps and idempotency keys depend. It has no worker yet, so no expiry. */
 function renamedValue(value: QueueValue, names: NewNames): QueueValue {
   switch (value.kind) {
     case 'settings': {
       const { expiresAfterMs: _, deadLetters, ...others } = value.settings;
       return {
         ...value,
-        settings: { ...others, deadLetters: deadLetters !== false && names.nameOf(deadLetters), paused: true },
+        settings: { ...others, deadLetters: deadLetters !== false && names.nameOf(deadLetters) },
       };
     }
     case 'letters':

@@ -51,7 +51,7 @@ export function expectAppender(
 export function expectNotDemoted(topic: CatalogTopic | undefined): void {
   if (topic?.demotion === undefined) return;
   const { name, demotion } = topic;
-  if (demotion.reason === 'restore') throw beingRestored(name);
+  if (demotion.reason === 'restore') throw beingRestored(name, `run \`logdrive mirror reinstate -t ${name} --force\``);
   const what = `Topic "${name}" was demoted by a ${demotion.reason}: write to the other cluster.`;
   const advice = `If the ${demotion.reason} was abandoned: logdrive mirror reinstate -t ${name}`;
   throw new LogError('FORBIDDEN', `${what} ${advice}`, { details: { topic: name } });

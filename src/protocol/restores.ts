@@ -5,7 +5,7 @@
 import { LogError } from './errors.ts';
 import type { MirrorMark } from './topics.ts';
 
-/** The client id that passes to a closed topic. It grants no permission. */
+/** The client id that may use a closed topic. It grants no permission. */
 export const RESTORE_CLIENT_ID = 'logdrive-restore';
 
 /** The source in restores before 0.7.0. They read their records back like any client, so their topics stay readable. */
@@ -41,8 +41,8 @@ export function isRestoredBeside(topic: Marked): boolean {
 }
 
 /** The clients of every release retry after this error. */
-export function beingRestored(topic: string): LogError {
-  const advice = 'If that restore has died, repeat its command, or delete the topic.';
+export function beingRestored(topic: string, remedy = 'delete the topic'): LogError {
+  const advice = `If that restore has died, repeat it with the same backup, or ${remedy}.`;
   const details = { topic, retryAfterMs: 250 };
   return new LogError('NOT_YET', `Topic "${topic}" is being restored. ${advice}`, { details });
 }

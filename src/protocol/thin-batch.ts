@@ -131,7 +131,7 @@ export function withoutFirst(batch: Uint8Array, count: number, crc32c: Crc32c): 
 }
 
 /**
- * The batch with other headers in the records at some offsets. All else keeps its bytes.
+ * Replaces the headers of the records at the given offsets. All else keeps its bytes.
  * @throws LogError INVALID when the batch is malformed.
  */
 export function withHeaders(

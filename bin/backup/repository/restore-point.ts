@@ -14,7 +14,7 @@ import { isoTime, listExisting, type PointManifest, pointAt } from './points.ts'
 /** Selects the users and issuers in a list of topics. No topic of a user has such a name. */
 export const USERS = '.users';
 
-export interface PointOptions extends Omit<SourceOptions, 'replacesUnused'> {
+export interface PointOptions extends Omit<SourceOptions, 'replaces'> {
   readonly store: Store;
   /** Selects the last backup that ended by this time. */
   readonly atMs: number;
@@ -60,11 +60,12 @@ export async function restorePoint({ store, atMs, withoutUsers, ...options }: Po
     throw new UsageError('restoring users needs the permission `admin`; use such a token, or pass --without-users');
   }
   report.info(`restoring recovery point ${manifest.number} of ${isoTime(manifest.point.takenAtMs)}`);
+  report.info(`if this restore dies, repeat it with --at ${isoTime(manifest.point.endedAtMs)}`);
   const topics = selected.filter((name) => name !== USERS);
   const summary =
     isNamed && topics.length === 0
       ? { ...summaryOf(source.path, source.backup, new Map()), topics: [] }
-      : await restoreFrom(source, { ...options, topics, replacesUnused: true });
+      : await restoreFrom(source, { ...options, topics, replaces: 'empty' });
   if (!hasUsers) return pointSummary(manifest, summary, access);
   // Users come last, so that applications cannot log in before their topics exist.
   try {

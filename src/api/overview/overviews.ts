@@ -112,7 +112,7 @@ export class Overviews {
         leaderless,
         restoring: host.catalog
           .topics()
-          .filter(isBeingRestored)
+          .filter((topic) => isBeingRestored(topic) || topic.demotion?.reason === 'restore')
           .map(({ name }) => name),
         placement,
         nowMs: env.clock.nowMs(),

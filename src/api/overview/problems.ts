@@ -2,7 +2,6 @@
 import type { PeerDescription } from '../../cluster/index.ts';
 import { type QueueUse, STALL_REASONS, STALL_SECONDS } from '../../features/queues/index.ts';
 import type { ClusterInfo, Problem } from '../../protocol/index.ts';
-import { beingRestored } from '../../protocol/restores.ts';
 import { downReason } from './down-reason.ts';
 import type { NodeReport } from './node-report.ts';
 
@@ -93,7 +92,7 @@ function restoreProblems({ restoring }: Facts): readonly Problem[] {
   return restoring.map((topic) => ({
     severity: 'warning',
     kind: 'restore',
-    text: beingRestored(topic).message,
+    text: `The restore of ${topic} has not finished, so its callers wait. If it has died, resume or abandon it.`,
     topic,
   }));
 }

@@ -21,7 +21,7 @@ function restore(scene: Scene, options: Partial<SourceOptions> = {}, before: Bef
       return call();
     },
   );
-  const defaults = { client, topics: ['orders'], replacesUnused: true, report: scene.report };
+  const defaults = { client, topics: ['orders'], replaces: 'empty' as const, report: scene.report };
   return withBackup(scene.pathOf('backup'), NODE_FILES, (file) => restoreFrom(file, { ...defaults, ...options }));
 }
 
@@ -171,6 +171,23 @@ test.each(['dies', 'stalls'])('a restore that %s before any change is resumed', 
   }
 });
 
+test('the expiry of queues and groups counts from the end of a restore', async () => {
+  await using scene = await Scene.start();
+  const { admin } = scene.source;
+  const expiry = { expiresAfterMs: 10_000 };
+  await scene.source.queue('orders', expiry);
+  await admin.savePositions('audit', [{ topic: 'orders', partition: 0, next: 0 }]);
+  await admin.setGroup('audit', expiry);
+  await scene.save();
+  await deleteShop(scene);
+  await restore(scene, {}, (request, topic) => request === 'promoteTopic' && topic === 'orders' && sleep(25_000));
+  await sleep(8_000);
+  expect(await listOf(admin.listQueues('orders'))).toMatchObject([expiry]);
+  expect(await admin.describeGroup('audit')).toMatchObject(expiry);
+  await sleep(20_000);
+  expect(await listOf(admin.listQueues('orders'))).toEqual([]);
+});
+
 test('a restore that was taken over opens nothing', async () => {
   await using scene = await Scene.start();
   await saveShop(scene);
@@ -191,19 +208,33 @@ describe('related topics', () => {
     await scene.source.admin.deleteTopic('orders');
     expect((await restore(scene)).topics).toMatchObject([{ name: 'orders' }]);
     expect(scene.lines.join('\n')).toContain('orders.steps is not restored, because it exists');
+    expect((await scene.source.admin.describeQueue('orders', 'orders')).paused).not.toBe(true);
   });
 
-  test('with the steps of other jobs stop the restore before it changes anything', async () => {
+  test.each(['changed', 'recreated'])('with steps that were %s leave the queue paused', async (how) => {
     await using scene = await Scene.start();
+    const { admin } = scene.source;
     const { handler } = await saveShop(scene);
-    await deleteShop(scene);
+    if (how === 'recreated') await deleteShop(scene);
     const orders = await scene.source.queue('orders');
     const worker = orders.work(handler);
     await orders.result((await orders.enqueue({ value: 'new' })).id);
     await worker.drain();
-    await scene.source.admin.deleteTopic('orders');
-    await expect(restore(scene)).rejects.toThrow('"orders.steps" was created again');
-    expect(await listOf(scene.source.admin.listTopics())).toHaveLength(2);
+    await admin.deleteTopic('orders');
+    await restore(scene);
+    expect(await listOf(admin.listQueues('orders'))).toMatchObject([{ paused: true }]);
+    expect(scene.lines.at(-1)).toContain('repeat any saved steps that orders.steps lacks');
+  });
+
+  test('that are empty keep their queues', async () => {
+    await using scene = await Scene.start();
+    const { admin } = scene.source;
+    await saveShop(scene);
+    await deleteShop(scene);
+    await admin.createTopic({ name: 'orders.dead' });
+    await admin.ensureQueue({ topic: 'orders.dead', name: 'alerts' });
+    await restore(scene);
+    expect(await listOf(admin.listQueues('orders.dead'))).toMatchObject([{ name: 'alerts' }]);
   });
 
   test('can still be named in a command of their own afterward', async () => {
@@ -267,7 +298,7 @@ describe('--as', () => {
     [[], 'old', 'needs one topic'],
     [['orders', 'other'], 'old', 'needs one topic'],
     [['.schedules'], 'old', 'needs one topic'],
-    [['orders'], 'orders', 'needs another name'],
+    [['orders'], 'orders', 'needs a name other than'],
     [['orders'], 'a b', '--as: '],
     [['orders'], 'other', '"other" already exists'],
   ])('refuses the topics %j as %s', async (topics, as, message) => {

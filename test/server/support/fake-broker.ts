@@ -99,6 +99,10 @@ export class FakeBroker implements BrokerApi, Operations {
     return this;
   }
 
+  forRestore(): BrokerApi {
+    return this;
+  }
+
   readonly expiresInMs: undefined;
 
   renew(): Promise<void> {

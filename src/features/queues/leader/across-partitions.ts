@@ -3,6 +3,7 @@ import { expectCurrentCatalog } from '../../../broker/catalog-sync.ts';
 import { askAll } from '../../../broker/leader-requests.ts';
 import type { AnswerOf } from '../../../cluster/index.ts';
 import type { CatalogPartition } from '../../../machines/index.ts';
+import { isBeingRestored } from '../../../protocol/restores.ts';
 import type { QueueCalls } from '../calls.ts';
 import type { QueueContext } from '../context.ts';
 import { flushHistory } from '../history/finished-jobs.ts';
@@ -24,6 +25,8 @@ export async function deleteIfUnused(
   const topic = host.catalog.topicById(topicId);
   const { expirySetAtMs = 0 } = queueIn(topic, queue) ?? {};
   if (topic === undefined || expirySetAtMs > sinceMs) return;
+  // No worker can use the queue before its restore has ended.
+  if (isBeingRestored(topic) || (topic.writableAtMs ?? 0) > sinceMs) return;
   // This node may lack a demotion that keeps the workers away.
   await expectCurrentCatalog(context);
   if (log.isDemoted) return;
