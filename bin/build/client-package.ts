@@ -7,6 +7,7 @@ import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build } from 'esbuild';
+import { bullmqBundles } from './bullmq.ts';
 import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, NODE_GLOBALS } from './jsdom.ts';
 import { leanClient } from './lean-client.ts';
@@ -17,7 +18,10 @@ const ROUTE_COLUMNS = /^\t\treadonly (http|status): ['\d].*\n/gm;
 
 /** The entry modules, relative to src, by subpath of the package. */
 const ENTRIES = { index: 'client/index', tokens: 'client/tokens/index', webhook: 'client/webhook/index' };
-type Entry = keyof typeof ENTRIES;
+/** These have bundles of their own, so that no other entry point loads BullMQ. */
+const BULLMQ_ENTRIES = { bullmq: 'bullmq/index', 'bullmq-register': 'bullmq/register' };
+const ALL_ENTRIES = { ...ENTRIES, ...BULLMQ_ENTRIES };
+type Entry = keyof typeof ALL_ENTRIES;
 
 /** @param at `root` is the directory of package.json, with a finished build. `outDir` is replaced. */
 export async function writeClientPackage(at: { readonly root: string; readonly outDir: string }): Promise<void> {
@@ -63,11 +67,13 @@ export async function writeClientPackage(at: { readonly root: string; readonly o
     define: { ...NODE_GLOBALS, 'import.meta.url': 'urlOfBundle' },
     banner: { js: `${HOST_GLOBAL} const urlOfBundle = require('node:url').pathToFileURL(__filename).href;` },
   });
+  await build({ ...common, outdir: outDir, ...bullmqBundles('./index.js', '.js') });
+  await build({ ...common, outdir: outDir, ...bullmqBundles('./all.cjs', '.cjs') });
   await copyFile(join(root, 'dist/browser/client.js'), join(outDir, 'browser.js'));
   await copyFile(join(root, 'dist/commonjs/browser.cjs'), join(outDir, 'browser.cjs'));
   await copyFile(join(root, 'LICENSE'), join(outDir, 'LICENSE'));
   await copyFile(join(root, 'bin/build/client-package.md'), join(outDir, 'README.md'));
-  const entries = [...Object.values(ENTRIES), 'client/browser'];
+  const entries = [...Object.values(ALL_ENTRIES), 'client/browser'];
   await copyDeclarations({ from: join(root, 'dist/src'), to: join(outDir, 'types'), entries });
   const operations = join(outDir, 'types/protocol/operations.d.cts');
   await writeFile(operations, (await readFile(operations, 'utf8')).replaceAll(ROUTE_COLUMNS, ''));
@@ -85,12 +91,13 @@ interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>;
 }
 
-function manifestOf({ version, license, engines, repository, dependencies }: Manifest): object {
+function manifestOf(manifest: Manifest): object {
+  const { version, license, engines, repository, dependencies, peerDependencies, peerDependenciesMeta } = manifest;
   const typesOf = (path: string): string => `./types/${path}.d.ts`;
   const entry = (name: Entry): object => {
-    const [types, module] = [`./types/${ENTRIES[name]}.d.cts`, `./${name}.js`];
-    const required = { types, 'module-sync': module, default: './all.cjs' };
-    return { require: required, types: typesOf(ENTRIES[name]), default: module };
+    const [types, module] = [`./types/${ALL_ENTRIES[name]}.d.cts`, `./${name}.js`];
+    const required = { types, 'module-sync': module, default: name in ENTRIES ? './all.cjs' : `./${name}.cjs` };
+    return { require: required, types: typesOf(ALL_ENTRIES[name]), default: module };
   };
   const browser = {
     require: {
@@ -110,16 +117,27 @@ function manifestOf({ version, license, engines, repository, dependencies }: Man
     repository,
     type: 'module',
     engines,
-    sideEffects: false,
+    sideEffects: ['./bullmq-register.js', './bullmq-register.cjs'],
     exports: {
       '.': { browser, ...entry('index') },
       './tokens': entry('tokens'),
       './webhook': entry('webhook'),
+      './bullmq': entry('bullmq'),
+      './bullmq/register': entry('bullmq-register'),
       './package.json': './package.json',
     },
     types: typesOf(ENTRIES.index),
-    typesVersions: { '*': { tokens: [typesOf(ENTRIES.tokens)], webhook: [typesOf(ENTRIES.webhook)] } },
+    typesVersions: {
+      '*': {
+        tokens: [typesOf(ENTRIES.tokens)],
+        webhook: [typesOf(ENTRIES.webhook)],
+        bullmq: [typesOf(BULLMQ_ENTRIES.bullmq)],
+        'bullmq/register': [typesOf(BULLMQ_ENTRIES['bullmq-register'])],
+      },
+    },
     dependencies: { ws: dependencies.ws },
+    peerDependencies,
+    peerDependenciesMeta,
   };
 }
 

@@ -10,6 +10,7 @@
 import { rm } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { bullmqBundles } from './bullmq.ts';
 import { copyDeclarations } from './declarations.ts';
 import { HOST_GLOBAL, IS_JSDOM, NODE_GLOBALS, WEB_GLOBALS } from './jsdom.ts';
 
@@ -98,6 +99,10 @@ await build({
 });
 await build({
   ...commonJs,
+  ...bullmqBundles('./client.cjs', '.cjs'),
+});
+await build({
+  ...commonJs,
   entryPoints: { browser: 'dist/browser/client.js' },
   platform: 'browser',
   target: 'es2022',
@@ -114,5 +119,7 @@ await copyDeclarations({
     'src/client/browser',
     'src/client/tokens/index',
     'src/client/webhook/index',
+    'src/bullmq/index',
+    'src/bullmq/register',
   ],
 });

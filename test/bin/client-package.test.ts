@@ -12,7 +12,7 @@ import * as tokens from '../../src/client/tokens/index.ts';
 import * as webhook from '../../src/client/webhook/index.ts';
 import { createBroker } from '../../src/index.ts';
 
-const BYTES_MAX = 1_850_000;
+const BYTES_MAX = 2_050_000;
 
 let project: string;
 let outDir: string;
@@ -29,7 +29,7 @@ afterAll(() => rm(project, { recursive: true }));
 const node = async (format: 'module' | 'commonjs', program: string): Promise<string> =>
   (await promisify(execFile)(process.execPath, [`--input-type=${format}`, '-e', program], { cwd: project })).stdout;
 
-test('needs ws alone, and has less than 1.85 MB', async () => {
+test('needs ws alone, and has less than 2.05 MB', async () => {
   const manifest = JSON.parse(await readFile(join(outDir, 'package.json'), 'utf8'));
   expect(Object.keys(manifest.dependencies)).toEqual(['ws']);
   const paths = await readdir(outDir, { recursive: true });

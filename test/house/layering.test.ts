@@ -181,6 +181,7 @@ const MODULES: readonly Module[] = [
       'connection/platform-node.ts': ['node:async_hooks', 'node:crypto', 'node:module', 'node:os', '@node-rs/crc32'],
     },
   },
+  { name: 'bullmq', at: 'src/bullmq/', modules: ['client'], packages: ['bullmq', 'node:crypto', 'node:events'] },
   {
     name: 'console',
     at: 'src/console/',
@@ -234,6 +235,7 @@ const MODULES: readonly Module[] = [
     packages: ['node:*', 'yargs'],
     homes: {
       'build/browser-client.ts': ['esbuild'],
+      'build/bullmq.ts': ['esbuild'],
       'build/client-package.ts': ['esbuild'],
       'build/command-line.ts': ['esbuild'],
       'build/console.ts': ['esbuild'],
@@ -249,6 +251,7 @@ const ONE_HOME: Readonly<Record<string, RegExp>> = {
   pino: /^src\/server\/logger\.ts$/,
   'pino-pretty': /^src\/server\/logger\.ts$/,
   'prom-client': /^src\/server\/prometheus\.ts$/,
+  bullmq: /^src\/bullmq\//,
   yargs: /^bin\//,
   jose: /^src\/api\/access\/signatures\.ts$/,
 };
@@ -344,10 +347,10 @@ describe('layering', () => {
   });
 
   test('the library needs only packages that are installed with it; the command line is bundled', () => {
-    const { dependencies, optionalDependencies } = JSON.parse(
+    const { dependencies, optionalDependencies, peerDependencies } = JSON.parse(
       readFileSync(join(ROOT, 'package.json'), 'utf8'),
-    ) as Record<'dependencies' | 'optionalDependencies', object>;
-    const installed = Object.keys({ ...dependencies, ...optionalDependencies });
+    ) as Record<'dependencies' | 'optionalDependencies' | 'peerDependencies', object>;
+    const installed = Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies });
     const packages = sources
       .filter((file) => !/^(bin|src\/console)\//.test(file.path))
       .flatMap((file) => file.imports.filter((name) => !name.startsWith('node:') && !/\.(c?ts|tsx|json)$/.test(name)));

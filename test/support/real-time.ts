@@ -13,6 +13,7 @@ const REAL_TIME: readonly string[] = [
   'test/bin/backup/s3-store.test.ts',
   'test/bin/cli/child-program.test.ts',
   'test/bin/client-package.test.ts',
+  'test/bullmq/',
   'test/client/entry-points.test.ts',
   'test/crash-lab/free-ports.test.ts',
   'test/crash-lab/namespaces.test.ts',
@@ -74,6 +75,8 @@ const REAL_TIME: readonly string[] = [
 
 /** Files in those folders that run on virtual time. */
 const EXCEPTIONS: readonly string[] = [
+  'test/bullmq/restore.test.ts',
+  'test/bullmq/virtual.test.ts',
   'test/deploy/engines.test.ts',
   'test/processes/examples/mcp-event-store.test.ts',
   'test/processes/examples/resumable-stream.test.ts',

@@ -43,6 +43,7 @@ export const LISTED: Readonly<Record<string, readonly string[]>> = {
     'test/processes/proxies.',
   ],
   integrations: ['test/processes/migrating/', 'test/processes/openapi-', 'test/server/durable-streams-suite.'],
+  bullmq: ['test/bullmq/'],
   runtimes: ['test/processes/other-runtimes.', 'test/processes/package.', 'test/processes/scripts.'],
   console: ['test/e2e/console.long.', 'test/e2e/console-', 'test/e2e/secure-page.', 'test/e2e/slow-link.long.'],
 };

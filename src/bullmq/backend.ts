@@ -1,0 +1,387 @@
+/** BullMQ's storage interface. Each method translates its arguments and its result, and delegates the work. */
+import type {
+  IQueueBackend,
+  JobJson,
+  JobProgress,
+  JobState,
+  JobsOptions,
+  JobType,
+  MoveToDelayedOpts,
+  RepeatableOptions,
+  RetryJobOpts,
+  RetryOptions,
+} from 'bullmq';
+import { addJob } from './adding.ts';
+import * as changes from './changes.ts';
+import { addDeduplicated, holderOf, release } from './deduplication.ts';
+import { unsupported } from './errors.ts';
+import { limitOf } from './limiter.ts';
+import { countsOf, countsPerPriority, pageOf } from './lists.ts';
+import { describeJob, findJob, stateOf } from './lookup.ts';
+import { awaitOutcome, type Outcome, outcomeOf } from './outcomes.ts';
+import { checkJobOptions } from './records.ts';
+import * as removal from './removal.ts';
+import type { KeepOption } from './retention.ts';
+import * as schedulers from './schedulers.ts';
+import { mapBounded, rangeOf } from './sequences.ts';
+import { describeQueue, readMeta, writeMeta } from './settings.ts';
+import { complete, type Ending, extendLock, type Failure, type Finished, fail, requeue } from './settling.ts';
+import type { Store } from './store.ts';
+import type { Next } from './taker.ts';
+import { WithoutFlows } from './without-flows.ts';
+
+interface Identified {
+  readonly id?: string;
+}
+
+export class Backend extends WithoutFlows implements IQueueBackend {
+  /** The jobs of the lists of this tick. BullMQ asks for the ids of a list, and then for each job. */
+  readonly #listed = new Map<string, JobJson>();
+
+  async addJob(job: JobJson): Promise<string> {
+    checkNewJob(job);
+    return await this.run((store) => add(store, job));
+  }
+
+  async addJobs(entries: { job: JobJson }[], onAdded?: (index: number, id: string) => void): Promise<string[]> {
+    for (const { job } of entries) checkNewJob(job);
+    return await this.run(async (store) => {
+      const adding = entries.map(async ({ job }, index) => {
+        const id = await add(store, job);
+        onAdded?.(index, id);
+        return id;
+      });
+      await Promise.allSettled(adding);
+      return await Promise.all(adding);
+    });
+  }
+
+  moveToCompleted(
+    { id }: Identified,
+    value: unknown,
+    keep: KeepOption,
+    token: string,
+    fetchNext: boolean,
+  ): Promise<Finished> {
+    return this.run((store) => complete(store, this.#ending(store, id!, token, fetchNext), value, keep));
+  }
+
+  moveToFailed(
+    { id }: Identified,
+    failedReason: string,
+    keep: KeepOption,
+    token: string,
+    fetchNext: boolean,
+    fields?: Failure,
+  ): Promise<Finished> {
+    return this.run((store) =>
+      fail(store, this.#ending(store, id!, token, fetchNext), { ...fields, failedReason }, keep),
+    );
+  }
+
+  async moveToDelayed(
+    id: string,
+    _nowMs: number,
+    delay: number,
+    token?: string,
+    opts: MoveToDelayedOpts = {},
+  ): Promise<Next> {
+    const failure = opts.skipAttempt ? undefined : (opts.fieldsToUpdate ?? {});
+    const next = await this.run((store) =>
+      requeue(store, this.#ending(store, id, token, opts.fetchNext), 'moveToDelayed', failure, delay),
+    );
+    return next ?? [];
+  }
+
+  async retryJob(id: string, _lifo: boolean, token?: string, opts?: RetryJobOpts): Promise<void> {
+    await this.run((store) => requeue(store, this.#ending(store, id, token), 'retryJob', opts?.fieldsToUpdate ?? {}));
+  }
+
+  moveJobFromActiveToWait(id: string, token?: string): Promise<number> {
+    return this.run(async (store) => {
+      await requeue(store, this.#ending(store, id, token), 'moveJobFromActiveToWait');
+      return Math.max(0, await store.limiter.limitedMs());
+    });
+  }
+
+  extendLock(id: string, token: string, ms: number): Promise<number> {
+    return this.run((store) => Number(extendLock(store, id, token, ms)));
+  }
+
+  extendLocks(ids: string[], tokens: string[], ms: number): Promise<string[]> {
+    return this.run((store) => ids.filter((id, at) => !extendLock(store, id, tokens[at]!, ms)));
+  }
+
+  async updateData({ id }: Identified, value: unknown): Promise<void> {
+    const data = JSON.stringify(value) ?? '{}';
+    await this.run((store) => changes.updateJob(store, id!, 'updateData', { data }));
+  }
+
+  updateProgress(id: string, progress: JobProgress): Promise<void> {
+    return this.run((store) => changes.updateProgress(store, id, progress));
+  }
+
+  addLog(id: string, row: string, keep?: number): Promise<number> {
+    return this.run((store) => changes.addLog(store, id, row, keep));
+  }
+
+  clearLogs(id: string, keep = 0): Promise<void> {
+    return this.run(async (store) => {
+      const job = await findJob(store, id);
+      if (job !== undefined) await store.journals.trimLogs(job.job, keep);
+    });
+  }
+
+  getJobLogs(id: string, start: number, end: number, asc: boolean): Promise<{ logs: string[]; count: number }> {
+    return this.run(async (store) => {
+      const job = await findJob(store, id);
+      const rows = job === undefined ? [] : await store.journals.logs(job.job);
+      return { logs: rangeOf(asc ? rows : rows.reverse(), start, end), count: rows.length };
+    });
+  }
+
+  changeDelay(id: string, delay: number): Promise<void> {
+    return this.run((store) => changes.changeDelay(store, id, delay));
+  }
+
+  changePriority(id: string, priority = 0, lifo = false): Promise<void> {
+    return this.run((store) => changes.changePriority(store, id, priority, lifo));
+  }
+
+  promote(id: string): Promise<void> {
+    return this.run((store) => changes.promoteJob(store, id));
+  }
+
+  async promoteJobs(): Promise<number> {
+    await this.run(changes.promoteAll);
+    return 0;
+  }
+
+  retryFinishedJob({ id }: Identified, state: 'failed' | 'completed', opts: RetryOptions = {}): Promise<void> {
+    return this.run((store) => changes.retryJob(store, id!, state, opts));
+  }
+
+  async retryFinishedJobs(
+    state: 'failed' | 'completed' = 'failed',
+    _count?: number,
+    untilMs: number = Date.now(),
+  ): Promise<number> {
+    await this.run((store) => changes.retryAll(store, state, untilMs));
+    return 0;
+  }
+
+  async remove(id: string): Promise<number> {
+    return Number(await this.run((store) => removal.removeJob(store, id)));
+  }
+
+  drain(delayed: boolean): Promise<void> {
+    return this.run((store) => removal.drain(store, delayed));
+  }
+
+  cleanJobsByState(state: string, untilMs: number, limit = 0): Promise<string[]> {
+    return this.run((store) => removal.clean(store, state, untilMs, limit));
+  }
+
+  async obliterate({ force }: { force: boolean }): Promise<number> {
+    await this.run((store) => removal.obliterate(store, force));
+    return 0;
+  }
+
+  /** Only Redis can have such leftovers. */
+  async removeOrphanedJobs(): Promise<number> {
+    return 0;
+  }
+
+  async removeDeprecatedPriorityKey(): Promise<number> {
+    return 0;
+  }
+
+  getDeduplicationJobId(id: string): Promise<string | null> {
+    return this.run((store) => holderOf(store, id));
+  }
+
+  removeDeduplicationKey(id: string, jobId: string): Promise<number> {
+    return this.run((store) => release(store, id, jobId));
+  }
+
+  deleteDeduplicationKey(id: string): Promise<number> {
+    return this.run((store) => release(store, id));
+  }
+
+  addJobScheduler(
+    key: string,
+    nextMs: number,
+    data: string,
+    template: JobsOptions,
+    times: RepeatableOptions,
+    runOpts: JobsOptions,
+  ): Promise<[string, number]> {
+    const definition = { times, data, opts: JSON.stringify(template) };
+    return this.run((store) => schedulers.upsertScheduler(store, key, definition, nextMs, runOpts));
+  }
+
+  updateJobSchedulerNextMillis(
+    key: string,
+    nextMs: number,
+    _data: string,
+    runOpts: JobsOptions,
+    runId?: string,
+  ): Promise<string | null> {
+    return this.run((store) => schedulers.advanceScheduler(store, key, runId, nextMs, runOpts));
+  }
+
+  async removeJobScheduler(key: string): Promise<number> {
+    return (await this.run((store) => schedulers.removeScheduler(store, key))) ? 0 : 1;
+  }
+
+  async getJobScheduler(key: string): Promise<[string[] | null, string | null]> {
+    const found = await this.run((store) => schedulers.getScheduler(store, key));
+    return found ? [Object.entries(schedulers.fieldsOf(found)).flat(), String(found.nextMs)] : [null, null];
+  }
+
+  async getJobSchedulerData(key: string): Promise<Record<string, string>> {
+    const found = await this.run((store) => schedulers.getScheduler(store, key));
+    return found ? schedulers.fieldsOf(found) : {};
+  }
+
+  async isJobScheduler(key: string): Promise<boolean> {
+    return (await this.getJobScheduler(key))[0] !== null;
+  }
+
+  async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {
+    const all = await this.run(schedulers.listSchedulers);
+    return rangeOf(asc ? all : all.reverse(), start, end).flatMap(({ key, nextMs }) => [key, String(nextMs)]);
+  }
+
+  async getJobSchedulersCount(): Promise<number> {
+    return (await this.run(schedulers.listSchedulers)).length;
+  }
+
+  async getJobData(id: string): Promise<JobJson | undefined> {
+    const listed = this.#listed.get(id);
+    if (listed !== undefined) return listed;
+    return await this.run(async (store) => {
+      const job = await findJob(store, id);
+      return job && (await describeJob(store, job));
+    });
+  }
+
+  async getState(id: string): Promise<JobState | 'unknown'> {
+    const job = await this.run((store) => findJob(store, id));
+    return job === undefined ? 'unknown' : stateOf(job);
+  }
+
+  async isJobInState(state: string, id: string): Promise<boolean> {
+    return (await this.getState(id)) === (state === 'wait' ? 'waiting' : state);
+  }
+
+  async isFinished(id: string, isAwaited = false): Promise<number | Outcome> {
+    if (!isAwaited) return (await this.run((store) => outcomeOf(store, id)))[0];
+    return await awaitOutcome(this.store(), id, this.toKey(id));
+  }
+
+  getCounts(types: JobType[], dueBefore?: number): Promise<number[]> {
+    return this.run((store) => countsOf(store, types, dueBefore));
+  }
+
+  getCountsPerPriority(priorities: number[]): Promise<number[]> {
+    return this.run((store) => countsPerPriority(store, priorities));
+  }
+
+  async getRanges(types: JobType[], start = 0, end = -1, asc = false): Promise<[string][]> {
+    // BullMQ matches the pages with the types that it knows, which `paused` is not.
+    const known = types.filter((type: string) => type !== 'paused');
+    const pages = await this.run((store) =>
+      mapBounded(known, async (type) => {
+        const page = await mapBounded(await pageOf(store, type, Number(start), Number(end), asc), (job) =>
+          describeJob(store, job),
+        );
+        // BullMQ reverses these pages itself.
+        return asc && ['wait', 'waiting', 'active'].includes(type) ? page.reverse() : page;
+      }),
+    );
+    for (const job of pages.flat()) this.#listed.set(job.id, job);
+    process.nextTick(() => this.#listed.clear());
+    return pages.map((page) => page.map(({ id }) => id) as [string]);
+  }
+
+  getMetrics(type: 'completed' | 'failed', start = 0, end = -1): Promise<[string[], string[], number]> {
+    return this.run(({ metrics }) => metrics.read(type, start, end));
+  }
+
+  async getClientList(): Promise<string[]> {
+    return [`name=${this.clientName()}\n`.repeat((await this.run(describeQueue)).workers)];
+  }
+
+  pause(paused: boolean): Promise<void> {
+    return this.run(async ({ queue, events }) => {
+      await queue.set({ paused });
+      events.emit(paused ? 'paused' : 'resumed');
+    });
+  }
+
+  async isMaxed(): Promise<boolean> {
+    const { concurrency } = await this.run(describeQueue);
+    return concurrency !== undefined && (await this.getCounts(['active']))[0]! >= concurrency;
+  }
+
+  getQueueMeta(): Promise<Record<string, string>> {
+    return this.run(readMeta);
+  }
+
+  async getQueueMetaFields(fields: string[]): Promise<(string | null)[]> {
+    const meta = await this.getQueueMeta();
+    return fields.map((field) => meta[field] ?? null);
+  }
+
+  async getQueueMetaField(field: string): Promise<string | null> {
+    return (await this.getQueueMeta())[field] ?? null;
+  }
+
+  async hasQueueMetaField(field: string): Promise<boolean> {
+    return (await this.getQueueMetaField(field)) !== null;
+  }
+
+  setQueueMeta(values: Record<string, string | number | null>): Promise<number> {
+    return this.run((store) => writeMeta(store, values));
+  }
+
+  removeQueueMetaFields(fields: string[]): Promise<number> {
+    return this.setQueueMeta(Object.fromEntries(fields.map((field) => [field, null])));
+  }
+
+  getRateLimitTtl(max?: number): Promise<number> {
+    return this.run(async (store) => store.limiter.limitedMs(max || limitOf(await store.notices.current())?.max));
+  }
+
+  setRateLimit(ms: number): Promise<void> {
+    return this.run((store) => store.limiter.exhaust(ms));
+  }
+
+  removeRateLimitKey(): Promise<number> {
+    return this.run(({ limiter }) => limiter.reset());
+  }
+
+  publishEvent(fields: Record<string, string | number>): Promise<string> {
+    return this.run(({ events }) => events.publish(fields));
+  }
+
+  trimEvents(kept: number): Promise<number> {
+    return this.run((store) => removal.trimEvents(store, kept));
+  }
+
+  #ending(store: Store, id: string, token: string | undefined, fetchNext = false): Ending {
+    const takeNext = fetchNext ? () => this.takeNext(store, token ?? '0') : undefined;
+    return { id, token, options: this.options, takeNext };
+  }
+}
+
+function checkNewJob({ opts }: JobJson): void {
+  checkJobOptions(opts);
+  if ('repeat' in opts && opts.repeat) throw unsupported('the option repeat outside of queue.add()');
+}
+
+function add(store: Store, { name, data = '{}', opts, timestamp, repeatJobKey }: JobJson): Promise<string> {
+  const job = { name, data: JSON.parse(data), opts, timestamp, repeatJobKey };
+  return opts.deduplication ? addDeduplicated(store, job) : addJob(store, job, data.length);
+}

@@ -1,0 +1,77 @@
+/** The small values that the processes of a queue share. A cell is the last record of a stream in TOPIC.state. */
+import { type Client, type Folded, json, type ListedStream, type Stream, type StreamVersion } from '../client/index.ts';
+import { unless } from './errors.ts';
+import { Turns } from './timing.ts';
+
+export interface Cell<T> {
+  readonly name: string;
+  readonly value: T | undefined;
+  readonly version: StreamVersion;
+  readonly records: number;
+}
+
+const RECORDS_MAX = 16;
+/** Unlike stream.delete(), an append of this marker can be conditional. */
+const DELETE_MARKER = [{ key: 'logdrive.stream', value: 'delete' }];
+
+export class Cells {
+  readonly #client: Client;
+  readonly #topic: string;
+  readonly #turns = new Turns();
+
+  constructor(client: Client, topic: string) {
+    this.#client = client;
+    this.#topic = topic;
+  }
+
+  async read<T>(name: string): Promise<Cell<T>> {
+    for (;;) {
+      const fold = (): Promise<Folded<T[]>> =>
+        this.#stream<T>(name).fold<T[]>((values, value) => [value, ...values], []);
+      const read = await unless(this.#turns.bounded(fold), 'TRIMMED');
+      if (read !== undefined) return { name, value: read.state[0], version: read.version, records: read.state.length };
+    }
+  }
+
+  async get<T>(name: string): Promise<T | undefined> {
+    return (await this.read<T>(name)).value;
+  }
+
+  /** Replaces the value, or with undefined deletes it. @returns false if the cell has changed since it was read. */
+  async swap<T>({ name, version: ifVersion, records }: Cell<T>, value: T | undefined): Promise<boolean> {
+    const raw = this.#client.topic(this.#topic).stream(name);
+    const appending =
+      value === undefined
+        ? raw.append(new Uint8Array(0), { ifVersion, headers: DELETE_MARKER })
+        : this.#stream(name).append(value, { ifVersion });
+    const ack = await unless(appending, 'VERSION_CONFLICT');
+    if (value !== undefined && ack?.offset !== undefined && records >= RECORDS_MAX) {
+      await unless(raw.trim(ack.offset), 'NOT_FOUND');
+    }
+    return ack !== undefined;
+  }
+
+  /** Applies `change` atomically, calling it again after a conflict. @returns the new value. */
+  update<T>(name: string, change: (value: T | undefined) => T | undefined): Promise<T | undefined> {
+    return this.#turns.run(name, async () => {
+      for (;;) {
+        const cell = await this.read<T>(name);
+        const value = change(cell.value);
+        if (JSON.stringify(value) === JSON.stringify(cell.value) || (await this.swap(cell, value))) return value;
+      }
+    });
+  }
+
+  /** Moves a value to the end of the log, because retention frees only what precedes the oldest live record. */
+  async rewrite(cell: Cell<unknown>): Promise<void> {
+    await this.swap({ ...cell, records: RECORDS_MAX }, cell.value);
+  }
+
+  async *list(prefix = ''): AsyncGenerator<ListedStream> {
+    for await (const one of this.#client.admin.listStreams(this.#topic)) if (one.stream.startsWith(prefix)) yield one;
+  }
+
+  #stream<T>(name: string): Stream<T> {
+    return this.#client.topic(this.#topic, json<T>()).stream(name);
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * Deduplication. The cell of a deduplication id has a *claim*: a random job name, and the end of the `ttl`. Every
+ * producer that finds no job of that name enqueues its own under it, and the node accepts one. So a crash after the
+ * claim suppresses no later job, and nobody is told of a duplicate before the original is stored.
+ */
+import { randomUUID } from 'node:crypto';
+import type { ListedJob } from '../client/index.ts';
+import { announceJob } from './adding.ts';
+import type { Cell } from './cells.ts';
+import { inspect, isQueued } from './lookup.ts';
+import { recordOf, type StoredJob } from './records.ts';
+import type { Store } from './store.ts';
+
+interface Claim {
+  readonly name: string;
+  readonly atMs: number;
+  readonly untilMs?: number | undefined;
+}
+
+interface Standing {
+  readonly cell: Cell<Claim>;
+  /** The claim, if it is in force. */
+  readonly claim?: Claim;
+  readonly holder?: ListedJob | undefined;
+}
+
+export const CLAIMS = 'deduplication/';
+/** How long a claim without a `ttl` waits for its job. */
+const UNUSED_MS = 60_000;
+
+/** @returns the id of the job, or of the one that it duplicates. */
+export function addDeduplicated(store: Store, job: StoredJob): Promise<string> {
+  const { id: deduplicationId, ttl = 0, extend, replace } = job.opts.deduplication!;
+  return store.turns.run(CLAIMS + deduplicationId, async () => {
+    for (;;) {
+      const { cell, claim: old, holder } = await standingOf(store, deduplicationId);
+      const replaces = Boolean(replace) && holder?.state === 'postponed';
+      const atMs = Date.now();
+      const untilMs = ttl > 0 ? atMs + Math.ceil(ttl) : undefined;
+      // BullMQ refuses a jobId with one colon, so no other job has this name.
+      let claim = old ?? { name: `:${randomUUID()}`, atMs, untilMs };
+      if (extend && ttl > 0 && (replaces || !replace)) claim = { ...claim, untilMs };
+      if (claim !== old && !(await store.cells.swap(cell, claim))) continue;
+      const keepNameMs = Math.max(0, (claim.untilMs ?? 0) - atMs);
+      const { id: ref, isNew } =
+        holder === undefined || replaces
+          ? await store.appender.append({ ...recordOf(job), name: claim.name, keepNameMs, replace: replaces })
+          : { id: holder.job, isNew: false };
+      const jobId = store.ids.automaticIdOf(ref);
+      const deduplicatedJobId = replaces ? store.ids.automaticIdOf(holder.job) : undefined;
+      if (replaces) store.events.emit('removed', { jobId: deduplicatedJobId, prev: 'delayed' });
+      if (replaces || !isNew) store.events.emit('deduplicated', { jobId, deduplicationId, deduplicatedJobId });
+      if (isNew) announceJob(store, jobId, job);
+      return jobId;
+    }
+  });
+}
+
+export async function holderOf(store: Store, id: string): Promise<string | null> {
+  const { holder } = await standingOf(store, id);
+  return holder === undefined ? null : store.ids.automaticIdOf(holder.job);
+}
+
+/** Ends a claim. With `jobId`, only that job's. @returns the number of ended claims. */
+export async function release(store: Store, id: string, jobId?: string): Promise<number> {
+  for (;;) {
+    const { cell, holder } = await standingOf(store, id);
+    if (holder === undefined || (jobId !== undefined && store.ids.automaticIdOf(holder.job) !== jobId)) return 0;
+    if (await store.cells.swap(cell, undefined)) return 1;
+  }
+}
+
+/** Deletes a claim that is no longer in force. @returns whether the claim is in force. */
+export async function sweepClaim(store: Store, id: string): Promise<boolean> {
+  const { cell, claim } = await standingOf(store, id);
+  if (claim === undefined && cell.value !== undefined) await store.cells.swap(cell, undefined);
+  return claim !== undefined;
+}
+
+async function standingOf(store: Store, id: string): Promise<Standing> {
+  const cell = await store.cells.read<Claim>(CLAIMS + id);
+  const claim = cell.value;
+  if (claim === undefined || (claim.untilMs !== undefined && claim.untilMs <= Date.now())) return { cell };
+  const holder = await inspect(store, { name: claim.name });
+  return isInForce(claim, holder) ? { cell, claim, holder } : { cell };
+}
+
+function isInForce({ atMs, untilMs }: Claim, holder: ListedJob | undefined): boolean {
+  if (untilMs !== undefined) return holder?.outcome !== 'dropped';
+  return holder === undefined ? Date.now() < atMs + UNUSED_MS : isQueued(holder) || holder.state === 'running';
+}

@@ -1,0 +1,99 @@
+/**
+ * The events of a queue, in TOPIC.events. A record has the events of one process within a few milliseconds. They are
+ * written after the changes that they report, so a crash can lose them. An event's id is `OFFSET-INDEX`, from `1-0`.
+ */
+import type { Topic } from '../client/index.ts';
+import { hasCode } from './errors.ts';
+import { Deferred, type Report } from './timing.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+export type EventEntry = [id: string, fields: string[]];
+
+const LINGER_MS = 10;
+const RECORD_CHARS_MAX = 64 * 1024;
+const UNSENT_CHARS_MAX = 32 * 1024 * 1024;
+const WAIT_MS_MAX = 30_000;
+
+export class Events {
+  readonly #topic: Topic<string, string>;
+  readonly #report: Report;
+  readonly #sender: Deferred;
+  /** Each item is the JSON of several events, separated by commas. */
+  #unsent: string[] = [];
+  #unsentChars = 0;
+  #lastEvent = '';
+
+  constructor(topic: Topic<string, string>, report: Report) {
+    this.#topic = topic;
+    this.#report = report;
+    this.#sender = new Deferred(LINGER_MS, () => this.#send(), report);
+  }
+
+  emit(event: string, fields?: Fields): void {
+    const text = JSON.stringify({ event, ...fields });
+    this.#lastEvent = event;
+    this.#unsentChars += text.length;
+    this.#sender.request();
+    if (this.#unsentChars > UNSENT_CHARS_MAX) return;
+    const last = this.#unsent.length - 1;
+    if (last >= 0 && this.#unsent[last]!.length + text.length < RECORD_CHARS_MAX) this.#unsent[last] += `,${text}`;
+    else this.#unsent.push(text);
+  }
+
+  /** Emits an event unless it repeats the previous one. */
+  emitOnce(event: string): void {
+    if (event !== this.#lastEvent) this.emit(event);
+  }
+
+  flush(): Promise<void> {
+    return this.#sender.flush();
+  }
+
+  /** Stores an event of the application. @returns its id. */
+  async publish(fields: Fields): Promise<string> {
+    const { offset = -1 } = await this.#topic.append({ value: JSON.stringify([fields]) });
+    return `${offset + 1}-0`;
+  }
+
+  /** An id after all events so far, and before all later ones. */
+  async lastId(): Promise<string> {
+    await this.flush();
+    return `${(await this.#topic.tail()).offset}-${RECORD_CHARS_MAX}`;
+  }
+
+  /** Yields the events after an id in pages, and an empty page whenever none has come for `waitMs`. */
+  async *pages(afterId: string, waitMs: number, signal: AbortSignal): AsyncGenerator<EventEntry[], never> {
+    const [number = 0, index = 0] = afterId.split('-').map(Number);
+    const how = { waitMs: Math.min(Math.ceil(waitMs) || WAIT_MS_MAX, WAIT_MS_MAX), signal };
+    // An id beyond the end is from Redis, or from before a restore.
+    const tail = (await this.#topic.tail(0, { signal })).offset;
+    let offset = Math.max(0, Math.min(number - 1, tail));
+    const partlyRead = number <= tail ? number - 1 : -1;
+    for (;;) {
+      const page = await this.#topic.read({ from: { offset }, ...how }).catch((error) => {
+        if (hasCode(error, 'TRIMMED')) return this.#topic.read(how);
+        throw error;
+      });
+      offset = page.nextOffset;
+      yield page.records.flatMap(({ offset, value }) =>
+        (JSON.parse(value) as Fields[])
+          .map((fields, at): EventEntry => [`${offset + 1}-${at}`, Object.entries(fields).flat().map(String)])
+          .slice(offset === partlyRead ? index + 1 : 0),
+      );
+    }
+  }
+
+  async #send(): Promise<void> {
+    if (this.#unsentChars > UNSENT_CHARS_MAX) {
+      this.#report(new Error(`Events were dropped, because topic "${this.#topic.name}" did not take them in time.`));
+    }
+    const unsent = this.#unsent;
+    [this.#unsent, this.#unsentChars] = [[], 0];
+    for (const events of unsent) {
+      await this.#topic.append({ value: `[${events}]` }).catch((error) => {
+        if (!hasCode(error, 'TOO_LARGE')) throw error;
+        this.#report(error);
+      });
+    }
+  }
+}

@@ -1,0 +1,23 @@
+/** Bounds TOPIC.state. About once an hour, one of a queue's workers visits every cell. */
+import { CLAIMS, sweepClaim } from './deduplication.ts';
+import { readScheduler, SCHEDULERS } from './schedulers.ts';
+import { mapBounded } from './sequences.ts';
+import type { Store } from './store.ts';
+import { DAY_MS, HOUR_MS } from './timing.ts';
+
+const LAST_VISIT = 'housekeeping';
+
+export async function keepHouse(store: Store): Promise<void> {
+  const { cells } = store;
+  const nowMs = Date.now();
+  const last = await cells.read<number>(LAST_VISIT);
+  if (Math.abs(nowMs - (last.value ?? 0)) < HOUR_MS || !(await cells.swap(last, nowMs))) return;
+  if (last.value === undefined) return;
+  await mapBounded(cells.list(), async ({ stream: name, writtenAtMs }) => {
+    if (name.startsWith(CLAIMS) && !(await sweepClaim(store, name.slice(CLAIMS.length)))) return;
+    const cell = await (name.startsWith(SCHEDULERS)
+      ? readScheduler(store, name.slice(SCHEDULERS.length))
+      : cells.read(name));
+    if (cell.value !== undefined && (cell.records > 1 || nowMs - writtenAtMs > DAY_MS)) await cells.rewrite(cell);
+  });
+}

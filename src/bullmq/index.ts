@@ -1,0 +1,2 @@
+/** A back end for BullMQ 6: `logdrive/bullmq`. */
+export { createBackendFactory } from './factory.ts';

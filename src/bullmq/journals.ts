@@ -1,0 +1,85 @@
+/**
+ * The notes and the log of each job. Both are streams of TOPIC.steps that are named after the job, so the node keeps
+ * them for as long as the job exists, and deletes them afterwards.
+ */
+import type { LogRecord, Stream, Topic } from '../client/index.ts';
+import { hasCode, unless } from './errors.ts';
+import type { JobNotes } from './records.ts';
+import { Turns } from './timing.ts';
+
+const NOTES_MAX = 32;
+const RELOCATED_HEADER = 'logdrive-relocated';
+
+export class Journals {
+  readonly #steps: Topic<unknown, string>;
+  readonly #queue: string;
+  /** Keeps the order of calls that the application does not await. */
+  readonly #turns = new Turns();
+
+  constructor(steps: Topic<unknown, string>, queue: string) {
+    this.#steps = steps;
+    this.#queue = queue;
+  }
+
+  /** Reads the notes of a job, and replaces many by their sum. */
+  notes(ref: string): Promise<JobNotes> {
+    return this.#use(ref, async (stream) => {
+      const records = await recordsOf(stream);
+      const notes: JobNotes = {};
+      for (const { value } of records) Object.assign(notes, value);
+      if (records.length <= NOTES_MAX) return notes;
+      const appending = stream.append(notes, { ifVersion: records.at(-1)!.offset });
+      const ack = await unless(appending, 'VERSION_CONFLICT', 'TOO_LARGE');
+      if (ack?.offset !== undefined) await unless(stream.trim(ack.offset), 'NOT_FOUND');
+      return notes;
+    });
+  }
+
+  async note(ref: string, notes: JobNotes): Promise<void> {
+    await this.#use(ref, (stream) => stream.append(notes));
+  }
+
+  async logs(ref: string): Promise<string[]> {
+    return (await this.#use(`${ref}/logs`, recordsOf)).map(({ value }) => value as string);
+  }
+
+  /** @returns the number of rows. */
+  async log(ref: string, row: string, keep?: number): Promise<number> {
+    const { records } = await this.#use(`${ref}/logs`, async (stream) => {
+      await stream.append(String(row));
+      return await stream.info();
+    });
+    if (!keep || records <= keep) return records;
+    await this.trimLogs(ref, keep);
+    return keep;
+  }
+
+  trimLogs(ref: string, keep: number): Promise<void> {
+    return this.#use(`${ref}/logs`, async (stream) => {
+      const lastRemoved = (await recordsOf(stream)).at(-keep - 1);
+      if (lastRemoved !== undefined) await stream.trim(lastRemoved.offset + 1);
+    });
+  }
+
+  #use<T>(name: string, work: (stream: Stream<unknown>) => Promise<T>): Promise<T> {
+    return this.#turns.run(name, () => this.#turns.bounded(() => work(this.#steps.stream(`${this.#queue}/${name}`))));
+  }
+}
+
+/** A node moves old streams to the end of the log. An interrupted move leaves copies behind their originals. */
+async function recordsOf(stream: Stream<unknown>): Promise<LogRecord<unknown, string>[]> {
+  const records: LogRecord<unknown, string>[] = [];
+  let last = -1;
+  try {
+    for await (const record of stream.read({ follow: false })) {
+      const moved = record.headers.find(({ key }) => key === RELOCATED_HEADER);
+      const original = moved ? Number.parseInt(new TextDecoder().decode(moved.value), 10) : record.offset;
+      if (original > last) records.push(record);
+      last = Math.max(last, original);
+    }
+  } catch (error) {
+    if (hasCode(error, 'TRIMMED') && records.length > 0) return await recordsOf(stream);
+    throw error;
+  }
+  return records;
+}

@@ -1,0 +1,170 @@
+/** The part of a back end that names its queue, opens it, waits on it and closes it. */
+import { EventEmitter } from 'node:events';
+import type { StreamReadRaw, WorkerOptions } from 'bullmq';
+import { connectionClosed, unsupported } from './errors.ts';
+import type { EventEntry } from './events.ts';
+import { topicOf } from './names.ts';
+import { persist, RETRY_MS } from './outages.ts';
+import type { Session } from './session.ts';
+import type { Store } from './store.ts';
+import { type Next, NO_JOB, Taker } from './taker.ts';
+import { sleep } from './timing.ts';
+
+export type BackendOptions = Partial<WorkerOptions>;
+
+export class Lifecycle extends EventEmitter {
+  readonly minimumBlockTimeout = 0.001;
+  readonly keys: Record<string, string> = {};
+  readonly qualifiedName: string;
+  closing: Promise<void> | undefined;
+  protected readonly options: BackendOptions;
+  readonly #session: Session;
+  readonly #topic: string;
+  readonly #readsEvents: boolean;
+  readonly #disconnection = new AbortController();
+  readonly #calls = new Set<Promise<unknown>>();
+  readonly #report = (error: unknown): void => void this.emit('error', error);
+  #ready: Promise<void> | undefined;
+  #taker: Taker | undefined;
+  #isInterrupted = false;
+  #firstEventId = '0';
+  #eventPages: AsyncGenerator<EventEntry[], never> | undefined;
+
+  constructor(session: Session, name: string, options: BackendOptions, readsEvents: boolean) {
+    super();
+    const prefix = options.prefix ?? 'bull';
+    this.qualifiedName = `${prefix}:${name}`;
+    this.options = options;
+    this.#session = session;
+    this.#topic = topicOf(prefix, name);
+    this.#readsEvents = readsEvents;
+    session.join(this.#topic, this.#report);
+    this.waitUntilReady().catch((error) => this.closing ?? this.#report(error));
+  }
+
+  /** Waits for a cluster that is unreachable, and emits each failed attempt as an error. */
+  waitUntilReady(): Promise<void> {
+    const open = async (): Promise<void> => {
+      const { events } = await this.store();
+      if (this.#readsEvents) this.#firstEventId = await events.lastId();
+    };
+    this.#ready ??= persist(this.#disconnection.signal, open, this.#report).catch((error) => {
+      this.#ready = undefined;
+      throw error;
+    });
+    return this.#ready;
+  }
+
+  close(force = false): Promise<void> {
+    this.closing ??= this.#close(force);
+    return this.closing;
+  }
+
+  /** Applications call this in place of close() to let their process end. */
+  disconnect(): Promise<void> {
+    return this.close(true);
+  }
+
+  async disconnectBlocking(): Promise<void> {
+    this.#isInterrupted = true;
+    this.#taker?.interrupt();
+  }
+
+  async reconnectBlocking(): Promise<void> {
+    if (this.closing) return;
+    this.#isInterrupted = false;
+    this.#taker?.resume();
+  }
+
+  /** The objects of a process share their connections, so those have no names. */
+  async setName(): Promise<void> {}
+
+  /** Tools probe for this property, so only awaiting it fails. */
+  get client(): Promise<never> {
+    const refusal = Promise.reject(unsupported('access to the Redis client'));
+    refusal.catch(() => undefined);
+    return refusal;
+  }
+
+  toKey(type: string): string {
+    return `${this.qualifiedName}:${type}`;
+  }
+
+  clientName(suffix = ''): string {
+    return this.#topic + suffix;
+  }
+
+  async moveToActive(token: string): Promise<Next> {
+    try {
+      return (await this.#takerOf(await this.store())?.next(token, true)) ?? NO_JOB;
+    } catch (error) {
+      // BullMQ repeats a failed call at once.
+      await sleep(RETRY_MS, this.#disconnection.signal);
+      if (this.closing) return NO_JOB;
+      throw error;
+    }
+  }
+
+  async waitForJob(seconds: number): Promise<null> {
+    // BullMQ calls again at once, which must not starve the event loop.
+    await (this.#isInterrupted ? sleep(1) : this.#takerOf(await this.store())?.wait(seconds * 1000));
+    return null;
+  }
+
+  async moveStalledJobsToWait(): Promise<string[]> {
+    return this.#taker?.takeStalled() ?? [];
+  }
+
+  async readEvents(id: string, waitMs: number): Promise<StreamReadRaw> {
+    const { signal } = this.#disconnection;
+    try {
+      await this.waitUntilReady();
+      this.#eventPages ??= (await this.store()).events.pages(id === '$' ? this.#firstEventId : id, waitMs, signal);
+      return [[this.#topic, (await this.#eventPages.next()).value]];
+    } catch (error) {
+      this.#eventPages = undefined;
+      throw signal.aborted ? connectionClosed() : error;
+    }
+  }
+
+  protected store(): Promise<Store> {
+    return this.#session.store(this.#topic);
+  }
+
+  /** Runs a call that close() waits for. */
+  protected run<T>(work: (store: Store) => T | Promise<T>): Promise<T> {
+    const call = this.store()
+      .then(work)
+      .finally(() => this.#calls.delete(call));
+    this.#calls.add(call);
+    return call;
+  }
+
+  /** Takes a worker's next job together with a settlement, which a failure here must not fail. */
+  protected async takeNext(store: Store, token: string): Promise<Next> {
+    try {
+      return (await this.#takerOf(store)?.next(token, false)) ?? NO_JOB;
+    } catch (error) {
+      this.#report(error);
+      return NO_JOB;
+    }
+  }
+
+  #takerOf(store: Store): Taker | undefined {
+    if (this.#isInterrupted) return undefined;
+    this.#taker ??= new Taker(store, this.options);
+    return this.#taker;
+  }
+
+  async #close(force: boolean): Promise<void> {
+    this.#disconnection.abort();
+    await this.disconnectBlocking();
+    try {
+      if (!force) await Promise.allSettled(this.#calls);
+      await this.#taker?.close();
+    } finally {
+      await this.#session.leave(this.#topic, this.#report);
+    }
+    this.emit('close');
+  }
+}

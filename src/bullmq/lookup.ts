@@ -1,0 +1,104 @@
+/** Finds one job, and describes it in BullMQ's terms. */
+import type { JobJson, JobState } from 'bullmq';
+import { type JobDetails, json, type ListedJob, LogError, type WithValue } from '../client/index.ts';
+import { missingJob, unless, wrongState } from './errors.ts';
+import { type JobNotes, jsonOf, type StoredJob } from './records.ts';
+import type { Store } from './store.ts';
+
+export interface FoundJob extends ListedJob {
+  readonly state: keyof typeof STATES;
+  readonly value: StoredJob;
+}
+
+const STATES = {
+  waiting: 'waiting',
+  running: 'active',
+  postponed: 'delayed',
+  dead: 'failed',
+  completed: 'completed',
+} as const;
+
+/** The node also finds a removed job, for as long as it has its record. */
+export function exists({ state, finishedMs }: ListedJob): boolean {
+  return state === 'completed' ? finishedMs !== undefined : state in STATES;
+}
+
+export function isQueued({ state }: ListedJob): boolean {
+  return state === 'waiting' || state === 'postponed';
+}
+
+export function priorityOf({ value }: FoundJob): number {
+  return value.notes?.priority ?? value.opts.priority ?? 0;
+}
+
+export function stateOf(job: FoundJob): JobState {
+  return job.state === 'waiting' && priorityOf(job) > 0 ? 'prioritized' : STATES[job.state];
+}
+
+/** What the node knows of a ref or name, even if the job was removed. */
+export async function inspect(
+  { queue, turns }: Store,
+  which: string | { readonly name: string },
+): Promise<WithValue<JobDetails, StoredJob> | undefined> {
+  const job = await turns.bounded(() => unless(queue.getJob(which), 'NOT_FOUND', 'INVALID'));
+  // Without these parts, the job would pass for a removed one.
+  const unread = job?.missing?.find(
+    ({ part }) => part === 'history' || (part === 'record' && job.record === undefined),
+  );
+  if (unread?.reason.startsWith('cannot be read'))
+    throw new LogError('NOT_YET', `The ${unread.part} of job ${job!.job} ${unread.reason}.`);
+  return job;
+}
+
+/** When a job last started or ended, or else when it was added. A dead letter is written some time after the end. */
+export async function changedMsOf({ journals }: Store, job: FoundJob): Promise<number> {
+  if (job.state === 'dead') return (await journals.notes(job.job)).finishedOn ?? job.deadSinceMs ?? Date.now();
+  return (job.result as JobNotes | undefined)?.finishedOn ?? job.finishedMs ?? job.startedMs ?? job.value.timestamp;
+}
+
+export async function findJob(store: Store, id: string): Promise<FoundJob | undefined> {
+  await store.retention.flush();
+  const name = String(id);
+  const ref = store.ids.refOf(name);
+  const job = (ref && (await inspect(store, ref))) || (await inspect(store, { name }));
+  if (job === undefined || !exists(job)) return undefined;
+  const value = job.record?.isCut ? await largeValueOf(store, job) : job.value;
+  return value && store.ids.idOf(job.job, value) === name ? ({ ...job, value } as FoundJob) : undefined;
+}
+
+export async function expectJob(store: Store, id: string, command: string, state?: JobState): Promise<FoundJob> {
+  const job = await findJob(store, id);
+  if (job === undefined) throw missingJob(id, command);
+  if (state !== undefined && stateOf(job) !== state) throw wrongState(id, state, command);
+  return job;
+}
+
+export async function describeJob(store: Store, job: FoundJob): Promise<JobJson> {
+  const notes = await store.journals.notes(job.job);
+  const json = jsonOf(store.ids.idOf(job.job, job.value), job.value, { ...notes, ...(job.result as JobNotes) });
+  if (job.state !== 'postponed') json.delay = 0;
+  if (job.state === 'dead') json.failedReason ||= job.error ?? '';
+  else if (job.state !== 'completed') {
+    // These notes are from an end that was undone by a retry, or that a crash has prevented.
+    Object.assign(json, { finishedOn: undefined, returnvalue: undefined });
+  }
+  if (job.state !== 'running') return json;
+  const { processedOn = job.startedMs, processedBy } = store.active.get(json.id)?.json ?? {};
+  return Object.assign(json, { processedOn, processedBy, attemptsStarted: json.attemptsStarted + 1 });
+}
+
+/** getJob() cuts a large value. The log has all of it, and so has the list of a job that retention has passed. */
+async function largeValueOf(
+  { client, topic, queue }: Store,
+  { offset, state }: ListedJob,
+): Promise<StoredJob | undefined> {
+  const reading = client
+    .topic(topic, json<StoredJob>())
+    .read({ from: { offset }, maxRecords: 1, level: 'linearizable' });
+  const record = (await unless(reading, 'TRIMMED'))?.records[0];
+  if (record?.offset === offset) return record.value;
+  for await (const job of queue.listJobs({ state: state as FoundJob['state'], values: true, newest: false })) {
+    if (job.offset === offset) return job.value;
+  }
+  return undefined;
+}

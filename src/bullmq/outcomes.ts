@@ -1,0 +1,43 @@
+/**
+ * The lookup behind waitUntilFinished(). BullMQ listens for the job's event, and asks once whether the job has already
+ * ended. An event can be lost, so that question is answered only when the job has ended, by polling.
+ */
+import { hasCode, missingJob } from './errors.ts';
+import { describeJob, findJob } from './lookup.ts';
+import { persist } from './outages.ts';
+import type { Store } from './store.ts';
+import { sleep } from './timing.ts';
+
+/** A status, and the result or the reason of the failure. */
+export type Outcome = [status: number, value: string];
+
+const [MISSING, UNFINISHED, COMPLETED, FAILED] = [-1, 0, 1, 2];
+const POLL_MS_MIN = 1_000;
+const POLL_MS_MAX = 15_000;
+/** A job that is removed at its end leaves its result only in its event, which gets this long to arrive. */
+const EVENT_MS = 2_000;
+
+export async function outcomeOf(store: Store, id: string): Promise<Outcome> {
+  const job = await findJob(store, id);
+  if (job === undefined) return [MISSING, missingJob(id, 'isFinished').message];
+  if (job.state !== 'completed' && job.state !== 'dead') return [UNFINISHED, ''];
+  const { returnvalue = 'null', failedReason } = await describeJob(store, job);
+  return job.state === 'dead' ? [FAILED, failedReason] : [COMPLETED, returnvalue];
+}
+
+/** Never throws, because BullMQ would leave that rejection unhandled. */
+export async function awaitOutcome(opening: Promise<Store>, id: string, key: string): Promise<Outcome> {
+  try {
+    const store = await opening;
+    const { closed } = store;
+    for (let pollMs = POLL_MS_MIN; !closed.aborted; pollMs = Math.min(2 * pollMs, POLL_MS_MAX)) {
+      const outcome = await persist(closed, () => outcomeOf(store, id));
+      if (outcome[0] > UNFINISHED) return outcome;
+      await sleep(outcome[0] === MISSING ? EVENT_MS : pollMs, closed);
+      if (outcome[0] === MISSING) return [MISSING, missingJob(key, 'isFinished').message];
+    }
+    return [UNFINISHED, ''];
+  } catch (error) {
+    return hasCode(error, 'CLOSED') ? [UNFINISHED, ''] : [FAILED, (error as Error).message];
+  }
+}

@@ -1,0 +1,86 @@
+/** How a BullMQ job is stored: an immutable record, notes for what changes later, and a result. */
+import type { JobJson, JobProgress, JobsOptions } from 'bullmq';
+import type { NewJob } from '../client/index.ts';
+import { unsupported } from './errors.ts';
+import { DAY_MS } from './timing.ts';
+
+export interface StoredJob {
+  readonly name: string;
+  readonly data: unknown;
+  readonly opts: JobsOptions;
+  readonly timestamp: number;
+  readonly repeatJobKey?: string | undefined;
+  /** The notes of the job that this one has replaced. */
+  readonly notes?: JobNotes;
+}
+
+/** The mutable fields of a job. `data`, `stacktrace` and `returnvalue` are JSON text. */
+export interface JobNotes {
+  readonly data?: string;
+  readonly progress?: JobProgress;
+  readonly delay?: number;
+  readonly priority?: number;
+  readonly attemptsMade?: number;
+  /** Does not include the attempt that is running. */
+  readonly attemptsStarted?: number;
+  readonly stalledCounter?: number;
+  readonly processedOn?: number | undefined;
+  readonly processedBy?: string | undefined;
+  readonly finishedOn?: number;
+  readonly failedReason?: string | undefined;
+  /** Makes the next worker fail the job without running it. */
+  readonly deferredFailure?: string;
+  readonly stacktrace?: string | undefined;
+  readonly returnvalue?: string;
+}
+
+export type JobRecord = NewJob<StoredJob, string>;
+
+const PRIORITY_MAX = 31;
+/** How long a finished job keeps its `jobId`, unless it is removed. */
+const KEEP_ID_MS = 7 * DAY_MS;
+
+/** BullMQ runs priority 0 first, and logdrive last. */
+export function rankOf(priority: number | undefined): number {
+  const rank = PRIORITY_MAX - (priority || 0);
+  if (Number.isInteger(rank) && rank >= 0 && rank <= PRIORITY_MAX) return rank;
+  throw unsupported(`priority ${priority}. Use 0 to ${PRIORITY_MAX}`);
+}
+
+/** @throws LogError UNSUPPORTED */
+export function checkJobOptions({ parent, lifo, priority, deduplication, jobId }: JobsOptions): void {
+  if (parent) throw unsupported('flows (the option parent)');
+  if (lifo) throw unsupported('the option lifo');
+  if (deduplication?.keepLastIfActive) throw unsupported('deduplication with keepLastIfActive');
+  if (deduplication && jobId) throw unsupported('deduplication together with a jobId');
+  rankOf(priority);
+}
+
+export function dueMsOf({ opts, timestamp }: StoredJob): number | undefined {
+  return Number(opts.delay) > 0 ? timestamp + Math.ceil(Number(opts.delay)) : undefined;
+}
+
+export function recordOf(value: StoredJob): JobRecord {
+  const { jobId, priority } = value.opts;
+  const record = { value, priority: rankOf(value.notes?.priority ?? priority), at: dueMsOf(value) };
+  return jobId ? { ...record, name: jobId, keepNameMs: KEEP_ID_MS } : record;
+}
+
+export function jsonOf(id: string, stored: StoredJob, notes: JobNotes): JobJson {
+  const { name, opts, timestamp, repeatJobKey } = stored;
+  return {
+    id,
+    name,
+    data: JSON.stringify(stored.data),
+    opts,
+    timestamp,
+    repeatJobKey,
+    delay: opts.delay ?? 0,
+    priority: opts.priority ?? 0,
+    attemptsMade: 0,
+    attemptsStarted: 0,
+    stalledCounter: 0,
+    ...stored.notes,
+    ...notes,
+  } as JobJson;
+}

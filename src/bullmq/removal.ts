@@ -1,0 +1,93 @@
+/** Removes jobs, and frees their ids. Only obliterate() removes the next run of a scheduler. */
+import { release } from './deduplication.ts';
+import { ownedByScheduler } from './errors.ts';
+import { jobsOf } from './lists.ts';
+import { changedMsOf, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
+import { NOTICES } from './notices.ts';
+import { isCurrentRun, listSchedulers, restoreRun } from './schedulers.ts';
+import { mapBounded } from './sequences.ts';
+import { flushStore, type Store } from './store.ts';
+
+/** @returns false if the job is active. */
+export async function removeJob(store: Store, jobId: string): Promise<boolean> {
+  for (;;) {
+    const job = await findJob(store, jobId);
+    if (job === undefined) return true;
+    if (job.state === 'running') return false;
+    if (await isProtected(store, job)) throw ownedByScheduler(jobId);
+    if (!(await drop(store, job))) continue;
+    store.events.emit('removed', { jobId, prev: stateOf(job) === 'waiting' ? 'wait' : stateOf(job) });
+    return true;
+  }
+}
+
+export async function drain(store: Store, withDelayed: boolean): Promise<void> {
+  if ((await listSchedulers(store)).length > 0) {
+    const { offset: end } = await store.client.topic(store.topic).tail();
+    for (const type of [...(withDelayed ? ['delayed'] : []), 'waiting', 'prioritized']) {
+      await mapBounded(jobsOf(store, type), async (job) => {
+        if (job.offset < end && !(await isProtected(store, job))) await drop(store, job);
+      });
+    }
+    return;
+  }
+  if (withDelayed) await store.queue.dropJobs({ state: 'postponed', freeName: true });
+  await store.queue.dropJobs({ state: 'waiting', freeName: true });
+  // A scheduler may have been added meanwhile.
+  await mapBounded(await listSchedulers(store), (scheduler) => restoreRun(store, scheduler));
+}
+
+/** Removes the jobs of a state that have not changed since `untilMs`. Active jobs are locked. @returns their ids. */
+export async function clean(store: Store, type: string, untilMs: number, limit: number): Promise<string[]> {
+  async function* oldJobs(): AsyncGenerator<FoundJob> {
+    let count = 0;
+    for await (const job of jobsOf(store, type)) {
+      const changedMs = await changedMsOf(store, job);
+      if (changedMs > untilMs && type === 'completed') return;
+      if (changedMs > untilMs || job.state === 'running' || (await isProtected(store, job))) continue;
+      yield job;
+      if (++count === limit) return;
+    }
+  }
+  const ids = await mapBounded(oldJobs(), async (job) =>
+    (await drop(store, job)) ? store.ids.idOf(job.job, job.value) : undefined,
+  );
+  store.events.emit('cleaned', { count: ids.length });
+  return ids;
+}
+
+/** Empties a paused queue, and resumes it. Its topics stay, because other processes may be using them. */
+export async function obliterate(store: Store, force: boolean): Promise<void> {
+  const { queue, cells } = store;
+  if (!force && (await queue.counts()).running > 0) throw new Error('Cannot obliterate queue with active jobs');
+  await flushStore(store);
+  await mapBounded(cells.list(), async ({ stream }) => {
+    if (stream === NOTICES) await store.notices.change(() => ({ meta: {} }));
+    else await cells.update(stream, () => undefined);
+  });
+  for (const state of ['running', 'postponed', 'waiting', 'dead'] as const)
+    await queue.dropJobs({ state, freeName: true });
+  await queue.removeCompletedJobs({ all: true, freeName: true });
+  await trimEvents(store, 0);
+  await queue.set({ paused: false, concurrency: null });
+}
+
+/** Keeps at least `kept` events, since a record has one or more. @returns the number of removed records. */
+export async function trimEvents({ client, topic, events }: Store, kept: number): Promise<number> {
+  await events.flush();
+  const { offset, earliest } = await client.topic(`${topic}.events`).tail();
+  const removed = Math.max(0, offset - kept - earliest);
+  if (removed > 0) await client.admin.trim(`${topic}.events`, offset - kept);
+  return removed;
+}
+
+async function isProtected(store: Store, job: FoundJob): Promise<boolean> {
+  return isQueued(job) && (await isCurrentRun(store, job.value));
+}
+
+/** @returns false if the job has left its state. */
+async function drop(store: Store, { job, state, value }: FoundJob): Promise<boolean> {
+  if (state !== 'completed') return (await store.queue.dropJobs({ job, state, freeName: true })) > 0;
+  if (value.opts.deduplication) await release(store, value.opts.deduplication.id, store.ids.idOf(job, value));
+  return (await store.queue.removeCompletedJobs({ job, freeName: true })) > 0;
+}

@@ -1,0 +1,208 @@
+/**
+ * Job schedulers. A scheduler is a cell and one delayed job, its *run*. The worker that takes a run plans the next.
+ *
+ * Why no crash ends a scheduler:
+ *
+ * 1. A change stores the new run in the cell as pending, then enqueues it, and then clears the mark. Whoever reads
+ *    a pending cell completes those steps. The run's id is its name, so repeating them adds no second job.
+ * 2. The previous run exists until then. A worker has not started it yet, and an upsert drops it last. So that run is
+ *    delivered after a crash, and its worker reads the cell.
+ * 3. Whoever drops a run reads the cell afterwards, and enqueues the run again if it has become the current one.
+ */
+import type { JobsOptions, RepeatableOptions } from 'bullmq';
+import { addJob, announceJob } from './adding.ts';
+import type { Cell } from './cells.ts';
+import { runExists } from './errors.ts';
+import { type FoundJob, findJob, isQueued } from './lookup.ts';
+import { checkJobOptions, recordOf, type StoredJob } from './records.ts';
+import { mapBounded } from './sequences.ts';
+import { firstSlot, slotAfter } from './slots.ts';
+import type { Store } from './store.ts';
+
+export interface Definition {
+  readonly times: RepeatableOptions;
+  /** The data and options of the template, as JSON text. */
+  readonly data: string;
+  readonly opts: string;
+}
+
+export interface Scheduler {
+  readonly key: string;
+  readonly definition: Definition;
+  readonly iterations: number;
+  readonly offset: number;
+  readonly nextMs: number;
+  readonly runOpts: JobsOptions;
+  readonly plannedMs: number;
+  /** Set until the run is known to be enqueued. */
+  readonly isPending?: true | undefined;
+  /** The ref of an outdated job that has the id of the pending run. */
+  readonly replaces?: string | undefined;
+}
+
+export const SCHEDULERS = 'scheduler/';
+
+/** @returns the id and the delay of the next run. */
+export function upsertScheduler(
+  store: Store,
+  key: string,
+  definition: Definition,
+  patternMs: number,
+  runOpts: JobsOptions,
+): Promise<[string, number]> {
+  checkJobOptions(runOpts);
+  const { times } = definition;
+  const plannedMs = Date.now();
+  return store.turns.run(SCHEDULERS + key, async () => {
+    for (;;) {
+      const cell = await readScheduler(store, key);
+      const old = cell.value;
+      const previous = old && (await findJob(store, runIdOf(old)));
+      const queued = previous && isQueued(previous) ? previous : undefined;
+      let nextMs = patternMs;
+      if (times.every && old?.definition.times.every === times.every) {
+        nextMs = queued ? old.nextMs : slotAfter(old.nextMs, times.every, old.offset, plannedMs);
+      } else if (times.every) nextMs = firstSlot(times.every, times, plannedMs);
+      while (!(queued && nextMs === old?.nextMs) && (await findJob(store, runIdOf({ key, nextMs })))) {
+        // The run of this time was promoted, which must not fail the next upsert.
+        if (!times.every && !queued) throw runExists();
+        nextMs += Number(times.every || 1);
+      }
+      const replaces = nextMs === old?.nextMs ? queued?.job : undefined;
+      const result: [string, number] = [runIdOf({ key, nextMs }), Math.max(0, nextMs - plannedMs)];
+      // Each process of an application typically repeats the same upsert when it starts.
+      if (replaces && JSON.stringify(old?.definition) === JSON.stringify(definition)) return result;
+      const offset = times.every ? times.offset || nextMs % times.every : 0;
+      const iterations = old?.iterations ?? 1;
+      const scheduler = { key, definition, iterations, offset, nextMs, runOpts, plannedMs, replaces };
+      if (!(await store.cells.swap(cell, { ...scheduler, isPending: true }))) continue;
+      await readScheduler(store, key);
+      if (queued && !replaces) await dropRun(store, key, queued);
+      return result;
+    }
+  });
+}
+
+/** Plans the run after `runId`. @returns its id, or null if `runId` is not the current run. */
+export function advanceScheduler(
+  store: Store,
+  key: string,
+  runId: string | undefined,
+  patternMs: number,
+  runOpts: JobsOptions,
+): Promise<string | null> {
+  const plannedMs = Date.now();
+  return store.turns.run(SCHEDULERS + key, async () => {
+    for (;;) {
+      const cell = await readScheduler(store, key);
+      const old = cell.value;
+      if (old === undefined || runIdOf(old) !== runId) return null;
+      const { every } = old.definition.times;
+      let nextMs = every ? slotAfter(old.nextMs, every, old.offset, plannedMs) : patternMs;
+      // A run that was promoted before an upsert can still have this id. It would never plan another.
+      while (await hasStarted(store, runIdOf({ key, nextMs }))) nextMs += Number(every || 1);
+      const scheduler = { ...old, iterations: old.iterations + 1, nextMs, runOpts, plannedMs };
+      if (!(await store.cells.swap(cell, { ...scheduler, isPending: true }))) continue;
+      await readScheduler(store, key);
+      return runIdOf(scheduler);
+    }
+  });
+}
+
+/** @returns false if there is no such scheduler. */
+export function removeScheduler(store: Store, key: string): Promise<boolean> {
+  return store.turns.run(SCHEDULERS + key, async () => {
+    for (;;) {
+      const cell = await store.cells.read<Scheduler>(SCHEDULERS + key);
+      if (cell.value === undefined) return false;
+      if (!(await store.cells.swap(cell, undefined))) continue;
+      const jobId = runIdOf(cell.value);
+      const run = await findJob(store, jobId);
+      if (run?.state !== 'postponed') return true;
+      await dropRun(store, key, run);
+      store.events.emit('removed', { jobId, prev: 'delayed' });
+      return true;
+    }
+  });
+}
+
+/** Reads a scheduler, after enqueuing its run if that is pending. */
+export async function readScheduler(store: Store, key: string): Promise<Cell<Scheduler>> {
+  for (;;) {
+    const cell = await store.cells.read<Scheduler>(SCHEDULERS + key);
+    const scheduler = cell.value;
+    if (!scheduler?.isPending) return cell;
+    const [id, job] = [runIdOf(scheduler), runOf(scheduler)];
+    const existing = await findJob(store, id);
+    if (existing === undefined) await addJob(store, job);
+    else if (existing.job === scheduler.replaces && isQueued(existing)) {
+      await store.appender.append({ ...recordOf(job), replace: true });
+      announceJob(store, id, job);
+    }
+    if (await store.cells.swap(cell, { ...scheduler, isPending: undefined, replaces: undefined })) continue;
+    // A concurrent removal or upsert may have looked for this run before it existed.
+    const run = await findJob(store, id);
+    if (run?.state === 'postponed' && run.deliveries === 0 && !(await isCurrentRun(store, job))) {
+      await dropRun(store, key, run);
+    }
+  }
+}
+
+export function getScheduler({ cells }: Store, key: string): Promise<Scheduler | undefined> {
+  return cells.get(SCHEDULERS + key);
+}
+
+/** All schedulers, in the order of their next runs. */
+export async function listSchedulers({ cells }: Store): Promise<Scheduler[]> {
+  const all = await mapBounded(cells.list(SCHEDULERS), ({ stream }) => cells.get<Scheduler>(stream));
+  return all.sort((a, b) => a.nextMs - b.nextMs || (a.key < b.key ? -1 : 1));
+}
+
+/** Whether removing this job would end a scheduler. */
+export async function isCurrentRun(store: Store, { repeatJobKey, opts }: StoredJob): Promise<boolean> {
+  const scheduler = repeatJobKey === undefined ? undefined : (await readScheduler(store, repeatJobKey)).value;
+  return scheduler !== undefined && runIdOf(scheduler) === opts.jobId;
+}
+
+/** A scheduler in the form that BullMQ parses. */
+export function fieldsOf({ definition: { times, data, opts }, offset, iterations }: Scheduler): Record<string, string> {
+  const fields = Object.entries({ ...times, offset, ic: iterations, data, opts });
+  const present = fields.filter(([, value]) => value !== undefined && value !== null && value !== '{}');
+  return Object.fromEntries(present.map(([name, value]) => [name, String(value)]));
+}
+
+export async function restoreRun(store: Store, scheduler: Scheduler): Promise<void> {
+  await addJob(store, runOf(scheduler));
+}
+
+async function dropRun(store: Store, key: string, { job, value }: FoundJob): Promise<void> {
+  await dropQueued(store, job);
+  const scheduler = await getScheduler(store, key);
+  if (scheduler !== undefined && runIdOf(scheduler) === value.opts.jobId) await restoreRun(store, scheduler);
+}
+
+async function dropQueued({ queue }: Store, job: string): Promise<void> {
+  for (const state of ['postponed', 'waiting'] as const)
+    if (await queue.dropJobs({ job, state, freeName: true })) return;
+}
+
+async function hasStarted(store: Store, id: string): Promise<boolean> {
+  const job = await findJob(store, id);
+  return job !== undefined && !isQueued(job);
+}
+
+function runIdOf({ key, nextMs }: Pick<Scheduler, 'key' | 'nextMs'>): string {
+  return `repeat:${key}:${nextMs}`;
+}
+
+function runOf(scheduler: Scheduler): StoredJob {
+  const { key, definition, runOpts, nextMs, plannedMs } = scheduler;
+  const opts = { ...runOpts, jobId: runIdOf(scheduler), delay: Math.max(0, nextMs - plannedMs) };
+  return {
+    name: definition.times.name,
+    data: JSON.parse(definition.data),
+    opts,
+    timestamp: plannedMs,
+    repeatJobKey: key,
+  };
+}

@@ -1,0 +1,189 @@
+/**
+ * Ends the attempt of an active job. Notes are written before the settlement, so the next delivery finds them. A crash
+ * in between leaves the job to stall, with that attempt counted.
+ */
+import type { WorkerOptions } from 'bullmq';
+import type { LeaseSettlement } from '../client/index.ts';
+import { hasCode, missingLock, wrongState, wrongToken } from './errors.ts';
+import { expectJob } from './lookup.ts';
+import { persist } from './outages.ts';
+import { type JobNotes, rankOf } from './records.ts';
+import { type KeepOption, keepOf } from './retention.ts';
+import type { ActiveJob, Store } from './store.ts';
+import type { Next } from './taker.ts';
+import { HOUR_MS } from './timing.ts';
+
+export type Failure = Pick<JobNotes, 'failedReason' | 'stacktrace'>;
+
+export interface Ending {
+  readonly id: string;
+  readonly token: string | undefined;
+  readonly options: Partial<WorkerOptions>;
+  /** Takes the worker's next job. It does not throw. */
+  readonly takeNext?: (() => Promise<Next>) | undefined;
+}
+
+export interface Finished {
+  readonly result: Next | undefined;
+  readonly finishedOn: number;
+}
+
+/** The token with which BullMQ skips the check of the lock. */
+const ANY_TOKEN = '0';
+/** A larger result does not fit into the history, and becomes a note. */
+const RESULT_BYTES_MAX = 16_000;
+const REASON_CHARS_MAX = 16_000;
+const TRACES_CHARS_MAX = 128_000;
+
+export function extendLock({ active }: Store, id: string, token: string, ms: number): boolean {
+  const job = active.get(id);
+  if (job?.token !== token) return false;
+  const isHeld = job.leases.renew(job.lease, { leaseMs: Math.ceil(ms) });
+  if (!isHeld) active.delete(id);
+  return isHeld;
+}
+
+export async function complete(store: Store, ending: Ending, value: unknown, option: KeepOption): Promise<Finished> {
+  const keep = keepOf(option ?? ending.options.removeOnComplete);
+  const [finishedOn, returnvalue] = [Date.now(), JSON.stringify(value) ?? 'null'];
+  const report = (): void => {
+    store.events.emit('completed', { jobId: ending.id, returnvalue, prev: 'active' });
+    store.retention.request('completed', keep);
+    count(store, ending, 'completed', finishedOn);
+  };
+  const result = await settle(store, ending, 'moveToFinished', report, async (job) => {
+    if (keep.count === 0) return { how: 'ack', discard: true, freeName: true };
+    const notes = { ...attemptOf(job, true), finishedOn, returnvalue };
+    if (Buffer.byteLength(JSON.stringify(notes)) <= RESULT_BYTES_MAX) return { how: 'ack', result: notes };
+    await note(store, job, notes);
+    return { how: 'ack' };
+  });
+  return finished(store, result, finishedOn);
+}
+
+export async function fail(store: Store, ending: Ending, given: Failure, option: KeepOption): Promise<Finished> {
+  const keep = keepOf(option ?? ending.options.removeOnFail);
+  const [finishedOn, jobId, failure] = [Date.now(), ending.id, bounded(given)];
+  const report = ({ json }: ActiveJob): void => {
+    const attemptsMade = json.attemptsMade + 1;
+    store.events.emit('failed', { jobId, failedReason: failure.failedReason, prev: 'active' });
+    if (attemptsMade >= (json.opts.attempts ?? 0)) store.events.emit('retries-exhausted', { jobId, attemptsMade });
+    store.retention.request('dead', keep);
+    count(store, ending, 'failed', finishedOn);
+  };
+  const result = await settle(store, ending, 'moveToFinished', report, async (job) => {
+    if (keep.count === 0) return { how: 'reject', discard: true, freeName: true };
+    await note(store, job, { ...attemptOf(job, true), ...failure, finishedOn, deferredFailure: '' });
+    return { how: 'reject', reason: reasonOf(failure) };
+  });
+  return finished(store, result, finishedOn);
+}
+
+/** Returns a job to the queue. With a failure, the attempt counts. With `delay`, the job is delayed. */
+export function requeue(
+  store: Store,
+  ending: Ending,
+  command: string,
+  given?: Failure,
+  delay?: number,
+): Promise<Next | undefined> {
+  const [dueMs, failure] = [Date.now() + (delay ?? 0), given && bounded(given)];
+  const report = (): void => {
+    if (delay === undefined) store.events.emit('waiting', { jobId: ending.id, prev: 'active' });
+    else store.events.emit('delayed', { jobId: ending.id, delay: dueMs });
+  };
+  return settle(store, ending, command, report, async (job) => {
+    const keepsPlace = (failure ?? delay) === undefined && job.json.priority === (job.json.opts.priority ?? 0);
+    // A job that keeps its place looks new to the next worker.
+    if (keepsPlace) await persist(store.closed, () => store.notices.announceNotes(job.lease.id));
+    await note(store, job, { ...attemptOf(job, failure !== undefined), ...failure, delay: delay ?? 0 });
+    const when = { afterMs: Math.max(0, Math.ceil(dueMs - Date.now())), priority: rankOf(job.json.priority) };
+    if (failure !== undefined) return { how: 'retry', ...when, reason: reasonOf(failure) };
+    return keepsPlace ? { how: 'return' } : { how: 'postpone', ...when };
+  });
+}
+
+async function settle(
+  store: Store,
+  { id, token = ANY_TOKEN, options, takeNext }: Ending,
+  command: string,
+  report: (job: ActiveJob) => void,
+  prepare: (job: ActiveJob) => Promise<LeaseSettlement>,
+): Promise<Next | undefined> {
+  const job = store.active.get(id);
+  if (job === undefined) throw await refusalOf(store, id, token, command);
+  if (token !== ANY_TOKEN && token !== job.token) throw wrongToken(id, command);
+  const { lease, leases } = job;
+  const forget = (): unknown => store.active.get(id) === job && store.active.delete(id);
+  // BullMQ has stopped renewing the lock, which must outlast the writing of the notes.
+  if (!leases.renew(lease, { leaseMs: HOUR_MS })) {
+    forget();
+    await expectJob(store, id, command);
+    throw missingLock(id, command);
+  }
+  let next: Promise<Next> | undefined;
+  try {
+    const settlement = await prepare(job);
+    const settling = leases.settle(lease, settlement);
+    next = takeNext?.();
+    await settling;
+  } catch (error) {
+    // BullMQ now tries to fail the job. If it cannot, the job stalls.
+    if (!leases.renew(lease, { leaseMs: Math.ceil(options.lockDuration ?? 30_000) })) forget();
+    await undoTake(store, await next);
+    throw hasCode(error, 'NOT_HELD') ? missingLock(id, command) : error;
+  }
+  forget();
+  report(job);
+  return await next;
+}
+
+async function undoTake({ active, report }: Store, next: Next | undefined): Promise<void> {
+  const job = active.get(next?.[1] ?? '');
+  if (job === undefined) return;
+  active.delete(job.json.id);
+  await job.leases.settle(job.lease, { how: 'return' }).catch(report);
+}
+
+async function refusalOf(store: Store, id: string, token: string, command: string): Promise<Error> {
+  const { state } = await expectJob(store, id, command);
+  if (state === 'running')
+    return missingLock(id, `${command}. The logdrive back end lets only the process that holds the lock end a job.`);
+  return token === ANY_TOKEN ? wrongState(id, 'active', command) : missingLock(id, command);
+}
+
+function finished({ active, events }: Store, result: Next | undefined, finishedOn: number): Finished {
+  if (result?.length === 0 && active.size === 0) events.emitOnce('drained');
+  return { result, finishedOn };
+}
+
+function count({ metrics }: Store, { options }: Ending, outcome: 'completed' | 'failed', atMs: number): void {
+  if (options.metrics?.maxDataPoints) metrics.count(outcome, atMs, options.metrics.maxDataPoints);
+}
+
+function note({ closed, journals }: Store, { lease }: ActiveJob, notes: JobNotes): Promise<void> {
+  return persist(closed, () => journals.note(lease.id, notes));
+}
+
+function attemptOf({ json }: ActiveJob, counts: boolean): JobNotes {
+  const { attemptsMade, attemptsStarted, processedOn, processedBy } = json;
+  return { attemptsMade: attemptsMade + Number(counts), attemptsStarted, processedOn, processedBy };
+}
+
+/** A failure must always fit into a record, or its job could never end. The oldest stack traces go first. */
+function bounded({ failedReason, stacktrace = '[]' }: Failure): Failure {
+  const traces = (JSON.parse(stacktrace) as unknown[]).map((trace) => String(trace).slice(0, REASON_CHARS_MAX));
+  let chars = 0;
+  const lastDropped = traces.findLastIndex((trace) => {
+    chars += trace.length;
+    return chars > TRACES_CHARS_MAX;
+  });
+  return {
+    failedReason: String(failedReason ?? '').slice(0, REASON_CHARS_MAX),
+    stacktrace: JSON.stringify(traces.slice(lastDropped + 1)),
+  };
+}
+
+function reasonOf({ failedReason }: Failure): string {
+  return failedReason || 'failed';
+}

@@ -1,0 +1,88 @@
+/** The topics of one BullMQ queue, and the state that its Queue, Worker and QueueEvents objects share in a process. */
+import type { JobJson } from 'bullmq';
+import { type Client, type JobLeases, json, type LeasedJob, utf8, type WorkQueue } from '../client/index.ts';
+import { Appender } from './appender.ts';
+import { Cells } from './cells.ts';
+import { unless } from './errors.ts';
+import { Events } from './events.ts';
+import { Journals } from './journals.ts';
+import { Limiter } from './limiter.ts';
+import { Metrics } from './metrics.ts';
+import { JobIds } from './names.ts';
+import { Notices } from './notices.ts';
+import type { StoredJob } from './records.ts';
+import { Retention } from './retention.ts';
+import { DAY_MS, type Report, Turns } from './timing.ts';
+
+/** A job that a worker of this process has taken. */
+export interface ActiveJob {
+  readonly lease: LeasedJob<StoredJob, string>;
+  readonly leases: JobLeases<StoredJob, string>;
+  readonly json: JobJson;
+  readonly token: string;
+}
+
+export interface Store {
+  readonly client: Client;
+  readonly topic: string;
+  readonly queue: WorkQueue<StoredJob, string>;
+  readonly ids: JobIds;
+  readonly cells: Cells;
+  readonly notices: Notices;
+  readonly journals: Journals;
+  readonly appender: Appender;
+  readonly events: Events;
+  readonly retention: Retention;
+  readonly metrics: Metrics;
+  readonly limiter: Limiter;
+  readonly turns: Turns;
+  /** The active jobs by their BullMQ id. */
+  readonly active: Map<string, ActiveJob>;
+  /** Aborts when the last object of the queue has closed. */
+  readonly closed: AbortSignal;
+  /** Emits the failure of background work as an `error` event. */
+  readonly report: Report;
+}
+
+/** BullMQ decides when a job has failed for good, so the node's limits are at their maximum. */
+const QUEUE_SETTINGS = { maxDeliveries: 1_000_000, maxCrashes: 10_000, retries: 'job' } as const;
+const EVENTS_RETENTION = { maxAgeMs: DAY_MS, maxBytes: 64 * 1024 * 1024 };
+
+/** Creates the topics that are missing. Existing ones keep their retention. */
+export async function openStore(client: Client, topic: string, closed: AbortSignal, report: Report): Promise<Store> {
+  const { admin } = client;
+  const sides = [
+    { name: `${topic}.events`, retention: EVENTS_RETENTION },
+    { name: `${topic}.state`, streams: true, retention: { trimDeleted: true } },
+  ];
+  const [queue] = await Promise.all([
+    client.queue<StoredJob>(topic, QUEUE_SETTINGS),
+    ...sides.map(
+      async (spec) => (await unless(admin.describeTopic(spec.name), 'TOPIC_NOT_FOUND')) ?? admin.ensureTopic(spec),
+    ),
+  ]);
+  const cells = new Cells(client, `${topic}.state`);
+  const notices = new Notices(cells);
+  return {
+    client,
+    topic,
+    queue,
+    ids: new JobIds(await admin.describeTopic(topic)),
+    cells,
+    notices,
+    journals: new Journals(client.topic(`${topic}.steps`, json()), topic),
+    appender: new Appender(queue, notices),
+    events: new Events(client.topic(`${topic}.events`, utf8), report),
+    retention: new Retention(queue, cells, report),
+    metrics: new Metrics(cells, report),
+    limiter: new Limiter(cells),
+    turns: new Turns(),
+    active: new Map(),
+    closed,
+    report,
+  };
+}
+
+export async function flushStore({ events, retention, metrics }: Store): Promise<void> {
+  await Promise.all([events.flush(), retention.flush(), metrics.flush()]);
+}

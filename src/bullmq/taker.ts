@@ -1,0 +1,207 @@
+/**
+ * Takes jobs for one Worker. BullMQ first waits for a job and then asks for it, and fills its free slots one call at a
+ * time. One request serves all of those calls: its jobs are *ready* until BullMQ asks, or else return to the queue.
+ */
+import { setMaxListeners } from 'node:events';
+import type { JobJson, WorkerOptions } from 'bullmq';
+import type { JobLeases, LeasedJob } from '../client/index.ts';
+import { unless } from './errors.ts';
+import { keepHouse } from './housekeeping.ts';
+import { limitOf } from './limiter.ts';
+import type { Notice } from './notices.ts';
+import { persist } from './outages.ts';
+import { jsonOf, type StoredJob } from './records.ts';
+import { getScheduler } from './schedulers.ts';
+import type { Store } from './store.ts';
+import { HOUR_MS, sleep, type Timer, timers } from './timing.ts';
+
+type Lease = LeasedJob<StoredJob, string>;
+
+interface Ready {
+  readonly lease: Lease;
+  readonly json: JobJson;
+}
+
+/** A job and its id, or else how long the rate limit lasts. */
+export type Next = [job?: JobJson | undefined, id?: string | undefined, limitedMs?: number];
+
+export const NO_JOB: Next = [];
+
+const READY_MS = 100;
+const TAKEN_AT_ONCE_MAX = 100;
+const WAIT_MS_MAX = 30_000;
+const HOLD_MS_MIN = 1_000;
+const STALLED_MAX = 10_000;
+
+export class Taker {
+  readonly #store: Store;
+  readonly #options: Partial<WorkerOptions>;
+  readonly #lockMs: number;
+  readonly #leases: JobLeases<StoredJob, string>;
+  readonly #ready: Ready[] = [];
+  readonly #stalled: string[] = [];
+  #returnTimer: Timer | undefined;
+  #interruption = new AbortController();
+  #notice: Notice = {};
+  /** Set for the rest of the tick in which a take has emptied the queue. */
+  #isExhausted = false;
+  #hasSetHold = false;
+  #keptHouseMs = 0;
+
+  constructor(store: Store, options: Partial<WorkerOptions>) {
+    this.#store = store;
+    this.#options = options;
+    this.#lockMs = Math.ceil(options.lockDuration ?? 30_000);
+    this.#leases = store.queue.leases();
+    this.resume();
+  }
+
+  /** Starts a job if there is one. After a settlement in the same tick, both share a request. */
+  async next(token: string, isFilling: boolean): Promise<Next> {
+    if (isFilling && this.#isExhausted && this.#ready.length === 0) return NO_JOB;
+    const limited = this.#ready.length > 0 ? 0 : await this.#take(isFilling ? this.#freeSlots() : 1, 0);
+    for (let job = this.#ready.shift(); job !== undefined; job = this.#ready.shift()) {
+      const { lease, json } = job;
+      if (!this.#leases.renew(lease, { leaseMs: this.#lockMs })) continue;
+      json.processedOn = Date.now();
+      this.#store.active.set(json.id, { lease, json, token, leases: this.#leases });
+      this.#store.events.emit('active', { jobId: json.id, prev: 'waiting' });
+      return [json, json.id];
+    }
+    return limited > 0 ? [undefined, undefined, limited] : NO_JOB;
+  }
+
+  /** Resolves when next() has a job or a rate limit to report, or after the time. */
+  async wait(ms: number): Promise<void> {
+    if (this.#ready.length === 0) await this.#take(this.#freeSlots(), Math.min(Math.ceil(ms), WAIT_MS_MAX));
+  }
+
+  /** Ends the waits, and takes no job until resume(). */
+  interrupt(): void {
+    this.#interruption.abort();
+    this.#giveBack(this.#ready.splice(0));
+  }
+
+  resume(): void {
+    if (this.#interruption.signal.aborted) this.#interruption = new AbortController();
+    setMaxListeners(0, this.#interruption.signal);
+  }
+
+  /** The ids of the stalled jobs that this worker has received since the last call. */
+  takeStalled(): string[] {
+    return this.#stalled.splice(0);
+  }
+
+  /** Jobs that are still active keep their locks until those expire, because their processors may be running. */
+  async close(): Promise<void> {
+    this.interrupt();
+    this.#returnTimer?.cancel();
+    const { active, closed, report } = this.#store;
+    if (this.#ownIds().length === 0) return await this.#leases.close();
+    const abandon = (): Promise<void> => {
+      for (const id of this.#ownIds()) active.delete(id);
+      return this.#leases.close({ abandon: true });
+    };
+    sleep(this.#lockMs + HOLD_MS_MIN, closed)
+      .then(abandon)
+      .catch(report);
+  }
+
+  /** Adds jobs to the ready ones. @returns how long the rate limit lasts, if it has prevented that. */
+  async #take(slots: number, waitMs: number): Promise<number> {
+    const store = this.#store;
+    const { signal } = this.#interruption;
+    if (signal.aborted) return 0;
+    if (!this.#hasSetHold) await this.#setHold();
+    this.#keepHouse();
+    if (this.#notice.meta?.max !== undefined) this.#notice = await store.notices.recent();
+    let limit = limitOf(this.#notice, this.#options.limiter);
+    const limitedMs = limit === undefined ? 0 : await store.limiter.limitedMs(limit.max);
+    if (limitedMs > 0) return limitedMs;
+    // The lock begins in next(). Until then, no outage may count as a stall.
+    const leases = await this.#leases.take({
+      max: Math.min(slots, Math.ceil(limit?.max ?? slots)),
+      waitMs,
+      leaseMs: HOUR_MS,
+      signal,
+    });
+    if (leases.length === 0) return 0;
+    let admitted = 0;
+    try {
+      this.#notice = await persist(signal, () => store.notices.recent());
+      const jobs = await Promise.all(leases.map((lease) => persist(signal, () => this.#prepare(lease))));
+      limit = limitOf(this.#notice, this.#options.limiter);
+      const allowed = limit === undefined ? jobs.length : await store.limiter.admit(limit, jobs.length);
+      if (signal.aborted) return 0;
+      admitted = allowed;
+      for (const job of jobs.slice(0, admitted)) if (job !== undefined) this.#ready.push(job);
+    } finally {
+      this.#giveBack(leases.slice(admitted).map((lease) => ({ lease })));
+    }
+    this.#returnTimer?.cancel();
+    this.#returnTimer = timers.after(READY_MS, () => this.#giveBack(this.#ready.splice(0)));
+    if (limit === undefined && leases.length < slots) {
+      this.#isExhausted = true;
+      process.nextTick(() => {
+        this.#isExhausted = false;
+      });
+    }
+    return admitted > 0 ? 0 : Math.max(1, await store.limiter.limitedMs(limit?.max));
+  }
+
+  /** A first delivery reads nothing else, unless notes have been announced. */
+  async #prepare(lease: Lease): Promise<Ready | undefined> {
+    const { journals, ids } = this.#store;
+    if (typeof lease.value?.opts !== 'object' || lease.value.opts === null) {
+      await this.#leases.settle(lease, { how: 'reject', reason: 'The record was not added through BullMQ.' });
+      return undefined;
+    }
+    const isKnown = lease.deliveries > 1 || lease.isRedriven || lease.offset < (this.#notice.notedBelow ?? 0);
+    const json = jsonOf(ids.idOf(lease.id, lease.value), lease.value, isKnown ? await journals.notes(lease.id) : {});
+    if (lease.isStalled) await this.#countStall(lease, json);
+    json.attemptsStarted += 1;
+    Object.assign(json, { delay: 0, processedBy: this.#options.name, finishedOn: undefined, returnvalue: undefined });
+    return { lease, json };
+  }
+
+  async #countStall(lease: Lease, json: JobJson): Promise<void> {
+    const stalledCounter = json.stalledCounter + 1;
+    const isScheduled = json.repeatJobKey !== undefined && (await getScheduler(this.#store, json.repeatJobKey));
+    const isSpent = stalledCounter > (this.#options.maxStalledCount ?? 1) && !isScheduled;
+    const deferredFailure = isSpent ? 'job stalled more than allowable limit' : '';
+    const notes = { stalledCounter, attemptsStarted: json.attemptsStarted + 1, deferredFailure };
+    await this.#store.journals.note(lease.id, notes);
+    Object.assign(json, notes);
+    if (this.#stalled.length < STALLED_MAX) this.#stalled.push(json.id);
+    this.#store.events.emit('waiting', { jobId: json.id, prev: 'active' });
+    this.#store.events.emit('stalled', { jobId: json.id });
+  }
+
+  #giveBack(jobs: readonly Pick<Ready, 'lease'>[]): void {
+    for (const { lease } of jobs) {
+      unless(this.#leases.settle(lease, { how: 'return' }), 'NOT_HELD', 'CLOSED').catch(this.#store.report);
+    }
+  }
+
+  #ownIds(): string[] {
+    return [...this.#store.active.values()].filter(({ leases }) => leases === this.#leases).map(({ json }) => json.id);
+  }
+
+  #freeSlots(): number {
+    return Math.max(1, Math.min(TAKEN_AT_ONCE_MAX, Math.floor(this.#options.concurrency ?? 1) - this.#ownIds().length));
+  }
+
+  /** The jobs of a dead process return after the queue's `holdMs`. */
+  async #setHold(): Promise<void> {
+    const { client, topic, queue } = this.#store;
+    const holdMs = Math.max(HOLD_MS_MIN, Math.min(this.#lockMs, HOUR_MS));
+    if ((await client.admin.describeQueue(topic, topic)).holdMs !== holdMs) await queue.set({ holdMs });
+    this.#hasSetHold = true;
+  }
+
+  #keepHouse(): void {
+    if (Math.abs(Date.now() - this.#keptHouseMs) < HOUR_MS) return;
+    this.#keptHouseMs = Date.now();
+    keepHouse(this.#store).catch(this.#store.report);
+  }
+}

@@ -1,0 +1,84 @@
+/** Waits and deferred work. They use the client's timers, which the fake timers of a test do not replace. */
+import { nodePlatform, type Platform } from '../client/index.ts';
+
+export const HOUR_MS = 3_600_000;
+export const DAY_MS: number = 24 * HOUR_MS;
+const LANES = 64;
+
+export type Timer = ReturnType<Platform['timers']['after']>;
+export type Report = (error: unknown) => void;
+
+export const timers: Platform['timers'] = nodePlatform.timers;
+
+export function monotonicMs(): number {
+  return nodePlatform.clock.monotonicMs();
+}
+
+/** Resolves after the delay, or as soon as the signal aborts. */
+export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+  if (ms <= 0 || signal?.aborted) return Promise.resolve();
+  return new Promise((resolve) => {
+    const end = (): void => {
+      timer.cancel();
+      signal?.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = timers.after(ms, end);
+    signal?.addEventListener('abort', end);
+  });
+}
+
+/** Background work that runs once for all requests within a delay, and never concurrently with itself. */
+export class Deferred {
+  readonly #delayMs: number;
+  readonly #work: () => Promise<void>;
+  readonly #report: Report;
+  #timer: Timer | undefined;
+  #last: Promise<void> = Promise.resolve();
+  #isQueued = false;
+
+  constructor(delayMs: number, work: () => Promise<void>, report: Report) {
+    this.#delayMs = delayMs;
+    this.#work = work;
+    this.#report = report;
+  }
+
+  request(): void {
+    if (!this.#isQueued) this.#timer ??= timers.after(this.#delayMs, () => void this.flush());
+  }
+
+  /** Starts requested work now, and waits for it. A failure is reported, not thrown. */
+  flush(): Promise<void> {
+    if (this.#timer === undefined) return this.#last;
+    this.#timer.cancel();
+    this.#timer = undefined;
+    this.#isQueued = true;
+    this.#last = this.#last.then(() => {
+      this.#isQueued = false;
+      return this.#work().catch(this.#report);
+    });
+    return this.#last;
+  }
+}
+
+/** Runs the calls with the same key one after the other. */
+export class Turns {
+  readonly #last = new Map<string, Promise<unknown>>();
+  #lane = 0;
+
+  /** Runs only a few such calls at a time, so that thousands of them do not overload a node. */
+  bounded<T>(work: () => Promise<T>): Promise<T> {
+    this.#lane = (this.#lane + 1) % LANES;
+    return this.run(String(this.#lane), work);
+  }
+
+  async run<T>(key: string, work: () => Promise<T>): Promise<T> {
+    const own = this.#last.get(key)?.then(work, work) ?? work();
+    this.#last.set(key, own);
+    try {
+      return await own;
+    } finally {
+      if (this.#last.get(key) === own) this.#last.delete(key);
+    }
+  }
+}

@@ -1,0 +1,110 @@
+/** What producers and dashboards do with jobs. */
+import { expect } from 'vitest';
+import { HOUR_MS, namesOf, type Scenarios, TOKEN, until } from './application.ts';
+
+export const MANAGING: Scenarios = {
+  async 'a jobId is taken until its job is removed'(app) {
+    const add = async (name: string, removeOnComplete = false): Promise<string | undefined> => {
+      await app.queue.add(name, {}, { jobId: 'order-7', removeOnComplete });
+      return (await app.queue.getJob('order-7'))?.name;
+    };
+    expect([await add('a', true), await add('b')]).toEqual(['a', 'a']);
+    await (await app.take()).moveToCompleted(1, TOKEN, false);
+    expect(await add('c')).toBe('c');
+    await (await app.take()).moveToCompleted(1, TOKEN, false);
+    expect(await add('d')).toBe('c');
+    await app.queue.remove('order-7');
+    expect(await add('e')).toBe('e');
+  },
+
+  async 'concurrent producers add one job per deduplication id'(app) {
+    const opts = { deduplication: { id: 'sync' } };
+    const jobs = await Promise.all([1, 2, 3].map(() => app.producer().add('sync', {}, opts)));
+    expect(new Set(jobs.map(({ id }) => id))).toEqual(new Set([await app.queue.getDeduplicationJobId('sync')]));
+    await (await app.take()).moveToCompleted(1, TOKEN, false);
+    await app.queue.add('again', {}, opts);
+    expect(namesOf(await app.queue.getWaiting())).toEqual(['again']);
+  },
+
+  async 'a ttl outlasts its job, and replace keeps the last data'(app) {
+    const opts = { delay: HOUR_MS, removeOnComplete: true, deduplication: { id: 'x', ttl: HOUR_MS, replace: true } };
+    for (const name of 'abc') await app.queue.add(name, {}, opts);
+    expect(namesOf(await app.queue.getDelayed())).toEqual(['c']);
+    await app.queue.promoteJobs();
+    await (await app.take()).moveToCompleted(1, TOKEN, false);
+    await app.queue.add('d', {}, opts);
+    expect(await app.queue.removeDeduplicationKey('x')).toBe(1);
+    await app.queue.add('e', {}, opts);
+    expect(namesOf(await app.queue.getDelayed())).toEqual(['e']);
+  },
+
+  async 'delayed jobs are listed by their due time, which can change'(app) {
+    for (const hours of [3, 1, 2])
+      await app.queue.add(`${hours}`, {}, { delay: hours * HOUR_MS, jobId: `in-${hours}` });
+    expect(namesOf(await app.queue.getDelayed(0, 1))).toEqual(['1', '2']);
+    await (await app.queue.getJob('in-1'))!.changeDelay(4 * HOUR_MS);
+    expect(namesOf(await app.queue.getDelayed())).toEqual(['2', '3', '1']);
+  },
+
+  async 'a long list is added in order, paged, cleaned and drained'({ queue }) {
+    await queue.addBulk(
+      Array.from({ length: 1_100 }, (_, at) => ({ name: `${at}`, data: {}, opts: { timestamp: 1 } })),
+    );
+    expect(namesOf(await queue.getWaiting(999, 1_001))).toEqual(['999', '1000', '1001']);
+    expect(await queue.clean(0, 3, 'wait')).toHaveLength(3);
+    expect(await queue.count()).toBe(1_097);
+    await queue.drain();
+    expect(await queue.count()).toBe(0);
+  },
+
+  async 'a scheduler runs up to its limit'(app) {
+    await app.queue.upsertJobScheduler('tick', { every: 20, limit: 3 }, { data: { n: 1 } });
+    app.worker(async ({ data }) => data);
+    await until(async () => (await app.queue.getCompletedCount()) === 3);
+    expect(await app.queue.count()).toBe(0);
+    expect(await app.queue.getJobScheduler('tick')).toMatchObject({ iterationCount: 3, template: { data: { n: 1 } } });
+  },
+
+  async 'a scheduler has one run, which only its removal ends'(app) {
+    const { queue } = app;
+    const startDate = Date.now() + 24 * HOUR_MS;
+    await Promise.all(
+      [1, 2, 3, 1].map((hour) =>
+        app.producer().upsertJobScheduler('report', { pattern: `0 ${hour} * * *`, startDate }),
+      ),
+    );
+    for (const name of ['old', 'new'])
+      await queue.upsertJobScheduler('report', { pattern: '0 5 * * *', startDate }, { name });
+    await queue.drain(true);
+    const runs = await queue.getDelayed();
+    expect(namesOf(runs)).toEqual(['new']);
+    await expect(runs[0]!.remove()).rejects.toMatchObject({ code: -8 });
+    expect(await queue.removeJobScheduler('report')).toBe(true);
+    expect([await queue.count(), await queue.getJobSchedulers()]).toEqual([0, []]);
+  },
+
+  async 'a scheduler can be upserted after its run was promoted'(app) {
+    const times = { pattern: '0 5 * * *', startDate: Date.now() + 24 * HOUR_MS };
+    await (await app.queue.upsertJobScheduler('report', times)).promote();
+    await (await app.take()).moveToCompleted(1, TOKEN, false);
+    await app.queue.upsertJobScheduler('report', times, { name: 'new' });
+    expect(namesOf(await app.queue.getDelayed())).toEqual(['new']);
+  },
+
+  async 'an obliterated queue is empty and usable'(app) {
+    await app.queue.upsertJobScheduler('tick', { every: HOUR_MS });
+    await app.queue.add('old', {}, { jobId: 'one' });
+    await app.queue.obliterate();
+    await app.queue.add('new', {}, { jobId: 'one' });
+    expect([(await app.take()).name, await app.queue.getJobSchedulersCount()]).toEqual(['new', 0]);
+  },
+
+  async 'a listener resumes after an event'(app) {
+    await app.queue.addBulk([...'abc'].map((name) => ({ name, data: {} })));
+    const first = await new Promise<string>((resolve) => app.events().once('added', (_, id) => resolve(id)));
+    const names: string[] = [];
+    app.events(first).on('added', ({ name }) => names.push(name));
+    await until(() => names.includes('c'));
+    expect(names).toEqual(['b', 'c']);
+  },
+};
