@@ -1,8 +1,17 @@
 /** The rows under "Adding jobs". */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { onTestFinished, vi } from 'vitest';
+import { eventually } from '../../../support/eventually.ts';
 import { collect, HOUR_MS, outcomeOf, type Scenarios } from '../support/scenario.ts';
 
 const TEN_YEARS_MS = 3_650 * 24 * HOUR_MS;
+const NOON_IN_JULY = '0 12 1 7 *';
+
+/** Moves this process nine hours ahead of UTC, until the test ends. */
+function moveToTokyo(): void {
+  vi.stubEnv('TZ', 'Asia/Tokyo');
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
 
 export const ADDING: Scenarios = {
   'Adding a job': {
@@ -170,7 +179,12 @@ export const ADDING: Scenarios = {
       const started = await app.starts(1);
       await queue.remove('receipt');
       await queue.add('mail', 'after the removal', { jobId: 'receipt' });
-      return { started, afterRemoval: (await app.starts(2)).length };
+      const afterRemoval = (await app.starts(2)).length;
+      await queue.add('mail', 'old', { jobId: 'reminder', delay: HOUR_MS });
+      await queue.remove('reminder');
+      await queue.add('mail', 'moved', { jobId: 'reminder' });
+      const isFreedByCancel = (await queue.getJob('reminder'))?.data === 'moved';
+      return { started, afterRemoval, isFreedByCancel, moved: (await app.starts(3)).slice(2) };
     },
     async logdrive(side, app) {
       const queue = await side.queue();
@@ -182,10 +196,16 @@ export const ADDING: Scenarios = {
       const started = await app.starts(1);
       await queue.removeCompletedJobs({ job: id });
       await add('after the removal');
-      return { started, afterRemoval: (await app.starts(1)).length };
+      const afterRemoval = (await app.starts(1)).length;
+      const reminder = { name: 'reminder', keepNameMs: HOUR_MS };
+      await queue.enqueue({ ...reminder, value: 'old', afterMs: HOUR_MS });
+      await queue.dropJobs({ name: 'reminder', state: 'postponed' });
+      const { isNew: isFreedByCancel } = await queue.enqueue({ ...reminder, value: 'ignored' });
+      await queue.enqueue({ ...reminder, value: 'moved', replace: true });
+      return { started, afterRemoval, isFreedByCancel, moved: (await app.starts(2)).slice(1) };
     },
-    same: { started: ['first'] },
-    differs: { afterRemoval: { bullmq: 2, logdrive: 1 } },
+    same: { started: ['first'], moved: ['moved'] },
+    differs: { afterRemoval: { bullmq: 2, logdrive: 1 }, isFreedByCancel: { bullmq: true, logdrive: false } },
   },
 
   Throttling: {
@@ -293,7 +313,26 @@ export const ADDING: Scenarios = {
       await queue.upsertJobScheduler('new-year', { pattern: '0 3 1 1 *', tz: 'Europe/Berlin' });
       await queue.removeJobScheduler('report');
       const listed = await queue.getJobSchedulers();
-      return { started, listed: listed.map(({ key, next }) => [key, new Date(next).toISOString().slice(5, 16)]) };
+
+      moveToTokyo();
+      const others = [side.queue({}, 'bills'), side.queue({}, 'digests')];
+      for (const other of others) await other.upsertJobScheduler('ann', { pattern: NOON_IN_JULY });
+      const yearly = (await Promise.all(others.map((other) => other.getJobSchedulers()))).flat();
+      const utcHour = new Date(yearly[0]!.next).getUTCHours();
+
+      const polls = side.queue({}, 'polls');
+      await polls.upsertJobScheduler('poll', { pattern: '* * * * * *' });
+      await sleep(3_000);
+      const { waiting, delayed } = await polls.getJobCounts();
+      return {
+        started,
+        listed: listed.map(({ key, next }) => [key, new Date(next).toISOString().slice(5, 16)]),
+        asAdvised: { schedules: yearly.length, utcHour, backlog: waiting! + delayed! },
+        schedulesOfOneName: yearly.length,
+        utcHour,
+        pilesUp: waiting! + delayed! > 1,
+        colon: await outcomeOf(queue.upsertJobScheduler('digest:42', { pattern: NOON_IN_JULY })),
+      };
     },
     async logdrive(side, app) {
       const queue = await side.queue();
@@ -306,12 +345,46 @@ export const ADDING: Scenarios = {
       await admin.storeSchedule('new-year', { cron: '0 3 1 1 *', timeZone: 'Europe/Berlin' }, job);
       await admin.deleteSchedule('report');
       const listed = await collect(admin.listSchedules());
+
+      moveToTokyo();
+      const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+      for (const name of ['bills', 'digests']) {
+        const record = { topic: await side.queue({}, name), value: 1 };
+        await admin.storeSchedule('ann', { cron: NOON_IN_JULY }, record);
+        await admin.storeSchedule(`${name}.ann`, { cron: NOON_IN_JULY, timeZone }, record);
+      }
+      const all = await collect(admin.listSchedules());
+      const plain = all.filter(({ name }) => name === 'ann');
+      const prefixed = all.filter(({ name }) => name.endsWith('.ann'));
+
+      const backlogOf = async (polls: string, options: object): Promise<number> => {
+        const topic = await side.queue({}, polls);
+        await admin.storeSchedule(polls, { cron: '* * * * * *', maxRuns: 3 }, { topic, value: 1, ...options });
+        await eventually(async () => (await admin.describeSchedule(polls)).status === 'finished', { what: '3 runs' });
+        return (await topic.counts()).waiting;
+      };
+      const [unnamed, backlog] = await Promise.all([backlogOf('unnamed', {}), backlogOf('named', { name: 'poll' })]);
       return {
         started,
         listed: listed.map(({ name, nextMs }) => [name, new Date(nextMs!).toISOString().slice(5, 16)]),
+        asAdvised: { schedules: prefixed.length, utcHour: new Date(prefixed[0]!.nextMs!).getUTCHours(), backlog },
+        schedulesOfOneName: plain.length,
+        utcHour: new Date(plain[0]!.nextMs!).getUTCHours(),
+        pilesUp: unnamed > 1,
+        colon: await outcomeOf(admin.storeSchedule('digest:42', { cron: NOON_IN_JULY }, job)),
       };
     },
-    same: { started: ['report', 'report'], listed: [['new-year', '01-01T02:00']] },
+    same: {
+      started: ['report', 'report'],
+      listed: [['new-year', '01-01T02:00']],
+      asAdvised: { schedules: 2, utcHour: 3, backlog: 1 },
+    },
+    differs: {
+      schedulesOfOneName: { bullmq: 2, logdrive: 1 },
+      utcHour: { bullmq: 3, logdrive: 12 },
+      pilesUp: { bullmq: false, logdrive: true },
+      colon: { bullmq: 'accepted', logdrive: 'refused' },
+    },
   },
 
   'A schedule that outlives its creator': {

@@ -108,10 +108,13 @@ export const INSPECTING: Scenarios = {
       const afterCancel = (await queue.getJobCounts()).waiting;
       await queue.drain();
       const { waiting, delayed } = await queue.getJobCounts();
-      const running = await queue.add('mail', 'running');
-      side.work(queue, (job) => app.hold(job.data));
+      await queue.add('mail', 'running', { jobId: 'post' });
+      side.work(queue, (job) => app.hold(job.data), { concurrency: 2 });
+      await app.starts(1);
+      const removedRunning = await queue.remove('post');
+      await queue.add('mail', 'again', { jobId: 'post' });
       const started = await app.starts(1);
-      return { afterCancel, waiting, delayed, started, removedRunning: await queue.remove(running.id) };
+      return { afterCancel, waiting, delayed, started, removedRunning, handlers: started.length };
     },
     async logdrive(side, app) {
       const queue = await side.queue();
@@ -122,16 +125,21 @@ export const INSPECTING: Scenarios = {
       const afterCancel = (await queue.counts()).waiting;
       await queue.dropJobs({ state: 'waiting' });
       const { waiting, postponed } = await queue.counts();
-      const running = await queue.enqueue({ value: 'running' });
+      await queue.enqueue({ value: 'running', name: 'post' });
       const signals: AbortSignal[] = [];
       queue.work((job) => signals.push(job.signal) && app.hold(job.value));
+      await app.starts(1);
+      for (const state of ['postponed', 'waiting'] as const) await queue.dropJobs({ name: 'post', state });
+      await queue.enqueue({ value: 'again', name: 'post' });
       const started = await app.starts(1);
-      const removedRunning = await queue.dropJobs({ job: running.id });
+      const removedRunning = await queue.dropJobs({ name: 'post' });
       await eventually(() => signals[0]!.aborted, { what: 'the signal of the canceled job' });
-      return { afterCancel, waiting, delayed: postponed, started, removedRunning };
+      await queue.enqueue({ value: 'again', name: 'post' });
+      const handlers = (await app.starts(2)).length;
+      return { afterCancel, waiting, delayed: postponed, started, removedRunning, handlers };
     },
     same: { afterCancel: 2, waiting: 0, delayed: 1, started: ['running'] },
-    differs: { removedRunning: { bullmq: 0, logdrive: 1 } },
+    differs: { removedRunning: { bullmq: 0, logdrive: 1 }, handlers: { bullmq: 1, logdrive: 2 } },
   },
 
   'Removing finished jobs': {
