@@ -165,15 +165,25 @@ export class ReadMemory {
   readonly #pageBytes: number;
   /** The memory of the page that is being read or built. */
   #reserved: Hold | undefined;
+  /** The size of the results that a page of several reads has collected. */
+  #collectedBytes = 0;
   #isClosed = false;
   /** Whether reads return less while slow readers hold much. */
   mayShorten = true;
+  /** Whether all reads until sending() or release() form one page, which keeps its room between them. */
+  isCollecting = false;
 
   /** @param pageBytes The most that the reader asks for before it sends. */
   constructor(budget: ReadBudget, outlet: Outlet, pageBytes: number) {
     this.#budget = budget;
     this.#outlet = outlet;
     this.#pageBytes = Math.max(RESERVED_BYTES_MIN, Math.min(pageBytes, READ_BYTES_MAX));
+  }
+
+  /** Whether a page of several reads must end early, because slow readers hold much. */
+  get isPageFull(): boolean {
+    // A short read seldom fills its size exactly, and a second one would double the page.
+    return this.#budget.isShort && this.mayShorten && this.#collectedBytes >= SHORT_READ_BYTES / 2;
   }
 
   /**
@@ -191,17 +201,20 @@ export class ReadMemory {
     else if (this.#reserved === undefined) await this.#turn();
     try {
       const page = await readNow();
-      if (page.batches.length === 0) this.release();
+      if (page.batches.length === 0) this.#keepCollected();
       return page;
     } catch (error) {
-      this.release();
+      this.#keepCollected();
       throw error;
     }
   }
 
-  /** The page is complete, and needs only the room of its records. */
+  /** A read has ended. Unless more reads are collected, the page needs only the room of its records. */
   shrinkTo(page: Page): void {
-    this.#reserve(bytesOf(page));
+    if (this.isCollecting) {
+      this.#collectedBytes += bytesOf(page);
+      this.#keepCollected();
+    } else this.#reserve(bytesOf(page));
   }
 
   /**
@@ -216,6 +229,7 @@ export class ReadMemory {
 
   /** The page is not sent, if there is one. */
   release(): void {
+    this.#collectedBytes = 0;
     this.#reserve(0);
   }
 
@@ -225,9 +239,15 @@ export class ReadMemory {
     this.release();
   }
 
+  /** Keeps the room of a whole page. Pages that waited for more room while they held some could block each other. */
+  #keepCollected(): void {
+    const bytes = this.#collectedBytes;
+    if (bytes <= UNCOUNTED_BYTES || bytes > (this.#reserved?.bytes ?? 0)) this.#reserve(bytes);
+  }
+
   async #readIfRoom<T extends Page>(read: () => Promise<T>): Promise<T | undefined> {
     const page = await read();
-    if (bytesOf(page) <= UNCOUNTED_BYTES) return page;
+    if (this.#collectedBytes + bytesOf(page) <= UNCOUNTED_BYTES) return page;
     if (!this.#budget.hasRoom(this.#outlet)) return undefined;
     this.#reserve(this.#pageBytes);
     return page;

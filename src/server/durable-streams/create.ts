@@ -177,6 +177,8 @@ async function partAfter(
   count: number,
   signal: AbortSignal,
 ): Promise<readonly NewRecord[]> {
+  // Which counts are valid must not depend on the load of the node.
+  source.world.memory.mayShorten = false;
   const { values } = await readPage(source, state, position, { waitMs: 0, signal });
   const [first] = values;
   const most = isJson(state.settings) ? values.length : (first?.length ?? 0);

@@ -43,6 +43,8 @@ export async function readPage(
   { uses, ...wait }: Wait,
 ): Promise<Page> {
   const { clock } = stream.world.env;
+  const { memory } = stream.world;
+  memory.isCollecting = true;
   const deadlineMs = clock.monotonicMs() + wait.waitMs;
   const values: Uint8Array[] = [];
   const positions: Position[] = [];
@@ -58,6 +60,8 @@ export async function readPage(
     values.push(...found.values);
     positions.push(...found.positions);
     bytes += found.values.reduce((sum, value) => sum + RECORD_BYTES + value.length, 0);
+    // Markers are not kept, and the next read may wait for long.
+    if (values.length === 0) memory.release();
     next = found.next;
     isClosed ||= isLast && found.isClosed;
     if (found.isAtEnd && !isLast) {
@@ -66,7 +70,7 @@ export async function readPage(
     }
     const isAtEnd = found.isAtEnd && isLast;
     // One read may return only some of the records. Some clients send a single request and treat its page as complete.
-    if (!isAtEnd && bytes < PAGE_BYTES) continue;
+    if (!isAtEnd && bytes < PAGE_BYTES && !memory.isPageFull) continue;
     const isOver = isClosed || wait.signal.aborted || clock.monotonicMs() >= deadlineMs;
     if (values.length > 0 || (isAtEnd && isOver))
       return { values, positions, next, isAtEnd, isClosed: isClosed && isAtEnd };
