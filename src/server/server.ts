@@ -63,8 +63,6 @@ import { Session, type SessionClient, type SessionOptions } from './websocket/se
 const READY_POLL_MS = 10;
 /** The disk reserve is as large as what a partition may accept before it is committed. */
 const RESERVE_BYTES = 32 * 1024 * 1024;
-/** The memory limit of the process's cgroup. */
-const CONTAINER_BYTES = process.constrainedMemory() || Number.POSITIVE_INFINITY;
 const IN_PROCESS: Credential = { address: '', protocol: 'in-process', token: undefined, isForwarded: false };
 /** How long a node that has opened its logs waits for a leader of the catalog until it serves without one. */
 const LEADERLESS_MS = 2_000;
@@ -547,7 +545,7 @@ export class NodeServer {
       attemptsRetention: { maxAgeMs: attempts.retentionMs, maxBytes: attempts.retentionBytes },
       streamsBytesMax: streams.memoryBytes,
       durableStreamsTopic: this.#config.http.streamsTopic,
-      memoryShare,
+      memoryShare: memoryGauge(),
     };
   }
 
@@ -594,9 +592,12 @@ function loggerOf({ log }: Config): Logger {
   return createLogger({ level: log.level, isPretty });
 }
 
-/** The used fraction of V8's heap limit or of the container's memory limit. The process ends at either. */
-function memoryShare(): number {
-  const { used_heap_size: heap, external_memory: buffers, heap_size_limit: heapLimit } = getHeapStatistics();
-  // The resident size would not do: it stays high after memory is freed.
-  return Math.max(heap / heapLimit, (heap + buffers) / CONTAINER_BYTES);
+/** Measures the used fraction of V8's heap limit or of the container's memory limit. The process ends at either. */
+function memoryGauge(): () => number {
+  const containerBytes = process.constrainedMemory() || Number.POSITIVE_INFINITY;
+  return () => {
+    const { used_heap_size: heap, external_memory: buffers, heap_size_limit: heapLimit } = getHeapStatistics();
+    // The resident size would not do: it stays high after memory is freed.
+    return Math.max(heap / heapLimit, (heap + buffers) / containerBytes);
+  };
 }
