@@ -64,7 +64,7 @@ export async function load(client: Client, topicId: number, restored: RestoredPa
   const asMirror = mirrorEpoch === undefined ? {} : { mirrorEpoch };
   const appender = await client.topic(topic.name).batchAppender(partition, { ...asMirror, topicId });
   const markedJobs = new MarkedJobsCheck(client, topic.name);
-  const writer = new CopyWriter(appender, tail);
+  const writer = new CopyWriter(appender, tail, mirrorEpoch === undefined ? undefined : client);
   try {
     for await (const batch of batches()) {
       if (nextOffsetOf(batch) <= tail) continue;

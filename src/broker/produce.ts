@@ -109,6 +109,7 @@ export class Produce {
     const header = checkBatch(route, batch, this.#limitsOf(producer), mirrorEpoch);
     const isThinned = offsetsIn(header) > header.recordCount;
     if (isThinned) this.#expectThinnedAllowed(request);
+    if (ifVersion !== undefined && 'bundled' in header) throw new LogError('INVALID', 'A bundle cannot use ifVersion.');
     if (ifVersion !== undefined && route.topic.streams !== true) throw withoutStreams(route.topic.name);
     const timeoutMs = Math.min(request.timeoutMs ?? APPEND_TIMEOUT_MS, APPEND_TIMEOUT_MS);
     const nowMs = this.#parts.env.clock.monotonicMs();

@@ -3,7 +3,10 @@
  * erasing or retention. So a copied batch may have fewer records than offsets, and a gap batch has none at all: it is a
  * bare header whose last offset delta says how many offsets it skips. Readers never receive a gap batch.
  *
- * Browsers need none of this, so index.ts does not export this file.
+ * One append to a copy may carry a *bundle*: several batches, back to back, with consecutive offsets. It is routed,
+ * deduplicated and acknowledged like one batch, but each of its batches becomes a log entry of its own.
+ *
+ * Applications need none of this, so index.ts does not export this file.
  */
 import type { Crc32c } from './crc32c.ts';
 import { LogError } from './errors.ts';
@@ -14,14 +17,23 @@ import {
   correctBatchHeader,
   patchBatch,
   readBatchHeader,
+  splitBatches,
   writeBatchHeader,
 } from './record-batch.ts';
 
-/** The most offsets that one gap batch skips. */
+/** The most offsets that one gap batch skips, or one bundle spans. */
 export const GAP_OFFSETS_MAX: number = 2 ** 31 - 1;
 /** A copy ends at or below this offset, which leaves as many again for appends after its promotion. */
 const COPY_END_MAX = 2 ** 52;
 const COUNT_AT = BATCH_OVERHEAD_BYTES - 4;
+/** Size limit of a bundle. `limits.batchBytesMax` applies to each of its batches. */
+export const BUNDLE_BYTES_MAX: number = 64 * 1024;
+
+/** The header of one batch, or a summary of a bundle: the size, records and offsets of all its batches. */
+export interface CopiedHeader extends BatchHeader {
+  /** The headers of the batches of a bundle. */
+  readonly bundled?: readonly BatchHeader[];
+}
 
 /** The number of offsets that a batch takes in a log. */
 export function offsetsIn({ lastOffsetDelta }: Pick<BatchHeader, 'lastOffsetDelta'>): number {
@@ -41,12 +53,35 @@ export function gapBatch(baseOffset: number, offsets: number, crc32c: Crc32c): U
   return batch;
 }
 
-/** Like checkProducedBatch(), but for a batch that may lack some or all of its records. */
+/** Like checkProducedBatch(), but for a batch that may lack some or all of its records, or for a bundle. */
 export function checkCopiedBatch(
   bytes: Uint8Array,
   limits: { readonly batchBytesMax: number },
   crc32c: Crc32c,
-): BatchHeader {
+): CopiedHeader {
+  const batches = bytes.length > BUNDLE_BYTES_MAX ? [bytes] : splitBatches(bytes);
+  if (batches.length <= 1) return checkOne(bytes, limits, crc32c);
+  return bundleHeader(batches.map((batch) => checkOne(batch, limits, crc32c)));
+}
+
+/** @throws LogError INVALID unless the offsets of the batches are consecutive. */
+export function bundleHeader(bundled: readonly BatchHeader[]): CopiedHeader {
+  const first = bundled[0]!;
+  let [offsets, recordCount, batchBytes] = [0, 0, 0];
+  for (const header of bundled) {
+    const expected = first.baseOffset + offsets;
+    if (header.baseOffset !== expected) {
+      throw new LogError('INVALID', `A batch of a bundle has offset ${header.baseOffset} instead of ${expected}.`);
+    }
+    offsets += offsetsIn(header);
+    recordCount += header.recordCount;
+    batchBytes += header.batchBytes;
+  }
+  if (offsets > GAP_OFFSETS_MAX) throw new LogError('INVALID', `A bundle spans more than ${GAP_OFFSETS_MAX} offsets.`);
+  return { ...first, lastOffsetDelta: offsets - 1, recordCount, batchBytes, bundled };
+}
+
+function checkOne(bytes: Uint8Array, limits: { readonly batchBytesMax: number }, crc32c: Crc32c): BatchHeader {
   const isGap = bytes.length === BATCH_OVERHEAD_BYTES && bytes.subarray(COUNT_AT).every((byte) => byte === 0);
   const header = isGap ? checkGap(bytes, crc32c) : checkProducedBatch(bytes, limits, crc32c, true);
   const offsets = offsetsIn(header);

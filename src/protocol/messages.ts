@@ -50,7 +50,7 @@ export const MESSAGES = {
       tokenMs: [12, 'u64?'], // time until the token expires; 0 if it never expires or there is no token
     },
   },
-  // Payload: exactly one record batch.
+  // Payload: exactly one record batch, or a mirror's bundle of batches.
   append: {
     frame: { number: 3, sender: 'client', channel: 'connection', payload: 'required' },
     fields: {

@@ -2,7 +2,8 @@
  * Appends existing record batches to one partition, byte for byte and in order, for tools that move records without
  * decoding them. It has a producer id, so that retries do not duplicate a batch.
  */
-import { type AckMessage, LogError, PRODUCER_WINDOW_BATCHES, readBatchHeader } from '../../protocol/index.ts';
+import { baseOffsetOf } from '../../protocol/copied-batch.ts';
+import { type AckMessage, LogError, PRODUCER_WINDOW_BATCHES } from '../../protocol/index.ts';
 import { Changes } from '../changes.ts';
 import { closedError } from '../connection/operation.ts';
 import type { PartitionRef } from '../connection/topic-directory.ts';
@@ -82,7 +83,7 @@ export class BatchAppender {
       const mirrorEpoch = this.#mirrorEpoch;
       const onAck = ({ baseOffset }: AckMessage): void => {
         // The leader remembers fewer offsets than batches can be resent. A copy is appended only at its own offset.
-        const offset = baseOffset ?? (mirrorEpoch === undefined ? undefined : readBatchHeader(bytes).baseOffset);
+        const offset = baseOffset ?? (mirrorEpoch === undefined ? undefined : baseOffsetOf(bytes));
         if (offset !== undefined) resolve(offset);
         else reject(new LogError('INTERNAL', 'The batch was appended, but its offset is not known any more.'));
       };

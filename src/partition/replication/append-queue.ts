@@ -43,6 +43,7 @@ import type {
   QueuedBatch,
   QueuedCommand,
 } from './appends.ts';
+import { restOfBundle, unbundle } from './bundles.ts';
 import type { Drive } from './drive.ts';
 import { joinCommands } from './joined-commands.ts';
 
@@ -237,23 +238,28 @@ export class AppendQueue {
         append.settle({ kind: 'not-next', tail: nextOffset });
         continue;
       }
-      const bytes = appendBytes(append);
+      const parts = unbundle(append);
+      const sizes = parts.map(appendBytes);
+      const bytes = sizes.reduce((sum, size) => sum + size);
       if (!this.#parts.hasBacklogRoom(this.#roundBytes + bytes)) {
         append.settle({ kind: 'overloaded', isDiskBehind: true });
         continue;
       }
-      const proposed = raft.propose([bytes]);
+      const proposed = raft.propose(sizes);
       if (proposed.kind === 'refused') {
         append.settle({ kind: proposed.reason === 'uncommitted-full' ? 'overloaded' : 'not-leader' });
         continue;
       }
       this.#roundBytes += bytes;
-      const { term, first } = proposed;
-      const entry = encodeAppend(append, { groupId: log.groupId, term, index: first, nextOffset, chain, appendTimeMs });
-      nextOffset += entry.header.recordCount;
-      chain = entry.header.chain;
-      // The entry becomes pending at once, since a duplicate may follow in the same round.
-      drive.accept(entry, waiterFor(append.settle));
+      const { term, first, last } = proposed;
+      for (let index = first; index <= last; index += 1) {
+        const part = parts[index - first]!;
+        const entry = encodeAppend(part, { groupId: log.groupId, term, index, nextOffset, chain, appendTimeMs });
+        nextOffset += entry.header.recordCount;
+        chain = entry.header.chain;
+        // The entry becomes pending at once, since a duplicate may follow in the same round.
+        drive.accept(entry, index === last ? waiterFor(part.settle) : undefined);
+      }
     }
     return { nextOffset, chain, appendTimeMs };
   }
@@ -329,9 +335,10 @@ export class AppendQueue {
   /** The new records of a partly repeated batch pass the same checks as any other batch. */
   #allowedRemainder(append: QueuedBatch, producer: ProducerTuple, known: KnownVerdict): QueuedBatch | undefined {
     if (append.isCopy === true) {
+      const rest = restOfBundle(append, known.knownCount);
       // A copied batch is appended whole or not at all.
-      append.settle({ kind: 'not-next', tail: this.#parts.log.nextOffset });
-      return undefined;
+      if (rest === undefined) append.settle({ kind: 'not-next', tail: this.#parts.log.nextOffset });
+      return rest;
     }
     const remainder = remainderOf(append, producer, known);
     const knownFrom = known.found?.baseOffset;

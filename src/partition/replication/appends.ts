@@ -1,6 +1,7 @@
 /** What can be appended to the log of a leader, and the outcomes. */
 import type { ProducerTuple } from '../../../storage/index.ts';
-import type { BatchHeader, LogError, PartlyKnown } from '../../protocol/index.ts';
+import type { CopiedHeader } from '../../protocol/copied-batch.ts';
+import type { LogError, PartlyKnown } from '../../protocol/index.ts';
 import type { AppendCondition, StreamRefusal } from '../streams/append-check.ts';
 import type { Misplaced } from '../streams/stream-placement.ts';
 
@@ -58,7 +59,7 @@ export interface QueuedBatch {
   readonly kind: 'batch';
   /** The queue owns these bytes: base offset and leader epoch are written into it. */
   readonly batch: Uint8Array;
-  readonly header: BatchHeader;
+  readonly header: CopiedHeader;
   readonly producer: ProducerTuple | undefined;
   /** The append is refused unless its stream has this version. */
   readonly ifVersion?: AppendCondition | undefined;

@@ -10,6 +10,7 @@ import {
   markerIn,
   readBatchHeader,
   STREAM_NAME_BYTES_MAX,
+  splitBatches,
   visitKeys,
 } from '../../protocol/index.ts';
 import { MARKS, type Mark } from './index-range.ts';
@@ -68,14 +69,16 @@ export function mayHaveMarkers(batch: Uint8Array): boolean {
   return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MARKER_HEADER);
 }
 
-/** Whether all records of a batch close, trim or delete streams. Such a batch is small, and frees more than it adds. */
-export function endsStreams(batch: Uint8Array): boolean {
+/** Whether all records of a batch or bundle close, trim or delete streams. They free more than they add. */
+export function endsStreams(bytes: Uint8Array): boolean {
+  return mayHaveMarkers(bytes) && splitBatches(bytes).every(hasOnlyEnds);
+}
+
+function hasOnlyEnds(batch: Uint8Array): boolean {
   let markers = 0;
-  if (mayHaveMarkers(batch)) {
-    visitStreams(batch, (_offset, _key, mark) => {
-      if (!isAdding(mark)) markers += 1;
-    });
-  }
+  visitStreams(batch, (_offset, _key, mark) => {
+    if (!isAdding(mark)) markers += 1;
+  });
   return markers > 0 && markers === readBatchHeader(batch).recordCount;
 }
 
