@@ -30,6 +30,7 @@ export const MIRROR_FAULTS = ['mirror-kill', 'mirror-outage', 'mirror-pause', 'm
  * - `reclaiming`: the steps of waiting jobs are relocated, and their topic is trimmed.
  * - `store-faults`: requests to the store of a repository fail, take effect late, or find their writer paused.
  * - `live-restore`: callers wait for a restore, a failed one is resumed, and a topic is restored under another name.
+ * - `torn-bundles`: nodes lose power while they write copied batches, which reach followers a few at a time.
  */
 const HABITS = [
   'same-setup',
@@ -43,6 +44,7 @@ const HABITS = [
   'reclaiming',
   'store-faults',
   'live-restore',
+  'torn-bundles',
 ] as const;
 
 /** Restores come from a repository of incremental backups, and not from a file. */
@@ -115,6 +117,7 @@ export class RegionsPlan {
         clockHoldMs: 5_000,
         compactionMapBytes: 64 * 1024,
         ...(this.has('streams') && { eraseMs: 400 }),
+        ...(this.has('torn-bundles') && { appendBytesMax: 512 }),
         queueLimits: new Map([[CAMPAIGNS_TOPIC, CARRY_SOON]]),
         compactionPeriods: { lookMs: 100, retryMs: 200, reportMs: 200 },
       },

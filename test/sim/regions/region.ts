@@ -9,6 +9,7 @@ import { recoveryIsFaithful } from '../invariants/recovery-is-faithful.ts';
 import { type Invariant, View } from '../invariants/view.ts';
 import { type ClusterSettings, SimCluster } from '../world/cluster.ts';
 import { type CommittedPartition, CommittedRecords } from './committed-records.ts';
+import { tornBundles } from './torn-bundles.ts';
 import type { World } from './world.ts';
 
 export class Region {
@@ -28,7 +29,8 @@ export class Region {
       if (id === CATALOG_GROUP) this.#catalog = undefined;
     };
     const recovery = recoveryIsFaithful((node) => this.cluster.node(node).faults);
-    this.view = new View([...allInvariants(), recovery, ...this.#committed.invariants, { applied }], fail);
+    const watchers = [...this.#committed.invariants, { applied }, tornBundles(world, this)];
+    this.view = new View([...allInvariants(), recovery, ...watchers], fail);
     this.cluster = new SimCluster(world.scheduler, random.below(2 ** 31), settings, {
       onLine: (process, line) => {
         world.trace(() => `${process.name} ${lineText(line)}`);

@@ -2,10 +2,25 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const ADOPTION = 'bin/mirror/adoption.ts';
+const QUEUE = 'src/partition/replication/append-queue.ts';
 const REPOSITORY = 'bin/backup/repository';
 const SWITCH = 'bin/mirror/switch.ts';
 
 export const REGION_MUTANTS: readonly Mutant[] = [
+  {
+    id: 'bundle-acked-early',
+    mistake: 'A bundle of copied batches is acknowledged when its first batch is committed.',
+    edits: [{ file: QUEUE, from: 'index === last ? waiterFor', to: 'index === first ? waiterFor' }],
+    regions: ['torn-bundles'],
+  },
+  {
+    id: 'torn-bundle-is-duplicate',
+    mistake: 'A resent bundle counts as a duplicate although the log has only its first batches.',
+    edits: [
+      { file: QUEUE, from: 'if (verdict.knownCount < count)', to: 'if (verdict.knownCount < count && !append.isCopy)' },
+    ],
+    regions: ['torn-bundles'],
+  },
   {
     id: 'failback-ignores-fork',
     mistake: 'A failback takes the offsets that both clusters have for the same records.',

@@ -10,6 +10,32 @@ const SENDER = 'src/broker/delivery.ts';
 
 export const TESTED_MUTANTS: readonly TestedMutant[] = [
   {
+    id: 'readers-not-spread',
+    mistake: 'All clients draw the same order of their addresses, so one node serves every subscription.',
+    test: 'test/client/spread.test.ts',
+    edits: [
+      {
+        file: 'src/client/connection/node-pool.ts',
+        from: 'endpoint.lot ??= this.#platform.random.next();',
+        to: 'endpoint.lot ??= 0;',
+      },
+    ],
+  },
+  {
+    id: 'idle-partition-dismissed-early',
+    mistake: 'Retention stops visiting an idle partition whose records expire before the next sweep.',
+    test: 'test/node/maintenance.test.ts',
+    edits: [
+      { file: 'src/node/maintenance.ts', from: 'const laterMs = nowMs + LOOKAHEAD_MS;', to: 'const laterMs = nowMs;' },
+    ],
+  },
+  {
+    id: 'changed-partition-stays-idle',
+    mistake: 'A partition that changes does not return to the periodic loops until the next sweep.',
+    test: 'test/node/watchlists.test.ts',
+    edits: [{ file: 'src/node/watchlists.ts', from: 'this.#changed.add(groupId);', to: '' }],
+  },
+  {
     id: 'lost-job-prefetched',
     mistake: 'A job that has lost a lease is prefetched, so the death of that worker costs it a delivery.',
     test: 'test/features/queues/prefetching.test.ts',
