@@ -15,6 +15,8 @@ interface Digest {
   /** The highest acknowledged value of its record, or 0. */
   version: number;
   state: 'kept' | 'doubtful' | 'deleted';
+  /** It was created after a recovery point. The old region may keep it, and starts it at its next promotion. */
+  mayBeStranded?: boolean;
 }
 
 export class Digests implements Application {
@@ -38,17 +40,18 @@ export class Digests implements Application {
 
   moved({ isRestore }: Fork): void {
     this.#isRestored = isRestore === true;
+    for (const digest of this.#digests) digest.mayBeStranded ||= digest.version === 0;
   }
 
   async check({ sdk }: SimClient): Promise<void> {
     const { anomalies } = this.#context.world;
     const schedules = await listOf(sdk.admin.listSchedules({ topic: TOPIC }));
-    for (const { name, version, state } of this.#digests) {
+    for (const { name, version, state, mayBeStranded } of this.#digests) {
       const found = schedules.find((schedule) => schedule.name === name);
       if (state === 'kept' && Number(found?.record?.value ?? 0) < version) {
         anomalies.add('lost-schedule', `${name} had version ${version}, and is now ${JSON.stringify(found)}`);
       }
-      if (state === 'deleted' && found !== undefined)
+      if (state === 'deleted' && found !== undefined && mayBeStranded !== true)
         anomalies.add('broken-schedule', `${name} was deleted, and is back`);
       if (this.#isRestored && found !== undefined && found.status !== 'paused') {
         anomalies.add('broken-schedule', `${name} is ${found.status} after a restore`);
