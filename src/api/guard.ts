@@ -295,7 +295,7 @@ export class Guard implements BrokerApi {
     permissions.quota?.use('readBytesPerSecond', 0);
     permissions.quota?.use('requestsPerSecond', 1);
     const result = await withoutEffect(this.#decided(() => permissions.whileAllowed(expectAllowed, request, read)));
-    request.memory?.shrinkTo(result);
+    request.memory?.onRead(result);
     // The caller may have lost the permission while it waited for these records.
     if (!this.#context.lag.isCurrent) await this.#decided(expectAllowed);
     permissions.chargeRead(result);

@@ -167,11 +167,10 @@ export class ReadMemory {
   #reserved: Hold | undefined;
   /** The size of the results that a page of several reads has collected. */
   #collectedBytes = 0;
+  #isCollecting = false;
   #isClosed = false;
   /** Whether reads return less while slow readers hold much. */
   mayShorten = true;
-  /** Whether all reads until sending() or release() form one page, which keeps its room between them. */
-  isCollecting = false;
 
   /** @param pageBytes The most that the reader asks for before it sends. */
   constructor(budget: ReadBudget, outlet: Outlet, pageBytes: number) {
@@ -209,9 +208,21 @@ export class ReadMemory {
     }
   }
 
+  /** Counts all reads of `build` as one page, which keeps its reservation between them. */
+  async collect<T>(build: () => Promise<T>): Promise<T> {
+    this.#isCollecting = true;
+    this.#collectedBytes = 0;
+    try {
+      return await build();
+    } finally {
+      this.#isCollecting = false;
+      this.#reserve(this.#collectedBytes);
+    }
+  }
+
   /** A read has ended. Unless more reads are collected, the page needs only the room of its records. */
-  shrinkTo(page: Page): void {
-    if (this.isCollecting) {
+  onRead(page: Page): void {
+    if (this.#isCollecting) {
       this.#collectedBytes += bytesOf(page);
       this.#keepCollected();
     } else this.#reserve(bytesOf(page));
@@ -239,7 +250,7 @@ export class ReadMemory {
     this.release();
   }
 
-  /** Keeps the room of a whole page. Pages that waited for more room while they held some could block each other. */
+  /** Keeps the reservation of a whole page. Pages that waited for more while they held some could block each other. */
   #keepCollected(): void {
     const bytes = this.#collectedBytes;
     if (bytes <= UNCOUNTED_BYTES || bytes > (this.#reserved?.bytes ?? 0)) this.#reserve(bytes);

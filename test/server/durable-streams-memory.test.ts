@@ -23,10 +23,11 @@ async function filledStream(messageBytes: number) {
   return { url, messages, start: created.headers.get('stream-next-offset')! };
 }
 
-test('pages are short while slow readers hold much, and forks are not affected', async () => {
+test('pages are short while slow readers hold much, except for a read from the beginning and a fork', async () => {
   const { url, messages, start } = await filledStream(100);
-  expect(await (await fetch(url)).json()).toEqual(messages);
+  expect(await (await fetch(`${url}?offset=${start}`)).json()).toEqual(messages);
   vi.spyOn(ReadBudget.prototype, 'isShort', 'get').mockReturnValue(true);
+  for (const query of ['', '?offset=-1']) expect(await (await fetch(url + query)).json()).toEqual(messages);
   const read: string[] = [];
   for (let offset = start, isAtEnd = false; !isAtEnd; ) {
     const page = await fetch(`${url}?offset=${offset}`);
@@ -54,4 +55,5 @@ test.each([4, 100])('a page of %i-byte messages counts in full before it is sent
   const { length } = await (await fetch(url)).text();
   expect(length).toBeGreaterThan(5_000 * messageBytes);
   expect(heldBytes).toBeGreaterThanOrEqual(length);
+  expect(heldBytes).toBeLessThan(3 * length);
 });

@@ -36,7 +36,11 @@ const RECORDS_PER_TURN = 2_000;
 const USES_NOTED = 8;
 const USES_NOTED_MIN = 2;
 
-export async function readPage(
+export function readPage(stream: DurableStream, state: StreamState, from: Position, wait: Wait): Promise<Page> {
+  return stream.world.memory.collect(() => collectPage(stream, state, from, wait));
+}
+
+async function collectPage(
   stream: DurableStream,
   state: StreamState,
   from: Position,
@@ -44,7 +48,6 @@ export async function readPage(
 ): Promise<Page> {
   const { clock } = stream.world.env;
   const { memory } = stream.world;
-  memory.isCollecting = true;
   const deadlineMs = clock.monotonicMs() + wait.waitMs;
   const values: Uint8Array[] = [];
   const positions: Position[] = [];

@@ -125,6 +125,8 @@ async function read(stream: DurableStream, { request, reply, signal }: DurableRe
       .send(Readable.from(events, { objectMode: false }));
   }
   const isWaiting = live === 'long-poll';
+  // Some clients read a small stream with a single request, and treat its page as complete.
+  if (!isWaiting && wanted === undefined) memory.mayShorten = false;
   const uses = new UseNotes(stream, state);
   const page = await readPage(stream, state, from, { waitMs: isWaiting ? LONG_POLL_MS : 0, signal, uses });
   reply.headers({ ...endHeaders(page.next, page.isClosed), ...(page.isAtEnd && UP_TO_DATE) });
