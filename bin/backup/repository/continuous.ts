@@ -64,7 +64,8 @@ export class ContinuousBackup {
   /** Recovery points are added one at a time. */
   readonly #turns = new SerialQueue();
   #renewal: Renewal | undefined;
-  #missedRecords = 0;
+  /** The missed records of each topic of the newest recovery point. */
+  #missedRecords: ReadonlyMap<string, number> = new Map();
   #durationMs = 0;
   #failures = 0;
 
@@ -126,6 +127,7 @@ export class ContinuousBackup {
     const { env, everyMs, withClient } = this.#options;
     const { signal } = renewal.ended;
     let base: Base | undefined;
+    await sleep(env.timers, Math.min(PAUSE_MS, everyMs / 2), signal);
     while (!signal.aborted) {
       try {
         await withClient(async (client) => {
@@ -150,7 +152,7 @@ export class ContinuousBackup {
   /** The metrics in the text format of Prometheus. */
   metrics(): string {
     const { recoveryPointMs, writtenBytes, repositoryBytes } = this.#writer;
-    const values: Record<keyof typeof BACKUP_METRICS, number> = {
+    const values: Record<keyof typeof BACKUP_METRICS, number | ReadonlyMap<string, number>> = {
       logdrive_backup_recovery_point_timestamp_seconds: recoveryPointMs / 1_000,
       logdrive_backup_interval_seconds: this.#options.everyMs / 1_000,
       logdrive_backup_duration_seconds: Math.round(this.#durationMs) / 1_000,
@@ -162,7 +164,12 @@ export class ContinuousBackup {
     };
     const lines = Object.entries(BACKUP_METRICS).map(([name, help]) => {
       const type = name.endsWith('_total') ? 'counter' : 'gauge';
-      return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${name} ${values[name as keyof typeof values]}\n`;
+      const value = values[name as keyof typeof values];
+      const samples =
+        typeof value === 'number'
+          ? [`${name} ${value}\n`]
+          : Array.from(value, ([topic, count]) => `${name}{topic="${topic}"} ${count}\n`);
+      return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${samples.join('')}`;
     });
     return lines.join('');
   }
@@ -186,8 +193,11 @@ export class ContinuousBackup {
 
   #announce(saved: SavedPoint): void {
     const { number, point } = saved.manifest;
-    const missed = saved.summary.topics.reduce((sum, { missedRecords = 0 }) => sum + missedRecords, 0);
-    this.#missedRecords += missed;
+    const { topics } = saved.summary;
+    const missed = topics.reduce((sum, { missedRecords = 0 }) => sum + missedRecords, 0);
+    this.#missedRecords = new Map(
+      topics.map(({ name, missedRecords = 0 }) => [name, (this.#missedRecords.get(name) ?? 0) + missedRecords]),
+    );
     this.#said = [this.#said[1], new Set()];
     const kind = point.chain.number === number ? 'a full backup' : 'an increment';
     const what = `${kind} of ${formatBytes(addedBytes(saved.manifest))}${missed > 0 ? `; ${describeMissed(missed)}` : ''}`;

@@ -58,6 +58,8 @@ export interface Chain {
   /** The number of the first recovery point, and the start of the full backup. */
   readonly number: number;
   readonly takenAtMs: number;
+  /** The number of the chain before this one, if that is known. */
+  readonly replaces?: number | undefined;
   readonly base?: SavedFile;
   /** The size of the data files, without the base. */
   readonly bytes: number;

@@ -83,10 +83,10 @@ export async function removeUnneeded(store: Store, listing: Listing, newest: Poi
 export async function removeBases(store: Store, listing: Listing, { keptFrom, point }: PointManifest): Promise<number> {
   const hasOld = listing.bases.some(({ number }) => number < keptFrom);
   const oldest = hasOld ? await manifestIn(store, listing, keptFrom) : undefined;
-  const replaced = point.chain.base && parseName(point.chain.base.file)!.number;
+  const { replaces } = point.chain;
   let removed = 0;
   await concurrently(listing.bases, async ({ number, name, bytes }) => {
-    const successor = number === replaced ? point : number < keptFrom && hasPoint(oldest) ? oldest.point : undefined;
+    const successor = number === replaces ? point : number < keptFrom && hasPoint(oldest) ? oldest.point : undefined;
     if (successor === undefined || successor.chain.base?.file === name) return;
     await store.remove(name);
     removed += bytes;

@@ -19,7 +19,7 @@
 import type { Client } from '../../../src/client/index.ts';
 import { LogError } from '../../../src/protocol/index.ts';
 import { UsageError } from '../../cli/exit.ts';
-import { StaleParentError } from '../increment.ts';
+import { type Parent, StaleParentError } from '../increment.ts';
 import { clusterIdOf } from '../save.ts';
 import { StoreError } from '../store.ts';
 import { type Listing, listRepository, numbersIn } from './listing.ts';
@@ -32,7 +32,7 @@ import {
   RepositoryError,
   readManifest,
 } from './manifest.ts';
-import { chainProblem, readParent, readPrevious } from './parent.ts';
+import { chainProblem, lastPoint, type ParentFile, readParent, withPieces } from './parent.ts';
 import { hasPoint, type PointManifest } from './points.ts';
 import { firstToKeep, removeAbandoned, removeBases, removeUnneeded, tryRemoval } from './removal.ts';
 import { type PointSummary, pointSummary } from './restore-point.ts';
@@ -58,6 +58,8 @@ export interface Base extends Pick<WrittenFile, 'saved' | 'takenAtMs' | 'cost'> 
   readonly replaces: number;
   /** Whether a manifest that names it was sent, which may take effect at any time. */
   isOffered: boolean;
+  /** The calls of beginChain() that have failed. */
+  failures: number;
 }
 
 /** The call that adds a recovery point. */
@@ -69,8 +71,11 @@ interface Request {
   endsChain?(chain: Chain): boolean;
 }
 
-/** What a data file builds on. `chain` is absent for a full backup. */
-type Origin = Pick<FileAttempt, 'kind' | 'parent' | 'previous'> & { readonly chain?: Chain };
+/** What a data file builds on. */
+interface Origin extends Pick<FileAttempt, 'kind' | 'parent' | 'previous'> {
+  /** The chain without this file. A full backup gives it its time. */
+  readonly chain: Omit<Chain, 'takenAtMs'> & Partial<Chain>;
+}
 
 /** A base cannot begin a chain, now or later. */
 export class UnusableBaseError extends RepositoryError {}
@@ -80,6 +85,8 @@ const CHAIN_MS_MAX = 7 * 86_400_000;
 const INCREMENTS_COST_MIN = 4 * 1024 * 1024;
 /** The whole repository is listed so rarely that this many files are listed per recovery point, on average. */
 const LISTED_PER_POINT = 1_000;
+/** A base is given up after this many failures, because its first increment grows, and delays all others. */
+const BASE_FAILURES_MAX = 4;
 const RACES_MAX = 5;
 
 export class RepositoryWriter {
@@ -91,6 +98,8 @@ export class RepositoryWriter {
   readonly #options: RepositoryOptions;
   #startsChain: boolean;
   #head = 0;
+  /** The last parent whose read has failed for a reason that may pass. */
+  #unreadable: string | undefined;
   /** The number of recovery points until the whole repository is listed again. */
   #untilSurvey = 0;
 
@@ -105,15 +114,17 @@ export class RepositoryWriter {
    */
   async save(client: Client): Promise<SavedPoint> {
     const { report } = this.#options;
-    let attempts = 0;
+    let [wasFullTried, isFull] = [false, false];
+    // A full backup that has lost a race would lose the next one too, so it leaves the new chain to the other writer.
+    const endsChain = (chain: Chain): boolean => {
+      isFull = !wasFullTried && this.isDue(chain);
+      wasFullTried ||= isFull;
+      return isFull;
+    };
     try {
-      return await this.#add({
-        client,
-        signal: undefined,
-        endsChain: (chain) => this.isDue(chain) && ++attempts === 1,
-      });
+      return await this.#add({ client, signal: undefined, endsChain });
     } catch (error) {
-      if (attempts !== 1 || !(error instanceof StoreError || LogError.is(error))) throw error;
+      if (!isFull || !(error instanceof StoreError || LogError.is(error))) throw error;
       report.warn(`the full backup failed, so an increment is saved instead: ${error.message}`);
       report.info(`added recovery point ${(await this.extend(client)).manifest.number}`);
       throw error;
@@ -136,7 +147,7 @@ export class RepositoryWriter {
   async saveBase(client: Client, { clusterId, point }: PointManifest, signal?: AbortSignal): Promise<Base> {
     const { number } = point.chain;
     const { saved, takenAtMs, cost } = await this.#write({ client, clusterId, number, kind: 'base', signal });
-    return { saved, takenAtMs, cost, replaces: number, isOffered: false };
+    return { saved, takenAtMs, cost, replaces: number, isOffered: false, failures: 0 };
   }
 
   /** Adds the first recovery point of a new chain. @throws UnusableBaseError. After other errors it can be repeated. */
@@ -145,9 +156,11 @@ export class RepositoryWriter {
     try {
       return await this.#add({ client, signal, base });
     } catch (error) {
-      const isUnneeded = error instanceof UnusableBaseError && !base.isOffered;
-      if (isUnneeded) await tryRemoval(report, () => store.remove(base.saved.file));
-      throw error;
+      if (!(error instanceof RepositoryError || error instanceof StoreError || LogError.is(error))) throw error;
+      base.failures += 1;
+      if (!(error instanceof UnusableBaseError) && base.failures < BASE_FAILURES_MAX) throw error;
+      if (!base.isOffered) await tryRemoval(report, () => store.remove(base.saved.file));
+      throw new UnusableBaseError(error.message, { cause: error });
     }
   }
 
@@ -195,7 +208,7 @@ export class RepositoryWriter {
       if (!(error instanceof StoreError) || (await listRepository(store, head)).head === head) throw error;
     });
     if (written === undefined) return undefined;
-    const point = pointOf(written, head + 1, origin.chain, topics.length > 0);
+    const point = pointOf(written, origin, topics.length > 0);
     if (isSurvey && keepMs !== undefined) keptFrom = await firstToKeep(store, listing, keepMs, env.clock.nowMs());
     const manifest = { number: head + 1, clusterId, keptFrom, point };
     if (base !== undefined) base.isOffered = true;
@@ -242,22 +255,52 @@ export class RepositoryWriter {
   async #originIn(listing: Listing, isSurvey: boolean, { base, endsChain }: Request): Promise<Origin> {
     const { store, report } = this.#options;
     const { newest, head } = listing;
-    const found = await readPrevious(store, listing);
-    const previous = typeof found === 'string' ? undefined : found;
-    if (base !== undefined) {
-      const { saved, takenAtMs, cost, replaces } = base;
-      const isNext = newest?.number === head && newest.point?.chain.number === replaces;
-      const parent = isNext ? await readParent(store, listing, saved) : 'the chain that it was to replace has ended';
-      if (typeof parent === 'string') throw new UnusableBaseError(parent);
-      const chain = { number: head + 1, takenAtMs, base: saved, bytes: 0, fullCost: cost, incrementsCost: 0 };
-      return { kind: 'first', parent, previous, chain };
+    const last = await lastPoint(store, listing);
+    let problem = listing.problem;
+    if (base === undefined && problem === undefined && hasPoint(newest) && endsChain?.(newest.point.chain) !== true) {
+      const parent = await this.#parentIn(listing, isSurvey, newest);
+      if (typeof parent !== 'string') return { kind: 'incr', parent, previous: parent, chain: newest.point.chain };
+      problem = parent;
     }
-    let problem = typeof found === 'string' ? found : undefined;
-    if (isSurvey && hasPoint(newest)) problem ??= await chainProblem(store, listing, newest);
     if (problem !== undefined) report.warn(`${problem}, so a new chain begins`);
-    const chain = problem === undefined ? newest?.point?.chain : undefined;
-    if (chain === undefined || endsChain?.(chain) === true) return { kind: 'full', previous };
-    return { kind: 'incr', parent: previous, previous, chain };
+    const previous = last && (await this.#readPrevious(listing, last));
+    const chain = { number: head + 1, replaces: last?.chain.number, bytes: 0, fullCost: 0, incrementsCost: 0 };
+    if (base === undefined) return { kind: 'full', previous, chain };
+    const { saved, takenAtMs, cost, replaces } = base;
+    const isNext = newest?.number === head && newest.point?.chain.number === replaces;
+    const found = isNext ? await readParent(store, listing, saved) : 'the chain that it was to replace has ended';
+    const parent = typeof found === 'string' ? found : await withPieces(store, found, report);
+    if (typeof parent === 'string') throw new UnusableBaseError(parent);
+    return { kind: 'first', parent, previous, chain: { ...chain, takenAtMs, base: saved, fullCost: cost } };
+  }
+
+  /** @returns a sentence that says why the chain cannot be continued, if so. */
+  async #parentIn(listing: Listing, isSurvey: boolean, newest: PointManifest): Promise<ParentFile | string> {
+    const { store, report } = this.#options;
+    const problem = isSurvey ? await chainProblem(store, listing, newest) : undefined;
+    if (problem !== undefined) return problem;
+    const found = await readParent(store, listing, newest.point).catch((error: unknown) => {
+      // Only an increment that succeeds starts a base, so a file that stays unreadable must end its chain here.
+      if (!(error instanceof StoreError) || !this.isDue(newest.point.chain)) throw error;
+      if (error.kind === 'unavailable' && this.#unreadable !== newest.point.file) {
+        this.#unreadable = newest.point.file;
+        throw error;
+      }
+      return error.message;
+    });
+    return typeof found === 'string' ? found : await withPieces(store, found, report);
+  }
+
+  /** A new chain needs the previous recovery point only to count missed records, so it begins without that too. */
+  async #readPrevious(listing: Listing, last: Point): Promise<Parent | undefined> {
+    const { store, report } = this.#options;
+    const found = await readParent(store, listing, last).catch((error: unknown) => {
+      if (!(error instanceof StoreError)) throw error;
+      return error.message;
+    });
+    if (typeof found !== 'string') return found;
+    report.warn(`records that expired since the previous recovery point cannot be counted: ${found}`);
+    return undefined;
   }
 
   #write(attempt: Omit<FileAttempt, 'onWritten'>): Promise<WrittenFile> {
@@ -304,13 +347,11 @@ function mayHideTakeover({ entries, head, newest }: Listing): boolean {
   return false;
 }
 
-/** @param before The chain that the file continues, unless it is a full backup. */
-function pointOf(written: WrittenFile, number: number, before: Chain | undefined, isSelection: boolean): Point {
+function pointOf(written: WrittenFile, { kind, chain: before }: Origin, isSelection: boolean): Point {
   const { saved, takenAtMs, endedAtMs, cost, summary, access } = written;
-  const chain =
-    before === undefined
-      ? { number, takenAtMs, bytes: saved.bytes, fullCost: cost, incrementsCost: 0 }
-      : { ...before, bytes: before.bytes + saved.bytes, incrementsCost: before.incrementsCost + cost };
+  const costs =
+    kind === 'incr' ? { incrementsCost: before.incrementsCost + cost } : { fullCost: before.fullCost + cost };
+  const chain = { takenAtMs, ...before, ...costs, bytes: before.bytes + saved.bytes };
   const contents = { ...(isSelection && { isSelection }), ...(access && { users: access.users.length }) };
   return { takenAtMs, endedAtMs, ...saved, chain, topics: summary.topics.length, ...contents };
 }

@@ -51,11 +51,15 @@ test.each([
   expect(await site.verified()).toEqual(['full', ...Array(8).fill('increment')]);
   expect(backup.metrics()).toContain(`\nlogdrive_backup_full_failures ${failures}\n`);
   await site.scene.source.topic('log', utf8).append({ value: 'b' });
+  await site.scene.source.admin.createTopic({ name: 'brief' });
+  await site.scene.source.topic('brief', utf8).append({ value: 'missed' });
+  await site.scene.source.admin.trim('brief', 1);
   cured.abort();
   await sleep(nodePlatform.timers, 8_000);
   stop.abort();
   await running;
   expect(backup.metrics()).toContain('\nlogdrive_backup_full_failures 0\n');
+  expect(backup.metrics()).toContain('\nlogdrive_backup_missed_records_total{topic="brief"} 1\n');
   const fulls = (await listPoints(site.memory.through())).filter(({ kind }) => kind === 'full');
   expect([fulls.length, basesIn(site).length, site.memory.partials.size]).toEqual([2, 1, 0]);
   // The new chain needs nothing of the old one, and its first point is newer than its base.
@@ -142,6 +146,7 @@ test('a base is removed if another one or a full backup has replaced its chain',
   await beginChain(site, used);
   const late = await saveBase(site);
   await site.save('a', { startsChain: true });
+  expect(basesIn(site)).toEqual([used.saved.file]);
   for (const base of [late, used]) await expect(beginChain(site, base)).rejects.toThrow(UnusableBaseError);
   expect(basesIn(site)).toEqual([used.saved.file]);
 });
@@ -161,4 +166,14 @@ test('a base that appears during a list is found, and one that is missing ends i
   await expect(site.restore()).rejects.toThrow(name);
   await site.save('d');
   expect(await site.restored()).toEqual([...'abcd']);
+});
+
+test('a base whose first increment keeps failing is given up', async () => {
+  await using site = await Site.start();
+  const base = await saveBase(site);
+  const link: Link = async ({ name }, effect) =>
+    name.endsWith('.first') ? Promise.reject(new StoreError('refused', 'too large')) : effect();
+  for (const kind of [StoreError, StoreError, StoreError, UnusableBaseError])
+    await expect(beginChain(site, base, link)).rejects.toThrow(kind);
+  expect(basesIn(site)).toEqual([]);
 });

@@ -8,9 +8,11 @@ import { type BlockLocation, withBackup } from '../../../bin/backup/reader.ts';
 import { IndexedFile } from '../../../bin/backup/repository/indexed-file.ts';
 import { listExisting } from '../../../bin/backup/repository/points.ts';
 import { readBlock, readEnd } from '../../../bin/backup/repository/read-file.ts';
+import { RepositoryWriter } from '../../../bin/backup/repository/repository-writer.ts';
 import { inspectPoint } from '../../../bin/backup/repository/restore-point.ts';
 import { StateCutter } from '../../../bin/backup/repository/state-cutter.ts';
 import { savedItems } from '../../../bin/backup/saved-state.ts';
+import { StoreError } from '../../../bin/backup/store.ts';
 import { BackupWriter } from '../../../bin/backup/writer.ts';
 import { DELAYED, type StateItem } from '../../../bin/state/index.ts';
 import { type Client, utf8 } from '../../../src/client/index.ts';
@@ -177,4 +179,31 @@ test.each([false, true])('records that no recovery point has are counted once (n
   await source.admin.trim('log', 5);
   expect((await site.save()).topics.map(({ missedRecords }) => missedRecords)).toEqual([undefined, undefined]);
   expect(lines.filter((line) => line.includes('no backup has them'))).toHaveLength(2);
+});
+
+test('earlier files that are truncated or unreadable do not stop backups', async () => {
+  await using site = await Site.start();
+  const { source, lines } = site.scene;
+  const failing =
+    (names: readonly string[]): Link =>
+    async ({ kind, name }, effect) => {
+      if (kind === 'read' && names.includes(name) && !name.endsWith('.json'))
+        throw new StoreError('unavailable', 'EIO');
+      return effect();
+    };
+  await delay(source, 'log', 60);
+  await site.save('a');
+  await site.save();
+  await site.save('b', { link: failing(site.names.slice(0, 1)) });
+  expect(lines).toContainEqual(expect.stringContaining('unchanged state is saved again'));
+  await site.save();
+  site.memory.objects.set(site.names[4]!, Buffer.alloc(10));
+  expect((await site.save('c')).file).toMatch(/full$/);
+  await site.save('d', { link: failing(site.names), startsChain: true });
+  expect(lines).toContainEqual(expect.stringContaining('cannot be counted'));
+  site.aheadMs += 7 * DAY_MS;
+  const writer = new RepositoryWriter(site.options({ link: failing(site.names) }));
+  await expect(writer.extend(source)).rejects.toThrow('EIO');
+  expect((await writer.extend(source)).summary.file).toMatch(/full$/);
+  expect(await site.restored()).toEqual([...'abcd']);
 });

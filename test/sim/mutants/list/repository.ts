@@ -15,7 +15,13 @@ export const REPOSITORY_MUTANTS: readonly Mutant[] = [
   {
     id: 'state-shared-across-chains',
     mistake: 'A new chain refers to state in the previous one, which expires first.',
-    edits: [{ file: `${REPOSITORY}/write-file.ts`, from: 'parent?.pieces', to: 'previous?.pieces' }],
+    edits: [
+      {
+        file: `${REPOSITORY}/write-file.ts`,
+        from: 'parent?.pieces',
+        to: 'previous?.end.index?.state.flatMap(([, pieces]) => pieces)',
+      },
+    ],
     regions: ['restore', 'repository'],
   },
   {
