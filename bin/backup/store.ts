@@ -38,8 +38,8 @@ export interface Store {
   readonly location: string;
   create(name: string): Promise<ObjectWriter>;
   /**
-   * Reads a range of at least one byte, which begins within the object.
-   * @returns fewer bytes only at the end of the object.
+   * Reads a range of at least one byte.
+   * @returns fewer bytes only at the end of the object, and none beyond it.
    * @throws StoreError `missing` if there is no such object.
    */
   read(name: string, position: number, bytes: number): Promise<Buffer>;

@@ -67,16 +67,18 @@ export class S3Commits {
   /** Repeating a PUT that has succeeded shows whether the store enforces the condition, and changes nothing. */
   async #check(put: Commit): Promise<void> {
     const isRefused = this.#unconditional.has('PUT');
+    let verdict = isRefused ? 'refuses' : 'ignores';
     try {
       if (!isRefused) await this.#requests.send(ifNew(put));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      // The object is stored, so the next commit can repeat a check that got no answer. A refusal is a bucket lock.
-      if (error.kind !== 'unavailable') this.#condition = error.kind === 'exists' ? 'enforced' : 'unreliable';
-      return;
+      if (error.kind === 'exists') this.#condition = 'enforced';
+      // The object is stored, so the next commit can repeat a check that got no answer.
+      if (error.kind !== 'refused') return;
+      verdict = 'has refused a test, as a bucket lock does, so it may ignore';
     }
     this.#condition = 'unreliable';
-    const what = `${this.#requests.location} ${isRefused ? 'refuses' : 'ignores'} conditional writes`;
+    const what = `${this.#requests.location} ${verdict} conditional writes`;
     this.#warn(`${what}. Never let two commands write to it at the same time.`);
   }
 }

@@ -47,6 +47,9 @@ export const S3_TIMING: S3Timing = {
   pause: (limitMs, signal) => sleep(limitMs * (0.5 + Math.random() / 2), undefined, { signal }),
 };
 
+/** The status of a read that begins beyond the end of its object. It counts as a success. */
+export const RANGE_BEYOND_END = 416;
+
 /** The pauses between the attempts of one request. */
 const PAUSES_MS = [200, 400, 800, 1_600, 3_200, 6_400, 12_800];
 /** A page of a list has at most 1,000 keys of 1,024 bytes, which encoding can triple. */
@@ -120,6 +123,7 @@ export class S3Requests {
     }
     const { status, headers, root } = response;
     if (status < 300 && (request.document === undefined || root?.name === request.document)) return response;
+    if (status === RANGE_BEYOND_END && request.headers?.range !== undefined) return response;
     const code = textOf(root, 'Code');
     const said = root?.name === 'Error' ? `${code}: ${textOf(root, 'Message')}` : 'the response is not one of S3';
     const region = headers['x-amz-bucket-region'] ?? this.#settings.region;

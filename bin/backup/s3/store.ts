@@ -1,8 +1,8 @@
 /** A store in an S3-compatible bucket. */
-import type { ObjectWriter, PartialObject, Store, StoredObject } from '../store.ts';
+import { type ObjectWriter, type PartialObject, type Store, type StoredObject, StoreError } from '../store.ts';
 import { S3Commits } from './commits.ts';
 import type { PartSizes } from './part-sizes.ts';
-import { S3_TIMING, S3Requests, type S3Timing } from './requests.ts';
+import { RANGE_BEYOND_END, S3_TIMING, S3Requests, type S3Timing } from './requests.ts';
 import type { S3Settings } from './settings.ts';
 import { abortUpload, S3Upload, unlessMissing } from './upload.ts';
 import { childrenOf, type Element, textOf } from './xml.ts';
@@ -34,6 +34,7 @@ export class S3Store implements Store {
     const headers = { range: `bytes=${position}-${position + bytes - 1}` };
     const request = { method: 'GET', name, headers, bytesMax: bytes } as const;
     const { status, body } = await this.#requests.send(request);
+    if (status === RANGE_BEYOND_END) return Buffer.alloc(0);
     if (status === 206 || position === 0) return body;
     throw this.#requests.errorOf(request, 'refused', 'the store ignores the header Range');
   }
@@ -56,7 +57,13 @@ export class S3Store implements Store {
       yield upload;
     }
     // MinIO takes a prefix for a whole key, but lists the uploads of the whole bucket.
-    if (isEmpty && this.#server.startsWith('MinIO')) yield* this.#uploads({ prefix: '', delimiter: '' });
+    if (!isEmpty || !this.#server.startsWith('MinIO')) return;
+    try {
+      yield* this.#uploads({ prefix: '', delimiter: '' });
+    } catch (error) {
+      // Keys may be limited to the prefix. MinIO then removes abandoned uploads itself, after a day.
+      if (!(error instanceof StoreError) || error.kind !== 'refused') throw error;
+    }
   }
 
   async remove(name: string): Promise<void> {

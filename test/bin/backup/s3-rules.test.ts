@@ -19,9 +19,9 @@ const PROVIDERS: readonly (readonly [name: string, rules: Rules, warning?: strin
   ['Amazon with Object Lock', { needsChecksum: true }],
   ['Amazon with a policy that demands conditions', { needsCondition: true }],
   ['R2', R2],
-  ['R2 with a bucket lock', { ...R2, lockMs: 5 * DAY_MS }],
+  ['R2 with a bucket lock', { ...R2, lockMs: 5 * DAY_MS }, 'may ignore conditional writes'],
   ['Google', GOOGLE, 'ignores conditional writes'],
-  ['Google with a bucket lock', { ...GOOGLE, lockMs: 5 * DAY_MS }],
+  ['Google with a bucket lock', { ...GOOGLE, lockMs: 5 * DAY_MS }, 'may ignore conditional writes'],
   ['Backblaze with Object Lock', { refusesCondition: true, needsChecksum: true }, 'refuses conditional writes'],
   ['MinIO', { listsUploadsByKey: true }],
 ];
@@ -53,7 +53,7 @@ describe.for(PROVIDERS)('%s', ([, rules, warning]) => {
     }
     bucket.requests.length = 0;
     await put(store, 'later', 'x');
-    const isEnforced = warning === undefined && rules.lockMs === undefined;
+    const isEnforced = warning === undefined;
     expect(bucket.requests.map(({ kind }) => kind)).toEqual(isEnforced ? ['put'] : ['list', 'put']);
     expect(warnings).toEqual(warning === undefined ? [] : [expect.stringContaining(warning)]);
   });
@@ -120,4 +120,9 @@ test('a store that begins to refuse conditions keeps its objects, and gets the w
   await expect(put(store, 'a', 'y')).rejects.toMatchObject({ kind: 'exists' });
   await put(store, 'b', 'y');
   expect(warnings).toEqual([expect.stringContaining('refuses conditional writes')]);
+});
+
+test('keys that are limited to a folder at MinIO find no uploads, and no error', async () => {
+  const bucket = await MockBucket.start({ listsUploadsByKey: true, needsPrefix: true });
+  expect([await namesOf(open(bucket).store.listPartial()), bucket.requests.length]).toEqual([[], 2]);
 });

@@ -82,6 +82,7 @@ test.for([
   await expect(put(store, 'a.1', Buffer.alloc(bytes.length))).rejects.toMatchObject({ kind: 'exists' });
   expect((await store.read('a.1', 0, bytes.length + 5)).equals(bytes)).toBe(true);
   expect(await store.read('a.1', bytes.length - 3, 10)).toEqual(bytes.subarray(-3));
+  expect(await store.read('a.1', bytes.length + 1, 10)).toHaveLength(0);
   expect((await store.list().next()).value).toEqual({ name: 'a.1', bytes: bytes.length });
   expect(await namesOf(store.listPartial())).toEqual([]);
   await store.remove('a.1');

@@ -24,6 +24,8 @@ export interface Rules {
   readonly limitsWrites?: true;
   /** MinIO: the prefix of a list of uploads is empty or a whole key. */
   readonly listsUploadsByKey?: true;
+  /** A policy that limits keys to a folder: each list needs a prefix. */
+  readonly needsPrefix?: true;
   /** A bucket lock of R2 or Google: younger objects can be neither replaced nor deleted. */
   readonly lockMs?: number;
 }
@@ -97,6 +99,7 @@ export class MockBucket {
         411,
         'MissingContentLength',
       ],
+      [rules.needsPrefix && key === '' && !query.get('prefix'), 403, 'AccessDenied'],
       [rules.needsCondition && isCommit && !hasCondition, 403, 'AccessDenied'],
       [rules.refusesCondition && hasCondition, 501, 'NotImplemented'],
       [rules.refusesUploadCondition && hasCondition && kind !== 'put', 400, 'NotImplemented'],
