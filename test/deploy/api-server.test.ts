@@ -134,9 +134,12 @@ async function upgradesRelease(kube: Kube, program: 'helm' | 'helm3'): Promise<v
   expect(await strategies()).toBe('RollingUpdate0 RollingUpdate');
   await upgrade();
   expect(await strategies()).toBe('Recreate RollingUpdate');
-  const [manual, wait] = blocksOf('kubernetes', 'One pod at a time', 'sh')[0]!
-    .split('\n')
-    .map((line) => [...wordsOf(line).slice(1), ...scope]);
+  const renamed = await kube.run(program, ['upgrade', 'logdrive', CHART, '--set', 'fullnameOverride=log', ...scope]);
+  expect(renamed.all).toMatch(/set fullnameOverride=logdrive.*delete statefulset logdrive --cascade/);
+  const [manual, wait] = ['One pod at a time', 'Upgrading'].map((heading) => [
+    ...wordsOf(blocksOf('kubernetes', heading, 'sh')[0]!.split('\n')[0]!).slice(1),
+    ...scope,
+  ]);
   if (program === 'helm') {
     expect((await kube.run(program, manual!)).all).toContain('spec.updateStrategy.rollingUpdate');
     manual!.push('--server-side=false');

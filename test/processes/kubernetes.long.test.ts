@@ -102,11 +102,14 @@ describe.runIf(process.platform === 'linux')('docs/kubernetes.md', { timeout: HA
     await operator.type(`${block('Kubernetes')}\n${block('Upgrading').replace('NEW_TAG', 'old')}`);
     await pods.pod('logdrive-0').delete();
     const before = pods.all.map(({ address }) => address);
-    const [upgrade, wait, restart] = block('One pod at a time').split('\n') as [string, string, string];
-    await operator.type(upgrade);
+    await operator.type(block('One pod at a time'));
     const produced = await pods.pod('logdrive-1').exec(['produce', 'greetings', '--create'], { stdin: 'hello\n' });
     expect([produced.code, pods.all.map(({ address }) => address)], produced.stderr).toEqual([0, before]);
-    for (const ordinal of ['0', '2', '1']) await operator.type(`${restart.replace('2', ordinal)}\n${wait}`);
+    for (const shift of [0, 1, 2]) {
+      await operator.type(
+        block('One pod at a time', 1).replaceAll(/(?<=logdrive-)\d/g, (at) => String((Number(at) + shift) % 3)),
+      );
+    }
     for (const { spec } of pods.all) expect(spec.containers).toMatchObject([{ image: 'logdrive:NEW_TAG' }]);
     await expectMembers(operator, ['0', '1', '2']);
   });

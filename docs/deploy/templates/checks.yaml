@@ -2,6 +2,15 @@
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" (include "logdrive.name" .)) }}
   {{- fail "The release name, or fullnameOverride if it is set, becomes part of host names: begin it with a letter, and use at most 40 letters, digits and dashes." }}
 {{- end }}
+{{- $name := include "logdrive.name" . }}
+{{- if and .Release.IsUpgrade (not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
+  {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+    {{- $isOwn := eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name }}
+    {{- if and $isOwn (eq (first .spec.template.spec.containers).name "logdrive") }}
+      {{- fail (printf "The name %s would start an empty cluster: set fullnameOverride=%s. If you want another cluster, first run `kubectl delete statefulset %[2]s --cascade=orphan`." $name .metadata.name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- with .Values }}
   {{- if eq (toString .enabled) "false" }}
     {{- fail "enabled=false works only in a dependency: add `condition: logdrive.enabled` to it in the parent's Chart.yaml." }}

@@ -57,6 +57,12 @@ export class Operator implements AsyncDisposable {
       'kubectl apply -k': async ([path]) => this.#apply(await this.#kube.ok('kubectl', ['kustomize', path!])),
       'kubectl rollout status statefulset/logdrive': () => this.pods.rolledOut(),
       'kubectl wait statefulset/logdrive': () => this.pods.rolledOut(),
+      'kubectl wait': async (words) => {
+        // deletePod() has already waited for the creation.
+        if (words.includes('--for=create')) return;
+        for (const word of words)
+          if (word.startsWith('pod/')) await this.pods.pod(word.slice(4)).passes('readinessProbe');
+      },
       'kubectl create secret generic': ([name, , source]) => this.#createSecret(name!, source!),
       'kubectl delete pod': ([name]) => this.pods.deletePod(name!),
       'kubectl delete pvc': async (words) => {
