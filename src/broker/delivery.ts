@@ -30,7 +30,9 @@
  * and a batch that has been in flight for six days is in doubt: an operator decides whether it is sent again.
  *
  * A source that has lost entries would reuse their sequences, and the target would drop new records as duplicates. Its
- * senders therefore skip to an epoch that the lost entries cannot have used: the time in seconds.
+ * senders therefore skip to an epoch that the lost entries cannot have used: the time in seconds. The loss can
+ * also put a batch back in flight after the target has seen a later epoch. Nobody can tell whether that batch arrived,
+ * so it is aborted and sent again, like the records of the lost batches after it.
  */
 import { onLogError } from '../base/background.ts';
 import { Backoff } from '../base/backoff.ts';
@@ -255,7 +257,7 @@ export class Sender<Batch> {
 
   /**
    * Finds out what became of a batch that was refused, but that an earlier request may have carried too.
-   * @returns the acknowledgment if it has arrived, and undefined if it never will.
+   * @returns the acknowledgment if it has arrived, and undefined if it has to be aborted.
    * @throws LogError if it has to stay in flight.
    */
   async #findOutcome(refusal: LogError, fence: () => Promise<Appended | LogError>): Promise<Appended | undefined> {
@@ -263,8 +265,9 @@ export class Sender<Batch> {
     const isDemoted = (refusal.code === 'FORBIDDEN' || refusal.code === 'NOT_YET') && this.isSuspended;
     if ((needsFence || isDemoted) && (await this.#context.tryRaiseLevel(FENCE_LEVEL))) {
       const result = await fence();
-      if (LogError.is(result)) throw this.#unresolved(result);
-      return result.isDuplicate ? result : undefined;
+      if (!LogError.is(result)) return result.isDuplicate ? result : undefined;
+      if (result.code === 'PRODUCER_FENCED' && this.#context.log.mayHaveForked) return undefined;
+      throw this.#unresolved(result);
     }
     // A target checks sequences before streams, so the batch has not arrived. Without a fence, only the same refusal
     // keeps a delayed request out. A closed stream stays closed unless it is deleted, but memory can become free.

@@ -161,6 +161,21 @@ describe('a batch that the other topic may have forgotten', () => {
     expect([numbersIn(logs), logs.leader.counts]).toEqual([[0, 1, 2, 3], { pending: 0, stalled: 0 }]);
   });
 
+  test.each([
+    ['is sent again if lost entries can have begun a later epoch', true, [0, 1, 2, 3, 2, 3], 0],
+    ['waits for an operator if no loss explains a later epoch', false, [0, 1, 2, 3], 1],
+  ])('%s', async (_, mayHaveForked, letters, stalled) => {
+    const logs = await inDoubt();
+    const check = logs.producers.check.bind(logs.producers);
+    logs.producers.check = (producer, count) =>
+      producer.epoch < 5 ? { kind: 'fenced', epoch: 5 } : check(producer, count);
+    logs.fateOf = () => 'done';
+    logs.mayHaveForked = mayHaveForked;
+    logs.elect();
+    await logs.run(10);
+    expect([numbersIn(logs), logs.leader.counts.stalled]).toEqual([letters, stalled]);
+  });
+
   test('is the only one that an operator sends again, also if a retry delivers it meanwhile', async () => {
     const logs = new TwoLogs();
     logs.reject(values(0, 1));
