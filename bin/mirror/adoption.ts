@@ -489,7 +489,7 @@ function someOf(ids: readonly string[], count: number): string {
 function stoppedByLoss(copy: TopicInfo): Undecided {
   const what = `The source has accepted a loss in topic "${copy.name}", so its copy is stopped and left as it is.`;
   const how = `save what you need from the copy, and then delete it or add --discard-from ${startOverFlag(copy)}`;
-  return new Undecided(`${what} To copy the topic anew, ${how}`);
+  return new Undecided(`${what} To copy the topic again, ${how}`);
 }
 
 function foreign(name: string, { source, clusterId }: MirrorMark, mark: MirrorMark): Undecided {

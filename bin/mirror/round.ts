@@ -2,9 +2,12 @@
  * One round of state, which copies everything besides records. A mirror may die between any two of its steps:
  *
  *   1. Export the state of all topics, and store the items that have changed. Nothing is deleted yet, so a promotion
- *      finds too much rather than too little. Queue items that rely on dead letters are held: see held-export.ts.
- *      So are those of a topic with job options or carried jobs, which rely on the topic's own records.
- *   2. Read the tails of the source, and give the copies some time to reach them.
+ *      finds too much rather than too little. The items of groups and queues name offsets, and wait for step 2.
+ *      Queue items that rely on dead letters are held longer: see held-export.ts. So are those of a topic with job
+ *      options or carried jobs, which rely on the topic's own records.
+ *   2. Read the tails of the source, and advance the cursors to them: see source-cursor.ts. A partition keeps its older
+ *      state if that fails, or if its term has changed during the export. Store the tails as the reach of the state,
+ *      and then the waiting items. Give the copies some time to reach the tails.
  *   3. Save the positions of groups, cut to what is copied.
  *   4. Store the held items whose dead letters are copied.
  *   5. For each topic that has stored an export and reached its tails, delete the items that the source no longer has.
@@ -36,17 +39,19 @@ import {
   isQueueItem,
   partitionOfItem,
   pendingHistoryIn,
+  QUEUES,
   refusesHistory,
   removeState,
   type StateItem,
+  withEarlierPositions,
 } from '../state/index.ts';
 import { type Checkpoint, isReached } from './checkpoint.ts';
 import { type LetterProgress, progressOf } from './dead-letters.ts';
 import type { FollowedPartition } from './followed-partition.ts';
 import { type HeldExport, skipWarning } from './held-export.ts';
-import { hashOf, type LetterTails, nameOf } from './state.ts';
+import { hashOf, type LetterTails, nameOf, type Reach } from './state.ts';
 import type { ActiveCopy, TopicCopyParts } from './topic-copy.ts';
-import { currentTopicsOf, hasSameRetention, isCopy, isWanted, topicsOf } from './topics.ts';
+import { currentTopicsOf, hasSameRetention, isCopy, isSameSource, isWanted, topicsOf } from './topics.ts';
 
 export type RoundParts = Pick<
   TopicCopyParts,
@@ -59,6 +64,12 @@ interface Visit {
   /** Where the partitions of the source began before the export. */
   readonly earliest: readonly number[];
   readonly stepTails: Checkpoint['stepTails'];
+  /** For each partition, terms that had begun before the export. */
+  readonly terms: readonly FollowedPartition['knownTerms'][];
+  /** The checked tails after the export, by partition. */
+  readonly tails: Map<number, Tail>;
+  /** The items of groups and queues that wait only for the tails. */
+  readonly waiting: StateItem[];
   readonly followed: StateItem[];
   readonly dependencies: Set<string>;
   /** The queue items that are not stored yet, by name. */
@@ -76,6 +87,13 @@ interface Visit {
 
 /** Parcels are read again after this time, so that the records of deleted streams leave the target too. */
 const PARCELS_KEPT_MS = 24 * 3_600_000;
+
+/** An election is not reported as a problem of the topic. It only delays the recovery point by a round. */
+class LeaderChanged extends LogError {
+  constructor(topic: string, partition: number) {
+    super('NOT_YET', `Partition ${partition} of topic "${topic}" has a new leader. The next round reads it again.`);
+  }
+}
 
 export class Round {
   readonly #parts: RoundParts;
@@ -105,10 +123,9 @@ export class Round {
         const earliest = copy.partitions.map((partition) => partition.earliest);
         const steps = partitionsOf.get(stepsTopicOf(copy.name)) ?? [];
         const stepTails = new Map(steps.map((partition) => [partition, partition.progress.tail]));
-        return [
-          copy.name,
-          { copy, earliest, stepTails, followed: [], dependencies: new Set(), held: new Map(), awaited: new Set() },
-        ];
+        const terms = copy.partitions.map(({ knownTerms }) => knownTerms);
+        const found = { tails: new Map(), waiting: [], followed: [], held: new Map() };
+        return [copy.name, { copy, earliest, stepTails, terms, ...found, dependencies: new Set(), awaited: new Set() }];
       }),
     );
   }
@@ -117,6 +134,8 @@ export class Round {
   async run(signal: AbortSignal): Promise<readonly Gap[]> {
     await this.#export(signal);
     await this.#readTails();
+    signal.throwIfAborted();
+    await this.#storeChecked();
     const { stateMs } = this.#parts.intervals;
     await this.#waitWhile(isCopying, stateMs / 2, signal);
     // The groups and queues of a topic that was promoted meanwhile belong to the applications of the target.
@@ -157,12 +176,15 @@ export class Round {
       const unfit = items.find((item) => item.value !== undefined && refusesHistory(pendingHistoryIn(item)));
       if (unfit !== undefined) return void refused.push(historyGap(unfit));
       const withValues = items.filter(({ value }) => value !== undefined);
+      for (const parcel of withValues.filter(isParcel)) {
+        const error = await this.#checkParcel(parcel);
+        if (error !== undefined) return void refused.push(queuesGap(parcel.topic, error));
+      }
       for (const item of items) this.#seen.add(nameOf(item));
       const unheld: StateItem[] = [];
       for (const item of withValues) {
         const visit = this.#visits.get(item.topic);
         visit?.copy.rounds.noteItems([item]);
-        if (isFollowed(item)) visit?.followed.push(item);
         for (const topic of deadLetterTopicsOf(item)) visit?.dependencies.add(topic);
         if (pendingHistoryIn(item).length > 0) this.#withPendingHistory.add(item.topic);
         if (letters !== undefined) visit?.awaited.add(letters);
@@ -172,21 +194,77 @@ export class Round {
           for (const topic of [item.topic, ...deadLetterTopicsOf(item)]) visit?.awaited.add(topic);
         }
         if (isAdmission(item)) admissions.push(item);
-        else if (!this.#hold(item)) unheld.push(item);
+        else if (!this.#defer(item)) unheld.push(item);
       }
       await state.store(unheld);
     });
     this.#gaps = [...gaps, ...refused];
-    await state.store(admissions.filter((item) => this.#hasAllQueues(item.topic) && !this.#hold(item)));
+    for (const item of admissions) if (this.#hasAllQueues(item.topic)) this.#defer(item);
     for (const [name, rounds] of stale) if (this.#hasAllQueues(name)) rounds.parcelsReadAtMs = this.#startedAtMs;
   }
 
   /** @returns false if the item may be stored at once. */
-  #hold(item: StateItem): boolean {
+  #defer(item: StateItem): boolean {
     const visit = this.#visits.get(item.topic);
-    if (visit === undefined || !isQueueItem(item) || !isHolding(visit)) return false;
-    visit.held.set(nameOf(item), item);
+    if (visit === undefined || !(isQueueItem(item) || isFollowed(item))) return false;
+    if (isQueueItem(item) && isHolding(visit)) visit.held.set(nameOf(item), item);
+    else visit.waiting.push(item);
     return true;
+  }
+
+  /** Parcels are too large to wait in memory, so each new one goes through step 2 by itself. */
+  async #checkParcel(parcel: StateItem): Promise<LogError | undefined> {
+    const tail = await this.#checkedTail(this.#visits.get(parcel.topic)!, partitionOfItem(parcel)!);
+    if (LogError.is(tail)) return tail;
+    await this.#storeReaches([tail]);
+    return undefined;
+  }
+
+  /** Reads the tail of a partition. An error means that what was exported from it may belong to another log. */
+  async #checkedTail({ copy: { name, partitions }, terms }: Visit, at: number): Promise<Tail | LogError> {
+    // The partition was added during the export.
+    if (at >= terms.length) return new LeaderChanged(name, at);
+    const { cursor } = partitions[at]!;
+    const reached = cursor.offset;
+    try {
+      const tail = await this.#parts.source.topic(name).tail(at);
+      if (tail.offset < reached) await cursor.check();
+      await cursor.advance(tail);
+      return terms[at]!.includes(tail.term) ? tail : new LeaderChanged(name, at);
+    } catch (error) {
+      if (LogError.is(error)) return error;
+      throw error;
+    }
+  }
+
+  /** A copy that has reached its tail needs no reach. The rows of a closed one may belong to its successor. */
+  async #storeReaches(tails: readonly Reach[]): Promise<void> {
+    const isAhead = ({ topic, partition, offset }: Reach): boolean => {
+      const { next = 0, isClosed } = this.#visits.get(topic)!.copy.partitions[partition]!;
+      return offset > next && !isClosed;
+    };
+    await this.#parts.state.raiseReaches(tails.filter(isAhead));
+  }
+
+  /** A partition without a checked tail keeps its older state, so that it holds back no other. */
+  async #storeChecked(): Promise<void> {
+    const { state } = this.#parts;
+    const reaches: Reach[] = [];
+    const items: StateItem[] = [];
+    for (const { copy, tails, waiting, followed, held } of this.#visits.values()) {
+      if (!this.#hasOriginal(copy)) continue;
+      const isChecked = (partition: number | undefined): boolean => partition === undefined || tails.has(partition);
+      reaches.push(...tails.values());
+      for (const [name, item] of held) if (!isChecked(partitionOfItem(item))) held.delete(name);
+      for (const item of waiting) if (isQueueItem(item) && isChecked(partitionOfItem(item))) items.push(item);
+      for (const item of waiting.filter(isFollowed)) {
+        const [earlier] = state.has(item) ? state.load([item]) : [];
+        followed.push(withEarlierPositions(item, earlier, isChecked, (partition) => startOf(copy, partition)));
+      }
+      items.push(...followed);
+    }
+    await this.#storeReaches(reaches);
+    await state.store(items);
   }
 
   /** Raises the level of the target now, because a promotion has no second chance. */
@@ -200,16 +278,12 @@ export class Round {
   async #readTails(): Promise<void> {
     const { env, source, expectSameCluster } = this.#parts;
     const atMs = env.clock.nowMs();
-    const places = [...this.#visits.values()].flatMap(({ copy }) => copy.partitions.map((_, at) => ({ copy, at })));
+    const places = [...this.#visits.values()].flatMap((visit) => visit.terms.map((_, at) => ({ visit, at })));
     const tails = new Map([...this.#visits.keys()].map((name) => [name, [] as (Tail | LogError)[]]));
-    await concurrently(places, async ({ copy: { name }, at }) => {
-      tails.get(name)![at] = await source
-        .topic(name)
-        .tail(at)
-        .catch((error: unknown) => {
-          if (LogError.is(error)) return error;
-          throw error;
-        });
+    await concurrently(places, async ({ visit, at }) => {
+      const tail = await this.#checkedTail(visit, at);
+      tails.get(visit.copy.name)![at] = tail;
+      if (!LogError.is(tail)) visit.tails.set(at, tail);
     });
     // Nodes of 0.1.0 have no users.
     const [inSource, user] = await Promise.all([
@@ -220,26 +294,26 @@ export class Round {
     const mayExist = (name: string): boolean => inSource.has(name) || (user !== undefined && !mayKnowTopic(user, name));
     expectSameCluster();
     for (const visit of this.#visits.values()) {
-      const { name, original, info, partitions, rounds } = visit.copy;
-      const [now, found] = [this.#inSource.get(name), tails.get(name)!];
-      // The next poll deals with a topic that was deleted or replaced.
-      if (now?.id !== original.id) continue;
+      const { name, info, partitions, rounds } = visit.copy;
+      const [now, found] = [this.#inSource.get(name)!, tails.get(name)!];
+      // The next poll deals with a topic that was deleted or replaced, or has a new timeline.
+      if (!this.#hasOriginal(visit.copy)) continue;
       for (const [at, tail] of found.entries()) partitions[at]!.confirm(LogError.is(tail) ? undefined : tail, atMs);
       const hasAllQueues = this.#hasAllQueues(name);
       const related = new Set([stepsTopicOf(name), ...visit.dependencies, ...(hasAllQueues ? [] : rounds.related)]);
       rounds.related = [...related].filter((other) => rounds.hasQueues && mayExist(other));
       const gap = this.#gaps.find(({ topic = name }) => topic === name || topic === SCHEDULES_TOPIC);
-      const failure = found.find((tail) => LogError.is(tail));
+      const failure = found.filter((tail) => LogError.is(tail)).find((error) => !(error instanceof LeaderChanged));
       visit.problem = gap === undefined ? failure?.message : `Not copied: ${gap.what}. ${gap.error.message}`;
       rounds.problem = visit.problem ?? rounds.problem;
       if (now.partitions.length !== found.length) continue;
-      noteOwnTails(visit, found);
-      if (failure !== undefined) continue;
+      visit.ownTails = found.map((tail) => (LogError.is(tail) ? -1 : tail.offset));
+      if (visit.tails.size < found.length) continue;
       // The polls apply changes of the settings, and may have missed one so far.
       const isWhole = gap === undefined && hasSameRetention(now, visit.copy) && now.streams === info.streams;
       const start = { startedAtMs: this.#startedAtMs, request: this.#request, hasAllQueues, isComplete: isWhole };
       const offsets = (found as Tail[]).map(({ offset }) => offset);
-      const stepTails = hasAllQueues ? visit.stepTails : new Map();
+      const stepTails = hasAllQueues ? withinCursors(visit.stepTails) : new Map();
       const jobs = jobsTopicOf(info);
       const mayLackHistory = jobs !== undefined && (this.#withPendingHistory.has(jobs) || !this.#hasAllQueues(jobs));
       visit.checkpoint = { ...start, tails: offsets, stepTails, mayLackHistory, vanished: this.#vanished(name) };
@@ -253,8 +327,9 @@ export class Round {
     return !this.#gaps.some((gap) => gap.topic === topic && (isQueueItem(gap) || gap.error.code === 'TOPIC_NOT_FOUND'));
   }
 
-  #hasOriginal({ name, original }: ActiveCopy): boolean {
-    return this.#inSource.get(name)?.id === original.id;
+  /** Whether the copy is still running, and its source is on the timeline that was adopted. */
+  #hasOriginal({ name, original, partitions }: ActiveCopy): boolean {
+    return !partitions[0]!.isClosed && isSameSource(original, this.#inSource.get(name), this.#parts.mark.clusterId);
   }
 
   #vanished(topic: string): readonly ItemId[] {
@@ -390,7 +465,7 @@ export class Round {
       const stateAtMs = mayLackHistory === true ? rounds.completed.stateAtMs : startedAtMs;
       if (isWhole) rounds.completed = { stateAtMs, answered: request };
     }
-    for (const { copy, earliest, dependencies, awaited, checkpoint } of visits) {
+    for (const { copy, earliest, tails: checked, dependencies, awaited, checkpoint } of visits) {
       if (checkpoint === undefined || (copy.rounds.hasQueues && !this.#hasAllQueues(copy.name))) continue;
       // A group must not be left at a position that the trim has passed.
       if (this.#gaps.length > 0 && state.itemsOf(copy.name).some((id) => isFollowed(id) && !isComplete(this.#gaps, id)))
@@ -398,7 +473,8 @@ export class Round {
       // A target below feature level 10 refuses the records of a closed stream until the trim has reopened it.
       const tails = copy.info.streams === true && copy.info.timelines === undefined ? [] : checkpoint.tails;
       const trim = {
-        earliest,
+        // A poll may have seen a trim that the source has lost since.
+        earliest: earliest.map((offset, at) => Math.min(offset, checked.get(at)!.earliest)),
         dependencies,
         tails,
         exportedAtMs: this.#startedAtMs,
@@ -428,19 +504,14 @@ export class Round {
   }
 }
 
-function historyGap({ feature, topic }: ItemId): Gap {
+function historyGap({ topic }: ItemId): Gap {
   const what = 'A queue has more unwritten history than a promotion can import';
   const error = new LogError('NOT_YET', `${what}. Check why topic "${stepsTopicOf(topic)}" accepts no records.`);
-  return { feature, topic, what: `${topic}: work queues`, error };
+  return queuesGap(topic, error);
 }
 
-/** A partition without a tail keeps its older state, so that it holds back no other. */
-function noteOwnTails(visit: Visit, found: readonly (Tail | LogError)[]): void {
-  visit.ownTails = found.map((tail) => (LogError.is(tail) ? -1 : tail.offset));
-  for (const [name, item] of visit.awaited.has(visit.copy.name) ? visit.held : []) {
-    const partition = partitionOfItem(item);
-    if (partition !== undefined && LogError.is(found[partition])) visit.held.delete(name);
-  }
+function queuesGap(topic: string, error: LogError): Gap {
+  return { feature: QUEUES, topic, what: `${topic}: work queues`, error };
 }
 
 /** The queue items of a topic are stored in the order of their export, so all that follow a held one are held too. */
@@ -474,8 +545,18 @@ function isApplyingDeletions(visit: Visit): boolean {
   return (hasSteps(visit) && isCopying(visit)) || visit.copy.partitions.some(({ isTrimming }) => isTrimming);
 }
 
+/** A poll may have seen a tail that the source has lost since. */
+function withinCursors(tails: Checkpoint['stepTails']): Checkpoint['stepTails'] {
+  return new Map([...tails].map(([partition, tail]) => [partition, Math.min(tail, partition.cursor.offset)]));
+}
+
 function releaseDeletions(tails: Iterable<readonly [FollowedPartition, number]>): void {
   for (const [partition, tail] of tails) partition.releasedDeletions = Math.max(partition.releasedDeletions, tail);
+}
+
+/** The first offset of a partition's copy, which may not be open yet. */
+function startOf({ info, partitions }: ActiveCopy, at: number): number {
+  return Math.max(info.partitions[at]?.earliest ?? 0, partitions[at]?.trimmedTo ?? 0);
 }
 
 function endsOf({ partitions }: ActiveCopy): readonly (number | undefined)[] {

@@ -1,6 +1,6 @@
 /** What the mirror and its commands ask a cluster about its topics. */
 import type { Client, MirrorMark, RetentionSpec, TopicInfo } from '../../src/client/index.ts';
-import { isCovered, LogError } from '../../src/protocol/index.ts';
+import { historyOf, isCovered, LogError } from '../../src/protocol/index.ts';
 import { hasRestoreMark } from '../../src/protocol/restores.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { Lookups } from '../copy/lookups.ts';
@@ -22,6 +22,12 @@ export function isCopy(topic: TopicInfo): topic is Marked {
  */
 export function onlyThisCopy({ id, timelines }: TopicInfo): { readonly topicId?: number } {
   return timelines === undefined ? {} : { topicId: id };
+}
+
+/** Whether a topic of the source is the adopted one, and has had no promotion or accepted loss since. */
+export function isSameSource(original: TopicInfo, topic: TopicInfo | undefined, clusterId: string): boolean {
+  const timelineOf = (one: TopicInfo): number => historyOf(one, clusterId).at(-1)!.number;
+  return topic?.id === original.id && timelineOf(original) === timelineOf(topic);
 }
 
 /** The value of --discard-from that lets the mirror delete a copy and start over. */

@@ -97,6 +97,25 @@ export function groupItem(topic: string, value: GroupValue): StateItem<GroupValu
   return { feature: GROUPS, topic, key: encodeURIComponent(value.name), value };
 }
 
+/**
+ * Takes a group's positions from its earlier item, except in the partitions that `isCurrent` selects.
+ * @param startOf Stands in for a missing earlier position. Without one, a consumer could start at the tail.
+ */
+export function withEarlierPositions(
+  item: StateItem,
+  earlierItem: StateItem | undefined,
+  isCurrent: (partition: number) => boolean,
+  startOf: (partition: number) => number,
+): StateItem {
+  const [group, earlier] = [item.value as GroupValue, earlierItem?.value as GroupValue | undefined];
+  const positions = group.positions.map((position) => {
+    if (isCurrent(position.partition)) return position;
+    const { partition } = position;
+    return earlier?.positions.find((one) => one.partition === partition) ?? { partition, next: startOf(partition) };
+  });
+  return groupItem(item.topic, { ...group, positions });
+}
+
 export function savedGroups(items: readonly StateItem[]): readonly SavedGroup[] {
   const groups = items.filter(({ feature }) => feature === GROUPS).map(({ value }) => value as GroupValue);
   return groups.map(({ assigned: _, ...group }) => group).sort((a, b) => (a.name < b.name ? -1 : 1));

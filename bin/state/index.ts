@@ -37,6 +37,7 @@ import type { TopicState } from './summary.ts';
 export { isAdmission } from './admission.ts';
 export { readDeadLetter } from './dead-letter-links.ts';
 export type { Gap, Imported, NewNames, Stage } from './feature-state.ts';
+export { GROUPS, withEarlierPositions } from './groups.ts';
 export { copyCondition, ifCopy } from './if-copy.ts';
 export type { ItemId, StateItem } from './items.ts';
 export { DELAYED, delayedItem, delayedKeysOf, discardDelayed, dueMsOf, isImportable } from './later.ts';
@@ -51,6 +52,7 @@ export {
   partitionOfItem,
   pausedItem,
   pendingHistoryIn,
+  QUEUES,
   type Span,
   spanItems,
   spansIn,

@@ -267,7 +267,7 @@ export function isSpan({ feature, value }: StateItem): boolean {
   return feature === QUEUES && (value as QueueValue).kind === 'span';
 }
 
-/** The partition that an item of QUEUES describes. Undefined if it concerns the whole topic. */
+/** The partition that a parcel or an item of QUEUES describes. Undefined if it concerns the whole topic. */
 export function partitionOfItem({ value }: StateItem): number | undefined {
   return (value as { readonly partition?: number }).partition;
 }

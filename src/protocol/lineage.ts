@@ -5,7 +5,15 @@
  *   cluster-topic [. cluster-timeline . first offset]...        a cluster is the hash of its id
  */
 import { LogError } from './errors.ts';
-import { forkOf, historyOf, type Timeline, type TopicIdentity, timelinesOf } from './timelines.ts';
+import {
+  followsLoss,
+  forkOf,
+  historyOf,
+  isSameTimeline,
+  type Timeline,
+  type TopicIdentity,
+  timelinesOf,
+} from './timelines.ts';
 import { clusterHashOf } from './topic-id.ts';
 
 /** A lineage has only the newest timelines, so that cursors stay short. */
@@ -28,6 +36,12 @@ export function lineageOf(topic: TopicIdentity, partition: number, clusterId: st
 /** Whether two lineages are of one topic in one cluster. Terms can be compared only then. */
 export function isSameLog(a: string, b: string): boolean {
   return a.split('.', 1)[0] === b.split('.', 1)[0];
+}
+
+/** Whether the last timeline of a lineage follows an accepted loss that the `known` lineage lacks. */
+export function hasLaterLoss(lineage: string, known: string): boolean {
+  const last = parse(lineage).at(-1)!;
+  return followsLoss(last) && !parse(known).some((timeline) => isSameTimeline(timeline, last));
 }
 
 /**

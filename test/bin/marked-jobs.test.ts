@@ -85,9 +85,10 @@ test('the first recovery point keeps a job that was replaced during the first co
   const { offset: firstTail } = await mails.tail();
   let [exports, readableBelow] = [0, 0];
   const source = (client: Client): Client =>
-    intercepted(client, async (method, [name], call) => {
+    intercepted(client, async (method, [name, options], call) => {
       if (name === 'exportJobs') exports += 1;
-      if (method !== 'readBatches' || name !== 'mails') return await call();
+      const checksCursor = typeof Object(options).from === 'string';
+      if (method !== 'readBatches' || name !== 'mails' || checksCursor) return await call();
       const read = (await call()) as BatchReadResult;
       const batches = read.batches.filter(({ bytes }) => readBatchHeader(bytes).baseOffset < readableBelow);
       if (batches.length === 0) throw new LogError('TIMEOUT', 'The link is too slow.');

@@ -25,7 +25,7 @@ export async function loseCatalogEnd(world: World, records: Records, round: numb
   const doomed = await create('doomed', nodes.length);
   if (plan.has('moves')) await records.move(moved);
   // Every node gets the entries, even after a network fault.
-  await world.until('all catalogs', async () => nodes.every((node) => hasRecordOf(node, doomed)) || undefined);
+  await world.until('all catalogs', async () => nodes.every((node) => hasReceived(node, doomed)) || undefined);
   await world.sleep(2 * WITNESSED_MS);
   const late = nodes.length === 3 && plan.random.chance(0.6) ? plan.random.pick(nodes) : undefined;
   for (const { id } of nodes) cluster.end(id, 'power');
@@ -42,7 +42,7 @@ export async function loseCatalogEnd(world: World, records: Records, round: numb
       const { values } = (await world.call(node.id, (api) => contentsOn(api, fresh, 'any'))) ?? {};
       const foreign = [...(values?.values() ?? [])].find((value) => !value.endsWith(fresh.name));
       if (foreign !== undefined) throw new Violation(`${fresh.name} on ${node.id} has the ${foreign}`);
-      return hasRecordOf(node, fresh) || undefined;
+      return hasReceived(node, fresh) || undefined;
     });
   }
   await world.sleep(2 * WITNESSED_MS);
@@ -52,6 +52,11 @@ export async function loseCatalogEnd(world: World, records: Records, round: numb
   if (!nodes.every((node) => hasRecordOf(node, doomed))) throw new Violation(`files of ${doomed.name} are gone`);
   if (isLost) world.count(contents === undefined ? 'move forgotten' : 'topic forgotten');
   for (const { name } of [moved, doomed, fresh]) await records.delete(name);
+}
+
+/** A record can stay in the journal for longer than a step may take. */
+function hasReceived({ disk }: SimNode, { name }: Place): boolean {
+  return disk.files().some((path) => Buffer.from(disk.peek(path)).includes(`record of ${name}`));
 }
 
 function hasRecordOf({ disk }: SimNode, { name }: Place): boolean {

@@ -3,8 +3,10 @@ import { RepositoryWriter } from '../../../bin/backup/repository/repository-writ
 import { restorePoint } from '../../../bin/backup/repository/restore-point.ts';
 import type { Report } from '../../../bin/backup/summary.ts';
 import { runMirror } from '../../../bin/mirror/mirror.ts';
+import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { readStatus } from '../../../bin/mirror/status.ts';
 import { INTERVALS, type Intervals } from '../../../bin/mirror/timing.ts';
+import { queuesIn } from '../../../bin/state/queue-items.ts';
 import { MemoryObjects } from '../../bin/backup/support/memory-store.ts';
 import { orUndefined, type SimClient } from '../clients/client-world.ts';
 import { SESSION_MS } from '../groups/members.ts';
@@ -12,6 +14,7 @@ import { Violation } from '../invariants/view.ts';
 import { trueTimeMs } from '../workloads/skip-time.ts';
 import type { SimCluster } from '../world/cluster.ts';
 import type { PartitionHistory } from './fork-oracle.ts';
+import { JOBS, type Jobs } from './jobs.ts';
 import type { Records } from './records.ts';
 import type { World } from './world.ts';
 
@@ -46,6 +49,22 @@ function startTarget(world: World): SimCluster {
   const target = world.newCluster({ ...world.plan.cluster, name: 'us', nodeIds: ['us1'] });
   target.boot('us1');
   return target;
+}
+
+function startMirror({ world, topic }: Pick<CopyParts, 'world' | 'topic'>, target: SimCluster): SimClient {
+  const it = world.newClient('mirror', target);
+  const clusters = { source: it.connect(world.cluster), target: it.sdk, sourceName: 'eu' };
+  const log = (line: string): void => world.trace(() => `mirror ${line}`);
+  const parts = {
+    env: it.process.env,
+    intervals: QUICK,
+    ...clusters,
+    topics: [topic],
+    discarded: new Set<string>(),
+    log,
+  };
+  it.process.in(0, 'client', () => void runMirror(parts, new AbortController().signal));
+  return it;
 }
 
 /** Restores the latest recovery point of one chain of increments. */
@@ -108,7 +127,7 @@ export class Mirror implements Copy {
 
   async check(hasForked: boolean): Promise<void> {
     const { world, records, topic, histories } = this.#parts;
-    this.#running ??= this.#start();
+    this.#running ??= startMirror(this.#parts, this.#target);
     const hasStopped = (await this.#settle(true)) === 'stopped';
     if (hasStopped !== hasForked)
       throw new Violation(
@@ -118,7 +137,7 @@ export class Mirror implements Copy {
       world.count('mirror stopped');
       this.#kill();
       await records.delete(topic, this.#target);
-      this.#running = this.#start();
+      this.#running = startMirror(this.#parts, this.#target);
       await this.#settle(false);
     }
     for (const history of histories) history.expectRecords(await records.read(history.place, this.#target), 'the copy');
@@ -140,28 +159,58 @@ export class Mirror implements Copy {
     });
   }
 
-  #start(): SimClient {
-    const { world, topic } = this.#parts;
-    const it = world.newClient('mirror', this.#target);
-    const clusters = { source: it.connect(world.cluster), target: it.sdk, sourceName: 'eu' };
-    const log = (line: string): void => world.trace(() => `mirror ${line}`);
-    const parts = {
-      env: it.process.env,
-      intervals: QUICK,
-      ...clusters,
-      topics: [topic],
-      discarded: new Set<string>(),
-      log,
-    };
-    it.process.in(0, 'client', () => void runMirror(parts, new AbortController().signal));
-    return it;
-  }
-
   #kill(): void {
     const process = this.#running?.process;
     if (process === undefined) return;
     process.end();
     for (const cluster of [this.#parts.world.cluster, this.#target]) cluster.clients.processOver(process);
     this.#running = undefined;
+  }
+}
+
+/** A mirror of the jobs, which runs through every fork. Its state must not settle a job that no worker has received. */
+export class JobMirror {
+  readonly #parts: CopyParts;
+  readonly #jobs: Jobs;
+  readonly #target: SimCluster;
+  readonly #monitor: SimClient;
+  #isStarted = false;
+
+  constructor(parts: CopyParts, jobs: Jobs) {
+    this.#parts = parts;
+    this.#jobs = jobs;
+    this.#target = startTarget(parts.world);
+    this.#monitor = parts.world.newClient('status', this.#target);
+  }
+
+  /** Checks the copy, and replaces it with one that ends with a waiting job. */
+  async renew(): Promise<void> {
+    const { world, records } = this.#parts;
+    if (this.#isStarted) {
+      await world.sleep(3 * QUICK.stateMs);
+      await this.#check();
+      await records.delete(JOBS.name, this.#target);
+    } else startMirror({ world, topic: JOBS.name }, this.#target);
+    this.#isStarted = true;
+    const left = await this.#jobs.leave();
+    await world.until('a copy of the jobs', async () => {
+      const { values } = await records.read(JOBS, this.#target);
+      return [...values.values()].includes(left) || undefined;
+    });
+  }
+
+  async #check(): Promise<void> {
+    const { world, records } = this.#parts;
+    const { sdk } = this.#monitor;
+    const rows = stateRows(sdk, () => true);
+    await rows.refresh();
+    const state = new MirrorState(rows, (await sdk.admin.describeTopic(JOBS.name)).mirror!.clusterId);
+    const [queue] = queuesIn([...state.load(state.itemsOf(JOBS.name))]);
+    const firstOpen = queue?.partitions.get(JOBS.partition)?.firstOpen ?? 0;
+    for (const [offset, value] of (await records.read(JOBS, this.#target)).values) {
+      if (!this.#jobs.undelivered.has(value)) continue;
+      if (offset < firstOpen) throw new Violation(`a promotion would skip the job ${value} at offset ${offset}`);
+      world.count('lost job kept in a copy');
+    }
   }
 }

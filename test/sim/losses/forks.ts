@@ -10,7 +10,7 @@ import { SESSION_MS } from '../groups/members.ts';
 import { Violation } from '../invariants/view.ts';
 import { HOUR_MS, MINUTE_MS } from '../workloads/skip-time.ts';
 import { loseCatalogEnd, WITNESSED_MS } from './catalog-loss.ts';
-import { Backups, type Copy, Mirror } from './copies.ts';
+import { Backups, type Copy, JobMirror, Mirror } from './copies.ts';
 import { destroyAcceptableEnd, tearEnd } from './damage.ts';
 import { HEARTBEAT, Names, PartitionHistory } from './fork-oracle.ts';
 import { JOBS, Jobs } from './jobs.ts';
@@ -39,6 +39,7 @@ export class Forks {
   readonly #lockOwner: SimClient | undefined;
   readonly #tokens = new Names('fencing token');
   readonly #copy: Copy | undefined;
+  readonly #jobMirror: JobMirror | undefined;
   /** The tails before the last fork. */
   #formerTails: readonly number[] = [];
   /** The last fork has started a timeline in the topic. */
@@ -58,6 +59,7 @@ export class Forks {
     this.#lockOwner = plan.has('locks') ? world.newClient('owner') : undefined;
     const parts = { world, records, topic: TOPIC, histories };
     this.#copy = plan.has('mirror') ? new Mirror(parts) : plan.has('backups') ? new Backups(parts) : undefined;
+    this.#jobMirror = plan.has('job-mirror') ? this.#jobs && new JobMirror(parts, this.#jobs) : undefined;
   }
 
   get acked(): number {
@@ -103,6 +105,7 @@ export class Forks {
     this.#hasNewTimeline = false;
     for (const history of this.#histories) await history.saveCursor();
     await this.#jobs?.work();
+    if (this.#jobMirror !== undefined) await this.#jobMirror.renew();
     await this.#lock();
     if (random.chance(0.8)) await this.#world.sleep(WITNESSED_MS);
   }

@@ -9,6 +9,8 @@ export const JOBS: Place = { name: 'jobs', partition: 0 };
 const LETTERS: Place = { name: 'letters', partition: 0 };
 
 export class Jobs {
+  /** The jobs of leave() that no worker has received. */
+  readonly undelivered: Set<string> = new Set();
   readonly #world: World;
   readonly #records: Records;
   readonly #queue: WorkQueue<string, string>;
@@ -53,6 +55,14 @@ export class Jobs {
     });
   }
 
+  /** Adds a job that still waits at the next outage, which may lose it. @returns its value. */
+  async leave(): Promise<string> {
+    const value = `left${this.#records.count}`;
+    this.undelivered.add(value);
+    await this.#records.append(JOBS, value);
+    return value;
+  }
+
   async work(): Promise<void> {
     const world = this.#world;
     for (let count = world.plan.random.below(4); count >= 0; count -= 1) (await this.enqueue())();
@@ -73,6 +83,7 @@ export class Jobs {
     if (this.#open.size === 0) return true;
     for await (const job of this.#queue.jobs()) {
       this.#ids.note(job.id, job.value);
+      this.undelivered.delete(job.value);
       const isRejected = this.#open.delete(job.value) && this.#world.plan.random.chance(0.5);
       await (isRejected ? job.reject('refused') : job.ack());
       if (isRejected) rejected.push(job.value);

@@ -25,6 +25,7 @@ const FORK_KINDS: Readonly<Record<string, readonly [chance: number, ...unless: s
   network: [0.4],
   mirror: [0.3],
   backups: [0.5, 'mirror'],
+  'job-mirror': [0.7, 'mirror', 'backups'],
 };
 
 export const LOSS_KINDS: readonly string[] = [...OUTAGE_KINDS, 'forks', ...Object.keys(FORK_KINDS)];

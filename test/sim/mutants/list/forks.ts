@@ -2,11 +2,14 @@
 import type { Mutant, TestedMutant } from '../mutant.ts';
 
 const COPIES = 'src/machines/catalog/copies.ts';
+const CURSOR = 'bin/mirror/source-cursor.ts';
 const ELECTION = 'src/raft/election.ts';
 const HOST = 'src/node/host.ts';
+const ROUND = 'bin/mirror/round.ts';
 const TIMELINE = 'src/broker/loss-timeline.ts';
 const BACKUP_TEST = 'test/bin/backup/source-loss.test.ts';
 const MIRROR_TEST = 'test/bin/mirror/source-loss.test.ts';
+const RUNNING_TEST = 'test/bin/mirror/running-through-loss.test.ts';
 const CATALOG_TEST = 'test/machines/catalog-forks.test.ts';
 const LOSS_TEST = 'test/broker/loss-timeline.test.ts';
 
@@ -26,14 +29,20 @@ export const FORK_MUTANTS: readonly Mutant[] = [
   {
     id: 'mirror-forgets-its-term',
     mistake: 'A restarted mirror compares only the last record of the copy.',
-    edits: [{ file: 'bin/mirror/partition-copy.ts', from: 'await state.setTerm(topic, partition, term);', to: '' }],
+    edits: [{ file: CURSOR, from: 'await state.setTerm(topic, partition, term);', to: '' }],
     losses: ['mirror', 'rollback'],
   },
   {
     id: 'idle-mirror-ignores-terms',
     mistake: 'A mirror with nothing to copy reports health after a fork.',
-    edits: [{ file: 'bin/mirror/followed-partition.ts', from: 'mayHaveForked || ', to: '' }],
+    edits: [{ file: ROUND, from: 'await cursor.advance(tail);', to: '' }],
     losses: ['mirror', 'earlier-level'],
+  },
+  {
+    id: 'state-crosses-a-fork',
+    mistake: 'A mirror stores the state of new jobs beside the records of lost ones.',
+    edits: [{ file: ROUND, from: 'tails.has(partition)', to: 'true' }],
+    losses: ['queues', 'job-mirror', 'rollback'],
   },
   {
     id: 'loss-starts-no-timeline',
@@ -170,10 +179,64 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     test: LOSS_TEST,
   },
   {
+    id: 'loss-leaves-batch-in-doubt',
+    mistake: 'A batch that a loss has put back in flight blocks all later dead letters.',
+    edits: [{ file: 'src/broker/delivery.ts', from: 'this.#context.log.mayHaveForked', to: 'false' }],
+    test: 'test/features/queues/dead-letters/exactly-once.test.ts',
+  },
+  {
     id: 'mirror-continues-after-a-loss',
     mistake: 'A mirror takes its copy over after a loss in the source, which deletes the stored state.',
     edits: [{ file: 'bin/mirror/adoption.ts', from: '!this.#lacksLoss(confirmed, copy)', to: 'true' }],
     test: MIRROR_TEST,
+  },
+  {
+    id: 'mirror-forgets-its-reach',
+    mistake: 'A restarted mirror copies new jobs that the stored state of lost ones settles.',
+    edits: [{ file: ROUND, from: 'await this.#storeReaches(reaches);', to: '' }],
+    test: RUNNING_TEST,
+  },
+  {
+    id: 'export-spans-an-election',
+    mistake: 'A mirror stores the state of jobs that were lost before it read the tails.',
+    edits: [{ file: ROUND, from: 'terms[at]!.includes(tail.term)', to: 'true' }],
+    test: RUNNING_TEST,
+  },
+  {
+    id: 'position-crosses-a-fork',
+    mistake: 'A position from after a loss makes a group skip records of the copy.',
+    edits: [{ file: 'bin/state/groups.ts', from: 'isCurrent(position.partition)', to: 'true' }],
+    test: RUNNING_TEST,
+  },
+  {
+    id: 'parcel-crosses-a-fork',
+    mistake: 'A mirror stores carried jobs from after a loss.',
+    edits: [{ file: ROUND, from: 'withValues.filter(isParcel)', to: '[]' }],
+    test: RUNNING_TEST,
+  },
+  {
+    id: 'late-read-crosses-a-fork',
+    mistake: 'A mirror copies lost records after its cursor has entered the next term.',
+    edits: [{ file: CURSOR, from: 'await this.#isLost(to)', to: 'false' }],
+    test: RUNNING_TEST,
+  },
+  {
+    id: 'mirror-misses-a-timeline',
+    mistake: 'Until its next poll, a mirror copies new records under the ids of lost ones.',
+    edits: [{ file: CURSOR, from: 'await this.#expectSameTimeline();', to: '' }],
+    test: RUNNING_TEST,
+  },
+  {
+    id: 'lost-trim-is-copied',
+    mistake: 'A trim that the source has lost deletes new records in the copy.',
+    edits: [{ file: ROUND, from: 'checked.get(at)!.earliest', to: 'offset' }],
+    test: RUNNING_TEST,
+  },
+  {
+    id: 'mirror-forgets-a-fork',
+    mistake: 'A restarted mirror continues across a fork whose evidence is trimmed.',
+    edits: [{ file: CURSOR, from: '!this.#isClosed()', to: 'false' }],
+    test: RUNNING_TEST,
   },
   {
     id: 'mirror-trusts-stale-term',

@@ -189,7 +189,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
     id: 'state-before-dead-letter',
     mistake: 'A mirror stores the summary of a queue before it has copied the dead letters of its jobs.',
     test: 'test/releases/lagging-letters.test.ts',
-    edits: [{ file: 'bin/mirror/round.ts', from: '!isQueueItem(item) || !isHolding(visit)', to: 'true' }],
+    edits: [{ file: 'bin/mirror/round.ts', from: 'isQueueItem(item) && isHolding(visit)', to: 'false' }],
   },
   {
     // Only one seed in thousands changes the catalog while its snapshot is written, and restarts from that snapshot.
