@@ -4,8 +4,14 @@ import { startVitest } from 'vitest/node';
 import { needsRealTime } from '../../support/real-time.ts';
 import { type Mutant, patch, type TestedMutant } from './mutant.ts';
 
+/** The test files that have passed without a mutant in this process. */
+const PASSED = new Set<string>();
+
 export async function isFoundByTest(root: string, mutant: TestedMutant): Promise<boolean> {
-  if (!(await passes(root, mutant.test, undefined))) throw new Error(`${mutant.test} fails without ${mutant.id}, too`);
+  if (!PASSED.has(mutant.test) && !(await passes(root, mutant.test, undefined))) {
+    throw new Error(`${mutant.test} fails without ${mutant.id}, too`);
+  }
+  PASSED.add(mutant.test);
   return !(await passes(root, mutant.test, mutant));
 }
 
@@ -21,7 +27,7 @@ async function passes(root: string, test: string, mutant: Mutant | undefined): P
   };
   // As in vitest.config.ts, where the simulator has its own clock.
   const setupFiles = needsRealTime(test) || test.startsWith('test/sim/') ? [] : ['test/support/virtual-time.ts'];
-  const options = { root, include: [test], setupFiles, watch: false, strictTags: false, testTimeout: 120_000 };
+  const options = { root, include: [test], setupFiles, watch: false, bail: 1, strictTags: false, testTimeout: 120_000 };
   const vitest = await startVitest('test', [], { ...options, config: false, reporters: [{}] }, { plugins: [patching] });
   const modules = vitest.state.getTestModules();
   const isPassed = modules.length === 1 && modules.every((module) => module.ok());
