@@ -82,9 +82,9 @@ export function existsError({ replaces }: Replacing, [first, ...others]: readonl
   const more = others.length === 0 ? '' : ` The same is true of ${others.join(', ')}.`;
   const rule =
     replaces === 'empty'
-      ? 'replaces only topics that never had a record, which needs feature level 11'
+      ? 'replaces only topics that never had a record (and none below feature level 11)'
       : 'only creates new topics';
-  const advice = 'To keep a topic, restore beside it with --topic and --as NEW_NAME.';
+  const advice = 'Restore beside it with --topic and --as NEW_NAME, or delete it with `topic rm --with-related`.';
   return new LogError('TOPIC_EXISTS', `Topic "${first}" already exists.${more} A restore ${rule}. ${advice}`);
 }
 

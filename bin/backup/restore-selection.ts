@@ -8,13 +8,14 @@ import {
   isSameTimeline,
   relatedTopicsOf,
   SCHEDULES_TOPIC,
+  stepsTopicOf,
 } from '../../src/protocol/index.ts';
 import { isBeingRestored } from '../../src/protocol/restores.ts';
 import { UsageError } from '../cli/exit.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { jobsTopicOf } from '../copy/steps.ts';
-import { dependenciesOf } from '../state/index.ts';
+import { dependenciesOf, isQueueItem } from '../state/index.ts';
 import { existsError, findTopic, isReplaceable, isResumable, type Replacing } from './existing-topics.ts';
 import type { SavedTopic } from './format.ts';
 import type { BackupSource, WholeBackup } from './reader.ts';
@@ -114,7 +115,7 @@ function indexesOf({ plan, end }: WholeBackup, names: readonly string[]): Readon
 }
 
 async function describe(
-  { client, file, renaming }: Selecting,
+  { client, file, renaming, report }: Selecting,
   indexes: ReadonlyMap<string, number>,
   names: readonly string[],
   isImplied: boolean,
@@ -125,7 +126,11 @@ async function describe(
   await concurrently(names, async (savedName) => {
     const at = indexes.get(savedName)!;
     const name = renaming?.nameOf(savedName) ?? savedName;
-    const letters = (items.get(savedName) ?? []).flatMap(dependenciesOf);
+    const state = items.get(savedName) ?? [];
+    const steps = stepsTopicOf(savedName);
+    if (file.backup.plan.hasAllTopics !== true && !indexes.has(steps) && state.some(isQueueItem))
+      report.warn(`${steps} is not in this backup. If its jobs have steps, those that the cluster lacks run again`);
+    const letters = state.flatMap(dependenciesOf);
     const related = [...relatedTopicsOf(savedName), ...letters].filter((other) => indexes.has(other));
     const existing = await findTopic(client, name);
     topics.push({ name, saved: file.backup.plan.topics[at]!, at, related, isImplied, existing });

@@ -20,6 +20,7 @@ import { isClosedForRestore } from '../../src/protocol/restores.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
 import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
+import { isRefusal } from '../copy/refusal.ts';
 import {
   copyCondition,
   DELAYED,
@@ -94,9 +95,10 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
       isOpen = true;
     });
   } catch (error) {
+    const repeat = isRefusal(error, 'TOPIC_EXISTS') ? 'repeat it without the topic that is in use' : 'repeat it';
     const next = isOpen
       ? 'restore any schedules and users with -t .schedules and -t .users. These topics are already in use'
-      : 'repeat it, or delete these topics';
+      : `${repeat}, or delete these topics`;
     const areCopies = claimed.every(({ info }) => isClosedForRestore(info));
     const advice = areCopies ? next : 'delete these topics before you repeat it';
     if (claimed.length > 0) report.info(`logdrive: the restore failed; ${advice}: ${namesOf(claimed)}`);

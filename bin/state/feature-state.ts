@@ -59,7 +59,7 @@ export interface ImportContext {
   readonly stage: Stage;
   /** The end of the copied records in each partition, by topic. State beyond it is cut off. */
   readonly tails: ReadonlyMap<string, readonly number[]>;
-  /** A group keeps the positions that it already has in a topic. */
+  /** A group keeps the positions that it already has in a topic, and its expiry if it has other topics. */
   readonly keepsPositions: boolean;
   readonly conditions: CopyConditions;
   /** The id that each topic must have in the stage `activate`, when it is no longer a copy. */

@@ -60,6 +60,7 @@ export const groupsState: FeatureState<GroupValue> = {
       const { name, expiresAfterMs } = group;
       const hasPositions = stage === 'activate' || (await importPositions(context, topic, group));
       if (!hasPositions || expiresAfterMs === undefined) return;
+      if (context.keepsPositions && (await hasOtherTopics(context, name))) return;
       // Nobody uses the group in a copy, so it must not expire there.
       const expiry = stage === 'activate' ? expiresAfterMs : null;
       try {
@@ -72,7 +73,7 @@ export const groupsState: FeatureState<GroupValue> = {
       }
     }),
 
-  // The expiry applies to the whole group, which may be live.
+  // The group has no consumer in the new topic yet.
   renamed: ({ expiresAfterMs: _, ...group }) => group,
 
   removeState: ({ admin }, ids, conditions) =>
@@ -169,6 +170,12 @@ async function forkBefore(
   }
   if (verdict !== undefined) latest.set(key, verdict);
   return verdict?.fork;
+}
+
+/** Whether the group reads a topic outside the import. Its settings then are those of a live group. */
+async function hasOtherTopics({ lookups, tails }: ImportContext, name: string): Promise<boolean> {
+  const group = await lookups.run('describeGroup', { group: name }).catch(ignoring('GROUP_NOT_FOUND', 'UNSUPPORTED'));
+  return group?.partitions.some(({ topic }) => !tails.has(topic)) === true;
 }
 
 /** @returns whether any position was saved. */

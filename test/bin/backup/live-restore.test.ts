@@ -188,6 +188,30 @@ test('the expiry of queues and groups counts from the end of a restore', async (
   expect(await listOf(admin.listQueues('orders'))).toEqual([]);
 });
 
+test('a group that also reads a live topic keeps its expiry', async () => {
+  await using scene = await Scene.start();
+  const { admin } = scene.source;
+  for (const topic of ['orders', 'other']) {
+    await admin.createTopic({ name: topic });
+    await admin.savePositions('audit', [{ topic, partition: 0, next: 0 }]);
+  }
+  await admin.setGroup('audit', { expiresAfterMs: 60_000 });
+  await scene.save();
+  await admin.setGroup('audit', { expiresAfterMs: DAY_MS });
+  await deleteShop(scene);
+  await restore(scene);
+  expect(await admin.describeGroup('audit')).toMatchObject({ expiresAfterMs: DAY_MS, partitions: { length: 2 } });
+});
+
+test('a restore warns if its backup has left out the steps', async () => {
+  await using scene = await Scene.start();
+  await scene.source.queue('orders');
+  await scene.save('backup', { topics: ['orders'] });
+  await deleteShop(scene);
+  await restore(scene);
+  expect(scene.lines.join('\n')).toContain('orders.steps is not in this backup');
+});
+
 test('a restore that was taken over opens nothing', async () => {
   await using scene = await Scene.start();
   await saveShop(scene);
