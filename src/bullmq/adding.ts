@@ -24,7 +24,8 @@ export function announceJob({ events }: Store, jobId: string, job: StoredJob): v
 async function freeIfGone(store: Store, ref: string): Promise<boolean> {
   await store.retention.flush();
   const holder = await inspect(store, ref);
-  if (holder !== undefined && exists(holder)) return false;
+  if (holder !== undefined && exists(holder) && (holder.record !== undefined || holder.state !== 'completed'))
+    return false;
   await store.queue.dropJobs({ job: ref, freeName: true });
   return true;
 }

@@ -11,13 +11,16 @@ import type {
   RetryJobOpts,
   RetryOptions,
 } from 'bullmq';
+import { LogError } from '../client/index.ts';
 import { addJob } from './adding.ts';
 import * as changes from './changes.ts';
 import { addDeduplicated, holderOf, release } from './deduplication.ts';
 import { unsupported } from './errors.ts';
+import { keepHouse } from './housekeeping.ts';
 import { limitOf } from './limiter.ts';
 import { countsOf, countsPerPriority, pageOf } from './lists.ts';
 import { describeJob, findJob, stateOf } from './lookup.ts';
+import { persist } from './outages.ts';
 import { awaitOutcome, type Outcome, outcomeOf } from './outcomes.ts';
 import { checkJobOptions } from './records.ts';
 import * as removal from './removal.ts';
@@ -33,6 +36,9 @@ import { WithoutFlows } from './without-flows.ts';
 interface Identified {
   readonly id?: string;
 }
+
+/** Leaves room for the options in a record, so that a list is refused before any of its jobs is stored. */
+const DATA_BYTES_MAX = 1_000_000;
 
 export class Backend extends WithoutFlows implements IQueueBackend {
   /** The jobs of the lists of this tick. BullMQ asks for the ids of a list, and then for each job. */
@@ -224,10 +230,10 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     key: string,
     nextMs: number,
     _data: string,
-    runOpts: JobsOptions,
-    runId?: string,
+    _runOpts: JobsOptions,
+    runId = '',
   ): Promise<string | null> {
-    return this.run((store) => schedulers.advanceScheduler(store, key, runId, nextMs, runOpts));
+    return this.run((store) => persist(store.closed, () => schedulers.advanceScheduler(store, key, runId, nextMs)));
   }
 
   async removeJobScheduler(key: string): Promise<number> {
@@ -376,12 +382,16 @@ export class Backend extends WithoutFlows implements IQueueBackend {
   }
 }
 
-function checkNewJob({ opts }: JobJson): void {
+function checkNewJob({ name, data = '', opts }: JobJson): void {
+  if (Buffer.byteLength(data) > DATA_BYTES_MAX) {
+    throw new LogError('TOO_LARGE', `The data of job "${name}" has more than ${DATA_BYTES_MAX} bytes as JSON.`);
+  }
   checkJobOptions(opts);
   if ('repeat' in opts && opts.repeat) throw unsupported('the option repeat outside of queue.add()');
 }
 
 function add(store: Store, { name, data = '{}', opts, timestamp, repeatJobKey }: JobJson): Promise<string> {
   const job = { name, data: JSON.parse(data), opts, timestamp, repeatJobKey };
+  if (opts.deduplication) keepHouse(store);
   return opts.deduplication ? addDeduplicated(store, job) : addJob(store, job, data.length);
 }

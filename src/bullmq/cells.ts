@@ -1,7 +1,7 @@
 /** The small values that the processes of a queue share. A cell is the last record of a stream in TOPIC.state. */
 import { type Client, type Folded, json, type ListedStream, type Stream, type StreamVersion } from '../client/index.ts';
 import { unless } from './errors.ts';
-import { Turns } from './timing.ts';
+import { sleep, Turns } from './timing.ts';
 
 export interface Cell<T> {
   readonly name: string;
@@ -10,6 +10,9 @@ export interface Cell<T> {
   readonly records: number;
 }
 
+export const LOCKS = 'lock/';
+const LOCK_MS = 15_000;
+const LOCK_POLL_MS = 50;
 const RECORDS_MAX = 16;
 /** Unlike stream.delete(), an append of this marker can be conditional. */
 const DELETE_MARKER = [{ key: 'logdrive.stream', value: 'delete' }];
@@ -58,6 +61,20 @@ export class Cells {
         const cell = await this.read<T>(name);
         const value = change(cell.value);
         if (JSON.stringify(value) === JSON.stringify(cell.value) || (await this.swap(cell, value))) return value;
+      }
+    });
+  }
+
+  /** Runs `work` while no other process does so under this name. The lock of a dead process expires. */
+  locked<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.#turns.run(`holder/${name}`, async () => {
+      for (;;) {
+        const cell = await this.read<number>(LOCKS + name);
+        const sinceMs = Date.now();
+        if (cell.value !== undefined && Math.abs(sinceMs - cell.value) < LOCK_MS) await sleep(LOCK_POLL_MS);
+        else if (await this.swap(cell, sinceMs)) {
+          return await work().finally(() => this.update(cell.name, (value) => (value === sinceMs ? undefined : value)));
+        }
       }
     });
   }

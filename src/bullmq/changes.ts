@@ -1,8 +1,8 @@
 /** Changes stored jobs: their notes, their logs, and their place in the queue. */
 import type { JobProgress, RetryOptions } from 'bullmq';
-import { unsupported, wrongState } from './errors.ts';
+import { missingJob, unsupported, wrongState } from './errors.ts';
 import { jobsOf } from './lists.ts';
-import { changedMsOf, expectJob, type FoundJob, isQueued, stateOf } from './lookup.ts';
+import { changedMsOf, changing, expectJob, type FoundJob, findJob, inspect, isQueued, stateOf } from './lookup.ts';
 import { persist } from './outages.ts';
 import { type JobNotes, rankOf, recordOf } from './records.ts';
 import { mapBounded } from './sequences.ts';
@@ -11,7 +11,7 @@ import type { Store } from './store.ts';
 export async function updateJob(store: Store, id: string, command: string, notes: JobNotes): Promise<void> {
   const lease = store.active.get(id)?.lease;
   if (lease !== undefined) return await persist(store.closed, () => store.journals.note(lease.id, notes));
-  await store.turns.run(`job/${id}`, async () => {
+  await changing(store, id, async () => {
     const job = await expectJob(store, id, command);
     await store.journals.note(job.job, notes);
     if (job.state !== 'completed' && job.state !== 'dead') await store.notices.announceNotes(job.job);
@@ -30,14 +30,14 @@ export async function updateProgress(store: Store, jobId: string, progress: JobP
 export function addLog(store: Store, id: string, row: string, keep: number | undefined): Promise<number> {
   const lease = store.active.get(id)?.lease;
   if (lease !== undefined) return persist(store.closed, () => store.journals.log(lease.id, row, keep));
-  return store.turns.run(`job/${id}`, async () =>
-    store.journals.log((await expectJob(store, id, 'addLog')).job, row, keep),
-  );
+  return changing(store, id, async () => store.journals.log((await expectJob(store, id, 'addLog')).job, row, keep));
 }
 
 export async function changeDelay(store: Store, jobId: string, delay: number): Promise<void> {
   const dueMs = Date.now() + delay;
-  await replace(store, await expectJob(store, jobId, 'changeDelay', 'delayed'), 'changeDelay()', { delay }, dueMs);
+  await changing(store, jobId, async () =>
+    replace(store, await expectJob(store, jobId, 'changeDelay', 'delayed'), 'changeDelay()', { delay }, dueMs),
+  );
   store.events.emit('delayed', { jobId, delay: dueMs });
 }
 
@@ -50,9 +50,11 @@ export async function changePriority(store: Store, id: string, priority: number,
     active.json.priority = priority;
     return await updateJob(store, id, 'changePriority', { priority });
   }
-  const job = await expectJob(store, id, 'changePriority');
-  if (!isQueued(job)) throw unsupported(`changePriority() for job ${id}, which is ${stateOf(job)}`);
-  await replace(store, job, 'changePriority()', { priority }, job.dueMs);
+  await changing(store, id, async () => {
+    const job = await expectJob(store, id, 'changePriority');
+    if (!isQueued(job)) throw unsupported(`changePriority() for job ${id}, which is ${stateOf(job)}`);
+    await replace(store, job, 'changePriority()', { priority }, job.dueMs);
+  });
 }
 
 export async function promoteJob(store: Store, id: string): Promise<void> {
@@ -72,13 +74,18 @@ export async function retryJob(
   state: 'failed' | 'completed',
   options: RetryOptions,
 ): Promise<void> {
-  const job = await expectJob(store, id, 'reprocessJob', state);
-  if (!(await retry(store, job, options))) throw wrongState(id, state, 'reprocessJob');
+  await changing(store, id, async () => {
+    const job = await expectJob(store, id, 'reprocessJob', state);
+    if (!(await retry(store, job, options))) throw wrongState(id, state, 'reprocessJob');
+  });
 }
 
 export async function retryAll(store: Store, state: 'failed' | 'completed', untilMs: number): Promise<void> {
   await mapBounded(jobsOf(store, state), async (job) => {
-    if ((await changedMsOf(store, job)) <= untilMs) await retry(store, job, {});
+    if ((await changedMsOf(store, job)) > untilMs) return;
+    if (state === 'failed') return void (await retry(store, job, {}));
+    const id = store.ids.idOf(job.job, job.value);
+    await changing(store, id, async () => (await findJob(store, id))?.job === job.job && retry(store, job, {}));
   });
 }
 
@@ -119,5 +126,11 @@ async function replace(
   const [noted, rows] = await Promise.all([journals.notes(job.job), journals.logs(job.job)]);
   const notes = { ...job.value.notes, ...noted, ...(job.result as JobNotes), ...changes };
   const { id: ref } = await appender.append({ ...recordOf({ ...job.value, notes }), at, replace: true });
+  const old = await inspect(store, job.job);
+  if (old?.outcome === 'dropped' && !old.isReplaced) {
+    // drain(), clean() and operators take no lock.
+    await store.queue.dropJobs({ job: ref, freeName: true });
+    throw missingJob(job.value.opts.jobId, what);
+  }
   for (const row of rows) await journals.log(ref, row);
 }

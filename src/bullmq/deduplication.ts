@@ -15,13 +15,17 @@ interface Claim {
   readonly name: string;
   readonly atMs: number;
   readonly untilMs?: number | undefined;
+  /** The job of a claim with a `ttl`, which can outlast both the job and its name. */
+  readonly ref?: string;
 }
+
+type Holder = Pick<ListedJob, 'job' | 'state' | 'outcome'>;
 
 interface Standing {
   readonly cell: Cell<Claim>;
   /** The claim, if it is in force. */
   readonly claim?: Claim;
-  readonly holder?: ListedJob | undefined;
+  readonly holder?: Holder | undefined;
 }
 
 export const CLAIMS = 'deduplication/';
@@ -46,6 +50,9 @@ export function addDeduplicated(store: Store, job: StoredJob): Promise<string> {
         holder === undefined || replaces
           ? await store.appender.append({ ...recordOf(job), name: claim.name, keepNameMs, replace: replaces })
           : { id: holder.job, isNew: false };
+      if (isNew && keepNameMs > 0) {
+        await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...now, ref } : now));
+      }
       const jobId = store.ids.automaticIdOf(ref);
       const deduplicatedJobId = replaces ? store.ids.automaticIdOf(holder.job) : undefined;
       if (replaces) store.events.emit('removed', { jobId: deduplicatedJobId, prev: 'delayed' });
@@ -81,11 +88,12 @@ async function standingOf(store: Store, id: string): Promise<Standing> {
   const cell = await store.cells.read<Claim>(CLAIMS + id);
   const claim = cell.value;
   if (claim === undefined || (claim.untilMs !== undefined && claim.untilMs <= Date.now())) return { cell };
-  const holder = await inspect(store, { name: claim.name });
+  const gone = claim.ref === undefined ? undefined : ({ job: claim.ref, state: 'finished' } as const);
+  const holder = (await inspect(store, { name: claim.name })) ?? gone;
   return isInForce(claim, holder) ? { cell, claim, holder } : { cell };
 }
 
-function isInForce({ atMs, untilMs }: Claim, holder: ListedJob | undefined): boolean {
+function isInForce({ atMs, untilMs }: Claim, holder: Holder | undefined): boolean {
   if (untilMs !== undefined) return holder?.outcome !== 'dropped';
   return holder === undefined ? Date.now() < atMs + UNUSED_MS : isQueued(holder) || holder.state === 'running';
 }

@@ -1,13 +1,21 @@
-/** Bounds TOPIC.state. About once an hour, one of a queue's workers visits every cell. */
+/** Bounds TOPIC.state. About once an hour, one of a queue's processes visits every cell. */
+import { LOCKS } from './cells.ts';
 import { CLAIMS, sweepClaim } from './deduplication.ts';
-import { readScheduler, SCHEDULERS } from './schedulers.ts';
+import { reviveScheduler, SCHEDULERS } from './schedulers.ts';
 import { mapBounded } from './sequences.ts';
 import type { Store } from './store.ts';
 import { DAY_MS, HOUR_MS } from './timing.ts';
 
 const LAST_VISIT = 'housekeeping';
 
-export async function keepHouse(store: Store): Promise<void> {
+/** Starts a visit in the background if one is due. */
+export function keepHouse(store: Store): void {
+  if (Math.abs(Date.now() - store.keptHouseMs) < HOUR_MS) return;
+  store.keptHouseMs = Date.now();
+  visitCells(store).catch(store.report);
+}
+
+async function visitCells(store: Store): Promise<void> {
   const { cells } = store;
   const nowMs = Date.now();
   const last = await cells.read<number>(LAST_VISIT);
@@ -15,9 +23,10 @@ export async function keepHouse(store: Store): Promise<void> {
   if (last.value === undefined) return;
   await mapBounded(cells.list(), async ({ stream: name, writtenAtMs }) => {
     if (name.startsWith(CLAIMS) && !(await sweepClaim(store, name.slice(CLAIMS.length)))) return;
-    const cell = await (name.startsWith(SCHEDULERS)
-      ? readScheduler(store, name.slice(SCHEDULERS.length))
-      : cells.read(name));
+    if (name.startsWith(SCHEDULERS)) await reviveScheduler(store, name.slice(SCHEDULERS.length));
+    // Taking and releasing a lock deletes one that a crash has left.
+    if (name.startsWith(LOCKS)) return await cells.locked(name.slice(LOCKS.length), async () => undefined);
+    const cell = await cells.read(name);
     if (cell.value !== undefined && (cell.records > 1 || nowMs - writtenAtMs > DAY_MS)) await cells.rewrite(cell);
   });
 }

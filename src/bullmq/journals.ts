@@ -8,6 +8,7 @@ import type { JobNotes } from './records.ts';
 import { Turns } from './timing.ts';
 
 const NOTES_MAX = 32;
+const COUNTED_JOBS_MAX = 2_000;
 const RELOCATED_HEADER = 'logdrive-relocated';
 
 export class Journals {
@@ -15,6 +16,8 @@ export class Journals {
   readonly #queue: string;
   /** Keeps the order of calls that the application does not await. */
   readonly #turns = new Turns();
+  /** The number of notes that this process has added to its most recent jobs. */
+  readonly #writes = new Map<string, number>();
 
   constructor(steps: Topic<unknown, string>, queue: string) {
     this.#steps = steps;
@@ -37,6 +40,12 @@ export class Journals {
 
   async note(ref: string, notes: JobNotes): Promise<void> {
     await this.#use(ref, (stream) => stream.append(notes));
+    // A long job may report its progress for hours without a read.
+    const writes = (this.#writes.get(ref) ?? 0) + 1;
+    this.#writes.delete(ref);
+    if (writes > NOTES_MAX) await this.notes(ref);
+    else this.#writes.set(ref, writes);
+    if (this.#writes.size > COUNTED_JOBS_MAX) this.#writes.delete(this.#writes.keys().next().value!);
   }
 
   async logs(ref: string): Promise<string[]> {

@@ -23,7 +23,7 @@ export function exists({ state, finishedMs }: ListedJob): boolean {
   return state === 'completed' ? finishedMs !== undefined : state in STATES;
 }
 
-export function isQueued({ state }: ListedJob): boolean {
+export function isQueued({ state }: Pick<ListedJob, 'state'>): boolean {
   return state === 'waiting' || state === 'postponed';
 }
 
@@ -64,6 +64,11 @@ export async function findJob(store: Store, id: string): Promise<FoundJob | unde
   if (job === undefined || !exists(job)) return undefined;
   const value = job.record?.isCut ? await largeValueOf(store, job) : job.value;
   return value && store.ids.idOf(job.job, value) === name ? ({ ...job, value } as FoundJob) : undefined;
+}
+
+/** Runs one change of a job at a time. A job with a `jobId` can be replaced, so that holds across processes too. */
+export function changing<T>({ ids, cells, turns }: Store, id: string, work: () => Promise<T>): Promise<T> {
+  return ids.refOf(id) === undefined ? cells.locked(`job/${id}`, work) : turns.run(`job/${id}`, work);
 }
 
 export async function expectJob(store: Store, id: string, command: string, state?: JobState): Promise<FoundJob> {

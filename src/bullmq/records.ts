@@ -24,6 +24,8 @@ export interface JobNotes {
   /** Does not include the attempt that is running. */
   readonly attemptsStarted?: number;
   readonly stalledCounter?: number;
+  /** How many of the node's crashes `stalledCounter` includes. The node starts again after a job has ended. */
+  readonly crashes?: number;
   readonly processedOn?: number | undefined;
   readonly processedBy?: string | undefined;
   readonly finishedOn?: number;
@@ -36,6 +38,7 @@ export interface JobNotes {
 
 export type JobRecord = NewJob<StoredJob, string>;
 
+const DEDUPLICATION_OPTIONS = ['id', 'ttl', 'extend', 'replace'];
 const PRIORITY_MAX = 31;
 /** How long a finished job keeps its `jobId`, unless it is removed. */
 const KEEP_ID_MS = 7 * DAY_MS;
@@ -51,7 +54,9 @@ export function rankOf(priority: number | undefined): number {
 export function checkJobOptions({ parent, lifo, priority, deduplication, jobId }: JobsOptions): void {
   if (parent) throw unsupported('flows (the option parent)');
   if (lifo) throw unsupported('the option lifo');
-  if (deduplication?.keepLastIfActive) throw unsupported('deduplication with keepLastIfActive');
+  for (const [mode, value] of Object.entries(deduplication ?? {})) {
+    if (value && !DEDUPLICATION_OPTIONS.includes(mode)) throw unsupported(`deduplication with ${mode}`);
+  }
   if (deduplication && jobId) throw unsupported('deduplication together with a jobId');
   rankOf(priority);
 }

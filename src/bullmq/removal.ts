@@ -2,23 +2,25 @@
 import { release } from './deduplication.ts';
 import { ownedByScheduler } from './errors.ts';
 import { jobsOf } from './lists.ts';
-import { changedMsOf, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
+import { changedMsOf, changing, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
 import { NOTICES } from './notices.ts';
-import { isCurrentRun, listSchedulers, restoreRun } from './schedulers.ts';
+import { isCurrentRun, listSchedulers, reviveScheduler } from './schedulers.ts';
 import { mapBounded } from './sequences.ts';
 import { flushStore, type Store } from './store.ts';
 
 /** @returns false if the job is active. */
-export async function removeJob(store: Store, jobId: string): Promise<boolean> {
-  for (;;) {
-    const job = await findJob(store, jobId);
-    if (job === undefined) return true;
-    if (job.state === 'running') return false;
-    if (await isProtected(store, job)) throw ownedByScheduler(jobId);
-    if (!(await drop(store, job))) continue;
-    store.events.emit('removed', { jobId, prev: stateOf(job) === 'waiting' ? 'wait' : stateOf(job) });
-    return true;
-  }
+export function removeJob(store: Store, jobId: string): Promise<boolean> {
+  return changing(store, jobId, async () => {
+    for (;;) {
+      const job = await findJob(store, jobId);
+      if (job === undefined) return true;
+      if (job.state === 'running') return false;
+      if (await isProtected(store, job)) throw ownedByScheduler(jobId);
+      if (!(await drop(store, job))) continue;
+      store.events.emit('removed', { jobId, prev: stateOf(job) === 'waiting' ? 'wait' : stateOf(job) });
+      return true;
+    }
+  });
 }
 
 export async function drain(store: Store, withDelayed: boolean): Promise<void> {
@@ -34,7 +36,7 @@ export async function drain(store: Store, withDelayed: boolean): Promise<void> {
   if (withDelayed) await store.queue.dropJobs({ state: 'postponed', freeName: true });
   await store.queue.dropJobs({ state: 'waiting', freeName: true });
   // A scheduler may have been added meanwhile.
-  await mapBounded(await listSchedulers(store), (scheduler) => restoreRun(store, scheduler));
+  await mapBounded(await listSchedulers(store), ({ key }) => reviveScheduler(store, key));
 }
 
 /** Removes the jobs of a state that have not changed since `untilMs`. Active jobs are locked. @returns their ids. */

@@ -14,8 +14,6 @@ export type KeepOption = boolean | number | Keep | undefined;
 type Finished = 'completed' | 'dead';
 
 const DELAY_MS = 1_000;
-const LEASE = 'removal';
-const LEASE_MS = 30_000;
 
 export function keepOf(option: KeepOption): Keep {
   if (typeof option === 'number') return { count: option };
@@ -63,12 +61,10 @@ export class Retention {
     const excess = async (): Promise<number> => ((await this.#queue.counts())[state] ?? 0) - kept;
     if ((await excess()) <= 0) return;
     // Two processes that each removed the same number of oldest jobs would remove too many.
-    const lease = await this.#cells.read<number>(LEASE);
-    const untilMs = Date.now() + LEASE_MS;
-    if ((lease.value ?? 0) > Date.now() || !(await this.#cells.swap(lease, untilMs))) return;
-    const count = await excess();
-    if (count > 0) await this.#remove(state, { count });
-    await this.#cells.update<number>(LEASE, (value) => (value === untilMs ? 0 : value));
+    await this.#cells.locked(state, async () => {
+      const count = await excess();
+      if (count > 0) await this.#remove(state, { count });
+    });
   }
 
   #remove(state: Finished, filter: { readonly olderThanMs?: number; readonly count?: number }): Promise<number> {

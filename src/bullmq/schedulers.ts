@@ -8,6 +8,8 @@
  * 2. The previous run exists until then. A worker has not started it yet, and an upsert drops it last. So that run is
  *    delivered after a crash, and its worker reads the cell.
  * 3. Whoever drops a run reads the cell afterwards, and enqueues the run again if it has become the current one.
+ * 4. A restore or an operator can leave a cell without its run. The next older or newer run that is delivered repairs
+ *    that, and so does housekeeping. A scheduler whose last run has ended is marked, and stays so.
  */
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
 import { addJob, announceJob } from './adding.ts';
@@ -32,10 +34,12 @@ export interface Scheduler {
   readonly iterations: number;
   readonly offset: number;
   readonly nextMs: number;
-  readonly runOpts: JobsOptions;
+  readonly runOpts: JobsOptions & { readonly repeat?: { readonly count?: number } };
   readonly plannedMs: number;
   /** Set until the run is known to be enqueued. */
   readonly isPending?: true | undefined;
+  /** Set if BullMQ has planned nothing after the current run, as at its `limit` or `endDate`. */
+  readonly hasEnded?: true;
   /** The ref of an outdated job that has the id of the pending run. */
   readonly replaces?: string | undefined;
 }
@@ -65,7 +69,8 @@ export function upsertScheduler(
       } else if (times.every) nextMs = firstSlot(times.every, times, plannedMs);
       while (!(queued && nextMs === old?.nextMs) && (await findJob(store, runIdOf({ key, nextMs })))) {
         // The run of this time was promoted, which must not fail the next upsert.
-        if (!times.every && !queued) throw runExists();
+        // If another process has just planned it, the swap below fails.
+        if (!times.every && !queued && (await store.cells.read(cell.name)).version === cell.version) throw runExists();
         nextMs += Number(times.every || 1);
       }
       const replaces = nextMs === old?.nextMs ? queued?.job : undefined;
@@ -84,29 +89,37 @@ export function upsertScheduler(
 }
 
 /** Plans the run after `runId`. @returns its id, or null if `runId` is not the current run. */
-export function advanceScheduler(
-  store: Store,
-  key: string,
-  runId: string | undefined,
-  patternMs: number,
-  runOpts: JobsOptions,
-): Promise<string | null> {
-  const plannedMs = Date.now();
+export function advanceScheduler(store: Store, key: string, runId: string, patternMs: number): Promise<string | null> {
+  const [plannedMs, runMs] = [Date.now(), Number(runId.split(':').at(-1))];
   return store.turns.run(SCHEDULERS + key, async () => {
     for (;;) {
       const cell = await readScheduler(store, key);
       const old = cell.value;
-      if (old === undefined || runIdOf(old) !== runId) return null;
+      if (old === undefined || old.hasEnded) return null;
+      if (runMs < old.nextMs) return await reviveScheduler(store, key).then(() => null);
+      if (runMs !== old.nextMs && (await hasLiveRun(store, old))) return null;
       const { every } = old.definition.times;
-      let nextMs = every ? slotAfter(old.nextMs, every, old.offset, plannedMs) : patternMs;
-      // A run that was promoted before an upsert can still have this id. It would never plan another.
-      while (await hasStarted(store, runIdOf({ key, nextMs }))) nextMs += Number(every || 1);
-      const scheduler = { ...old, iterations: old.iterations + 1, nextMs, runOpts, plannedMs };
-      if (!(await store.cells.swap(cell, { ...scheduler, isPending: true }))) continue;
-      await readScheduler(store, key);
-      return runIdOf(scheduler);
+      const nextMs = every ? slotAfter(runMs, every, old.offset, plannedMs) : patternMs;
+      // The options come from the cell, because those of the run can predate an upsert.
+      const repeat = { ...old.runOpts.repeat, count: (old.runOpts.repeat?.count ?? 0) + 1 };
+      const runOpts = { ...old.runOpts, repeat, timestamp: plannedMs, prevMillis: patternMs };
+      const id = await plan(store, cell, { ...old, iterations: old.iterations + 1, nextMs, runOpts, plannedMs });
+      if (id !== undefined) return id;
     }
   });
+}
+
+/** Enqueues the current run again if it has disappeared. */
+export async function reviveScheduler(store: Store, key: string): Promise<void> {
+  const cell = await readScheduler(store, key);
+  if (cell.value && !cell.value.hasEnded && !(await hasLiveRun(store, cell.value))) await plan(store, cell, cell.value);
+}
+
+/** Precedes the settlement of a run. If that is still the current one, it is the last. */
+export async function noteLastRun({ cells }: Store, key: string, runId: string): Promise<void> {
+  await cells.update<Scheduler>(SCHEDULERS + key, (old) =>
+    old && runIdOf(old) === runId ? { ...old, hasEnded: true } : old,
+  );
 }
 
 /** @returns false if there is no such scheduler. */
@@ -171,14 +184,25 @@ export function fieldsOf({ definition: { times, data, opts }, offset, iterations
   return Object.fromEntries(present.map(([name, value]) => [name, String(value)]));
 }
 
-export async function restoreRun(store: Store, scheduler: Scheduler): Promise<void> {
-  await addJob(store, runOf(scheduler));
+/** @returns the id of the run, or undefined if the cell has changed. */
+async function plan(store: Store, cell: Cell<Scheduler>, wanted: Scheduler): Promise<string | undefined> {
+  const scheduler = { ...wanted, isPending: true as const };
+  // An earlier run can still have this id. It would never plan another.
+  while (await hasStarted(store, runIdOf(scheduler))) scheduler.nextMs += Number(wanted.definition.times.every || 1);
+  if (!(await store.cells.swap(cell, scheduler))) return undefined;
+  await readScheduler(store, wanted.key);
+  return runIdOf(scheduler);
+}
+
+async function hasLiveRun(store: Store, scheduler: Scheduler): Promise<boolean> {
+  const run = await findJob(store, runIdOf(scheduler));
+  return run !== undefined && (isQueued(run) || run.state === 'running');
 }
 
 async function dropRun(store: Store, key: string, { job, value }: FoundJob): Promise<void> {
   await dropQueued(store, job);
   const scheduler = await getScheduler(store, key);
-  if (scheduler !== undefined && runIdOf(scheduler) === value.opts.jobId) await restoreRun(store, scheduler);
+  if (scheduler !== undefined && runIdOf(scheduler) === value.opts.jobId) await addJob(store, runOf(scheduler));
 }
 
 async function dropQueued({ queue }: Store, job: string): Promise<void> {

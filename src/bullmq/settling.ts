@@ -9,6 +9,7 @@ import { expectJob } from './lookup.ts';
 import { persist } from './outages.ts';
 import { type JobNotes, rankOf } from './records.ts';
 import { type KeepOption, keepOf } from './retention.ts';
+import { noteLastRun } from './schedulers.ts';
 import type { ActiveJob, Store } from './store.ts';
 import type { Next } from './taker.ts';
 import { HOUR_MS } from './timing.ts';
@@ -73,7 +74,7 @@ export async function fail(store: Store, ending: Ending, given: Failure, option:
   };
   const result = await settle(store, ending, 'moveToFinished', report, async (job) => {
     if (keep.count === 0) return { how: 'reject', discard: true, freeName: true };
-    await note(store, job, { ...attemptOf(job, true), ...failure, finishedOn, deferredFailure: '' });
+    await note(store, job, { ...attemptOf(job, true), ...failure, finishedOn, deferredFailure: '', crashes: 0 });
     return { how: 'reject', reason: reasonOf(failure) };
   });
   return finished(store, result, finishedOn);
@@ -123,6 +124,8 @@ async function settle(
   }
   let next: Promise<Next> | undefined;
   try {
+    const { repeatJobKey } = job.json;
+    if (repeatJobKey !== undefined) await persist(store.closed, () => noteLastRun(store, repeatJobKey, id));
     const settlement = await prepare(job);
     const settling = leases.settle(lease, settlement);
     next = takeNext?.();

@@ -42,6 +42,8 @@ export interface Store {
   readonly closed: AbortSignal;
   /** Emits the failure of background work as an `error` event. */
   readonly report: Report;
+  /** When this process last checked whether housekeeping is due. */
+  keptHouseMs: number;
 }
 
 /** BullMQ decides when a job has failed for good, so the node's limits are at their maximum. */
@@ -80,6 +82,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     active: new Map(),
     closed,
     report,
+    keptHouseMs: 0,
   };
 }
 

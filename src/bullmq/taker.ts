@@ -23,7 +23,7 @@ interface Ready {
 }
 
 /** A job and its id, or else how long the rate limit lasts. */
-export type Next = [job?: JobJson | undefined, id?: string | undefined, limitedMs?: number];
+export type Next = [job?: JobJson | undefined, id?: string | undefined, limitedMs?: number, dueMs?: 0];
 
 export const NO_JOB: Next = [];
 
@@ -46,7 +46,6 @@ export class Taker {
   /** Set for the rest of the tick in which a take has emptied the queue. */
   #isExhausted = false;
   #hasSetHold = false;
-  #keptHouseMs = 0;
 
   constructor(store: Store, options: Partial<WorkerOptions>) {
     this.#store = store;
@@ -66,7 +65,7 @@ export class Taker {
       json.processedOn = Date.now();
       this.#store.active.set(json.id, { lease, json, token, leases: this.#leases });
       this.#store.events.emit('active', { jobId: json.id, prev: 'waiting' });
-      return [json, json.id];
+      return [json, json.id, 0, 0];
     }
     return limited > 0 ? [undefined, undefined, limited] : NO_JOB;
   }
@@ -113,7 +112,7 @@ export class Taker {
     const { signal } = this.#interruption;
     if (signal.aborted) return 0;
     if (!this.#hasSetHold) await this.#setHold();
-    this.#keepHouse();
+    keepHouse(store);
     if (this.#notice.meta?.max !== undefined) this.#notice = await store.notices.recent();
     let limit = limitOf(this.#notice, this.#options.limiter);
     const limitedMs = limit === undefined ? 0 : await store.limiter.limitedMs(limit.max);
@@ -157,8 +156,9 @@ export class Taker {
       return undefined;
     }
     const isKnown = lease.deliveries > 1 || lease.isRedriven || lease.offset < (this.#notice.notedBelow ?? 0);
-    const json = jsonOf(ids.idOf(lease.id, lease.value), lease.value, isKnown ? await journals.notes(lease.id) : {});
-    if (lease.isStalled) await this.#countStall(lease, json);
+    const notes = isKnown ? await journals.notes(lease.id) : {};
+    const json = jsonOf(ids.idOf(lease.id, lease.value), lease.value, notes);
+    if (lease.crashes > (notes.crashes ?? 0)) await this.#countStall(lease, json);
     json.attemptsStarted += 1;
     Object.assign(json, { delay: 0, processedBy: this.#options.name, finishedOn: undefined, returnvalue: undefined });
     return { lease, json };
@@ -169,7 +169,12 @@ export class Taker {
     const isScheduled = json.repeatJobKey !== undefined && (await getScheduler(this.#store, json.repeatJobKey));
     const isSpent = stalledCounter > (this.#options.maxStalledCount ?? 1) && !isScheduled;
     const deferredFailure = isSpent ? 'job stalled more than allowable limit' : '';
-    const notes = { stalledCounter, attemptsStarted: json.attemptsStarted + 1, deferredFailure };
+    const notes = {
+      stalledCounter,
+      attemptsStarted: json.attemptsStarted + 1,
+      deferredFailure,
+      crashes: lease.crashes,
+    };
     await this.#store.journals.note(lease.id, notes);
     Object.assign(json, notes);
     if (this.#stalled.length < STALLED_MAX) this.#stalled.push(json.id);
@@ -197,11 +202,5 @@ export class Taker {
     const holdMs = Math.max(HOLD_MS_MIN, Math.min(this.#lockMs, HOUR_MS));
     if ((await client.admin.describeQueue(topic, topic)).holdMs !== holdMs) await queue.set({ holdMs });
     this.#hasSetHold = true;
-  }
-
-  #keepHouse(): void {
-    if (Math.abs(Date.now() - this.#keptHouseMs) < HOUR_MS) return;
-    this.#keptHouseMs = Date.now();
-    keepHouse(this.#store).catch(this.#store.report);
   }
 }

@@ -35,6 +35,7 @@ test.for<[string, JobsOptions]>([
   ['priority 32', { priority: 32 }],
   ['flows', { parent: { id: '1', queue: 'bull:other' } }],
   ['keepLastIfActive', { deduplication: { id: 'a', keepLastIfActive: true } }],
+  ['reschedule', { deduplication: { id: 'a', reschedule: true } }],
   ['together with a jobId', { deduplication: { id: 'a' }, jobId: 'b' }],
   ['repeat', { repeat: { every: 5 } } as JobsOptions],
 ])('a list is refused whole, and the error says "%s"', async ([what, opts]) => {
@@ -57,7 +58,7 @@ test('unsupported calls name themselves', async () => {
 });
 
 test('a job that is too large fails alone', async () => {
-  const ends = await Promise.allSettled([1, 2 ** 20, 1].map((length) => app.queue.add('a', 'x'.repeat(length))));
+  const ends = await Promise.allSettled([1, 2 ** 20, 1].map((length) => app.queue.add('x'.repeat(length), {})));
   expect(ends).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'TOO_LARGE' } }, { status: 'fulfilled' }]);
 });
 

@@ -75,6 +75,7 @@ const REAL_TIME: readonly string[] = [
 
 /** Files in those folders that run on virtual time. */
 const EXCEPTIONS: readonly string[] = [
+  'test/bullmq/races.test.ts',
   'test/bullmq/restore.test.ts',
   'test/bullmq/virtual.test.ts',
   'test/deploy/engines.test.ts',

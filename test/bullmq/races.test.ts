@@ -1,0 +1,104 @@
+/** Calls that overlap, and state that a restore or an operator has left inconsistent. */
+// @module-tag slow
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { Cells } from '../../src/bullmq/cells.ts';
+import { createBackendFactory } from '../../src/bullmq/index.ts';
+import type { Scheduler } from '../../src/bullmq/schedulers.ts';
+import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
+
+let broker: TestBroker;
+let app: Application;
+let cells: Cells;
+
+beforeEach(async () => {
+  broker = await testBroker();
+  app = new Application('mails', () => createBackendFactory(broker.client()));
+  cells = new Cells(broker.client(), 'bull.mails.state');
+  await app.queue.getVersion();
+});
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await using _ = broker;
+  await app[Symbol.asyncDispose]();
+});
+
+const REMINDER = { jobId: 'reminder', delay: HOUR_MS };
+
+test('a stall counts once, however often its job returns, and the next one counts again', async () => {
+  await app.queue.add('a', {}, { attempts: 2 });
+  await app.take({ lockDuration: 50 });
+  await (await app.take()).moveToWait(TOKEN);
+  await (await app.take()).moveToFailed(new Error('once'), TOKEN);
+  expect((await app.take({ lockDuration: 50 })).stalledCounter).toBe(1);
+  expect((await app.take()).stalledCounter).toBe(2);
+});
+
+test('changeDelay() undoes neither an update, a removal nor a drain', async () => {
+  const other = app.producer();
+  const job = await app.queue.add('old', 1, REMINDER);
+  const copy = (await other.getJob('reminder'))!;
+  await Promise.all([job.changeDelay(HOUR_MS), copy.updateData(2)]);
+  expect((await other.getJob('reminder'))?.data).toBe(2);
+  await Promise.allSettled([job.changeDelay(HOUR_MS), copy.remove().then(() => other.add('new', 3, REMINDER))]);
+  expect(namesOf(await other.getDelayed())).toEqual(['new']);
+  await Promise.allSettled([job.changeDelay(HOUR_MS), other.drain(true)]);
+  expect(await other.count()).toBe(0);
+});
+
+test.for([-500, 500])('a scheduler continues if its cell is %i ms off its run', async (ms) => {
+  await app.queue.upsertJobScheduler('tick', { every: 500 });
+  await cells.update<Scheduler>('scheduler/tick', (old) => ({ ...old!, nextMs: old!.nextMs + ms }));
+  app.worker(async () => 1);
+  await until(async () => (await app.queue.getCompletedCount()) === 3);
+  expect(await app.queue.count()).toBe(1);
+});
+
+test('housekeeping restores a dropped run, but not a last one, and deletes what has expired', async () => {
+  await app.queue.upsertJobScheduler('once', { every: 500, limit: 1 }, { opts: { removeOnComplete: true } });
+  await (await app.take()).moveToCompleted(1, TOKEN, false);
+  await app.queue.upsertJobScheduler('tick', { every: HOUR_MS });
+  await app.queue.add('a', {}, { deduplication: { id: 'a' } });
+  await broker.client().admin.dropJobs('bull.mails', 'bull.mails', { state: 'waiting' });
+  for (const name of ['housekeeping', 'lock/job/a']) await cells.update(name, () => 1);
+  const names: string[] = [];
+  app.worker(async ({ name }) => names.push(name));
+  await sleep(2_000);
+  expect(names).toEqual(['tick']);
+  expect([await cells.get('deduplication/a'), await cells.get('lock/job/a')]).toEqual([undefined, undefined]);
+});
+
+test('a run that was taken during an upsert does not pass on its old options', async () => {
+  await app.queue.upsertJobScheduler('tick', { every: HOUR_MS });
+  await cells.update<Scheduler>('scheduler/tick', (old) => ({ ...old!, runOpts: { ...old!.runOpts, attempts: 9 } }));
+  await app.take();
+  expect((await app.queue.getDelayed())[0]?.opts.attempts).toBe(9);
+});
+
+test('an upsert succeeds if the same one overtakes it', async () => {
+  const times = { pattern: '0 5 1 7 *' };
+  vi.spyOn(Cells.prototype, 'read').mockImplementationOnce(async (name) => {
+    const cell = await cells.read(name);
+    await app.producer().upsertJobScheduler('report', times);
+    return cell;
+  });
+  const { id } = await app.queue.upsertJobScheduler('report', times);
+  expect((await app.queue.getDelayed()).map((run) => run.id)).toEqual([id]);
+});
+
+test('a list with too much data in one job stores nothing', async () => {
+  const adding = app.queue.addBulk([1, 2 ** 21].map((length) => ({ name: 'a', data: 'x'.repeat(length) })));
+  await expect(adding).rejects.toMatchObject({ code: 'TOO_LARGE' });
+  expect(await app.queue.count()).toBe(0);
+});
+
+test('the notes of a job stay few while nobody reads them', async () => {
+  await app.queue.add('a', {});
+  const job = await app.take();
+  for (let done = 1; done <= 80; done++) await job.updateProgress(done);
+  const client = broker.client();
+  const { id } = await client.admin.describeTopic('bull.mails');
+  expect((await client.topic('bull.mails.steps').stream(`bull.mails/${id}-0-0`).info()).records).toBeLessThan(35);
+  expect((await app.queue.getJob(job.id!))?.progress).toBe(80);
+});
