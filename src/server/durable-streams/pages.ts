@@ -28,6 +28,8 @@ export interface Wait {
 
 /** The approximate size of one read, and of a page. */
 const PAGE_BYTES = READ_BYTES_MAX / 4;
+/** The memory that a page reserves. Its last read may begin when it is almost full. */
+export const PAGE_BYTES_MAX: number = 2 * PAGE_BYTES;
 /** Memory overhead of a record. It limits a page of tiny records to about ten thousand. */
 const RECORD_BYTES = 100;
 /** Records decoded in one event-loop tick. A batch of tiny records can have a hundred thousand. */

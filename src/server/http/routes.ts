@@ -13,6 +13,7 @@ import {
   type OperationName,
   READ_BYTES_MAX,
 } from '../../protocol/index.ts';
+import { PAGE_BYTES_MAX } from '../durable-streams/pages.ts';
 import { Refusal } from '../durable-streams/refusal.ts';
 import { answerDurable } from '../durable-streams/routes.ts';
 import type { PrometheusMetrics } from '../prometheus.ts';
@@ -251,11 +252,11 @@ export class Routes {
     return sendPage(reply.headers(answer.headers), answer.body, dependencies.memory);
   }
 
-  #readDependencies(reply: HttpReply, broker: BrokerApi): ReadDependencies {
+  #readDependencies(reply: HttpReply, broker: BrokerApi, pageBytes: number = READ_BYTES_MAX): ReadDependencies {
     const { env, turns, metrics } = this.#world;
     const onRead: ReadDependencies['onRead'] = (page) => metrics.add('logdrive_read_bytes_total', bytesOf(page), FACE);
     const outlet = outletOf(reply);
-    return { broker, env, turns, onRead, outlet, memory: broker.readMemory(outlet, READ_BYTES_MAX) };
+    return { broker, env, turns, onRead, outlet, memory: broker.readMemory(outlet, pageBytes) };
   }
 
   #eventsOptions(request: HttpRequest, signal: AbortSignal, broker: BrokerApi): EventsOptions {
@@ -301,7 +302,8 @@ export class Routes {
     const { streamsTopic: topic } = this.#world;
     const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0);
     const signal = this.#world.signalOf(reply);
-    const world = { ...this.#readDependencies(reply, broker), ...this.#appendDependencies(request, broker), topic };
+    const reading = this.#readDependencies(reply, broker, PAGE_BYTES_MAX);
+    const world = { ...reading, ...this.#appendDependencies(request, broker), topic };
     const answer = (): Promise<unknown> => answerDurable(world, { request, reply, body, signal });
     const isAppend = request.method === 'POST' || (request.method === 'PUT' && body.length > 0);
     return await (isAppend ? this.#measured(broker, answer) : answer());
