@@ -181,6 +181,15 @@ describe('an idle partition', () => {
     expect(made.seals).toEqual([HOUR_MS / 4 + 1_000]);
   });
 
+  test('is trimmed on time if its age limit falls between two sweeps', async () => {
+    const made = idle(true);
+    made.wallMs += HOUR_MS - 90_000;
+    await made.run(88_000);
+    expect(made.trims).toEqual([]);
+    await made.run(2_500);
+    expect(made.trims[0]).toBe(8);
+  });
+
   test('is trimmed within a second of a jump of the clock', async () => {
     const made = idle(true);
     await made.run(2_000);
