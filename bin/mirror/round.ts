@@ -88,7 +88,7 @@ interface Visit {
 /** Parcels are read again after this time, so that the records of deleted streams leave the target too. */
 const PARCELS_KEPT_MS = 24 * 3_600_000;
 
-/** An election is not reported as a problem of the topic. It only delays the recovery point by a round. */
+/** A tail that fails with this error is not reported as a problem. It only delays the recovery point by a round. */
 class LeaderChanged extends LogError {
   constructor(topic: string, partition: number) {
     super('NOT_YET', `Partition ${partition} of topic "${topic}" has a new leader. The next round reads it again.`);
@@ -253,8 +253,13 @@ export class Round {
     const items: StateItem[] = [];
     for (const { copy, tails, waiting, followed, held } of this.#visits.values()) {
       if (!this.#hasOriginal(copy)) continue;
-      const isChecked = (partition: number | undefined): boolean => partition === undefined || tails.has(partition);
       reaches.push(...tails.values());
+      // After a failback, the older state is in the copy's own groups and queues, which only a whole export may replace.
+      if (tails.size < copy.partitions.length && [...waiting, ...held.values()].some((id) => state.isPlaceholder(id))) {
+        held.clear();
+        continue;
+      }
+      const isChecked = (partition: number | undefined): boolean => partition === undefined || tails.has(partition);
       for (const [name, item] of held) if (!isChecked(partitionOfItem(item))) held.delete(name);
       for (const item of waiting) if (isQueueItem(item) && isChecked(partitionOfItem(item))) items.push(item);
       for (const item of waiting.filter(isFollowed)) {

@@ -99,6 +99,7 @@ export class SourceCursor {
       if (this.#isDiverged) throw this.#stopped('has records that its source does not have, or their state');
       if (stored !== undefined && term <= stored) return;
       await this.#expectSameTimeline();
+      if (this.#isClosed()) throw new LogError('CLOSED', `${this.#name} is no longer being copied.`);
       await state.setTerm(topic, partition, term);
       this.#term = term;
     });

@@ -240,3 +240,32 @@ test('a partition that cannot be checked keeps its older position or its start, 
   expect((await us.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 3 }, { next: 2 }]);
   expect((await us.admin.describeGroup('new')).partitions).toMatchObject([{ next: 3 }, { next: 1 }]);
 });
+
+test('after a failback, a partition that cannot be checked keeps the position and jobs that it had', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'orders', partitions: 2 });
+  await eu.admin.ensureQueue({ topic: 'orders', name: 'ship', deadLetters: false });
+  for (const partition of [0, 1]) {
+    await eu.client.topic('orders', utf8).append({ value: 'a', partition });
+    await eu.admin.savePositions('billing', [{ topic: 'orders', partition, next: 1 }]);
+  }
+  await eu.work('orders', 'ship', 2);
+  await copy(eu, us, ['orders']);
+  await us.promote();
+  let hasExported = false;
+  const source = (client: Client): Client =>
+    intercepted(client, (method, [name, partition], call) => {
+      hasExported ||= name === 'exportJobs';
+      return hasExported && method === 'tail' && partition === 1 ? noLeader() : call();
+    });
+  await using _mirror = new Mirror(us, eu, { source, stateMs: 100 });
+  await until('an export', () => hasExported);
+  await sleep(ROUNDS_MS);
+  await eu.promote();
+  expect((await eu.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }, { next: 1 }]);
+  expect((await eu.admin.describeQueue('orders', 'ship')).partitions).toMatchObject([
+    { firstOpen: 1 },
+    { firstOpen: 1 },
+  ]);
+});

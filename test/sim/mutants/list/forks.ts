@@ -239,6 +239,12 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
     test: RUNNING_TEST,
   },
   {
+    id: 'failback-resets-a-partition',
+    mistake: 'A partition without a leader in the first round of a failback repeats all its work.',
+    edits: [{ file: ROUND, from: 'state.isPlaceholder(id)', to: 'false' }],
+    test: RUNNING_TEST,
+  },
+  {
     id: 'mirror-trusts-stale-term',
     mistake: 'A term that a mirror of 0.6.0 has left stale is taken for a fork.',
     edits: [{ file: 'bin/mirror/state.ts', from: 'progress.hasTerm !== true', to: 'false' }],
