@@ -80,6 +80,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
   #settling = 0;
   #isScheduled = false;
   #tick: TimerHandle | undefined;
+  #stopWatching: (() => void) | undefined;
   #isTaking = true;
   #closed: Promise<void> | undefined;
   #end: LogError | undefined;
@@ -191,6 +192,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     this.#isTaking = false;
     this.#closed ??= Promise.resolve();
     this.#tick?.cancel();
+    this.#stopWatching?.();
     this.#fail(why);
     this.#host.onSubscriptionClosed(this);
   }
@@ -210,6 +212,8 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     const topic = await directory.refresh(this.#ref.topic);
     const refusal = this.#end ?? refusalOf(topic);
     if (refusal !== undefined) throw refusal;
+    // The directory keeps the metadata of a watched topic fresh.
+    this.#stopWatching ??= directory.watch(topic.name, () => undefined);
     const ref = { topic: topic.name, topicId: topic.id, partition: 0 };
     const partition: PartitionJobs = new PartitionJobs(this.#host, ref, this.#ref.queue, newWorkerId(platform.random), {
       isManual: true,
@@ -265,13 +269,13 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     if (!waits) this.#busy += 1;
     const isEmpty = await partition.ask({ slots, ahead: 0, waits });
     if (!waits) this.#busy -= 1;
-    if (isEmpty) await this.#foundNone(due);
+    if (isEmpty) this.#foundNone(due);
   }
 
-  /** The queue only seems empty if its topic has got more partitions. A lookup keeps the cached metadata fresh. */
-  async #foundNone(due: readonly Taking<V, K>[]): Promise<void> {
-    if (due.length === 0) return;
-    const refusal = await this.#host.directory.lookup(this.#ref.topic).then(refusalOf, asLogError);
+  /** The queue only seems empty if its topic has gained partitions. */
+  #foundNone(due: readonly Taking<V, K>[]): void {
+    const topic = this.#host.directory.known(this.#ref.topic);
+    const refusal = topic && refusalOf(topic);
     for (const taking of due) taking.end(refusal ?? []);
   }
 
@@ -305,7 +309,7 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     const { clock, crc32c } = this.#host.platform;
     const { topic, partition, offset, timestamp, appendTime, key, value } = record;
     const { grant, deliveries, isStalled, counts: { failures = 0, crashes = 0, isRedriven = false } = {} } = held;
-    // The id must tell the offset to settle(), so an origin header does not count.
+    // settle() derives the offset from the id, so an origin header does not count.
     const id = jobIdOf({ offset, headers: [] }, held.source);
     const name = (optionsIn(held.record, topic, crc32c) ?? releasedOptionsIn(held.record))?.name;
     const headers = producerHeaders(record.headers);

@@ -13,7 +13,7 @@ export interface JobLease {
   readonly grant: number;
 }
 
-/** A job from take(). A redrive starts its counts again. */
+/** A job from take(). A redrive resets its counts. */
 export interface LeasedJob<V, K = Uint8Array> extends LogRecord<V, K>, JobLease {
   /** The name that the job was enqueued with, if any. */
   readonly name: string | undefined;
@@ -82,7 +82,8 @@ export interface JobLeases<V, K = Uint8Array> {
   renew(job: JobLease, options?: Pick<TakeOptions, 'leaseMs'>): boolean;
   /**
    * Settles a job that any handle has taken. Repeating a settlement changes nothing.
-   * @throws LogError NOT_HELD if a later delivery has begun, or for the `ack` of a dead or dropped job.
+   * @throws LogError NOT_HELD if a later delivery has begun, for a retry or delay after the lease has expired, and
+   * for the `ack` of a dead or dropped job.
    */
   settle(job: JobLease, settlement: LeaseSettlement): Promise<void>;
   /** Awaits the settlements, and returns the other jobs. With `abandon`, their leases expire instead. */

@@ -82,6 +82,17 @@ test('a job is held for as long as it is renewed, and until it is dropped', asyn
   await expect(leases.settle(kept, { how: 'ack' })).rejects.toMatchObject(NOT_HELD);
 });
 
+test.each(['retry', 'postpone'] as const)('%s can be repeated, but fails after the lease has expired', async (how) => {
+  const { queue, leases, next } = await setUp();
+  await queue.enqueue({ value: 1 });
+  const [expired, delay] = [await next(50), { how, afterMs: 60_000 }];
+  await sleep(400);
+  await expect(leases.settle(expired, delay)).rejects.toMatchObject(NOT_HELD);
+  const job = await next();
+  for (const _ of [1, 2]) await leases.settle(job, delay);
+  expect(await leases.take()).toEqual([]);
+});
+
 test('another client settles a job by its id and grant, but none of another topic', async () => {
   const { queue, next } = await setUp();
   await queue.enqueue({ value: 1 });

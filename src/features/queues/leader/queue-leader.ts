@@ -50,7 +50,7 @@ import { JobReports } from './workers/job-reports.ts';
 import { type LastAttempts, lastAttemptsAmong } from './workers/last-attempts.ts';
 import { Leases, type Renewal } from './workers/leases.ts';
 import { hasCutNames, withAllNames } from './workers/long-waits.ts';
-import { manualCommand, withCounts } from './workers/manual-takes.ts';
+import { expiredJobs, manualCommand, withCounts } from './workers/manual-takes.ts';
 import { adjustCommand, labelOf, notCompleted, type SettleCommand, settleCommands } from './workers/settlements.ts';
 import { droppedJobs, revokedJobs, type Worker } from './workers/worker.ts';
 
@@ -252,6 +252,8 @@ export class QueueLeader {
     const released = isLeaving ? this.#release(worker, request) : undefined;
     const dispatching = isLeaving ? NOTHING : (deferred?.polled ?? this.#dispatchBeside(request, poll, settled));
     const revoked = revokedJobs(this.#log.state, request);
+    // This request may lease such a job again, and other leases may expire while it is being committed.
+    const expired = expiredJobs(this.#log.state, request);
     // They are awaited together because several of them reject when this node loses the leadership.
     const [fenced, first] = await Promise.all([settled, dispatching, released, storing]);
     let dispatched = first ?? NOTHING;
@@ -288,7 +290,13 @@ export class QueueLeader {
     return {
       taken: request.isManual === true ? withCounts(taken, this.#log.state) : taken,
       batches: [...resent.batches, ...dispatched.batches],
-      notHeld: [...fenced, ...revokedByNow, ...droppedJobs(this.#log.state, request)],
+      notHeld: [
+        ...fenced,
+        ...revokedByNow,
+        ...droppedJobs(this.#log.state, request),
+        ...expired,
+        ...expiredJobs(this.#log.state, request),
+      ],
       holdMs,
       ...(this.#log.hasHistory && { hasHistory: true }),
       ...(stalled && { stalled }),

@@ -5,9 +5,10 @@
  * only the command commits, the job is still leased and keeps its name, and the worker repeats the settlement. At
  * worst, `deliveries` is then one too high, which no limit counts.
  */
-import type { TakenRange } from '../../../../protocol/index.ts';
-import type { DecodedSettlement } from '../../intents.ts';
-import { offsetsOf, type Queue, type QueueCommand } from '../../machine/index.ts';
+import type { JobRange, TakenRange } from '../../../../protocol/index.ts';
+import type { TakeRequest } from '../../calls.ts';
+import { type DecodedSettlement, isGivenUp } from '../../intents.ts';
+import { isFree, offsetsOf, type Queue, type QueueCommand } from '../../machine/index.ts';
 import { attemptsOf } from './retry-policy.ts';
 
 /** The command that must precede a settlement of a manual take, if any. */
@@ -15,6 +16,23 @@ export function manualCommand(jobs: DecodedSettlement, queue: string): QueueComm
   const { first, last, grant, intent, freesName } = jobs;
   const kind = freesName === true ? 'free-names' : intent.kind === 'postponed' ? 'forgive' : undefined;
   return kind && { kind, queue, grant, ranges: [{ first, last }] };
+}
+
+/**
+ * The jobs whose retry or delay has no effect, because their lease has ended. One that has taken effect has moved its
+ * job to the postponed table, so its repetition is not listed.
+ */
+export function expiredJobs(state: Queue | undefined, { isManual, settle }: TakeRequest): readonly JobRange[] {
+  if (isManual !== true) return [];
+  const delays = settle.filter((jobs) =>
+    jobs.how === 'retry' ? !isGivenUp(jobs) : jobs.how === 'return' && jobs.delayMs,
+  );
+  return delays.flatMap(({ first, last, grant }) =>
+    offsetsOf([{ first, last }]).flatMap((offset) => {
+      const record = state?.open.get(offset);
+      return record?.grant === grant && isFree(record) ? { first: offset, last: offset, grant } : [];
+    }),
+  );
 }
 
 /** Adds the counts of the jobs, and splits the ranges where they differ. */
