@@ -5,6 +5,7 @@
 import type { Scenario } from '../scenario.ts';
 import { backup } from './backup.ts';
 import { badClients } from './bad-clients.ts';
+import { bullmq } from './bullmq.ts';
 import { codec } from './codec.ts';
 import { consume } from './consume.ts';
 import { delays } from './delays.ts';
@@ -95,4 +96,5 @@ export const SCENARIOS: readonly Scenario[] = [
   takeover,
   pipelines,
   jobList,
+  bullmq,
 ];
