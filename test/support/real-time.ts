@@ -78,6 +78,7 @@ const EXCEPTIONS: readonly string[] = [
   'test/bullmq/races.test.ts',
   'test/bullmq/restore.test.ts',
   'test/bullmq/virtual.test.ts',
+  'test/bullmq/year.test.ts',
   'test/deploy/engines.test.ts',
   'test/processes/examples/mcp-event-store.test.ts',
   'test/processes/examples/resumable-stream.test.ts',

@@ -2,6 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest';
 import { AgingNode, type Usage } from './support/aging-node.ts';
+import { growthOf } from './support/growth.ts';
 import { DAY_MS, Shop } from './support/shop.ts';
 
 /** The shop works once a week, and the clock leaps in between. */
@@ -11,39 +12,6 @@ const SETTLED_WEEK = 18;
 const MIDDLE_WEEK = 35;
 /** Counting rows takes seconds. */
 const COUNTED_WEEKS = [MIDDLE_WEEK - 5, MIDDLE_WEEK, WEEKS - 5, WEEKS];
-
-/** Tables with a fixed capacity that this year does not reach. */
-const CAPPED = [
-  // 128 open files.
-  'HandleCache.#handles',
-  // The trims among 2^18 offsets.
-  'IndexRange.#trims',
-  // TRACKED_MAX commits.
-  'OutboxLeader.#deliveries',
-  // DROPPED_RANGES_MAX ranges of canceled jobs.
-  'Outcomes.#dropped',
-  // Three quarters of `limits.cacheBytesMax`, at 512 bytes or more for each row.
-  'ReadCache.#order',
-  // PACK_ENTRIES_MIN verdicts in each shard, which forgets the expired ones at its next lookup.
-  'Shard.#unpacked',
-  // `limits.cacheBytesMax`.
-  'TailCache.#entries',
-  // COMPACT_AT points in each log.
-  'TailPoints.#points',
-].map((table) => `${table}: rows`);
-
-/**
- * Usage rises and falls with segments and periodic cleanups, so the peaks of two periods are compared. Whatever grows
- * steadily from the first week is half as large again in the second.
- */
-function growthOf(first: Usage, second: Usage): string[] {
-  return [...second].flatMap(([what, peak]) => {
-    if (CAPPED.includes(what)) return [];
-    const earlier = first.get(what) ?? 0;
-    const margin = what.endsWith('bytes') ? 512 : what.endsWith('rows') ? 8 : 1;
-    return peak > earlier * 1.1 + margin ? `${what} grew from ${earlier} to ${peak}` : [];
-  });
-}
 
 test('a steady mix of every feature stops growing, and jobs that wait all year keep their steps', async () => {
   await using node = await AgingNode.start();

@@ -65,6 +65,10 @@ export class AgingNode implements AsyncDisposable {
     this.client = this.connect();
   }
 
+  get nowMs(): number {
+    return Math.floor(this.#time.nowMs);
+  }
+
   connect(options: ConnectOptions = {}): Client {
     const reconnect = { minDelayMs: 1, maxDelayMs: 20 };
     return createClient(this.#platform, [URL], { reconnect, plaintext: true, ...options });
