@@ -1,145 +1,155 @@
-/** Runs the programs of README.md and docs/tutorial.md in an empty folder, with the built package. */
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { json } from '../../src/client/index.ts';
-import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+/**
+ * Follows docs/tutorial.md with real nodes and Chromium, on free ports. The built package is linked instead of
+ * installed; package.long.test.ts tests the installation.
+ */
+import { readFileSync } from 'node:fs';
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../src/client/index.ts';
+import { findChromium, launchChromium, newPage } from '../e2e/support/chromium.ts';
 import { eventually } from '../support/eventually.ts';
+import { freePorts } from '../support/free-ports.ts';
+import { outputOf, type Program, ReaderProject } from './support/reader-project.ts';
 
-interface Program {
-  readonly child: ChildProcessWithoutNullStreams;
-  readonly ended: Promise<unknown[]>;
-  lines(): string[];
-  /** Waits for a line of stdout that starts with the text. */
-  prints(text: string): Promise<unknown>;
+const PAGE = 'docs/tutorial.md';
+const TUTORIAL = readFileSync(PAGE, 'utf8');
+const LOGDRIVE = 'node_modules/logdrive/bin/launch.cjs';
+
+const chromium = findChromium();
+if (chromium === undefined)
+  process.stderr.write('test/processes/tutorial.test.ts: no Chromium, the pages are skipped\n');
+
+let firstPort: number;
+let project: ReaderProject;
+let dev: Program;
+let browser: Browser | undefined;
+
+/** The nodes use 22 ports, and the web server the next one. */
+function readdress(text: string): string {
+  return text.replace(/\b(44[345]7|8080)\b/g, (port) => `${firstPort + (port === '8080' ? 22 : Number(port) - 4437)}`);
 }
 
-let broker: TestBroker;
-let project: string;
-let programs: Program[];
-
-/** Saves the first JavaScript example after `marker`, with the address of the test's cluster. */
-function save(file: string, marker: string, document = 'docs/tutorial.md'): void {
-  const text = readFileSync(document, 'utf8');
-  expect(text).toContain(marker);
-  const [, code] = /^```js\n(.*?)^```/ms.exec(text.slice(text.indexOf(marker)))!;
-  writeFileSync(join(project, file), code!.replaceAll('127.0.0.1:4437', broker.url!));
+/** Starts a command that the tutorial quotes. */
+function start(command: string): Program {
+  expect(TUTORIAL.split(/[`\n]/)).toContain(command);
+  const [, ...args] = readdress(command).replace('npx logdrive', `node ${LOGDRIVE}`).split(' ');
+  return project.node(args, { LOGDRIVE_SERVER: readdress('127.0.0.1:4437') });
 }
 
-function node(...args: string[]): Program {
-  const child = spawn(process.execPath, args, { cwd: project });
-  let [stdout, stderr] = ['', ''];
-  child.stdout.on('data', (chunk: Buffer) => (stdout += chunk));
-  child.stderr.on('data', (chunk: Buffer) => (stderr += chunk));
-  const lines = (): string[] => stdout.split('\n').slice(0, -1);
-  const prints = (text: string): Promise<unknown> => {
-    const check = (): boolean => {
-      expect(`\n${stdout}`, stderr).toContain(`\n${text}`);
-      return true;
-    };
-    return eventually(check, { what: text });
+const run = (command: string): Promise<string[]> => outputOf(start(command));
+
+/** Runs the `kill` command in the line that begins with `text`. */
+async function killPrinted(program: Program, text: string): Promise<void> {
+  const [, pid] = /kill -9 (\d+)$/.exec(await program.prints(text))!;
+  process.kill(Number(pid), 'SIGKILL');
+}
+
+/** Kills a topic's leader by the last pid that `dev` has printed for it. Returns a function that waits for its restart. */
+async function killLeader(topic: string): Promise<() => Promise<unknown>> {
+  const leader = await eventually(
+    async () => /PARTITION +LEADER.*\n +0 +(n\d)/.exec((await run(`npx logdrive topic info ${topic}`)).join('\n'))?.[1],
+    { what: `the leader of ${topic}` },
+  );
+  const lastPid = (): number => {
+    const output = [...dev.lines(), dev.stderr()].join('\n');
+    return Number([...output.matchAll(new RegExp(`${leader} +(?:ws:|is running again).*pid (\\d+)`, 'g'))].at(-1)![1]);
   };
-  const program = { child, ended: once(child, 'close'), lines, prints };
-  programs.push(program);
-  return program;
+  const pid = lastPid();
+  process.kill(pid, 'SIGKILL');
+  return () => eventually(() => lastPid() !== pid, { what: `the restart of ${leader}` });
 }
 
-async function outputOf(...args: string[]): Promise<string[]> {
-  const program = node(...args);
-  expect(await program.ended).toEqual([0, null]);
-  return program.lines();
+/** Returns a function that waits for the text of an element. Without Chromium, it returns undefined. */
+async function open(url: string, selector: string): Promise<((text: RegExp) => Promise<void>) | undefined> {
+  expect(TUTORIAL).toContain(`Open ${url}`);
+  if (browser === undefined) return undefined;
+  const page = await newPage(browser);
+  onTestFinished(() => page.close());
+  await page.goto(readdress(url));
+  return async (text) => await expect.poll(() => page.textContent(selector)).toMatch(text);
 }
 
-beforeEach(async () => {
-  broker = await testBroker({ nodes: 3, listen: true });
-  programs = [];
-  project = mkdtempSync(join(tmpdir(), 'logdrive-tutorial-'));
-  mkdirSync(join(project, 'node_modules'));
-  symlinkSync(resolve('.'), join(project, 'node_modules/logdrive'));
-  symlinkSync(resolve('node_modules/fastify'), join(project, 'node_modules/fastify'));
-  for (const file of ['shop.mjs', 'order.mjs', 'worker.mjs']) save(file, `\`${file}\``);
+beforeAll(async () => {
+  firstPort = (await freePorts(23))[0]!;
+  project = new ReaderProject(readdress);
+  for (const [, file] of TUTORIAL.matchAll(/Save this (?:one )?as `(.+?)`/g)) project.save(PAGE, file!);
+  const [, variable, value, args] = /^(\w+)=(\S+) npx logdrive (dev .*)$/m.exec(readdress(TUTORIAL))!;
+  dev = project.node([LOGDRIVE, ...args!.split(' '), '--port', `${firstPort}`], { [variable!]: value });
+  await dev.prints('3 nodes are ready');
+  if (chromium !== undefined) browser = await launchChromium(chromium);
 });
 
-afterEach(async () => {
-  for (const { child } of programs) child.kill('SIGKILL');
-  await Promise.all(programs.map(({ ended }) => ended));
-  await broker.stop();
-  rmSync(project, { recursive: true, force: true });
+afterAll(async () => {
+  await browser?.close();
+  dev.child.kill('SIGINT');
+  await dev.ended;
+  await project.remove();
 });
 
-test("the README's consumer resumes at its saved position after a kill", async () => {
-  save('log.mjs', '`log.mjs`', 'README.md');
-  const first = node('log.mjs');
-  await first.prints('0 book');
-  const { admin } = broker.client();
-  const position = async () => (await admin.describeGroup('billing')).partitions[0]?.next;
-  await expect.poll(position).toBe(1);
-  first.child.kill('SIGKILL');
+test('a terminal and a page tail the log through the loss of its leader, and a killed reader resumes', async () => {
+  expect(await run('node visit.mjs home')).toEqual(['stored at offset 0']);
+  const tail = start('npx logdrive consume visits -o earliest -s 127.0.0.1:4437,127.0.0.1:4447,127.0.0.1:4457');
+  await tail.prints('{"page":"home"}');
+  await run('node visit.mjs books');
+  await tail.prints('{"page":"books"}');
 
-  const second = node('log.mjs');
-  await second.prints('1 book');
-  expect(second.lines()).toEqual(['1 book']);
-});
+  await start('node web.mjs').prints('open ');
+  const pageShows = await open('http://127.0.0.1:8080', 'pre');
+  await pageShows?.(/^0 home\n1 books\n$/);
 
-test("the README's delayed, named job returns its result after a retry", async () => {
-  save('queue.mjs', '`queue.mjs`', 'README.md');
-  expect(await outputOf('queue.mjs')).toEqual(['mailed ann']);
+  const restarted = await killLeader('visits');
+  expect(await run('node visit.mjs cart')).toEqual(['stored at offset 2']);
+  await tail.prints('{"page":"cart"}');
+  await pageShows?.(/^0 home\n1 books\n2 cart\n$/);
+  await restarted();
+  tail.child.kill('SIGINT');
+  await tail.ended;
+  expect(tail.lines()).toEqual(['home', 'books', 'cart'].map((page) => JSON.stringify({ page })));
+
+  const first = start('node reader.mjs');
+  await first.prints('2 cart');
+  expect(first.lines().slice(1)).toEqual(['0 home', '1 books', '2 cart']);
+  const client = await connect(readdress('127.0.0.1:4437'));
+  onTestFinished(() => client.close());
+  await expect.poll(async () => (await client.admin.describeGroup('stats')).partitions[0]?.next).toBe(3);
+  await killPrinted(first, 'to crash');
+  await run('node visit.mjs checkout');
+  const second = start('node reader.mjs');
+  await second.prints('3 checkout');
+  expect(second.lines()[1]).toBe('3 checkout');
+  second.child.kill('SIGINT');
+  await second.ended;
 });
 
 test('the worker resumes after a kill without charging again, and survives the loss of a node', async () => {
-  expect(await outputOf('order.mjs', 'book')).toEqual([expect.stringMatching(/^stored job \d+-0-0$/)]);
-  const first = node('worker.mjs');
-  await first.prints('delivery 1');
+  expect(await run('node buy.mjs book')).toEqual([expect.stringMatching(/^stored job \d+-0-0$/)]);
+  const first = start('node worker.mjs');
+  await killPrinted(first, 'delivery 1');
   expect(first.lines()[0]).toBe('charged for book');
-  first.child.kill('SIGKILL');
 
-  const second = node('worker.mjs');
+  const second = start('node worker.mjs');
   await second.prints('delivery 2');
   second.child.stdin.write('\n');
   await second.prints('shipped book');
   expect(second.lines()).not.toContain('charged for book');
 
-  await broker.kill('leader', 'orders');
-  expect(await outputOf('order.mjs', 'pen')).toEqual([expect.stringMatching(/^stored job \d+-0-1$/)]);
+  const restarted = await killLeader('purchases');
+  expect(await run('node buy.mjs pen')).toEqual([expect.stringMatching(/^stored job \d+-0-1$/)]);
   await second.prints('charged for pen');
+  await restarted();
+
+  const consoleShows = await open('http://127.0.0.1:4437', 'body');
+  await consoleShows?.(/purchases/);
+  // The restarted node may still be catching up.
+  await expect
+    .poll(() => run('npx logdrive consume purchases -o earliest -e'))
+    .toEqual(['{"item":"book"}', '{"item":"pen"}']);
 });
 
-test('the Fastify route and the Next.js route handler append the body of a request', async () => {
-  save('app.mjs', '### Fastify');
-  save('route.mjs', '### Next.js');
-  const requests = `
-    import { app } from './app.mjs';
-    import { POST } from './route.mjs';
-    console.log((await app.inject({ method: 'POST', url: '/orders', payload: { item: 'book' } })).json().id.split('-')[2]);
-    process.kill(process.pid, 'SIGTERM');
-    const response = await POST(new Request('http://localhost/orders', { method: 'POST', body: '{"item":"pen"}' }));
-    console.log((await response.json()).id.split('-')[2]);
-    await (await globalThis.logdrive).close();`;
-  expect(await outputOf('--input-type=module', '-e', requests)).toEqual(['0', '1']);
-  const { records } = await broker.client().topic('orders', json()).read({ level: 'linearizable' });
-  expect(records.map(({ value }) => value)).toEqual([{ item: 'book' }, { item: 'pen' }]);
-});
-
-test('the Fastify worker stops before a plugin closes its pool', async () => {
-  save('app.mjs', '### Fastify');
-  save('jobs.mjs', 'Stop a worker in `preClose`');
-  const main = `
-    import { setTimeout as sleep } from 'node:timers/promises';
-    import { app } from './app.mjs';
-    import './jobs.mjs';
-    import { orders } from './shop.mjs';
-    app.decorate('db', {
-      async insert() {
-        process.kill(process.pid, 'SIGTERM');
-        await sleep(200);
-        console.log('inserted');
-      },
-    });
-    app.register(async (plugin) => plugin.addHook('onClose', async () => console.log('pool closed')));
-    await app.ready();
-    await orders.enqueue({ value: { item: 'book' } });`;
-  expect(await outputOf('--input-type=module', '-e', main)).toEqual(['inserted', 'pool closed']);
+test('shares no topic with the README', () => {
+  const topicsOf = (text: string): string[] =>
+    [...text.matchAll(/(?:\.topic\('|\.queue\('|logdrive (?:produce|consume) )(\w+)/g)].map(([, name]) => name!);
+  const own = new Set(topicsOf(TUTORIAL));
+  expect([...own]).toEqual(['visits', 'purchases']);
+  expect(topicsOf(readFileSync('README.md', 'utf8')).filter((name) => own.has(name))).toEqual([]);
 });
