@@ -1,4 +1,4 @@
-/** Runs the examples of the client's guide and options against a broker. */
+/** Runs the examples of the client's guide, reference and options against a broker. */
 // @module-tag slow
 import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -21,7 +21,7 @@ import { eventually } from '../support/eventually.ts';
 import { examplesOf, runExample } from './support/document-examples.ts';
 
 /** By heading. */
-const PAGES = ['docs/client.md', 'docs/client-options.md'];
+const PAGES = ['docs/client.md', 'docs/client-reference.md', 'docs/client-options.md'];
 const EXAMPLES = new Map(PAGES.flatMap(examplesOf).map(({ heading, code }) => [heading, code]));
 
 type Order = { readonly id: number };
@@ -180,7 +180,7 @@ describe('the example under', () => {
     expect(handled.sort()).toEqual([0, 1, 2, 3, 4, 5, 6]);
   });
 
-  under('Failed records', async () => {
+  under('Giving up on a record', async () => {
     const handle = ({ value }: { readonly value: Order }): void => {
       if (value.id === 2) throw new Error('no such customer');
       handled.push(value.id);
@@ -188,7 +188,7 @@ describe('the example under', () => {
     await client.admin.createTopic({ name: 'orders.failed' });
     await client.topic('orders', utf8).append({ key: 'a tombstone, which also fails', value: '' });
     const failed = client.topic('orders.failed', json<Order>());
-    await example('Failed records', { handle }, async () => {
+    await example('Giving up on a record', { handle }, async () => {
       return handled.length === 5 && (await failed.tail()).offset === 2;
     });
     expect(handled.sort()).toEqual([0, 1, 3, 4, 5]);

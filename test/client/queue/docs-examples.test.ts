@@ -1,4 +1,4 @@
-/** Runs the examples of docs/work-queues.md and docs/webhooks.md against a broker. */
+/** Runs the examples of docs/work-queues.md, docs/queue-options.md and docs/webhooks.md against a broker. */
 // @module-tag slow
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { json, nodePlatform, Reject, type Topic, utf8 } from '../../../src/client/index.ts';
@@ -8,7 +8,7 @@ import { type TestBroker, testBroker } from '../../../src/testing/index.ts';
 import { eventually } from '../../support/eventually.ts';
 import { examplesOf, runExample } from '../support/document-examples.ts';
 
-const EXAMPLES = [...examplesOf('docs/work-queues.md'), ...examplesOf('docs/webhooks.md')];
+const EXAMPLES = ['docs/work-queues.md', 'docs/queue-options.md', 'docs/webhooks.md'].flatMap(examplesOf);
 
 interface Order {
   readonly id: number;
@@ -45,7 +45,7 @@ async function example(at: number, scope: Readonly<Record<string, unknown>>, ids
   await running;
 }
 
-describe('docs/work-queues.md', () => {
+describe('the manual of queues', () => {
   test('begins with a worker that runs until a signal', async () => {
     let stop = (): void => undefined;
     const process = {
@@ -61,7 +61,7 @@ describe('docs/work-queues.md', () => {
 
   test('shows how to treat the records of each key apart', async () => {
     const client = broker.client();
-    await runExample(EXAMPLES[1]!.code, { client });
+    await runExample(EXAMPLES[5]!.code, { client });
     const billing = await client.queue<Order>('billing');
     for (const id of [1, 2, 3]) await billing.enqueue({ key: 'a', value: { id } });
     const worker = billing.work(async ({ key, value }) => {
@@ -77,18 +77,18 @@ describe('docs/work-queues.md', () => {
   test('shows a handler that stops for its signal', async () => {
     const queue = await broker.client().queue('batches');
     await queue.enqueue({ value: { mails: [{ id: 7 }, { id: 8 }] } });
-    await example(2, { queue }, [7, 8]);
+    await example(3, { queue }, [7, 8]);
   });
 
   test('shows how to reject a job', async () => {
-    await example(3, { Reject }, [0, 1, 2, 4, 5]);
+    await example(1, { Reject }, [0, 1, 2, 4, 5]);
     const letters = broker.client().topic('orders.dead', utf8);
     await eventually(async () => (await letters.tail()).offset === 1, { what: 'the dead letter' });
   });
 
   test('shows a queue that repeats only crashed jobs', async () => {
     const client = broker.client();
-    await runExample(EXAMPLES[4]!.code, { client });
+    await runExample(EXAMPLES[2]!.code, { client });
     expect(await client.admin.describeQueue('exports', 'exports')).toMatchObject({ maxDeliveries: 1, maxCrashes: 3 });
   });
 
@@ -98,7 +98,7 @@ describe('docs/work-queues.md', () => {
       const { partitions } = await broker.client().admin.describeQueue('orders', 'mails');
       return partitions.every(({ held, lag }) => held + lag === 0);
     };
-    const running = example(5, { signal: end.signal, isBusy: () => false }, []);
+    const running = example(7, { signal: end.signal, isBusy: () => false }, []);
     await eventually(acked, { what: 'the end of all jobs' });
     end.abort();
     await running;
@@ -120,7 +120,7 @@ describe('docs/work-queues.md', () => {
     const client = broker.client();
     for (const [id, name] of ['urgent', 'bulk'].entries()) await (await client.queue(name)).enqueue({ value: { id } });
     const handler = ({ value }: { readonly value: Order }): void => void handled.push(value.id);
-    await example(7, { client, handler }, [0, 1]);
+    await example(8, { client, handler }, [0, 1]);
   });
 
   test('shows how to have the effect of a record once', async () => {
@@ -132,7 +132,7 @@ describe('docs/work-queues.md', () => {
       return true;
     };
     const database = { transaction: (work: () => void) => work(), insert, insertIfAbsent };
-    await example(8, { database }, []);
+    await example(4, { database }, []);
     await eventually(() => tables.mails!.length === 6, { what: 'all mails' });
   });
 
