@@ -13,7 +13,7 @@ export const CATALOG_WARNING =
 export const JOBS_WARNING: string =
   'Below feature level 13, or with several voters, new jobs reuse the ids of lost ones, and inherit their steps, ' +
   'answers, history and idempotency keys. In that case, delete the streams of lost jobs in TOPIC.steps before ' +
-  'workers continue: see "Accept a loss" in docs/operations.md.';
+  'workers continue: see "Accept a loss" in docs/troubleshooting.md.';
 
 export const clusterAcceptEnd: Command = {
   flags: {

@@ -1,10 +1,11 @@
-/** The log lines and metrics that docs/operations.md quotes exist in the code. */
+/** The log lines and metrics that docs/operations.md and docs/troubleshooting.md quote exist in the code. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { ROOT, readSources } from './sources.ts';
 
-const DOCUMENT = readFileSync(join(ROOT, 'docs/operations.md'), 'utf8');
+const PAGES = ['docs/operations.md', 'docs/troubleshooting.md'];
+const DOCUMENT = PAGES.map((page) => readFileSync(join(ROOT, page), 'utf8')).join('\n');
 const CODE = readSources(['src', 'bin']).map(({ code }) => code);
 
 /** The quoted texts of the column "What you see". */
@@ -12,7 +13,7 @@ const quoted = [...DOCUMENT.matchAll(/^\|([^|]*)\|[^|]*\|[^|]*\|$/gm)].flatMap((
   [...row[1]!.matchAll(/`([^`]+)`/g)].map((match) => match[1]!),
 );
 
-describe('docs/operations.md', () => {
+describe('the manual for operators', () => {
   test('quotes metrics that exist', () => {
     const metrics = [...DOCUMENT.matchAll(/`(logdrive_[a-z_]+)`/g)].map((match) => match[1]!);
     expect(metrics.length).toBeGreaterThan(8);

@@ -196,7 +196,7 @@ test.each(['15.5.31', '16.5.3'])(
   "the tutorial's route appends after a production build of Next.js %s",
   async (next) => {
     const broker = await startBroker();
-    const route = exampleOf('tutorial', 'Next.js').replace(
+    const route = exampleOf('frameworks', 'Next.js').replace(
       "'127.0.0.1:4437'",
       `'${OTHER_HOST}:${broker.port}', { discover: false }`,
     );
@@ -210,9 +210,9 @@ test.each(['15.5.31', '16.5.3'])(
   },
 );
 
-test("the tutorial's NestJS module provides a client, and drains it", async () => {
+test("the manual's NestJS module provides a client, and drains it", async () => {
   const { port, orders } = await startBroker();
-  const source = `${exampleOf('tutorial', 'NestJS').replace('4437', port)}
+  const source = `${exampleOf('frameworks', 'NestJS').replace('4437', port)}
     import { NestFactory } from '@nestjs/core';
     import { json } from 'logdrive/client';
     const app = await NestFactory.createApplicationContext(LogdriveModule);
@@ -228,7 +228,7 @@ test("the tutorial's NestJS module provides a client, and drains it", async () =
   expect(await orders()).toEqual(['book']);
 });
 
-test("the tutorial's NestJS worker stops before the pool of an imported module closes", async () => {
+test("the manual's NestJS worker stops before the pool of an imported module closes", async () => {
   const { port } = await startBroker();
   const main = `import { setTimeout as sleep } from 'node:timers/promises';
     import { Module } from '@nestjs/common';
@@ -252,8 +252,8 @@ test("the tutorial's NestJS worker stops before the pool of an imported module c
   const tsconfigRaw = { compilerOptions: { experimentalDecorators: true } };
   const compiled = (source: string): string => transformSync(source, { loader: 'ts', tsconfigRaw }).code;
   const files = {
-    'logdrive.mjs': compiled(exampleOf('tutorial', 'NestJS').replace('4437', port)),
-    'worker.mjs': compiled(exampleOf('tutorial', 'A worker in NestJS').replace("'orders'", "'invoices'")),
+    'logdrive.mjs': compiled(exampleOf('frameworks', 'NestJS').replace('4437', port)),
+    'worker.mjs': compiled(exampleOf('frameworks', 'A worker in NestJS').replace("'orders'", "'invoices'")),
     'main.mjs': compiled(main),
   };
   const project = await installed(files, { '@nestjs/common': '12.6.3', '@nestjs/core': '12.6.3' });

@@ -1,6 +1,6 @@
 /**
  * Checks the log lines of nodes about damage, lost logs and stopped partitions. Without a fault that explains them they
- * are violations. It also acts as the operator who attends to a stopped partition (docs/operations.md).
+ * are violations. It also acts as the operator who attends to a stopped partition (docs/troubleshooting.md).
  */
 import { CATALOG_GROUP } from '../../src/machines/catalog/catalog.ts';
 import { LogError } from '../../src/protocol/index.ts';

@@ -77,8 +77,8 @@ export class Doubts {
   }
 
   /**
-   * Follows docs/operations.md with what the nodes list: it gives up only nodes that will not return, and accepts one
-   * end at a time, the most complete first. No invariant is relaxed for it.
+   * Follows docs/troubleshooting.md with what the nodes list: it gives up only nodes that will not return, and
+   * accepts one end at a time, the most complete first. No invariant is relaxed for it.
    */
   async #attend(log: number): Promise<void> {
     const cluster = this.#parts.cluster();

@@ -1,6 +1,6 @@
 /**
  * The oracle of runs with forks: no position names two things. A position is a cursor, the end of a copy, a job id or
- * a fencing token. The exemptions are the limits in docs/cursors.md and docs/operations.md:
+ * a fencing token. The exemptions are the limits in docs/cursors.md and docs/troubleshooting.md:
  *
  * - A cursor may miss a fork without a timeline in another log, or once exactly the records before it are trimmed.
  * - Job ids may repeat after a fork without a timeline, and fencing tokens after any fork of their log.

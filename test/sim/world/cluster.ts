@@ -334,7 +334,7 @@ export class SimCluster {
 
   /**
    * All peers in its configuration may have left the cluster. If it knows no other node, because its catalog is
-   * damaged, lost or old, an operator restarts it with current peers (docs/operations.md).
+   * damaged, lost or old, an operator restarts it with current peers (docs/troubleshooting.md).
    */
   updatePeers(id: string): void {
     const node = this.node(id);
