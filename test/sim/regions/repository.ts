@@ -145,7 +145,9 @@ export class Repository {
       });
     });
     if (!world.plan.has('interrupt')) return;
-    void world.sleep(this.#random.below(3_000)).then(() => {
+    void world.sleep(this.#random.below(3_000)).then(async () => {
+      // A backup may need longer than that, so the kills must end with the other faults.
+      while (!world.hasFaults && this.#writers.has(it)) await world.sleep(500);
       if (!this.#writers.delete(it)) return;
       world.kill(it);
       this.#startWriter(region, report, takesOver);
@@ -174,7 +176,7 @@ export class Repository {
 
   #onSaved({ manifest: { number, point, clusterId } }: SavedPoint): void {
     const world = this.#world;
-    world.trace(() => `BACKUP ${point.file}`);
+    world.trace(() => `BACKUP ${point.file} in ${point.endedAtMs - point.takenAtMs} ms`);
     if (this.#saved.has(number)) world.anomalies.add('lost-backup', `two backups were saved as number ${number}`);
     this.#saved.set(number, point.file);
     this.#clusterId = clusterId;
