@@ -56,8 +56,8 @@ export interface SavedPoint {
 export interface Base extends Pick<WrittenFile, 'saved' | 'takenAtMs' | 'cost'> {
   /** The number of the chain that it is to replace. */
   readonly replaces: number;
-  /** Whether a manifest that names it was sent, which may take effect at any time. */
-  isOffered: boolean;
+  /** The manifests that name it, and that count or may still take effect. */
+  offers: number;
   /** The calls of beginChain() that have failed. */
   failures: number;
 }
@@ -146,8 +146,9 @@ export class RepositoryWriter {
   /** Writes the base for the chain after that of a recovery point. Only this call may overlap with others. */
   async saveBase(client: Client, { clusterId, point }: PointManifest, signal?: AbortSignal): Promise<Base> {
     const { number } = point.chain;
+    this.#checkOwner(await listRepository(this.#options.store, this.#head), clusterId);
     const { saved, takenAtMs, cost } = await this.#write({ client, clusterId, number, kind: 'base', signal });
-    return { saved, takenAtMs, cost, replaces: number, isOffered: false, failures: 0 };
+    return { saved, takenAtMs, cost, replaces: number, offers: 0, failures: 0 };
   }
 
   /** Adds the first recovery point of a new chain. @throws UnusableBaseError. After other errors it can be repeated. */
@@ -159,7 +160,7 @@ export class RepositoryWriter {
       if (!(error instanceof RepositoryError || error instanceof StoreError || LogError.is(error))) throw error;
       base.failures += 1;
       if (!(error instanceof UnusableBaseError) && base.failures < BASE_FAILURES_MAX) throw error;
-      if (!base.isOffered) await tryRemoval(report, () => store.remove(base.saved.file));
+      if (base.offers === 0) await tryRemoval(report, () => store.remove(base.saved.file));
       throw new UnusableBaseError(error.message, { cause: error });
     }
   }
@@ -211,8 +212,9 @@ export class RepositoryWriter {
     const point = pointOf(written, origin, topics.length > 0);
     if (isSurvey && keepMs !== undefined) keptFrom = await firstToKeep(store, listing, keepMs, env.clock.nowMs());
     const manifest = { number: head + 1, clusterId, keptFrom, point };
-    if (base !== undefined) base.isOffered = true;
+    if (base !== undefined) base.offers += 1;
     if (!(await this.#commit(manifest))) {
+      if (base !== undefined) base.offers -= 1;
       report.info(`another writer added recovery point ${manifest.number} first`);
       await tryRemoval(report, () => store.remove(point.file));
       return undefined;

@@ -9,7 +9,7 @@ import { sleep } from '../../../src/base/sleep.ts';
 import { nodePlatform, utf8 } from '../../../src/client/index.ts';
 import type { Link } from './support/memory-store.ts';
 import { DAY_MS } from './support/scene.ts';
-import { NEVER, pausingAt, Site } from './support/site.ts';
+import { isManifestWrite, NEVER, pausingAt, Site } from './support/site.ts';
 
 const basesIn = ({ names }: Site): string[] => names.filter((name) => name.endsWith('.base'));
 
@@ -176,4 +176,20 @@ test('a base whose first increment keeps failing is given up', async () => {
   for (const kind of [StoreError, StoreError, StoreError, UnusableBaseError])
     await expect(beginChain(site, base, link)).rejects.toThrow(kind);
   expect(basesIn(site)).toEqual([]);
+});
+
+test('a base that loses every race is removed, and none is written after a takeover', async () => {
+  await using site = await Site.start();
+  const { source, target } = site.scene;
+  const base = await saveBase(site);
+  const writer = new RepositoryWriter(site.options());
+  const link: Link = async (request, effect) => {
+    if (isManifestWrite('create')(request)) await writer.extend(source);
+    return effect();
+  };
+  for (let call = 0; call < 4; call++) await expect(beginChain(site, base, link)).rejects.toThrow('another writer');
+  const { manifest } = await writer.extend(source);
+  expect(basesIn(site)).toEqual([]);
+  await site.save(undefined, { takesOver: manifest.clusterId }, target);
+  await expect(writer.saveBase(source, manifest)).rejects.toThrow('--take-over');
 });
