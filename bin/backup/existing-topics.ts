@@ -23,9 +23,10 @@ import type { Report } from './summary.ts';
 export interface Replacing {
   readonly client: Client;
   /**
-   * Which topics that never had a record may be replaced: all, those without queues and stored schedules, or only
-   * unused dead-letter topics, such as an earlier restore creates with a queue. All three include the copy that
-   * another restore has left.
+   * Which topics that never had a record may be replaced. An unfinished restore may be, except with `nothing`.
+   * - `empty`: all of them.
+   * - `bare`: those without queues and stored schedules.
+   * - `letters`: unused dead-letter topics, such as an earlier restore creates with a queue.
    */
   readonly replaces: 'empty' | 'bare' | 'letters' | 'nothing';
   readonly report: Report;
@@ -51,7 +52,7 @@ export async function removeReplaceable(replacing: Replacing, topic: TopicInfo, 
   const { client, report } = replacing;
   const { name } = topic;
   if (!(await isReplaceable(replacing, topic))) throw existsError(replacing, [name]);
-  report.info(`${name}: replacing ${isBeingRestored(topic) ? 'what another restore has left' : 'an empty topic'}`);
+  report.info(`${name}: replacing ${isBeingRestored(topic) ? 'an unfinished restore' : 'an empty topic'}`);
   // Restores into clusters without demotions have always replaced an unused dead-letter topic.
   if (!isBeingRestored(topic) && !(await canDemote(client, name))) return await client.admin.deleteTopic(name);
   try {

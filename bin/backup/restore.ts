@@ -6,7 +6,7 @@
  *   2. It gets its records, which are read back, and its queues, positions and delayed records. It is demoted for the
  *      last, so that none is delivered early. If that is impossible, they follow in step 4.
  *   3. Once all topics are complete, each is promoted after its related ones. That opens it, and starts a timeline.
- *   4. The schedules of clients are imported, and groups get their expiry.
+ *   4. The schedules of clients are imported.
  *
  * After a crash, every topic is missing, closed, or lacks only step 4. While one is closed, a repeated restore fences
  * the earlier run, continues the records at their tails, and imports the state again, which nobody has changed.
@@ -95,16 +95,19 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
       isOpen = true;
     });
   } catch (error) {
-    const repeat = isRefusal(error, 'TOPIC_EXISTS') ? 'repeat it without the topic that is in use' : 'repeat it';
-    const next = isOpen
-      ? 'restore any schedules and users with -t .schedules and -t .users. These topics are already in use'
-      : `${repeat}, or delete these topics`;
-    const areCopies = claimed.every(({ info }) => isClosedForRestore(info));
-    const advice = areCopies ? next : 'delete these topics before you repeat it';
+    const advice = adviceAfter(error, claimed, isOpen);
     if (claimed.length > 0) report.info(`logdrive: the restore failed; ${advice}: ${namesOf(claimed)}`);
     throw error;
   }
   return await summarize(restoring, [...claimed, ...earlier], imported);
+}
+
+function adviceAfter(error: unknown, claimed: readonly Target[], isOpen: boolean): string {
+  if (!claimed.every(({ info }) => isClosedForRestore(info))) return 'delete these topics before you repeat it';
+  if (isOpen) return 'restore any schedules and users with -t .schedules and -t .users. These topics are in use';
+  if (isRefusal(error, 'TOPIC_EXISTS')) return 'repeat it without the topic that is in use, or delete these topics';
+  if (isRefusal(error, 'FORBIDDEN')) return 'repeat it with any missing permission, or delete these topics';
+  return 'repeat it, or delete these topics';
 }
 
 async function loadRecords(restoring: Restoring, targets: readonly Target[]): Promise<void> {

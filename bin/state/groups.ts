@@ -56,19 +56,21 @@ export const groupsState: FeatureState<GroupValue> = {
 
   importState: (context, items) =>
     concurrently(items, async ({ topic, value: group }) => {
-      const { client, stage, conditions } = context;
+      const { client, stage, keepsPositions, conditions } = context;
       const { name, expiresAfterMs } = group;
+      if (stage === 'activate' && keepsPositions) return;
       const hasPositions = stage === 'activate' || (await importPositions(context, topic, group));
       if (!hasPositions || expiresAfterMs === undefined) return;
-      if (context.keepsPositions && (await hasOtherTopics(context, name))) return;
+      if (keepsPositions && (await hasOtherTopics(context, name))) return;
       // Nobody uses the group in a copy, so it must not expire there.
-      const expiry = stage === 'activate' ? expiresAfterMs : null;
+      const expiry = stage === 'activate' || keepsPositions ? expiresAfterMs : null;
       try {
         await ifCopy(conditions.get(topic), (condition) =>
           client.admin.setGroup(name, { expiresAfterMs: expiry, ...condition }),
         );
       } catch (error) {
-        if (!isRefusal(error, 'UNSUPPORTED', 'GROUP_NOT_FOUND', 'WRONG_KIND')) throw error;
+        const hasHiddenTopics = keepsPositions && isRefusal(error, 'FORBIDDEN');
+        if (!hasHiddenTopics && !isRefusal(error, 'UNSUPPORTED', 'GROUP_NOT_FOUND', 'WRONG_KIND')) throw error;
         if (expiry !== null) context.warn(`${topic}: the expiry of group ${name} was not restored. ${error.message}`);
       }
     }),

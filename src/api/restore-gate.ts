@@ -15,7 +15,7 @@ const UNGATED: ReadonlySet<OperationName> = new Set([
   'reduceReplicas',
   // A backup releases its holds by name.
   'holdRetention',
-  // The permission of these does not concern the topic, so the error could reveal it. No schedule is stored for a copy.
+  // These need no permission on the topic, so the error could reveal it. No schedule is stored for a copy.
   'listSchedules',
   'storeSchedule',
   // The handler leaves out the closed topics, so that a consumer keeps its others.

@@ -89,7 +89,7 @@ function row(
 export const ERROR_TABLE: Readonly<Record<ErrorCode, ErrorRow>> = {
   NOT_LEADER: row('This node does not lead the partition.', 'Send the request to the leader that the error names.', true, 'none', 503, 4),
   NO_LEADER: row('The partition has no leader at the moment.', 'Retry shortly; check that a majority of its replicas is up.', true, 'none', 503, 5),
-  NOT_YET: row('This replica has not applied that offset yet.', 'Retry, or read from the leader.', true, 'none', 503, 5),
+  NOT_YET: row('This replica has not applied that offset yet.', 'Retry. If a follower lags, read from the leader.', true, 'none', 503, 5),
   TIMEOUT: row('No response arrived within the time allowed.', 'The operation may still happen: check before you repeat it. Repeat an append only with an idempotent producer.', true, 'unknown', 504, 6),
   CONNECTION: row('The connection failed or was lost.', 'Check the address, and that the node is up.', true, 'unknown', 503, 3),
   DRAINING: row('This node is shutting down.', 'Use another node.', true, 'none', 503, 4),

@@ -65,7 +65,7 @@ export class BatchAppender {
   /**
    * Appends one batch, and resolves with its first offset. Batches are appended in call order, and a failed one leaves
    * no gap.
-   * @param bytes One record batch, which must not change before the promise settles.
+   * @param bytes A record batch, or for a copy a bundle of them. It must not change before the promise settles.
    */
   async append(bytes: Uint8Array, recordCount: number): Promise<number> {
     this.#host.checkOpen();

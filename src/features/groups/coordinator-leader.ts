@@ -188,7 +188,7 @@ export class CoordinatorLeader implements Leader {
     const { removalClock, nextTick } = this.#parts;
     const unused: { readonly name: string; readonly usedAtMs: number }[] = [];
     let left = GROUPS_AT_ONCE;
-    for (const { name, consumers, expiry } of this.machine.groups()) {
+    for (const { name, consumers, expiry, topics } of this.machine.groups()) {
       left -= 1;
       if (left === 0) {
         left = GROUPS_AT_ONCE;
@@ -196,7 +196,11 @@ export class CoordinatorLeader implements Leader {
       }
       if (expiry === undefined || consumers.size > 0) continue;
       const { afterMs, usedAtMs } = expiry;
-      if (removalClock.isExpired(afterMs, usedAtMs)) unused.push({ name, usedAtMs });
+      if (!removalClock.isExpired(afterMs, usedAtMs)) continue;
+      // Consumers that wait for a restore are not members, so the period counts from its end.
+      const opened = Array.from(topics.keys(), (id) => this.#parts.topics.openedAtMs(id));
+      if (opened.every((atMs) => atMs !== undefined && removalClock.isExpired(afterMs, atMs)))
+        unused.push({ name, usedAtMs });
       if (unused.length === EXPIRED_AT_ONCE) await this.#expire(unused.splice(0));
     }
     if (unused.length > 0) await this.#expire(unused);

@@ -3,6 +3,7 @@
 import { onLogError } from '../../base/background.ts';
 import type { Context } from '../../broker/feature.ts';
 import { CATALOG_GROUP } from '../../machines/index.ts';
+import { isBeingRestored } from '../../protocol/restores.ts';
 
 /** Time limit of a linearizable read of a tail. The group's evictions and assignments wait for it. */
 const TAIL_MS = 1_000;
@@ -14,6 +15,8 @@ export interface KnownTopics {
   partitionsOf(topicId: number): number;
   isDeleted(topicId: number): boolean;
   nameOf(topicId: number): string;
+  /** When a restore or promotion last opened the topic, or 0. Undefined while it is being restored. */
+  openedAtMs(topicId: number): number | undefined;
   /** The tail of each partition, which may be stale: 0 if it is empty, undefined if its leader does not answer. */
   tailsOf(topicId: number): Promise<readonly (number | undefined)[]>;
   /** Like tailsOf() for one partition, but linearizable: the tail covers every acknowledged record. */
@@ -37,6 +40,10 @@ export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | '
     isDeleted: (topicId) =>
       host.catalog.topicById(topicId) === undefined && host.catalog.topicIdAt(appliedIndex()) >= topicId,
     nameOf: (topicId) => host.catalog.topicById(topicId)?.name ?? `id ${topicId}`,
+    openedAtMs: (topicId) => {
+      const topic = host.catalog.topicById(topicId);
+      return topic !== undefined && isBeingRestored(topic) ? undefined : (topic?.writableAtMs ?? 0);
+    },
     tailsOf: async (topicId) => {
       const { partitions = [] } = host.catalog.topicById(topicId) ?? {};
       const known = await topics.requestStatus(partitions);

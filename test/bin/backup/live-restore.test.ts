@@ -171,22 +171,27 @@ test.each(['dies', 'stalls'])('a restore that %s before any change is resumed', 
   }
 });
 
-test('the expiry of queues and groups counts from the end of a restore', async () => {
-  await using scene = await Scene.start();
-  const { admin } = scene.source;
-  const expiry = { expiresAfterMs: 10_000 };
-  await scene.source.queue('orders', expiry);
-  await admin.savePositions('audit', [{ topic: 'orders', partition: 0, next: 0 }]);
-  await admin.setGroup('audit', expiry);
-  await scene.save();
-  await deleteShop(scene);
-  await restore(scene, {}, (request, topic) => request === 'promoteTopic' && topic === 'orders' && sleep(25_000));
-  await sleep(8_000);
-  expect(await listOf(admin.listQueues('orders'))).toMatchObject([expiry]);
-  expect(await admin.describeGroup('audit')).toMatchObject(expiry);
-  await sleep(20_000);
-  expect(await listOf(admin.listQueues('orders'))).toEqual([]);
-});
+test.each([['orders'], ['orders', 'other']])(
+  'queues and groups expire from the end of a restore (%#)',
+  async (...topics) => {
+    await using scene = await Scene.start();
+    const { admin } = scene.source;
+    const expiry = { expiresAfterMs: 10_000 };
+    await scene.source.queue('orders', expiry);
+    await admin.createTopic({ name: 'other' });
+    for (const topic of topics) await admin.savePositions('audit', [{ topic, partition: 0, next: 0 }]);
+    await admin.setGroup('audit', expiry);
+    await scene.save();
+    await deleteShop(scene);
+    await restore(scene, {}, (request, topic) => request === 'promoteTopic' && topic === 'orders' && sleep(25_000));
+    await sleep(8_000);
+    expect(await listOf(admin.listQueues('orders'))).toMatchObject([expiry]);
+    expect(await admin.describeGroup('audit')).toMatchObject(expiry);
+    await sleep(20_000);
+    expect(await listOf(admin.listQueues('orders'))).toEqual([]);
+    expect(await listOf(admin.listGroups())).toEqual([]);
+  },
+);
 
 test('a group that also reads a live topic keeps its expiry', async () => {
   await using scene = await Scene.start();

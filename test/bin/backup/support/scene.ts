@@ -14,7 +14,7 @@ import { eventually } from '../../../support/eventually.ts';
 export const DAY_MS: number = 24 * 3_600_000;
 
 /** The options of a client that runs restores. */
-export const AS_RESTORE = { clientId: RESTORE_CLIENT_ID } as const;
+export const AS_RESTORE: { readonly clientId: string } = { clientId: RESTORE_CLIENT_ID };
 
 export class Scene implements AsyncDisposable {
   readonly eu: TestBroker;

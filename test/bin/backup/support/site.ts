@@ -56,7 +56,7 @@ export class Site implements AsyncDisposable {
   }
 
   /** Restores a recovery point into the emptied target. @returns the values of a topic there. */
-  async restored(atMs = LATEST, topic = 'log'): Promise<string[]> {
+  async restored(atMs: number = LATEST, topic = 'log'): Promise<string[]> {
     const { admin } = this.scene.target;
     for (const { name } of await listOf(admin.listTopics())) await admin.deleteTopic(name);
     await this.restore({ atMs });

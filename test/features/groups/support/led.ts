@@ -41,6 +41,10 @@ class Topics implements KnownTopics {
     return this.tails;
   }
 
+  openedAtMs(): number {
+    return 0;
+  }
+
   async confirmedTailOf(_topicId: number, partition: number): Promise<number | undefined> {
     return partition < this.tails.length ? this.tails[partition] : 0;
   }
