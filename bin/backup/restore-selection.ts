@@ -45,8 +45,8 @@ export interface Selection {
   readonly missing: readonly SelectedTopic[];
   /** The topics that an interrupted run of this restore has already promoted. */
   readonly promoted: readonly SelectedTopic[];
-  /** The topics whose jobs might repeat stored steps. Their queues begin paused. */
-  readonly withoutSteps: ReadonlySet<string>;
+  /** The related topics that are not restored. */
+  readonly skipped: readonly SelectedTopic[];
 }
 
 /**
@@ -63,13 +63,12 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   // A script may restore a topic, and then each related one, which has come with it by then.
   const ofOthers = new Set([...indexes.keys()].filter((name) => !seen.has(name)).flatMap(relatedTopicsOf));
   const [missing, promoted, taken]: [SelectedTopic[], SelectedTopic[], string[]] = [[], [], []];
-  const withoutSteps = new Set<string>();
+  const skipped: SelectedTopic[] = [];
   const addRelated = async (topic: SelectedTopic): Promise<void> => {
     const obstacle = await obstacleOf(selecting, topic);
     if (obstacle === undefined) return void missing.push(topic);
     report.warn(`${topic.name} is not restored, because ${obstacle}`);
-    const jobs = jobsTopicOf(topic.saved);
-    if (jobs !== undefined && (await mayLackSteps(selecting, topic))) withoutSteps.add(jobs);
+    skipped.push(topic);
   };
   while (round.length > 0) {
     await concurrently(round, async (topic) => {
@@ -91,7 +90,7 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
     for (const name of next) seen.add(name);
     round = await describe(selecting, indexes, [...next], renaming === undefined);
   }
-  return { missing: missing.sort((a, b) => a.at - b.at), promoted, withoutSteps };
+  return { missing: missing.sort((a, b) => a.at - b.at), promoted, skipped };
 }
 
 /** Divides topics into groups, such that the related topics of each are in earlier groups. */
@@ -158,6 +157,21 @@ async function obstacleOf(selecting: Selecting, topic: SelectedTopic): Promise<s
   if (existing === undefined || isBeingRestored(existing)) return undefined;
   const isOriginal = (await forkIn(selecting, topic, 0)) !== undefined;
   return !isOriginal && (await isReplaceable({ ...selecting, replaces: 'bare' }, existing)) ? undefined : 'it exists';
+}
+
+/** The topics whose jobs might repeat stored steps. Steps can expire during a restore, so this is checked late. */
+export async function topicsWithoutSteps(
+  selecting: Selecting,
+  skipped: readonly SelectedTopic[],
+): Promise<ReadonlySet<string>> {
+  const names = new Set<string>();
+  await concurrently(skipped, async (topic) => {
+    const jobs = jobsTopicOf(topic.saved);
+    if (jobs === undefined) return;
+    const existing = await findTopic(selecting.client, topic.name);
+    if (await mayLackSteps(selecting, { ...topic, existing })) names.add(jobs);
+  });
+  return names;
 }
 
 /** Whether a topic that is not restored may lack steps that the backup has. Any later record may delete some. */

@@ -36,7 +36,7 @@ import type { Files } from './files.ts';
 import { type BackupSource, withBackup } from './reader.ts';
 import { Renaming } from './renaming.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
-import { relatedFirst, type SelectedTopic, type Selection, selectTopics } from './restore-selection.ts';
+import { relatedFirst, type SelectedTopic, selectTopics, topicsWithoutSteps } from './restore-selection.ts';
 import { type Claiming, claimTopic } from './restore-topic.ts';
 import { savedItems } from './saved-state.ts';
 import { type BackupSummary, type Report, readSummarizedItems, summaryOf } from './summary.ts';
@@ -60,7 +60,9 @@ export interface SourceOptions extends Omit<RestoreOptions, 'files' | 'path'> {
   readonly replaces: 'empty' | 'letters';
 }
 
-interface Restoring extends Claiming, Pick<Selection, 'withoutSteps'> {
+interface Restoring extends Claiming {
+  /** The topics whose queues begin paused, because their jobs might repeat stored steps. */
+  readonly withoutSteps: ReadonlySet<string>;
   /** The saved names of the selected topics, with SCHEDULES_TOPIC if the schedules are selected. */
   readonly wanted: ReadonlySet<string>;
 }
@@ -78,41 +80,41 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
   const { client, topics: names, as, report } = options;
   const renaming = as === undefined ? undefined : new Renaming(names, as);
   const selecting = { ...options, file, renaming, ...(renaming && { replaces: 'nothing' as const }) };
-  const { missing, promoted, withoutSteps } = await selectTopics(selecting, names);
+  const { missing, promoted, skipped } = await selectTopics(selecting, names);
   const wanted = new Set([...missing, ...promoted].map(({ saved }) => saved.name));
   if (names.length === 0 || names.includes(SCHEDULES_TOPIC)) wanted.add(SCHEDULES_TOPIC);
   await file.verify(wanted);
-  const restoring = { ...selecting, wanted, withoutSteps, nodes: (await client.admin.cluster()).nodes.length };
+  const claiming = { ...selecting, nodes: (await client.admin.cluster()).nodes.length };
   const claimed: Target[] = [];
   const earlier = promoted.map((topic) => ({ ...topic, info: topic.existing! }));
   let isOpen = false;
-  let imported: ReadonlyMap<string, Imported>;
   try {
     for (const topic of relatedFirst(missing).reverse().flat())
-      claimed.push({ ...topic, info: await claimTopic(restoring, topic) });
-    await loadRecords(restoring, claimed);
-    imported = await importAndOpen(restoring, claimed, earlier, () => {
+      claimed.push({ ...topic, info: await claimTopic(claiming, topic) });
+    await loadRecords(claiming, claimed);
+    const restoring = { ...claiming, wanted, withoutSteps: await topicsWithoutSteps(selecting, skipped) };
+    const imported = await importAndOpen(restoring, claimed, earlier, () => {
       isOpen = true;
     });
+    return await summarize(restoring, [...claimed, ...earlier], imported);
   } catch (error) {
     const advice = adviceAfter(error, claimed, isOpen);
     if (claimed.length > 0) report.info(`logdrive: the restore failed; ${advice}: ${namesOf(claimed)}`);
     throw error;
   }
-  return await summarize(restoring, [...claimed, ...earlier], imported);
 }
 
 function adviceAfter(error: unknown, claimed: readonly Target[], isOpen: boolean): string {
   if (!claimed.every(({ info }) => isClosedForRestore(info))) return 'delete these topics before you repeat it';
-  if (isOpen) return 'restore any schedules and users with -t .schedules and -t .users. These topics are in use';
+  if (isOpen) return 'see "If a restore dies" in docs/backups.md for what may be missing. These topics are in use';
   if (isRefusal(error, 'TOPIC_EXISTS')) return 'repeat it without the topic that is in use, or delete these topics';
   if (isRefusal(error, 'FORBIDDEN')) return 'repeat it with any missing permission, or delete these topics';
   return 'repeat it, or delete these topics';
 }
 
-async function loadRecords(restoring: Restoring, targets: readonly Target[]): Promise<void> {
-  const { client, report } = restoring;
-  const all = targets.flatMap((target) => partitionsIn(restoring, target).map((restored) => ({ target, restored })));
+async function loadRecords(claiming: Claiming, targets: readonly Target[]): Promise<void> {
+  const { client, report } = claiming;
+  const all = targets.flatMap((target) => partitionsIn(claiming, target).map((restored) => ({ target, restored })));
   for (const { target, restored } of all) {
     report.progress(`loading ${target.name}/${restored.partition}`);
     await load(client, target.info.id, restored);
@@ -123,7 +125,7 @@ async function loadRecords(restoring: Restoring, targets: readonly Target[]): Pr
   }
 }
 
-function partitionsIn({ file, renaming }: Restoring, { name, at, info }: Target): readonly RestoredPartition[] {
+function partitionsIn({ file, renaming }: Claiming, { name, at, info }: Target): readonly RestoredPartition[] {
   const partitions = partitionsOf(file, at, info.mirror?.epoch);
   if (renaming === undefined) return partitions;
   return partitions.map((partition) => ({

@@ -62,7 +62,7 @@ export const groupsState: FeatureState<GroupValue> = {
       const hasPositions = stage === 'activate' || (await importPositions(context, topic, group));
       if (!hasPositions || expiresAfterMs === undefined) return;
       if (keepsPositions && (await hasOtherTopics(context, name))) return;
-      // Nobody uses the group in a copy, so it must not expire there.
+      // A mirror suspends the expiry until the promotion. During a restore, the node does.
       const expiry = stage === 'activate' || keepsPositions ? expiresAfterMs : null;
       try {
         await ifCopy(conditions.get(topic), (condition) =>

@@ -15,7 +15,7 @@ export interface KnownTopics {
   partitionsOf(topicId: number): number;
   isDeleted(topicId: number): boolean;
   nameOf(topicId: number): string;
-  /** When a restore or promotion last opened the topic, or 0. Undefined while it is being restored. */
+  /** When a restore or promotion last opened the topic, or 0. Undefined while it is unknown or being restored. */
   openedAtMs(topicId: number): number | undefined;
   /** The tail of each partition, which may be stale: 0 if it is empty, undefined if its leader does not answer. */
   tailsOf(topicId: number): Promise<readonly (number | undefined)[]>;
@@ -42,7 +42,7 @@ export function knownTopics(context: Pick<Context, 'env' | 'host' | 'topics' | '
     nameOf: (topicId) => host.catalog.topicById(topicId)?.name ?? `id ${topicId}`,
     openedAtMs: (topicId) => {
       const topic = host.catalog.topicById(topicId);
-      return topic !== undefined && isBeingRestored(topic) ? undefined : (topic?.writableAtMs ?? 0);
+      return topic === undefined || isBeingRestored(topic) ? undefined : (topic.writableAtMs ?? 0);
     },
     tailsOf: async (topicId) => {
       const { partitions = [] } = host.catalog.topicById(topicId) ?? {};
