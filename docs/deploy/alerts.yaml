@@ -246,9 +246,13 @@ groups:
           description: Check that `logdrive snapshot save --every` runs. Its log says why backups fail.
 
       - alert: LogdriveFullBackupFails
-        expr: max by (job) (logdrive_backup_full_failures) >= 3
+        expr: >-
+          max by (job) (logdrive_backup_full_failures) >= 3
+          or min by (job) (
+            time() - (logdrive_backup_chain_timestamp_seconds > 0) - logdrive_backup_interval_seconds
+          ) > 9 * 86400
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A full backup has failed three times. Increments continue, but their chain grows and cannot expire.
-          description: The log of `logdrive snapshot save --every` says why. Check that the store accepts large files.
+          summary: A full backup has failed three times, or the last one is nine days old. Its chain grows and cannot expire.
+          description: The log of `logdrive snapshot save --every` says why. Check that the command is not being restarted.

@@ -28,6 +28,7 @@ export const BACKUP_METRICS = {
   logdrive_backup_duration_seconds: 'Duration of the last backup that succeeded.',
   logdrive_backup_failures_total: 'Backups that failed.',
   logdrive_backup_full_failures: 'Full backups that failed since the current chain began.',
+  logdrive_backup_chain_timestamp_seconds: 'When the full backup of the current chain began. 0 if none is known.',
   logdrive_backup_missed_records_total: 'Records that were appended and removed between two recovery points.',
   logdrive_backup_written_bytes_total: 'Bytes of backups that were sent to the store.',
   logdrive_backup_repository_bytes: 'Size of the repository.',
@@ -66,6 +67,7 @@ export class ContinuousBackup {
   #renewal: Renewal | undefined;
   /** The missed records of each topic of the newest recovery point. */
   #missedRecords: ReadonlyMap<string, number> = new Map();
+  #chainMs = 0;
   #durationMs = 0;
   #failures = 0;
 
@@ -158,6 +160,7 @@ export class ContinuousBackup {
       logdrive_backup_duration_seconds: Math.round(this.#durationMs) / 1_000,
       logdrive_backup_failures_total: this.#failures,
       logdrive_backup_full_failures: this.#renewal?.failures ?? 0,
+      logdrive_backup_chain_timestamp_seconds: this.#chainMs / 1_000,
       logdrive_backup_missed_records_total: this.#missedRecords,
       logdrive_backup_written_bytes_total: writtenBytes,
       logdrive_backup_repository_bytes: repositoryBytes,
@@ -198,6 +201,7 @@ export class ContinuousBackup {
     this.#missedRecords = new Map(
       topics.map(({ name, missedRecords = 0 }) => [name, (this.#missedRecords.get(name) ?? 0) + missedRecords]),
     );
+    this.#chainMs = point.chain.takenAtMs;
     this.#said = [this.#said[1], new Set()];
     const kind = point.chain.number === number ? 'a full backup' : 'an increment';
     const what = `${kind} of ${formatBytes(addedBytes(saved.manifest))}${missed > 0 ? `; ${describeMissed(missed)}` : ''}`;
