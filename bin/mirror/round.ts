@@ -254,7 +254,7 @@ export class Round {
     for (const { copy, tails, waiting, followed, held } of this.#visits.values()) {
       if (!this.#hasOriginal(copy)) continue;
       reaches.push(...tails.values());
-      // After a failback, the older state is in the copy's own groups and queues, which only a whole export may replace.
+      // After a failback, the older state is in the copy's own groups and queues. Only a whole export may replace it.
       if (tails.size < copy.partitions.length && [...waiting, ...held.values()].some((id) => state.isPlaceholder(id))) {
         held.clear();
         continue;
