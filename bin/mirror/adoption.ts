@@ -200,6 +200,7 @@ export class Adoption {
       await this.#delete(copy, conditions.get(copy.name));
       return await this.#create(topic);
     }
+    await state.setOwnState(copy.name, true);
     if (canDemote) await discardDelayed(target, copy.name, new Set(delayed), conditions.get(copy.name)!);
     else
       await removeState(

@@ -7,7 +7,8 @@
  *      options or carried jobs, which rely on the topic's own records.
  *   2. Read the tails of the source, and advance the cursors to them: see source-cursor.ts. A partition keeps its older
  *      state if that fails, or if its term has changed during the export. Store the tails as the reach of the state,
- *      and then the waiting items. Give the copies some time to reach the tails.
+ *      and then the waiting items. Give the copies some time to reach the tails. After a failback, the whole topic
+ *      keeps its older state until one export is whole.
  *   3. Save the positions of groups, cut to what is copied.
  *   4. Store the held items whose dead letters are copied.
  *   5. For each topic that has stored an export and reached its tails, delete the items that the source no longer has.
@@ -246,16 +247,16 @@ export class Round {
     await this.#parts.state.raiseReaches(tails.filter(isAhead));
   }
 
-  /** A partition without a checked tail keeps its older state, so that it holds back no other. */
+  /** Stores the waiting items. A partition without a checked tail keeps its older state. */
   async #storeChecked(): Promise<void> {
     const { state } = this.#parts;
     const reaches: Reach[] = [];
     const items: StateItem[] = [];
-    for (const { copy, tails, waiting, followed, held } of this.#visits.values()) {
+    for (const { copy, tails, waiting, followed, held, checkpoint } of this.#visits.values()) {
       if (!this.#hasOriginal(copy)) continue;
       reaches.push(...tails.values());
       // After a failback, the older state is in the copy's own groups and queues. Only a whole export may replace it.
-      if (tails.size < copy.partitions.length && [...waiting, ...held.values()].some((id) => state.isPlaceholder(id))) {
+      if (state.hasOwnState(copy.name) && checkpoint?.hasAllQueues !== true) {
         held.clear();
         continue;
       }
@@ -443,6 +444,9 @@ export class Round {
     await state.store(due.flatMap(({ items = [] }) => items));
     for (const { copy, missingLetters } of visits) {
       if (missingLetters === undefined) await state.setMissingLetters(copy.name, undefined);
+    }
+    for (const { copy, checkpoint } of due) {
+      if (checkpoint?.hasAllQueues === true && state.hasOwnState(copy.name)) await state.setOwnState(copy.name, false);
     }
     const reached = due.flatMap(({ copy, checkpoint }) => {
       copy.rounds.hasStoredExport ||= checkpoint !== undefined;

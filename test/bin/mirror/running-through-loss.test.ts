@@ -2,6 +2,7 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { STATE_TOPIC } from '../../../bin/mirror/rows.ts';
 import { MirrorState, stateRows } from '../../../bin/mirror/state.ts';
 import { isParcel } from '../../../bin/state/index.ts';
 import { type Client, LogError, type TopicInfo, utf8 } from '../../../src/client/index.ts';
@@ -241,7 +242,7 @@ test('a partition that cannot be checked keeps its older position or its start, 
   expect((await us.admin.describeGroup('new')).partitions).toMatchObject([{ next: 3 }, { next: 1 }]);
 });
 
-test('after a failback, a partition that cannot be checked keeps the position and jobs that it had', async () => {
+test.each(['tail', 'exportJobs'])('after a failback, a partition whose %s fails keeps its state', async (failing) => {
   await using eu = await Region.start();
   await using us = await Region.start();
   await eu.admin.createTopic({ name: 'orders', partitions: 2 });
@@ -253,11 +254,14 @@ test('after a failback, a partition that cannot be checked keeps the position an
   await eu.work('orders', 'ship', 2);
   await copy(eu, us, ['orders']);
   await us.promote();
+  // Like a source that was restored from a backup, this one has no receipts.
+  await us.admin.deleteTopic(STATE_TOPIC);
   let hasExported = false;
   const source = (client: Client): Client =>
-    intercepted(client, (method, [name, partition], call) => {
+    intercepted(client, (method, [name, where], call) => {
       hasExported ||= name === 'exportJobs';
-      return hasExported && method === 'tail' && partition === 1 ? noLeader() : call();
+      const fails = [method, name].includes(failing) && (Object(where).partition ?? where) === 1;
+      return hasExported && fails ? noLeader() : call();
     });
   await using _mirror = new Mirror(us, eu, { source, stateMs: 100 });
   await until('an export', () => hasExported);
@@ -268,4 +272,16 @@ test('after a failback, a partition that cannot be checked keeps the position an
     { firstOpen: 1 },
     { firstOpen: 1 },
   ]);
+});
+
+test('the first whole export ends the wait after a failback', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'orders' });
+  await copy(eu, us, ['orders']);
+  await us.promote();
+  await copy(us, eu, ['orders']);
+  const state = new MirrorState(stateRows(eu.client), us.client.cluster.id!);
+  await state.rows.refresh();
+  expect([state.reportOf('orders')?.stateAtMs, state.hasOwnState('orders')]).toEqual([expect.any(Number), false]);
 });

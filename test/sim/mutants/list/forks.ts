@@ -241,7 +241,7 @@ export const TESTED_FORK_MUTANTS: readonly TestedMutant[] = [
   {
     id: 'failback-resets-a-partition',
     mistake: 'A partition without a leader in the first round of a failback repeats all its work.',
-    edits: [{ file: ROUND, from: 'state.isPlaceholder(id)', to: 'false' }],
+    edits: [{ file: 'bin/mirror/adoption.ts', from: 'await state.setOwnState(copy.name, true);', to: '' }],
     test: RUNNING_TEST,
   },
   {
