@@ -32,6 +32,7 @@ test.each([
   ['.first', 'fails', 3],
 ])('increments continue while the file %s %s', async (suffix, fault, failures) => {
   await using site = await Site.start();
+  await site.scene.source.admin.savePositions('billing', [{ topic: 'log', partition: 0, next: 0 }]);
   await site.save('a');
   site.aheadMs += 7 * DAY_MS;
   const [cured, stop] = [new AbortController(), new AbortController()];

@@ -27,7 +27,7 @@ import { RAFT_MUTANTS } from './list/raft.ts';
 import { READ_MUTANTS } from './list/reads.ts';
 import { RECLAIMING_MUTANTS, TESTED_RECLAIMING_MUTANTS } from './list/reclaiming.ts';
 import { REGION_MUTANTS, TESTED_REGION_MUTANTS } from './list/regions.ts';
-import { REPOSITORY_MUTANTS } from './list/repository.ts';
+import { REPOSITORY_MUTANTS, TESTED_REPOSITORY_MUTANTS } from './list/repository.ts';
 import { RESTORE_MUTANTS } from './list/restores.ts';
 import { SLOW_DISK_MUTANTS, TESTED_SLOW_DISK_MUTANTS } from './list/slow-disks.ts';
 import { STORAGE_MUTANTS } from './list/storage.ts';
@@ -51,6 +51,7 @@ export const TESTED_MUTANTS: readonly TestedMutant[] = [
   ...TESTED_QUEUE_MUTANTS,
   ...TESTED_RECLAIMING_MUTANTS,
   ...TESTED_REGION_MUTANTS,
+  ...TESTED_REPOSITORY_MUTANTS,
   ...TESTED_SLOW_DISK_MUTANTS,
   ...TESTED_PROVEN_LOSS_MUTANTS,
   ...TESTED_CURSOR_MUTANTS,
