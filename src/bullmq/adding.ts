@@ -3,12 +3,16 @@ import { exists, inspect } from './lookup.ts';
 import { dueMsOf, recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
 
+/** The ref of each added job with a `jobId`, by the options object of its Job. */
+export const addedRefs: WeakMap<object, string> = new WeakMap();
+
 /** @returns the BullMQ id of the job. */
 export async function addJob(store: Store, job: StoredJob, chars?: number): Promise<string> {
   const record = recordOf(job);
   let { id: ref, isNew } = await store.appender.append(record, chars);
   if (!isNew && (await freeIfGone(store, ref))) ({ id: ref, isNew } = await store.appender.append(record, chars));
   const jobId = store.ids.idOf(ref, job);
+  if (job.opts.jobId) addedRefs.set(job.opts, ref);
   if (isNew) announceJob(store, jobId, job);
   else store.events.emit('duplicated', { jobId });
   return jobId;

@@ -1,6 +1,7 @@
 /** BullMQ's storage interface. Each method translates its arguments and its result, and delegates the work. */
 import type {
   IQueueBackend,
+  Job,
   JobJson,
   JobProgress,
   JobState,
@@ -12,7 +13,7 @@ import type {
   RetryOptions,
 } from 'bullmq';
 import { LogError } from '../client/index.ts';
-import { addJob } from './adding.ts';
+import { addedRefs, addJob } from './adding.ts';
 import * as changes from './changes.ts';
 import { addDeduplicated, holderOf, release } from './deduplication.ts';
 import { unsupported } from './errors.ts';
@@ -21,7 +22,7 @@ import { limitOf } from './limiter.ts';
 import { countsOf, countsPerPriority, pageOf } from './lists.ts';
 import { describeJob, findJob, stateOf } from './lookup.ts';
 import { persist } from './outages.ts';
-import { awaitOutcome, type Outcome, outcomeOf } from './outcomes.ts';
+import { awaitOutcome, isOwnEnd, type Outcome, outcomeOf } from './outcomes.ts';
 import { checkJobOptions } from './records.ts';
 import * as removal from './removal.ts';
 import type { KeepOption } from './retention.ts';
@@ -163,8 +164,13 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     return 0;
   }
 
-  retryFinishedJob({ id }: Identified, state: 'failed' | 'completed', opts: RetryOptions = {}): Promise<void> {
-    return this.run((store) => changes.retryJob(store, id!, state, opts));
+  retryFinishedJob(
+    job: Identified & { readonly opts: object },
+    state: 'failed' | 'completed',
+    opts: RetryOptions = {},
+  ): Promise<void> {
+    if (state === 'completed') addedRefs.delete(job.opts);
+    return this.run((store) => changes.retryJob(store, job.id!, state, opts));
   }
 
   async retryFinishedJobs(
@@ -284,6 +290,10 @@ export class Backend extends WithoutFlows implements IQueueBackend {
   async isFinished(id: string, isAwaited = false): Promise<number | Outcome> {
     if (!isAwaited) return (await this.run((store) => outcomeOf(store, id)))[0];
     return await awaitOutcome(this.store(), id, this.toKey(id));
+  }
+
+  isOwnEnd(job: Job, eventId: string, hasFailed: boolean): Promise<boolean> {
+    return this.run((store) => isOwnEnd(store, job, eventId, hasFailed));
   }
 
   getCounts(types: JobType[], dueBefore?: number): Promise<number[]> {

@@ -69,14 +69,24 @@ export class Cells {
   locked<T>(name: string, work: () => Promise<T>): Promise<T> {
     return this.#turns.run(`holder/${name}`, async () => {
       for (;;) {
-        const cell = await this.read<number>(LOCKS + name);
-        const sinceMs = Date.now();
-        if (cell.value !== undefined && Math.abs(sinceMs - cell.value) < LOCK_MS) await sleep(LOCK_POLL_MS);
-        else if (await this.swap(cell, sinceMs)) {
-          return await work().finally(() => this.update(cell.name, (value) => (value === sinceMs ? undefined : value)));
-        }
+        const done = await this.tryLocked(name, work);
+        if (done !== undefined) return done.result;
+        await sleep(LOCK_POLL_MS);
       }
     });
+  }
+
+  /** @returns undefined if the lock is taken. */
+  async tryLocked<T>(name: string, work: () => Promise<T>): Promise<{ readonly result: T } | undefined> {
+    const cell = await this.read<number>(LOCKS + name);
+    const sinceMs = Date.now();
+    const isTaken = cell.value !== undefined && Math.abs(sinceMs - cell.value) < LOCK_MS;
+    if (isTaken || !(await this.swap(cell, sinceMs))) return undefined;
+    try {
+      return { result: await work() };
+    } finally {
+      await this.update(cell.name, (value) => (value === sinceMs ? undefined : value));
+    }
   }
 
   /** Moves a value to the end of the log, because retention frees only what precedes the oldest live record. */

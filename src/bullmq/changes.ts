@@ -1,5 +1,6 @@
 /** Changes stored jobs: their notes, their logs, and their place in the queue. */
 import type { JobProgress, RetryOptions } from 'bullmq';
+import { endClaim } from './deduplication.ts';
 import { missingJob, unsupported, wrongState } from './errors.ts';
 import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, expectJob, type FoundJob, findJob, inspect, isQueued, stateOf } from './lookup.ts';
@@ -107,6 +108,7 @@ async function retry(store: Store, job: FoundJob, options: RetryOptions): Promis
     await store.queue.removeCompletedJobs({ job: job.job });
   } else {
     await store.journals.note(job.job, notes);
+    await endClaim(store, job, 'retry');
     if ((await store.queue.redrive({ job: job.job })) === 0) return false;
   }
   store.events.emit('waiting', { jobId: store.ids.idOf(job.job, job.value), prev: stateOf(job) });

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import type { ListedJob } from '../client/index.ts';
 import { announceJob } from './adding.ts';
 import type { Cell } from './cells.ts';
-import { inspect, isQueued } from './lookup.ts';
+import { type FoundJob, inspect, isQueued } from './lookup.ts';
 import { recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
 
@@ -19,7 +19,7 @@ interface Claim {
   readonly ref?: string;
 }
 
-type Holder = Pick<ListedJob, 'job' | 'state' | 'outcome'>;
+type Holder = Pick<ListedJob, 'job' | 'state'>;
 
 interface Standing {
   readonly cell: Cell<Claim>;
@@ -77,6 +77,14 @@ export async function release(store: Store, id: string, jobId?: string): Promise
   }
 }
 
+/** Ends the claim of a job that the application removes or retries. A `ttl` outlasts a retry. */
+export async function endClaim({ cells }: Store, { name, value }: FoundJob, cause: 'removal' | 'retry'): Promise<void> {
+  if (!value.opts.deduplication) return;
+  await cells.update<Claim>(CLAIMS + value.opts.deduplication.id, (claim) =>
+    claim?.name === name && (cause === 'removal' || claim?.untilMs === undefined) ? undefined : claim,
+  );
+}
+
 /** Deletes a claim that is no longer in force. @returns whether the claim is in force. */
 export async function sweepClaim(store: Store, id: string): Promise<boolean> {
   const { cell, claim } = await standingOf(store, id);
@@ -94,6 +102,6 @@ async function standingOf(store: Store, id: string): Promise<Standing> {
 }
 
 function isInForce({ atMs, untilMs }: Claim, holder: Holder | undefined): boolean {
-  if (untilMs !== undefined) return holder?.outcome !== 'dropped';
+  if (untilMs !== undefined) return true;
   return holder === undefined ? Date.now() < atMs + UNUSED_MS : isQueued(holder) || holder.state === 'running';
 }

@@ -1,6 +1,7 @@
 /**
  * The events of a queue, in TOPIC.events. A record has the events of one process within a few milliseconds. They are
  * written after the changes that they report, so a crash can lose them. An event's id is `OFFSET-INDEX`, from `1-0`.
+ * The end of a job has the job's offset in `$job`, which becomes a third part of the id.
  */
 import type { Topic } from '../client/index.ts';
 import { hasCode } from './errors.ts';
@@ -77,7 +78,12 @@ export class Events {
       offset = page.nextOffset;
       yield page.records.flatMap(({ offset, value }) =>
         (JSON.parse(value) as Fields[])
-          .map((fields, at): EventEntry => [`${offset + 1}-${at}`, Object.entries(fields).flat().map(String)])
+          .map(
+            ({ $job, ...fields }, at): EventEntry => [
+              `${offset + 1}-${at}${$job === undefined ? '' : `-${$job}`}`,
+              Object.entries(fields).flat().map(String),
+            ],
+          )
           .slice(offset === partlyRead ? index + 1 : 0),
       );
     }

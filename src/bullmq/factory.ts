@@ -2,6 +2,7 @@
 import type { BackendFactory, IQueueBackend } from 'bullmq';
 import * as bullmq from 'bullmq';
 import { type Client, type ConnectOptions, connect, LogError } from '../client/index.ts';
+import { filterAwaitedEvents } from './awaiting.ts';
 import { Backend } from './backend.ts';
 import { unsupported } from './errors.ts';
 import type { BackendOptions } from './lifecycle.ts';
@@ -9,6 +10,8 @@ import { restoreRepeatables } from './repeatables.ts';
 import { type Connector, Session } from './session.ts';
 
 type Servers = Parameters<typeof connect>[0];
+
+let hasExtendedBullmq = false;
 
 /**
  * Returns a factory for BullMQ's `setDefaultBackendFactory()`, or for the last argument of its constructors. Its
@@ -23,7 +26,11 @@ export function createBackendFactory(
     throw new LogError('UNSUPPORTED', 'The installed BullMQ has no pluggable back ends. Run `npm install bullmq@6`.');
   }
   const session = new Session(connectorOf(servers, options));
-  restoreRepeatables(bullmq.Queue.prototype);
+  if (!hasExtendedBullmq) {
+    restoreRepeatables(bullmq.Queue.prototype);
+    filterAwaitedEvents(bullmq.Job.prototype);
+    hasExtendedBullmq = true;
+  }
   return (name, opts, kind) => {
     if (name === '') throw unsupported('flows (FlowProducer)');
     return new Backend(session, name, opts as BackendOptions, kind?.blocking === true);

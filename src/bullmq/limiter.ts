@@ -30,8 +30,8 @@ export class Limiter {
     this.#cells = cells;
   }
 
-  /** Counts up to `wanted` starts. @returns how many the limit allows. */
-  async admit(limit: RateLimiterOptions, wanted: number): Promise<number> {
+  /** Counts one start. @returns whether the limit allows it. */
+  async admit(limit: RateLimiterOptions): Promise<boolean> {
     if (this.#batch?.limit.max !== limit.max) {
       const close = (): number => {
         if (this.#batch === batch) this.#batch = undefined;
@@ -41,8 +41,8 @@ export class Limiter {
       this.#batch = batch;
     }
     const { wanted: earlier, admitted } = this.#batch!;
-    this.#batch!.wanted += wanted;
-    return Math.max(0, Math.min(wanted, (await admitted) - earlier));
+    this.#batch!.wanted += 1;
+    return (await admitted) > earlier;
   }
 
   /** The time until the window ends, or 0 if it has fewer than `max` starts. */

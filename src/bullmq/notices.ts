@@ -24,7 +24,6 @@ export class Notices {
   readonly #cells: Cells;
   #copy: { readonly askedMs: number; readonly notice: Promise<Notice> } | undefined;
   #announcedBelow = 0;
-  #hasPriorities = false;
 
   constructor(cells: Cells) {
     this.#cells = cells;
@@ -50,18 +49,19 @@ export class Notices {
   /** Resolves once every later delivery of the job reads its notes. */
   async announceNotes(ref: string): Promise<void> {
     const offset = offsetOf(ref);
-    if (offset < this.#announcedBelow) return;
     let below = 0;
     await this.change(({ notedBelow = 0 }) => {
+      // A restore can undo an announcement.
+      this.#announcedBelow = Math.min(this.#announcedBelow, notedBelow);
       below = offset < notedBelow ? notedBelow : offset + OFFSETS_AHEAD;
       return { notedBelow: below };
     });
+    if (offset < this.#announcedBelow) return;
     await sleep(FRESH_MS);
     this.#announcedBelow = Math.max(this.#announcedBelow, below);
   }
 
   async announcePriorities(): Promise<void> {
-    if (!this.#hasPriorities) await this.change(() => ({ hasPriorities: true }));
-    this.#hasPriorities = true;
+    if (!(await this.recent()).hasPriorities) await this.change(() => ({ hasPriorities: true }));
   }
 }

@@ -2,8 +2,11 @@
  * The lookup behind waitUntilFinished(). BullMQ listens for the job's event, and asks once whether the job has already
  * ended. An event can be lost, so that question is answered only when the job has ended, by polling.
  */
+import type { Job } from 'bullmq';
+import { addedRefs } from './adding.ts';
 import { hasCode, missingJob } from './errors.ts';
 import { describeJob, findJob } from './lookup.ts';
+import { offsetOf } from './names.ts';
 import { persist } from './outages.ts';
 import type { Store } from './store.ts';
 import { sleep } from './timing.ts';
@@ -40,4 +43,15 @@ export async function awaitOutcome(opening: Promise<Store>, id: string, key: str
   } catch (error) {
     return hasCode(error, 'CLOSED') ? [UNFINISHED, ''] : [FAILED, (error as Error).message];
   }
+}
+
+/** Whether an event reports the end of this job, rather than one before a retry or of an earlier job with its id. */
+export async function isOwnEnd(store: Store, { id, opts }: Job, eventId: string, hasFailed: boolean): Promise<boolean> {
+  const [ended, added] = [Number(eventId.split('-')[2]), addedRefs.get(opts)];
+  if (added !== undefined && ended < offsetOf(added)) return false;
+  if (!hasFailed && (added !== undefined || !opts.jobId)) return true;
+  const job = await findJob(store, id!);
+  if (job === undefined) return true;
+  if (job.offset !== ended) return added !== undefined;
+  return job.state === (hasFailed ? 'dead' : 'completed');
 }

@@ -24,7 +24,7 @@ export interface JobNotes {
   /** Does not include the attempt that is running. */
   readonly attemptsStarted?: number;
   readonly stalledCounter?: number;
-  /** How many of the node's crashes `stalledCounter` includes. The node starts again after a job has ended. */
+  /** How many of the node's crashes `stalledCounter` includes. The node resets its count when a job ends. */
   readonly crashes?: number;
   readonly processedOn?: number | undefined;
   readonly processedBy?: string | undefined;
@@ -39,6 +39,8 @@ export interface JobNotes {
 export type JobRecord = NewJob<StoredJob, string>;
 
 const DEDUPLICATION_OPTIONS = ['id', 'ttl', 'extend', 'replace'];
+const DELAY_MS_MAX = 3_650 * DAY_MS;
+const ID_BYTES_MAX = 490;
 const PRIORITY_MAX = 31;
 /** How long a finished job keeps its `jobId`, unless it is removed. */
 const KEEP_ID_MS = 7 * DAY_MS;
@@ -51,13 +53,16 @@ export function rankOf(priority: number | undefined): number {
 }
 
 /** @throws LogError UNSUPPORTED */
-export function checkJobOptions({ parent, lifo, priority, deduplication, jobId }: JobsOptions): void {
+export function checkJobOptions({ parent, lifo, priority, deduplication, jobId, delay }: JobsOptions): void {
   if (parent) throw unsupported('flows (the option parent)');
   if (lifo) throw unsupported('the option lifo');
   for (const [mode, value] of Object.entries(deduplication ?? {})) {
     if (value && !DEDUPLICATION_OPTIONS.includes(mode)) throw unsupported(`deduplication with ${mode}`);
   }
   if (deduplication && jobId) throw unsupported('deduplication together with a jobId');
+  if (Number(delay) > DELAY_MS_MAX) throw unsupported('a delay of more than ten years');
+  if (Buffer.byteLength(String(jobId || deduplication?.id)) > ID_BYTES_MAX)
+    throw unsupported(`an id of more than ${ID_BYTES_MAX} bytes`);
   rankOf(priority);
 }
 

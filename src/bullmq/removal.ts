@@ -1,10 +1,10 @@
 /** Removes jobs, and frees their ids. Only obliterate() removes the next run of a scheduler. */
-import { release } from './deduplication.ts';
+import { CLAIMS, endClaim } from './deduplication.ts';
 import { ownedByScheduler } from './errors.ts';
 import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
 import { NOTICES } from './notices.ts';
-import { isCurrentRun, listSchedulers, reviveScheduler } from './schedulers.ts';
+import { isCurrentRun, listSchedulers, reviveScheduler, SCHEDULERS } from './schedulers.ts';
 import { mapBounded } from './sequences.ts';
 import { flushStore, type Store } from './store.ts';
 
@@ -24,7 +24,7 @@ export function removeJob(store: Store, jobId: string): Promise<boolean> {
 }
 
 export async function drain(store: Store, withDelayed: boolean): Promise<void> {
-  if ((await listSchedulers(store)).length > 0) {
+  if (await hasSchedulersOrClaims(store)) {
     const { offset: end } = await store.client.topic(store.topic).tail();
     for (const type of [...(withDelayed ? ['delayed'] : []), 'waiting', 'prioritized']) {
       await mapBounded(jobsOf(store, type), async (job) => {
@@ -88,8 +88,18 @@ async function isProtected(store: Store, job: FoundJob): Promise<boolean> {
 }
 
 /** @returns false if the job has left its state. */
-async function drop(store: Store, { job, state, value }: FoundJob): Promise<boolean> {
-  if (state !== 'completed') return (await store.queue.dropJobs({ job, state, freeName: true })) > 0;
-  if (value.opts.deduplication) await release(store, value.opts.deduplication.id, store.ids.idOf(job, value));
-  return (await store.queue.removeCompletedJobs({ job, freeName: true })) > 0;
+async function drop(store: Store, found: FoundJob): Promise<boolean> {
+  const { state } = found;
+  const which = { job: found.job, freeName: true };
+  const count = await (state === 'completed'
+    ? store.queue.removeCompletedJobs(which)
+    : store.queue.dropJobs({ ...which, state }));
+  if (count > 0) await endClaim(store, found, 'removal');
+  return count > 0;
+}
+
+async function hasSchedulersOrClaims({ cells }: Store): Promise<boolean> {
+  for await (const { stream } of cells.list())
+    if (stream.startsWith(SCHEDULERS) || stream.startsWith(CLAIMS)) return true;
+  return false;
 }

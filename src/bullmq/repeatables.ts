@@ -9,12 +9,8 @@ interface Repeat extends RepeatOptions {
   readonly utc?: boolean;
 }
 
-const extended = new WeakSet<object>();
-
 /** add() changes only for the queues that logdrive stores. */
 export function restoreRepeatables(prototype: Queue): void {
-  if (extended.has(prototype)) return;
-  extended.add(prototype);
   const { add } = prototype;
   const methods: ThisType<Queue> = {
     add(name: string, data: unknown, options?: JobsOptions & { readonly repeat?: Repeat }) {

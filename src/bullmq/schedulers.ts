@@ -75,8 +75,8 @@ export function upsertScheduler(
       }
       const replaces = nextMs === old?.nextMs ? queued?.job : undefined;
       const result: [string, number] = [runIdOf({ key, nextMs }), Math.max(0, nextMs - plannedMs)];
-      // Each process of an application typically repeats the same upsert when it starts.
-      if (replaces && JSON.stringify(old?.definition) === JSON.stringify(definition)) return result;
+      // Each process of an application typically repeats the same upsert when it starts. That restarts a limit.
+      if (replaces && !times.limit && JSON.stringify(old?.definition) === JSON.stringify(definition)) return result;
       const offset = times.every ? times.offset || nextMs % times.every : 0;
       const iterations = old?.iterations ?? 1;
       const scheduler = { key, definition, iterations, offset, nextMs, runOpts, plannedMs, replaces };

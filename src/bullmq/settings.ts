@@ -1,5 +1,6 @@
 /** BullMQ's metadata of a queue. `paused` and `concurrency` are queue settings, and the rest is a notice. */
 import type { QueueInfo } from '../client/index.ts';
+import { unsupported } from './errors.ts';
 import type { Store } from './store.ts';
 
 export function describeQueue({ client, topic }: Store): Promise<QueueInfo> {
@@ -17,6 +18,7 @@ export async function writeMeta(
   fields: Readonly<Record<string, string | number | null>>,
 ): Promise<number> {
   const { concurrency, ...rest } = fields;
+  if (concurrency === 0) throw unsupported('a global concurrency of 0. Use pause()');
   if (concurrency !== undefined)
     await store.queue.set({ concurrency: concurrency === null ? null : Number(concurrency) });
   const texts = Object.fromEntries(Object.entries(rest).map(([name, value]) => [name, value?.toString()]));

@@ -4,7 +4,7 @@
  */
 import type { WorkerOptions } from 'bullmq';
 import type { LeaseSettlement } from '../client/index.ts';
-import { hasCode, missingLock, wrongState, wrongToken } from './errors.ts';
+import { hasCode, missingLock, unsupported, wrongState, wrongToken } from './errors.ts';
 import { expectJob } from './lookup.ts';
 import { persist } from './outages.ts';
 import { type JobNotes, rankOf } from './records.ts';
@@ -39,6 +39,9 @@ const TRACES_CHARS_MAX = 128_000;
 export function extendLock({ active }: Store, id: string, token: string, ms: number): boolean {
   const job = active.get(id);
   if (job?.token !== token) return false;
+  // The node knows only the queue's lease, which a blocked process would lose.
+  if (ms > job.lockMs)
+    throw unsupported(`extendLock() for longer than lockDuration, which is ${job.lockMs}. Raise that`);
   const isHeld = job.leases.renew(job.lease, { leaseMs: Math.ceil(ms) });
   if (!isHeld) active.delete(id);
   return isHeld;
@@ -47,8 +50,8 @@ export function extendLock({ active }: Store, id: string, token: string, ms: num
 export async function complete(store: Store, ending: Ending, value: unknown, option: KeepOption): Promise<Finished> {
   const keep = keepOf(option ?? ending.options.removeOnComplete);
   const [finishedOn, returnvalue] = [Date.now(), JSON.stringify(value) ?? 'null'];
-  const report = (): void => {
-    store.events.emit('completed', { jobId: ending.id, returnvalue, prev: 'active' });
+  const report = ({ lease }: ActiveJob): void => {
+    store.events.emit('completed', { jobId: ending.id, returnvalue, prev: 'active', $job: lease.offset });
     store.retention.request('completed', keep);
     count(store, ending, 'completed', finishedOn);
   };
@@ -65,9 +68,9 @@ export async function complete(store: Store, ending: Ending, value: unknown, opt
 export async function fail(store: Store, ending: Ending, given: Failure, option: KeepOption): Promise<Finished> {
   const keep = keepOf(option ?? ending.options.removeOnFail);
   const [finishedOn, jobId, failure] = [Date.now(), ending.id, bounded(given)];
-  const report = ({ json }: ActiveJob): void => {
+  const report = ({ json, lease }: ActiveJob): void => {
     const attemptsMade = json.attemptsMade + 1;
-    store.events.emit('failed', { jobId, failedReason: failure.failedReason, prev: 'active' });
+    store.events.emit('failed', { jobId, failedReason: failure.failedReason, prev: 'active', $job: lease.offset });
     if (attemptsMade >= (json.opts.attempts ?? 0)) store.events.emit('retries-exhausted', { jobId, attemptsMade });
     store.retention.request('dead', keep);
     count(store, ending, 'failed', finishedOn);
@@ -106,7 +109,7 @@ export function requeue(
 
 async function settle(
   store: Store,
-  { id, token = ANY_TOKEN, options, takeNext }: Ending,
+  { id, token = ANY_TOKEN, takeNext }: Ending,
   command: string,
   report: (job: ActiveJob) => void,
   prepare: (job: ActiveJob) => Promise<LeaseSettlement>,
@@ -132,7 +135,7 @@ async function settle(
     await settling;
   } catch (error) {
     // BullMQ now tries to fail the job. If it cannot, the job stalls.
-    if (!leases.renew(lease, { leaseMs: Math.ceil(options.lockDuration ?? 30_000) })) forget();
+    if (!leases.renew(lease, { leaseMs: job.lockMs })) forget();
     await undoTake(store, await next);
     throw hasCode(error, 'NOT_HELD') ? missingLock(id, command) : error;
   }

@@ -20,6 +20,8 @@ export interface ActiveJob {
   readonly leases: JobLeases<StoredJob, string>;
   readonly json: JobJson;
   readonly token: string;
+  /** The `lockDuration` of its worker. */
+  readonly lockMs: number;
 }
 
 export interface Store {

@@ -29,6 +29,7 @@ export const NO_JOB: Next = [];
 
 const READY_MS = 100;
 const TAKEN_AT_ONCE_MAX = 100;
+const LIMITED_AT_ONCE_MAX = 10;
 const WAIT_MS_MAX = 30_000;
 const HOLD_MS_MIN = 1_000;
 const STALLED_MAX = 10_000;
@@ -61,9 +62,11 @@ export class Taker {
     const limited = this.#ready.length > 0 ? 0 : await this.#take(isFilling ? this.#freeSlots() : 1, 0);
     for (let job = this.#ready.shift(); job !== undefined; job = this.#ready.shift()) {
       const { lease, json } = job;
+      const refusedMs = await this.#admit(job);
+      if (refusedMs > 0) return [undefined, undefined, refusedMs];
       if (!this.#leases.renew(lease, { leaseMs: this.#lockMs })) continue;
       json.processedOn = Date.now();
-      this.#store.active.set(json.id, { lease, json, token, leases: this.#leases });
+      this.#store.active.set(json.id, { lease, json, token, leases: this.#leases, lockMs: this.#lockMs });
       this.#store.events.emit('active', { jobId: json.id, prev: 'waiting' });
       return [json, json.id, 0, 0];
     }
@@ -114,28 +117,26 @@ export class Taker {
     if (!this.#hasSetHold) await this.#setHold();
     keepHouse(store);
     if (this.#notice.meta?.max !== undefined) this.#notice = await store.notices.recent();
-    let limit = limitOf(this.#notice, this.#options.limiter);
+    const limit = limitOf(this.#notice, this.#options.limiter);
     const limitedMs = limit === undefined ? 0 : await store.limiter.limitedMs(limit.max);
     if (limitedMs > 0) return limitedMs;
     // The lock begins in next(). Until then, no outage may count as a stall.
     const leases = await this.#leases.take({
-      max: Math.min(slots, Math.ceil(limit?.max ?? slots)),
+      max: limit === undefined ? slots : Math.min(slots, Math.ceil(limit.max), LIMITED_AT_ONCE_MAX),
       waitMs,
       leaseMs: HOUR_MS,
       signal,
     });
     if (leases.length === 0) return 0;
-    let admitted = 0;
+    let isReady = false;
     try {
       this.#notice = await persist(signal, () => store.notices.recent());
       const jobs = await Promise.all(leases.map((lease) => persist(signal, () => this.#prepare(lease))));
-      limit = limitOf(this.#notice, this.#options.limiter);
-      const allowed = limit === undefined ? jobs.length : await store.limiter.admit(limit, jobs.length);
       if (signal.aborted) return 0;
-      admitted = allowed;
-      for (const job of jobs.slice(0, admitted)) if (job !== undefined) this.#ready.push(job);
+      isReady = true;
+      for (const job of jobs) if (job !== undefined) this.#ready.push(job);
     } finally {
-      this.#giveBack(leases.slice(admitted).map((lease) => ({ lease })));
+      if (!isReady) this.#giveBack(leases.map((lease) => ({ lease })));
     }
     this.#returnTimer?.cancel();
     this.#returnTimer = timers.after(READY_MS, () => this.#giveBack(this.#ready.splice(0)));
@@ -145,7 +146,20 @@ export class Taker {
         this.#isExhausted = false;
       });
     }
-    return admitted > 0 ? 0 : Math.max(1, await store.limiter.limitedMs(limit?.max));
+    return 0;
+  }
+
+  /** Counts a start toward the rate limit, or returns all ready jobs. @returns how long the limit then lasts. */
+  async #admit(job: Ready): Promise<number> {
+    const { limiter } = this.#store;
+    const limit = limitOf(this.#notice, this.#options.limiter);
+    let isAdmitted = false;
+    try {
+      isAdmitted = limit === undefined || (await limiter.admit(limit));
+    } finally {
+      if (!isAdmitted) this.#giveBack([job, ...this.#ready.splice(0)]);
+    }
+    return isAdmitted ? 0 : Math.max(1, await limiter.limitedMs(limit?.max));
   }
 
   /** A first delivery reads nothing else, unless notes have been announced. */

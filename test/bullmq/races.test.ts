@@ -102,3 +102,44 @@ test('the notes of a job stay few while nobody reads them', async () => {
   expect((await client.topic('bull.mails.steps').stream(`bull.mails/${id}-0-0`).info()).records).toBeLessThan(35);
   expect((await app.queue.getJob(job.id!))?.progress).toBe(80);
 });
+
+test('only jobs that start count toward a rate limit', async () => {
+  for (const name of 'abcd') await app.queue.add(name, {});
+  const worker = app.worker(null, { concurrency: 5, limiter: { max: 3, duration: HOUR_MS } });
+  for (const name of ['a', 'b', 'c', undefined]) {
+    expect((await worker.getNextJob(TOKEN))?.name).toBe(name);
+    await sleep(300);
+  }
+});
+
+test('waitUntilFinished() ignores the late events of an earlier job and of an earlier attempt', async () => {
+  const opts = { jobId: 'one', removeOnComplete: true };
+  await app.queue.add('old', {}, opts);
+  await (await app.take()).moveToCompleted('old', TOKEN, false);
+  const job = await app.queue.add('new', {}, opts);
+  await (await app.take()).moveToFailed(new Error('first'), TOKEN);
+  await job.retry();
+  app.worker(() => sleep(200, 'new'));
+  expect(await job.waitUntilFinished(app.events())).toBe('new');
+});
+
+test('an update reaches its worker after a restore has undone an announcement', async () => {
+  const job = await app.queue.add('a', 1);
+  await job.updateData(2);
+  await cells.update('notices', () => ({}));
+  await job.updateData(3);
+  expect((await app.take()).data).toBe(3);
+});
+
+test('the lock of a dead process delays removals, but no reads', async () => {
+  await cells.update('lock/completed', () => Date.now());
+  for (const name of 'ab') {
+    await app.queue.add(name, {}, { removeOnComplete: 1 });
+    const job = await app.take();
+    await job.moveToCompleted(1, TOKEN, false);
+    expect(await job.getState()).toBe('completed');
+  }
+  expect(await app.queue.getCompletedCount()).toBe(2);
+  await sleep(17_000);
+  expect(await app.queue.getCompletedCount()).toBe(1);
+});

@@ -36,6 +36,8 @@ test.for<[string, JobsOptions]>([
   ['flows', { parent: { id: '1', queue: 'bull:other' } }],
   ['keepLastIfActive', { deduplication: { id: 'a', keepLastIfActive: true } }],
   ['reschedule', { deduplication: { id: 'a', reschedule: true } }],
+  ['490 bytes', { jobId: 'x'.repeat(491) }],
+  ['ten years', { delay: 1e12 }],
   ['together with a jobId', { deduplication: { id: 'a' }, jobId: 'b' }],
   ['repeat', { repeat: { every: 5 } } as JobsOptions],
 ])('a list is refused whole, and the error says "%s"', async ([what, opts]) => {
@@ -53,7 +55,7 @@ test('unsupported calls name themselves', async () => {
   await expect(job.changeDelay(1)).rejects.toThrow('changeDelay() without a jobId');
   await expect(job.changePriority({ priority: 1 })).rejects.toThrow('changePriority() without a jobId');
   await job.promote();
-  await app.take();
+  await expect((await app.take()).extendLock(TOKEN, 2 * HOUR_MS)).rejects.toThrow('longer than lockDuration');
   await expect(job.moveToCompleted(1, TOKEN)).rejects.toThrow('only the process that holds the lock');
 });
 

@@ -38,6 +38,29 @@ export const MANAGING: Scenarios = {
     expect(namesOf(await app.queue.getDelayed())).toEqual(['e']);
   },
 
+  async 'a retry does not take a deduplication id back'(app) {
+    const opts = { deduplication: { id: 'x' } };
+    await app.queue.add('a', {}, opts);
+    await (await app.take()).moveToFailed(new Error('no'), TOKEN);
+    await app.queue.retryJobs();
+    await app.queue.add('b', {}, opts);
+    expect(await app.queue.count()).toBe(2);
+  },
+
+  async 'a ttl ends with a drain, but not with removeOnFail'(app) {
+    const add = (id: string): unknown =>
+      app.queue.add(id, {}, { removeOnFail: 1, deduplication: { id, ttl: HOUR_MS } });
+    await add('a');
+    await app.queue.drain();
+    for (const id of 'ab') {
+      await add(id);
+      await (await app.take()).moveToFailed(new Error('no'), TOKEN);
+    }
+    await until(async () => (await app.queue.getFailedCount()) === 1);
+    await add('a');
+    expect(await app.queue.count()).toBe(0);
+  },
+
   async 'delayed jobs are listed by their due time, which can change'(app) {
     for (const hours of [3, 1, 2])
       await app.queue.add(`${hours}`, {}, { delay: hours * HOUR_MS, jobId: `in-${hours}` });
