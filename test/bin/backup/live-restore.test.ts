@@ -314,6 +314,25 @@ describe('--as', () => {
     expect((await admin.run('listSchedules', {})).schedules).toMatchObject([{ topic: 'orders' }]);
   });
 
+  test.each([true, false])('runs no job that a later one has replaced (streams: %s)', async (streams) => {
+    await using scene = await Scene.start();
+    const { source } = scene;
+    await source.admin.createTopic({ name: 'orders', streams });
+    await source.admin.ensureQueue({ topic: 'orders', name: 'mails', paused: true });
+    for (const value of ['a', 'b']) await source.topic('orders', utf8).enqueue({ value, name: 'ann', replace: true });
+    await scene.save();
+    await restore(scene, { as: 'old' });
+    const values: string[] = [];
+    source
+      .topic('old', utf8)
+      .queue('mails')
+      .work(({ value }) => void values.push(value));
+    await sleep(1_000);
+    await source.admin.setQueue('old', 'mails', { paused: false });
+    await sleep(3_000);
+    expect(values).toEqual(['b']);
+  });
+
   test('gives a shared dead-letter topic a name of its own', async () => {
     await using scene = await Scene.start();
     await scene.source.queue('orders', { deadLetters: 'failures' });

@@ -106,7 +106,9 @@ async function restoreBeside(
       if (isCompared(job)) jobs.push(`${job.job} ${job.name} ${job.deliveries}`);
     return jobs.sort().join('; ');
   };
-  for (const { name: queue } of queues) {
+  for (const { name: queue, paused = false } of queues) {
+    // A paused queue still lists the jobs that later ones of their name replace.
+    await world.command(region, 'resume', ({ sdk }) => sdk.admin.setQueue(BESIDE, queue, { paused }));
     await world.settle(() =>
       world.command(region, 'check', async ({ sdk }) => {
         const [beside, ordinary] = [await jobsIn(sdk, BESIDE, queue), await jobsIn(sdk, name, queue)];
