@@ -65,7 +65,7 @@ interface Visit {
   /** Where the partitions of the source began before the export. */
   readonly earliest: readonly number[];
   readonly stepTails: Checkpoint['stepTails'];
-  /** For each partition, terms that had begun before the export. */
+  /** Terms that had begun before the export, by partition. */
   readonly terms: readonly FollowedPartition['knownTerms'][];
   /** The checked tails after the export, by partition. */
   readonly tails: Map<number, Tail>;
@@ -446,7 +446,7 @@ export class Round {
       if (missingLetters === undefined) await state.setMissingLetters(copy.name, undefined);
     }
     for (const { copy, checkpoint } of due) {
-      if (checkpoint?.hasAllQueues === true && state.hasOwnState(copy.name)) await state.setOwnState(copy.name, false);
+      if (checkpoint?.isComplete === true && state.hasOwnState(copy.name)) await state.setOwnState(copy.name, false);
     }
     const reached = due.flatMap(({ copy, checkpoint }) => {
       copy.rounds.hasStoredExport ||= checkpoint !== undefined;

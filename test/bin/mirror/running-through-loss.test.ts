@@ -274,6 +274,28 @@ test.each(['tail', 'exportJobs'])('after a failback, a partition whose %s fails 
   ]);
 });
 
+test('an export without the groups does not end the wait after a failback', async () => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'orders', partitions: 2 });
+  for (const partition of [0, 1]) {
+    await eu.client.topic('orders', utf8).append({ value: 'a', partition });
+    await eu.admin.savePositions('billing', [{ topic: 'orders', partition, next: 1 }]);
+  }
+  await copy(eu, us, ['orders']);
+  await us.promote();
+  let exports = 0;
+  const source = (client: Client): Client =>
+    intercepted(client, (method, [name, partition], call) => {
+      const fails = name === 'describeGroup' ? ++exports <= 3 : exports > 3 && method === 'tail' && partition === 1;
+      return fails ? noLeader() : call();
+    });
+  await using _mirror = new Mirror(us, eu, { source, stateMs: 100 });
+  await until('exports with the groups', () => exports > 6);
+  await eu.promote();
+  expect((await eu.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }, { next: 1 }]);
+});
+
 test('the first whole export ends the wait after a failback', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
