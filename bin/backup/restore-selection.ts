@@ -59,7 +59,11 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   const indexes = indexesOf(backup, names);
   const seen = new Set(names.length === 0 ? indexes.keys() : names.filter((name) => indexes.has(name)));
   let round = await describe(selecting, indexes, [...seen], false);
-  const isResumed = round.some(({ existing, saved }) => isResumable(existing, backup.plan, saved));
+  const closed = round.filter(({ existing, saved }) => isResumable(existing, backup.plan, saved));
+  // A run creates related topics after the named ones, so one with a lower id is from an earlier restore.
+  const isOfDeadRun = (topic: SelectedTopic): boolean =>
+    isRestoredFrom(backup, topic) &&
+    closed.some(({ existing }) => !topic.isImplied || existing!.id < topic.existing!.id);
   // A script may restore a topic, and then each related one, which has come with it by then.
   const ofOthers = new Set([...indexes.keys()].filter((name) => !seen.has(name)).flatMap(relatedTopicsOf));
   const [missing, promoted, taken]: [SelectedTopic[], SelectedTopic[], string[]] = [[], [], []];
@@ -73,7 +77,7 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   while (round.length > 0) {
     await concurrently(round, async (topic) => {
       const { name, existing, isImplied } = topic;
-      if (isResumed && isRestoredFrom(backup, topic)) promoted.push(topic);
+      if (isOfDeadRun(topic)) promoted.push(topic);
       else if (isImplied) await addRelated(topic);
       else if (
         existing === undefined ||

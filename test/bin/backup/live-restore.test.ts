@@ -240,20 +240,25 @@ describe('related topics', () => {
     expect((await scene.source.admin.describeQueue('orders', 'orders')).paused).not.toBe(true);
   });
 
-  test.each(['changed', 'recreated'])('with steps that were %s leave the queue paused', async (how) => {
-    await using scene = await Scene.start();
-    const { admin } = scene.source;
-    const { handler } = await saveShop(scene);
-    if (how === 'recreated') await deleteShop(scene);
-    const orders = await scene.source.queue('orders');
-    const worker = orders.work(handler);
-    await orders.result((await orders.enqueue({ value: 'new' })).id);
-    await worker.drain();
-    await admin.deleteTopic('orders');
-    await restore(scene);
-    expect(await listOf(admin.listQueues('orders'))).toMatchObject([{ paused: true }]);
-    expect(scene.lines.at(-1)).toContain('repeat any saved steps that orders.steps lacks');
-  });
+  test.each(['changed', 'recreated', 'restored and changed'])(
+    'with steps that were %s leave the queue paused',
+    async (how) => {
+      await using scene = await Scene.start();
+      const { admin } = scene.source;
+      const { handler } = await saveShop(scene);
+      if (how !== 'changed') await deleteShop(scene);
+      if (how === 'restored and changed') await restore(scene);
+      const orders = await scene.source.queue('orders');
+      const worker = orders.work(handler);
+      await orders.result((await orders.enqueue({ value: 'new' })).id);
+      await worker.drain();
+      await admin.deleteTopic('orders');
+      await dieAt(scene, 'createQueue');
+      await restore(scene);
+      expect(await listOf(admin.listQueues('orders'))).toMatchObject([{ paused: true }]);
+      expect(scene.lines.at(-1)).toContain('repeat any saved steps that orders.steps lacks');
+    },
+  );
 
   test('that are empty keep their queues', async () => {
     await using scene = await Scene.start();
