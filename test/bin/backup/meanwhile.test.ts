@@ -316,8 +316,9 @@ test('trimmed jobs that died before the dead-letter topic was changed are kept, 
   await work(source, 1, (job) => job.reject('down'));
   await source.admin.trim('orders', 2);
   await scene.save();
+  await scene.save('part', { topics: ['orders', 'failed'] });
   expect(await redriven(source, 2)).toEqual(['a', 'b']);
-  await scene.restore('backup', { topics: ['orders', 'failed'] });
+  await scene.restore('part');
   expect(scene.lines).toContain('orders: queue mails lacks 1 dead or redriven job without topic orders.dead.');
   for (const topic of ['orders', 'failed']) await target.admin.deleteTopic(topic);
   await scene.restore();
