@@ -1,10 +1,8 @@
 /** Adds a job, unless its `jobId` belongs to one that exists. */
 import { exists, inspect } from './lookup.ts';
-import { dueMsOf, recordOf, type StoredJob } from './records.ts';
+import { offsetOf } from './names.ts';
+import { dueMsOf, jobOffsets, recordOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
-
-/** The ref of each added job with a `jobId`, by the options object of its Job. */
-export const addedRefs: WeakMap<object, string> = new WeakMap();
 
 /** @returns the BullMQ id of the job. */
 export async function addJob(store: Store, job: StoredJob, chars?: number): Promise<string> {
@@ -12,7 +10,7 @@ export async function addJob(store: Store, job: StoredJob, chars?: number): Prom
   let { id: ref, isNew } = await store.appender.append(record, chars);
   if (!isNew && (await freeIfGone(store, ref))) ({ id: ref, isNew } = await store.appender.append(record, chars));
   const jobId = store.ids.idOf(ref, job);
-  if (job.opts.jobId) addedRefs.set(job.opts, ref);
+  if (job.opts.jobId) jobOffsets.set(job.opts, offsetOf(ref));
   if (isNew) announceJob(store, jobId, job);
   else store.events.emit('duplicated', { jobId });
   return jobId;

@@ -13,7 +13,7 @@ import type {
   RetryOptions,
 } from 'bullmq';
 import { LogError } from '../client/index.ts';
-import { addedRefs, addJob } from './adding.ts';
+import { addJob } from './adding.ts';
 import * as changes from './changes.ts';
 import { addDeduplicated, holderOf, release } from './deduplication.ts';
 import { unsupported } from './errors.ts';
@@ -23,7 +23,7 @@ import { countsOf, countsPerPriority, pageOf } from './lists.ts';
 import { describeJob, findJob, stateOf } from './lookup.ts';
 import { persist } from './outages.ts';
 import { awaitOutcome, isOwnEnd, type Outcome, outcomeOf } from './outcomes.ts';
-import { checkJobOptions } from './records.ts';
+import { checkJobOptions, jobOffsets } from './records.ts';
 import * as removal from './removal.ts';
 import type { KeepOption } from './retention.ts';
 import * as schedulers from './schedulers.ts';
@@ -44,6 +44,8 @@ const DATA_BYTES_MAX = 1_000_000;
 export class Backend extends WithoutFlows implements IQueueBackend {
   /** The jobs of the lists of this tick. BullMQ asks for the ids of a list, and then for each job. */
   readonly #listed = new Map<string, JobJson>();
+  /** The number of listeners that waitUntilFinished() has for each job. */
+  readonly #listeners = new Map<string, number>();
 
   async addJob(job: JobJson): Promise<string> {
     checkNewJob(job);
@@ -164,13 +166,14 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     return 0;
   }
 
-  retryFinishedJob(
+  async retryFinishedJob(
     job: Identified & { readonly opts: object },
     state: 'failed' | 'completed',
     opts: RetryOptions = {},
   ): Promise<void> {
-    if (state === 'completed') addedRefs.delete(job.opts);
-    return this.run((store) => changes.retryJob(store, job.id!, state, opts));
+    await this.run((store) => changes.retryJob(store, job.id!, state, opts));
+    // A later record has replaced a completed job.
+    if (state === 'completed') jobOffsets.set(job.opts, (jobOffsets.get(job.opts) ?? 0) + 1);
   }
 
   async retryFinishedJobs(
@@ -289,7 +292,13 @@ export class Backend extends WithoutFlows implements IQueueBackend {
 
   async isFinished(id: string, isAwaited = false): Promise<number | Outcome> {
     if (!isAwaited) return (await this.run((store) => outcomeOf(store, id)))[0];
-    return await awaitOutcome(this.store(), id, this.toKey(id));
+    return await awaitOutcome(this.store(), id, this.toKey(id), () => this.#listeners.has(id));
+  }
+
+  countListener(id: string, change: 1 | -1): void {
+    const count = (this.#listeners.get(id) ?? 0) + change;
+    if (count > 0) this.#listeners.set(id, count);
+    else this.#listeners.delete(id);
   }
 
   isOwnEnd(job: Job, eventId: string, hasFailed: boolean): Promise<boolean> {

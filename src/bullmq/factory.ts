@@ -28,7 +28,7 @@ export function createBackendFactory(
   const session = new Session(connectorOf(servers, options));
   if (!hasExtendedBullmq) {
     restoreRepeatables(bullmq.Queue.prototype);
-    filterAwaitedEvents(bullmq.Job.prototype);
+    filterAwaitedEvents(bullmq.Job);
     hasExtendedBullmq = true;
   }
   return (name, opts, kind) => {

@@ -2,7 +2,7 @@
 import type { JobJson, JobState } from 'bullmq';
 import { type JobDetails, json, type ListedJob, LogError, type WithValue } from '../client/index.ts';
 import { missingJob, unless, wrongState } from './errors.ts';
-import { type JobNotes, jsonOf, type StoredJob } from './records.ts';
+import { type JobNotes, jobOffsets, jsonOf, type StoredJob } from './records.ts';
 import type { Store } from './store.ts';
 
 export interface FoundJob extends ListedJob {
@@ -81,6 +81,7 @@ export async function expectJob(store: Store, id: string, command: string, state
 export async function describeJob(store: Store, job: FoundJob): Promise<JobJson> {
   const notes = await store.journals.notes(job.job);
   const json = jsonOf(store.ids.idOf(job.job, job.value), job.value, { ...notes, ...(job.result as JobNotes) });
+  jobOffsets.set(json.opts, job.offset);
   if (job.state !== 'postponed') json.delay = 0;
   if (job.state === 'dead') json.failedReason ||= job.error ?? '';
   else if (job.state !== 'completed') {

@@ -3,11 +3,10 @@
  * ended. An event can be lost, so that question is answered only when the job has ended, by polling.
  */
 import type { Job } from 'bullmq';
-import { addedRefs } from './adding.ts';
 import { hasCode, missingJob } from './errors.ts';
 import { describeJob, findJob } from './lookup.ts';
-import { offsetOf } from './names.ts';
 import { persist } from './outages.ts';
+import { jobOffsets } from './records.ts';
 import type { Store } from './store.ts';
 import { sleep } from './timing.ts';
 
@@ -29,11 +28,16 @@ export async function outcomeOf(store: Store, id: string): Promise<Outcome> {
 }
 
 /** Never throws, because BullMQ would leave that rejection unhandled. */
-export async function awaitOutcome(opening: Promise<Store>, id: string, key: string): Promise<Outcome> {
+export async function awaitOutcome(
+  opening: Promise<Store>,
+  id: string,
+  key: string,
+  isAwaited: () => boolean,
+): Promise<Outcome> {
   try {
     const store = await opening;
     const { closed } = store;
-    for (let pollMs = POLL_MS_MIN; !closed.aborted; pollMs = Math.min(2 * pollMs, POLL_MS_MAX)) {
+    for (let pollMs = POLL_MS_MIN; !closed.aborted && isAwaited(); pollMs = Math.min(2 * pollMs, POLL_MS_MAX)) {
       const outcome = await persist(closed, () => outcomeOf(store, id));
       if (outcome[0] > UNFINISHED) return outcome;
       await sleep(outcome[0] === MISSING ? EVENT_MS : pollMs, closed);
@@ -47,11 +51,8 @@ export async function awaitOutcome(opening: Promise<Store>, id: string, key: str
 
 /** Whether an event reports the end of this job, rather than one before a retry or of an earlier job with its id. */
 export async function isOwnEnd(store: Store, { id, opts }: Job, eventId: string, hasFailed: boolean): Promise<boolean> {
-  const [ended, added] = [Number(eventId.split('-')[2]), addedRefs.get(opts)];
-  if (added !== undefined && ended < offsetOf(added)) return false;
-  if (!hasFailed && (added !== undefined || !opts.jobId)) return true;
-  const job = await findJob(store, id!);
-  if (job === undefined) return true;
-  if (job.offset !== ended) return added !== undefined;
-  return job.state === (hasFailed ? 'dead' : 'completed');
+  const ended = Number(eventId.split('-')[2]);
+  if (ended < (jobOffsets.get(opts) ?? 0)) return false;
+  const job = hasFailed ? await findJob(store, id!) : undefined;
+  return job?.offset !== ended || job.state === 'dead';
 }

@@ -42,8 +42,8 @@ const DEDUPLICATION_OPTIONS = ['id', 'ttl', 'extend', 'replace'];
 const DELAY_MS_MAX = 3_650 * DAY_MS;
 const ID_BYTES_MAX = 490;
 const PRIORITY_MAX = 31;
-/** How long a finished job keeps its `jobId`, unless it is removed. */
-const KEEP_ID_MS = 7 * DAY_MS;
+/** How long a finished job keeps its `jobId`, unless it is removed or expires. Dead letters last 30 days. */
+const KEEP_ID_MS = 35 * DAY_MS;
 
 /** BullMQ runs priority 0 first, and logdrive last. */
 export function rankOf(priority: number | undefined): number {
@@ -65,6 +65,9 @@ export function checkJobOptions({ parent, lifo, priority, deduplication, jobId, 
     throw unsupported(`an id of more than ${ID_BYTES_MAX} bytes`);
   rankOf(priority);
 }
+
+/** The offset of the record behind a Job, by the object of its options. A `jobId` can belong to a later job. */
+export const jobOffsets: WeakMap<object, number> = new WeakMap();
 
 export function dueMsOf({ opts, timestamp }: StoredJob): number | undefined {
   return Number(opts.delay) > 0 ? timestamp + Math.ceil(Number(opts.delay)) : undefined;

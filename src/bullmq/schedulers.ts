@@ -14,7 +14,7 @@
 import type { JobsOptions, RepeatableOptions } from 'bullmq';
 import { addJob, announceJob } from './adding.ts';
 import type { Cell } from './cells.ts';
-import { runExists } from './errors.ts';
+import { runExists, unsupported } from './errors.ts';
 import { type FoundJob, findJob, isQueued } from './lookup.ts';
 import { checkJobOptions, recordOf, type StoredJob } from './records.ts';
 import { mapBounded } from './sequences.ts';
@@ -54,8 +54,9 @@ export function upsertScheduler(
   patternMs: number,
   runOpts: JobsOptions,
 ): Promise<[string, number]> {
-  checkJobOptions(runOpts);
   const { times } = definition;
+  if (times.every && !(times.every > 0)) throw unsupported(`every: ${times.every}`);
+  checkJobOptions({ delay: times.every ?? 0 });
   const plannedMs = Date.now();
   return store.turns.run(SCHEDULERS + key, async () => {
     for (;;) {
@@ -80,6 +81,8 @@ export function upsertScheduler(
       const offset = times.every ? times.offset || nextMs % times.every : 0;
       const iterations = old?.iterations ?? 1;
       const scheduler = { key, definition, iterations, offset, nextMs, runOpts, plannedMs, replaces };
+      // A pending run that cannot be enqueued would fail every later read.
+      checkJobOptions(runOf(scheduler).opts);
       if (!(await store.cells.swap(cell, { ...scheduler, isPending: true }))) continue;
       await readScheduler(store, key);
       if (queued && !replaces) await dropRun(store, key, queued);
@@ -189,6 +192,7 @@ async function plan(store: Store, cell: Cell<Scheduler>, wanted: Scheduler): Pro
   const scheduler = { ...wanted, isPending: true as const };
   // An earlier run can still have this id. It would never plan another.
   while (await hasStarted(store, runIdOf(scheduler))) scheduler.nextMs += Number(wanted.definition.times.every || 1);
+  checkJobOptions(runOf(scheduler).opts);
   if (!(await store.cells.swap(cell, scheduler))) return undefined;
   await readScheduler(store, wanted.key);
   return runIdOf(scheduler);

@@ -41,7 +41,7 @@ export function extendLock({ active }: Store, id: string, token: string, ms: num
   if (job?.token !== token) return false;
   // The node knows only the queue's lease, which a blocked process would lose.
   if (ms > job.lockMs)
-    throw unsupported(`extendLock() for longer than lockDuration, which is ${job.lockMs}. Raise that`);
+    throw unsupported(`extendLock() for longer than lockDuration, ${job.lockMs} ms. Raise lockDuration`);
   const isHeld = job.leases.renew(job.lease, { leaseMs: Math.ceil(ms) });
   if (!isHeld) active.delete(id);
   return isHeld;

@@ -10,7 +10,7 @@ import { keepHouse } from './housekeeping.ts';
 import { limitOf } from './limiter.ts';
 import type { Notice } from './notices.ts';
 import { persist } from './outages.ts';
-import { jsonOf, type StoredJob } from './records.ts';
+import { jobOffsets, jsonOf, type StoredJob } from './records.ts';
 import { getScheduler } from './schedulers.ts';
 import type { Store } from './store.ts';
 import { HOUR_MS, sleep, type Timer, timers } from './timing.ts';
@@ -173,6 +173,7 @@ export class Taker {
     const notes = isKnown ? await journals.notes(lease.id) : {};
     const json = jsonOf(ids.idOf(lease.id, lease.value), lease.value, notes);
     if (lease.crashes > (notes.crashes ?? 0)) await this.#countStall(lease, json);
+    if (json.opts.jobId) jobOffsets.set(json.opts, lease.offset);
     json.attemptsStarted += 1;
     Object.assign(json, { delay: 0, processedBy: this.#options.name, finishedOn: undefined, returnvalue: undefined });
     return { lease, json };

@@ -143,3 +143,31 @@ test('the lock of a dead process delays removals, but no reads', async () => {
   await sleep(17_000);
   expect(await app.queue.getCompletedCount()).toBe(1);
 });
+
+test('a failed job blocks its jobId after completed jobs have expired', async () => {
+  await app.queue.add('old', {}, { jobId: 'one' });
+  await (await app.take()).moveToFailed(new Error('no'), TOKEN);
+  await broker.advance(29 * 24 * HOUR_MS);
+  await app.queue.add('new', {}, { jobId: 'one' });
+  expect(namesOf(await app.queue.getJobs())).toEqual(['old']);
+});
+
+test('a refused upsert leaves its scheduler running', async () => {
+  await app.queue.upsertJobScheduler('tick', { every: 500 });
+  for (const times of [{ every: 1_000, startDate: '2199-01-01' }, { every: 1e12 }, { every: -1 }]) {
+    await expect(app.queue.upsertJobScheduler('tick', times)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  }
+  app.worker(async () => 1);
+  await until(async () => (await app.queue.getCompletedCount()) === 2);
+});
+
+test('a fetched job gets its own result, between two other jobs with its id', async () => {
+  const add = (): unknown => app.queue.add('a', {}, { jobId: 'one', removeOnComplete: true });
+  await add();
+  await (await app.take()).moveToCompleted('earlier', TOKEN, false);
+  await add();
+  const waiting = (await app.queue.getJob('one'))!.waitUntilFinished(app.events(), 5_000);
+  await (await app.take()).moveToCompleted('own', TOKEN, false);
+  await add();
+  expect(await waiting).toBe('own');
+});
