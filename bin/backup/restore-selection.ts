@@ -43,7 +43,7 @@ export interface SelectedTopic {
 
 export interface Selection {
   readonly missing: readonly SelectedTopic[];
-  /** The topics that an interrupted run of this restore has already promoted. */
+  /** In a resumed restore, the topics that are already restored from this backup. */
   readonly promoted: readonly SelectedTopic[];
   /** The related topics that are not restored. */
   readonly skipped: readonly SelectedTopic[];
@@ -59,11 +59,7 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   const indexes = indexesOf(backup, names);
   const seen = new Set(names.length === 0 ? indexes.keys() : names.filter((name) => indexes.has(name)));
   let round = await describe(selecting, indexes, [...seen], false);
-  const closed = round.filter(({ existing, saved }) => isResumable(existing, backup.plan, saved));
-  // A run creates related topics after the named ones, so one with a lower id is from an earlier restore.
-  const isOfDeadRun = (topic: SelectedTopic): boolean =>
-    isRestoredFrom(backup, topic) &&
-    closed.some(({ existing }) => !topic.isImplied || existing!.id < topic.existing!.id);
+  const isResumed = round.some(({ existing, saved }) => isResumable(existing, backup.plan, saved));
   // A script may restore a topic, and then each related one, which has come with it by then.
   const ofOthers = new Set([...indexes.keys()].filter((name) => !seen.has(name)).flatMap(relatedTopicsOf));
   const [missing, promoted, taken]: [SelectedTopic[], SelectedTopic[], string[]] = [[], [], []];
@@ -77,7 +73,7 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   while (round.length > 0) {
     await concurrently(round, async (topic) => {
       const { name, existing, isImplied } = topic;
-      if (isOfDeadRun(topic)) promoted.push(topic);
+      if (isResumed && isRestoredFrom(backup, topic)) promoted.push(topic);
       else if (isImplied) await addRelated(topic);
       else if (
         existing === undefined ||
@@ -166,10 +162,10 @@ async function obstacleOf(selecting: Selecting, topic: SelectedTopic): Promise<s
 /** The topics whose jobs might repeat stored steps. Steps can expire during a restore, so this is checked late. */
 export async function topicsWithoutSteps(
   selecting: Selecting,
-  skipped: readonly SelectedTopic[],
+  kept: readonly SelectedTopic[],
 ): Promise<ReadonlySet<string>> {
   const names = new Set<string>();
-  await concurrently(skipped, async (topic) => {
+  await concurrently(kept, async (topic) => {
     const jobs = jobsTopicOf(topic.saved);
     if (jobs === undefined) return;
     const existing = await findTopic(selecting.client, topic.name);

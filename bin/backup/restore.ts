@@ -92,7 +92,11 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
     for (const topic of relatedFirst(missing).reverse().flat())
       claimed.push({ ...topic, info: await claimTopic(claiming, topic) });
     await loadRecords(claiming, claimed);
-    const restoring = { ...claiming, wanted, withoutSteps: await topicsWithoutSteps(selecting, skipped) };
+    // Jobs cannot have changed steps that were restored while their topic was closed. Ids grow with each new topic.
+    const isOlderThanJobs = (steps: Target): boolean =>
+      claimed.some(({ name, info }) => stepsTopicOf(name) === steps.name && steps.info.id < info.id);
+    const withoutSteps = await topicsWithoutSteps(selecting, [...skipped, ...earlier.filter(isOlderThanJobs)]);
+    const restoring = { ...claiming, wanted, withoutSteps };
     const imported = await importAndOpen(restoring, claimed, earlier, () => {
       isOpen = true;
     });

@@ -253,8 +253,10 @@ describe('related topics', () => {
       await orders.result((await orders.enqueue({ value: 'new' })).id);
       await worker.drain();
       await admin.deleteTopic('orders');
-      await dieAt(scene, 'createQueue');
-      await restore(scene);
+      if (how === 'restored and changed') {
+        await dieAt(scene, 'createQueue');
+        await restore(scene, { topics: ['orders', 'orders.steps'] });
+      } else await restore(scene);
       expect(await listOf(admin.listQueues('orders'))).toMatchObject([{ paused: true }]);
       expect(scene.lines.at(-1)).toContain('repeat any saved steps that orders.steps lacks');
     },
