@@ -215,6 +215,9 @@ test('the next mirror knows of a fork whose evidence the source has trimmed', as
   await using scene = await Scene.start(12, 'kept', 'doomed');
   await scene.node.loseFrom('doomed', 'x', 'y', 'z');
   await scene.mirror.logged('has records that its source does not have');
+  // A node knows the terms of trimmed records until it has removed their segment.
+  scene.hooks.readBatches = (call, fields) =>
+    typeof Object(fields).from === 'string' ? Promise.reject(new LogError('TRIMMED')) : call();
   await scene.restartMirror(async () => void (await scene.node.client.admin.trim('orders', 3)));
   expect(await scene.promoted()).toMatchObject({ values: ['kept', 'doomed'] });
 });
