@@ -43,10 +43,8 @@ export interface SelectedTopic {
 
 export interface Selection {
   readonly missing: readonly SelectedTopic[];
-  /** In a resumed restore, the topics that are already restored from this backup. */
-  readonly promoted: readonly SelectedTopic[];
-  /** The related topics that are not restored. */
-  readonly skipped: readonly SelectedTopic[];
+  /** The topics that stay as they are. */
+  readonly kept: readonly SelectedTopic[];
 }
 
 /**
@@ -62,35 +60,34 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   const isResumed = round.some(({ existing, saved }) => isResumable(existing, backup.plan, saved));
   // A script may restore a topic, and then each related one, which has come with it by then.
   const ofOthers = new Set([...indexes.keys()].filter((name) => !seen.has(name)).flatMap(relatedTopicsOf));
-  const [missing, promoted, taken]: [SelectedTopic[], SelectedTopic[], string[]] = [[], [], []];
-  const skipped: SelectedTopic[] = [];
-  const addRelated = async (topic: SelectedTopic): Promise<void> => {
-    const obstacle = await obstacleOf(selecting, topic);
-    if (obstacle === undefined) return void missing.push(topic);
-    report.warn(`${topic.name} is not restored, because ${obstacle}`);
-    skipped.push(topic);
+  const [missing, kept, taken]: [SelectedTopic[], SelectedTopic[], string[]] = [[], [], []];
+  const keep = (topic: SelectedTopic, why: string): void => {
+    report.warn(`${topic.name} is not restored, because ${why}`);
+    kept.push(topic);
   };
   while (round.length > 0) {
     await concurrently(round, async (topic) => {
-      const { name, existing, isImplied } = topic;
-      if (isResumed && isRestoredFrom(backup, topic)) promoted.push(topic);
-      else if (isImplied) await addRelated(topic);
-      else if (
+      const { name, saved, existing, isImplied } = topic;
+      if ((isResumed || ofOthers.has(name)) && isRestoredFrom(backup, topic)) {
+        keep(topic, 'an earlier run has restored its records. If that run had another backup, delete it and repeat');
+      } else if (isImplied) {
+        const obstacle = await obstacleOf(selecting, topic);
+        if (obstacle === undefined) missing.push(topic);
+        else keep(topic, obstacle);
+      } else if (
         existing === undefined ||
-        isResumable(existing, backup.plan, topic.saved) ||
+        isResumable(existing, backup.plan, saved) ||
         (await isReplaceable(selecting, existing))
-      )
+      ) {
         missing.push(topic);
-      else if (ofOthers.has(name) && isRestoredFrom(backup, topic))
-        report.warn(`${name} was already restored from this backup, and stays as it is`);
-      else taken.push(name);
+      } else taken.push(name);
     });
     if (taken.length > 0) throw existsError(selecting, taken.sort());
-    const next = new Set([...missing, ...promoted].flatMap(({ related }) => related).filter((name) => !seen.has(name)));
+    const next = new Set(missing.flatMap(({ related }) => related).filter((name) => !seen.has(name)));
     for (const name of next) seen.add(name);
     round = await describe(selecting, indexes, [...next], renaming === undefined);
   }
-  return { missing: missing.sort((a, b) => a.at - b.at), promoted, skipped };
+  return { missing: missing.sort((a, b) => a.at - b.at), kept };
 }
 
 /** Divides topics into groups, such that the related topics of each are in earlier groups. */
@@ -163,13 +160,16 @@ async function obstacleOf(selecting: Selecting, topic: SelectedTopic): Promise<s
 export async function topicsWithoutSteps(
   selecting: Selecting,
   kept: readonly SelectedTopic[],
+  closed: readonly TopicInfo[],
 ): Promise<ReadonlySet<string>> {
   const names = new Set<string>();
   await concurrently(kept, async (topic) => {
-    const jobs = jobsTopicOf(topic.saved);
+    const jobs = closed.find(({ name }) => name === jobsTopicOf(topic.saved));
     if (jobs === undefined) return;
-    const existing = await findTopic(selecting.client, topic.name);
-    if (await mayLackSteps(selecting, { ...topic, existing })) names.add(jobs);
+    const now = { ...topic, existing: await findTopic(selecting.client, topic.name) };
+    // Steps with a higher id were restored while their jobs' topic was closed, so no job has changed them.
+    if (isRestoredFrom(selecting.file.backup, now) && now.existing!.id > jobs.id) return;
+    if (await mayLackSteps(selecting, now)) names.add(jobs.name);
   });
   return names;
 }

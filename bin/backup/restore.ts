@@ -10,6 +10,7 @@
  *
  * After a crash, every topic is missing, closed, or lacks only step 4. While one is closed, a repeated restore fences
  * the earlier run, continues the records at their tails, and imports the state again, which nobody has changed.
+ * It never writes to a topic that the earlier run has opened.
  *
  * Below feature level 10, the topics are ordinary ones from the start, and their jobs get new ids.
  */
@@ -80,27 +81,24 @@ export async function restoreFrom(file: BackupSource, options: SourceOptions): P
   const { client, topics: names, as, report } = options;
   const renaming = as === undefined ? undefined : new Renaming(names, as);
   const selecting = { ...options, file, renaming, ...(renaming && { replaces: 'nothing' as const }) };
-  const { missing, promoted, skipped } = await selectTopics(selecting, names);
-  const wanted = new Set([...missing, ...promoted].map(({ saved }) => saved.name));
+  const { missing, kept } = await selectTopics(selecting, names);
+  const wanted = new Set(missing.map(({ saved }) => saved.name));
   if (names.length === 0 || names.includes(SCHEDULES_TOPIC)) wanted.add(SCHEDULES_TOPIC);
   await file.verify(wanted);
   const claiming = { ...selecting, nodes: (await client.admin.cluster()).nodes.length };
   const claimed: Target[] = [];
-  const earlier = promoted.map((topic) => ({ ...topic, info: topic.existing! }));
   let isOpen = false;
   try {
     for (const topic of relatedFirst(missing).reverse().flat())
       claimed.push({ ...topic, info: await claimTopic(claiming, topic) });
     await loadRecords(claiming, claimed);
-    // Jobs cannot have changed steps that were restored while their topic was closed. Ids grow with each new topic.
-    const isOlderThanJobs = (steps: Target): boolean =>
-      claimed.some(({ name, info }) => stepsTopicOf(name) === steps.name && steps.info.id < info.id);
-    const withoutSteps = await topicsWithoutSteps(selecting, [...skipped, ...earlier.filter(isOlderThanJobs)]);
+    const infos = claimed.map(({ info }) => info);
+    const withoutSteps = await topicsWithoutSteps(selecting, kept, infos);
     const restoring = { ...claiming, wanted, withoutSteps };
-    const imported = await importAndOpen(restoring, claimed, earlier, () => {
+    const imported = await importAndOpen(restoring, claimed, () => {
       isOpen = true;
     });
-    return await summarize(restoring, [...claimed, ...earlier], imported);
+    return await summarize(restoring, claimed, imported);
   } catch (error) {
     const advice = adviceAfter(error, claimed, isOpen);
     if (claimed.length > 0) report.info(`logdrive: the restore failed; ${advice}: ${namesOf(claimed)}`);
@@ -152,19 +150,14 @@ async function* itemsOf(
   }
 }
 
-/**
- * @param earlier The topics that lack only step 4.
- * @returns the groups, queues and schedules that were restored.
- */
+/** @returns the groups, queues and schedules that were restored. */
 async function importAndOpen(
   restoring: Restoring,
   claimed: readonly Target[],
-  earlier: readonly Target[],
   onOpen: () => void,
 ): Promise<ReadonlyMap<string, Imported>> {
   const { client, file, report } = restoring;
   const { plan, end } = file.backup;
-  const all = [...claimed, ...earlier];
   const optionsFor = (targets: readonly Target[]): Omit<ImportOptions, 'stage'> => ({
     client,
     tails: new Map(targets.map(({ name, at }) => [name, end.topics[at]!.map(({ tail }) => tail)])),
@@ -176,7 +169,7 @@ async function importAndOpen(
   const copies = claimed.filter(({ info }) => isClosedForRestore(info));
   const conditions = new Map(copies.map(({ name, info }) => [name, copyCondition(info, info.mirror!.epoch)]));
   const prepared = await importState({ ...optionsFor(claimed), stage: 'prepare', conditions }, itemsOf(restoring));
-  const withEarly = await topicsWithEarlyDelays(restoring, [...copies, ...earlier]);
+  const withEarly = await topicsWithEarlyDelays(restoring, copies);
   const isEarly = ({ feature, topic }: StateItem): boolean => feature === DELAYED && withEarly.has(topic);
   const demoted = copies.filter(({ name }) => withEarly.has(name));
   await concurrently(demoted, ({ info }) =>
@@ -189,7 +182,7 @@ async function importAndOpen(
   for (const some of relatedFirst(copies)) await concurrently(some, ({ info }) => promote(restoring, info));
   onOpen();
   const late = itemsOf(restoring, (item) => !isEarly(item));
-  const activated = await importState({ ...optionsFor(all), stage: 'activate' }, late);
+  const activated = await importState({ ...optionsFor(claimed), stage: 'activate' }, late);
   reportDelayed(report, activated);
   return new Map([...activated, ...prepared]);
 }

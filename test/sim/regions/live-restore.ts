@@ -1,7 +1,7 @@
 /** Checks what applications see of a restore, and compares a topic that `--as` restores with its ordinary restore. */
 import type { BackupSummary } from '../../../bin/backup/summary.ts';
 import type { Client, JobInfo } from '../../../src/client/index.ts';
-import { TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
+import { DEMOTION_LEVEL, TIMELINES_LEVEL } from '../../../src/protocol/feature-level.ts';
 import { LogError, relatedTopicsOf } from '../../../src/protocol/index.ts';
 import { isBeingRestored } from '../../../src/protocol/restores.ts';
 import type { SimClient } from '../clients/client-world.ts';
@@ -33,7 +33,8 @@ export async function restoreAll(
   const sightings = new Map<number, Sighting>();
   const callers = isLive ? names.map((name) => watch(world, region, name, sightings)) : [];
   const run = async (it: SimClient): Promise<BackupSummary> => {
-    await deleteUnlessResumed(world, it, isLive, () => true);
+    // Below that level, delayed records follow the promotion, and the manual says to delete an opened topic.
+    await deleteUnlessResumed(world, it, isLive && region.view.catalog.level >= DEMOTION_LEVEL, () => true);
     return await restore(it, { topics: [] });
   };
   const summary = await world.command(region, 'restore', run, RESTORE_MS);
