@@ -6,6 +6,7 @@ import {
   historyOf,
   isCovered,
   isSameTimeline,
+  LogError,
   relatedTopicsOf,
   SCHEDULES_TOPIC,
   stepsTopicOf,
@@ -18,8 +19,10 @@ import { jobsTopicOf } from '../copy/steps.ts';
 import { dependenciesOf, isQueueItem } from '../state/index.ts';
 import { existsError, findTopic, isReplaceable, isResumable, type Replacing } from './existing-topics.ts';
 import type { SavedTopic } from './format.ts';
+import { delayObstacles } from './late-delays.ts';
 import type { BackupSource, WholeBackup } from './reader.ts';
 import type { Renaming } from './renaming.ts';
+import { savedItems } from './saved-state.ts';
 import { readSummarizedItems } from './summary.ts';
 
 export interface Selecting extends Replacing {
@@ -47,6 +50,8 @@ export interface Selection {
   readonly kept: readonly SelectedTopic[];
 }
 
+const OPENED = 'an earlier restore has opened it with the same records';
+
 /**
  * @param names The saved names. An empty list selects all topics.
  * @throws LogError TOPIC_EXISTS
@@ -62,14 +67,15 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   const ofOthers = new Set([...indexes.keys()].filter((name) => !seen.has(name)).flatMap(relatedTopicsOf));
   const [missing, kept, taken]: [SelectedTopic[], SelectedTopic[], string[]] = [[], [], []];
   const keep = (topic: SelectedTopic, why: string): void => {
-    report.warn(`${topic.name} is not restored, because ${why}`);
+    report.warn(`${topic.name} is skipped, because ${why}`);
     kept.push(topic);
   };
   while (round.length > 0) {
     await concurrently(round, async (topic) => {
       const { name, saved, existing, isImplied } = topic;
-      if ((isResumed || ofOthers.has(name)) && isRestoredFrom(backup, topic)) {
-        keep(topic, 'an earlier run has restored its records. If that run had another backup, delete it and repeat');
+      if (isResumed && isRestoredFrom(backup, topic)) {
+        await expectDelayedRecords(selecting, topic);
+        keep(topic, OPENED);
       } else if (isImplied) {
         const obstacle = await obstacleOf(selecting, topic);
         if (obstacle === undefined) missing.push(topic);
@@ -80,7 +86,8 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
         (await isReplaceable(selecting, existing))
       ) {
         missing.push(topic);
-      } else taken.push(name);
+      } else if (ofOthers.has(name) && isRestoredFrom(backup, topic)) keep(topic, OPENED);
+      else taken.push(name);
     });
     if (taken.length > 0) throw existsError(selecting, taken.sort());
     const next = new Set(missing.flatMap(({ related }) => related).filter((name) => !seen.has(name)));
@@ -140,6 +147,20 @@ function isRestoredFrom({ plan, end }: WholeBackup, { existing, saved, at }: Sel
   if (last === undefined || isBeingRestored(existing!)) return false;
   const startsAtTails = end.topics[at]!.every(({ tail }, partition) => last.firstOffsets[partition] === tail);
   return startsAtTails && isSameTimeline(before!, historyOf(saved, plan.clusterId).at(-1)!);
+}
+
+/** @throws LogError TOPIC_EXISTS if the run that has opened the topic may have died before its delayed records. */
+async function expectDelayedRecords(
+  { client, file }: Selecting,
+  { name, saved, existing }: SelectedTopic,
+): Promise<void> {
+  const items = savedItems(file, file.backup, new Set([saved.name]));
+  const obstacles = await delayObstacles(client, new Map([[saved.name, existing!]]), items);
+  if (obstacles.get(saved.name) === undefined) return;
+  const what = `An earlier restore has opened topic "${name}", which may lack its delayed records.`;
+  const advice =
+    'Delete it if nothing was written to it since. Otherwise abandon this restore, and use --as for that topic.';
+  throw new LogError('TOPIC_EXISTS', `${what} ${advice}`);
 }
 
 /** Why a related topic is not restored, if so. */

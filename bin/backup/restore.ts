@@ -6,7 +6,7 @@
  *   2. It gets its records, which are read back, and its queues, positions and delayed records. It is demoted for the
  *      last, so that none is delivered early. If that is impossible, they follow in step 4.
  *   3. Once all topics are complete, each is promoted after its related ones. That opens it, and starts a timeline.
- *   4. The schedules of clients are imported.
+ *   4. The schedules of clients and the remaining delayed records are imported.
  *
  * After a crash, every topic is missing, closed, or lacks only step 4. While one is closed, a repeated restore fences
  * the earlier run, continues the records at their tails, and imports the state again, which nobody has changed.
@@ -20,7 +20,7 @@ import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { isClosedForRestore } from '../../src/protocol/restores.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
-import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
+import { setDemotion } from '../copy/demotion.ts';
 import { isRefusal } from '../copy/refusal.ts';
 import {
   copyCondition,
@@ -28,12 +28,12 @@ import {
   type Imported,
   type ImportOptions,
   importState,
-  isImportable,
   pausedItem,
   renamedItem,
   type StateItem,
 } from '../state/index.ts';
 import type { Files } from './files.ts';
+import { delayObstacles } from './late-delays.ts';
 import { type BackupSource, withBackup } from './reader.ts';
 import { Renaming } from './renaming.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
@@ -191,16 +191,11 @@ async function importAndOpen(
 async function topicsWithEarlyDelays(restoring: Restoring, targets: readonly Target[]): Promise<ReadonlySet<string>> {
   const { client, report } = restoring;
   const infos = new Map(targets.map(({ name, info }) => [name, info]));
-  const needsNewIds = new Map<string, boolean>();
-  for await (const item of itemsOf(restoring, ({ feature, topic }) => feature === DELAYED && infos.has(topic))) {
-    needsNewIds.set(item.topic, needsNewIds.get(item.topic) === true || !isImportable(item, infos.get(item.topic)!));
-  }
   const names = new Set<string>();
-  await concurrently(needsNewIds, async ([name, isRenamed]) => {
-    const obstacle = isRenamed ? 'Some of them need new ids.' : await demotionObstacle(client, name);
+  for (const [name, obstacle] of await delayObstacles(client, infos, itemsOf(restoring))) {
     if (obstacle === undefined) names.add(name);
     else report.info(`${name} is writable before it has its delayed records. ${obstacle}`);
-  });
+  }
   return names;
 }
 

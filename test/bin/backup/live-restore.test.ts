@@ -217,6 +217,23 @@ test('a restore warns if its backup has left out the steps', async () => {
   expect(scene.lines.join('\n')).toContain('orders.steps is not in this backup');
 });
 
+test('a restore is not resumed past an open topic that may lack its delayed records', async () => {
+  await using scene = await Scene.start();
+  const { source } = scene;
+  await source.queue('orders');
+  const records = Array.from({ length: 4 }, () => ({ value: new Uint8Array(900_000) }));
+  await source.topic('orders.dead').appendLater(records, { afterMs: DAY_MS });
+  await scene.save();
+  await deleteShop(scene);
+  const die: Before = (request, topic) =>
+    request === 'promoteTopic' && topic === 'orders' && Promise.reject(new Error('killed'));
+  await expect(restore(scene, {}, die)).rejects.toThrow('killed');
+  await expect(restore(scene)).rejects.toThrow('may lack its delayed records');
+  await source.admin.deleteTopic('orders.dead');
+  await restore(scene);
+  expect(await listOf(source.admin.listLater('orders.dead'))).toMatchObject([{ records: 4 }]);
+});
+
 test('a restore that was taken over opens nothing', async () => {
   await using scene = await Scene.start();
   await saveShop(scene);
@@ -236,7 +253,7 @@ describe('related topics', () => {
     await saveShop(scene);
     await scene.source.admin.deleteTopic('orders');
     expect((await restore(scene)).topics).toMatchObject([{ name: 'orders' }]);
-    expect(scene.lines.join('\n')).toContain('orders.steps is not restored, because it exists');
+    expect(scene.lines.join('\n')).toContain('orders.steps is skipped, because it exists');
     expect((await scene.source.admin.describeQueue('orders', 'orders')).paused).not.toBe(true);
   });
 

@@ -33,8 +33,7 @@ export async function restoreAll(
   const sightings = new Map<number, Sighting>();
   const callers = isLive ? names.map((name) => watch(world, region, name, sightings)) : [];
   const run = async (it: SimClient): Promise<BackupSummary> => {
-    // Below that level, delayed records follow the promotion, and the manual says to delete an opened topic.
-    await deleteUnlessResumed(world, it, isLive && region.view.catalog.level >= DEMOTION_LEVEL, () => true);
+    await deleteUnlessResumed(world, it, isLive && mayResume(region), () => true);
     return await restore(it, { topics: [] });
   };
   const summary = await world.command(region, 'restore', run, RESTORE_MS);
@@ -50,15 +49,20 @@ export async function restoreAll(
   if (withJobs.length > 0) await restoreBeside(world, region, world.random.pick(withJobs), restore);
 }
 
+/** Below this level, delayed records follow the promotion, so the command refuses a topic that it has opened. */
+function mayResume({ view }: Region): boolean {
+  return view.catalog.level >= DEMOTION_LEVEL;
+}
+
 /** A restore only creates topics, so those of an earlier attempt or of an earlier life of the cluster must go. */
 async function deleteUnlessResumed(
   world: World,
   { sdk: { admin } }: SimClient,
-  mayResume: boolean,
+  resumes: boolean,
   isOwn: (name: string) => boolean,
 ): Promise<void> {
-  const { topics } = await admin.run('listTopics', mayResume ? { linearizable: true } : {});
-  if (mayResume && topics.some(isBeingRestored)) return world.count('restore resumed');
+  const { topics } = await admin.run('listTopics', resumes ? { linearizable: true } : {});
+  if (resumes && topics.some(isBeingRestored)) return world.count('restore resumed');
   for (const { name } of topics) if (isOwn(name)) await admin.deleteTopic(name);
 }
 
@@ -94,7 +98,7 @@ async function restoreBeside(
 ): Promise<void> {
   const isOwn = (topic: string): boolean => topic.startsWith(BESIDE);
   const run = async (it: SimClient): Promise<void> => {
-    await deleteUnlessResumed(world, it, true, isOwn);
+    await deleteUnlessResumed(world, it, mayResume(region), isOwn);
     await restore(it, { topics: [name], as: BESIDE });
   };
   await world.command(region, 'restore', run, RESTORE_MS);
