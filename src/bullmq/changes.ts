@@ -126,8 +126,9 @@ async function replace(
   if (!job.value.opts.jobId) throw unsupported(`${what} without a jobId`);
   const { journals, appender } = store;
   const [noted, rows] = await Promise.all([journals.notes(job.job), journals.logs(job.job)]);
-  const notes = { ...job.value.notes, ...noted, ...(job.result as JobNotes), ...changes };
-  const { id: ref } = await appender.append({ ...recordOf({ ...job.value, notes }), at, replace: true });
+  const { data, ...notes } = { ...job.value.notes, ...noted, ...(job.result as JobNotes), ...changes };
+  const value = { ...job.value, notes, ...(data !== undefined && { data: JSON.parse(data) }) };
+  const { id: ref } = await appender.append({ ...recordOf(value), at, replace: true });
   const old = await inspect(store, job.job);
   if (old?.outcome === 'dropped' && !old.isReplaced) {
     // drain(), clean() and operators take no lock.

@@ -43,6 +43,7 @@ export function addDeduplicated(store: Store, job: StoredJob): Promise<string> {
       const untilMs = ttl > 0 ? atMs + Math.ceil(ttl) : undefined;
       // BullMQ refuses a jobId with one colon, so no other job has this name.
       let claim = old ?? { name: `:${randomUUID()}`, atMs, untilMs };
+      if (holder === undefined && claim.untilMs === undefined && ttl > 0) claim = { ...claim, untilMs };
       if (extend && ttl > 0 && (replaces || !replace)) claim = { ...claim, untilMs };
       if (claim !== old && !(await store.cells.swap(cell, claim))) continue;
       const keepNameMs = Math.max(0, (claim.untilMs ?? 0) - atMs);

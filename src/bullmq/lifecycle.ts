@@ -106,8 +106,10 @@ export class Lifecycle extends EventEmitter {
   }
 
   async waitForJob(seconds: number): Promise<null> {
-    // BullMQ calls again at once, which must not starve the event loop.
-    await (this.#isInterrupted ? sleep(1) : this.#takerOf(await this.store())?.wait(seconds * 1000));
+    if (this.closing) throw connectionClosed();
+    // Only a running worker waits. BullMQ does not reconnect one that has resumed before its pause was complete.
+    void this.reconnectBlocking();
+    await this.#takerOf(await this.store())?.wait(seconds * 1000);
     return null;
   }
 

@@ -134,7 +134,8 @@ export function removeScheduler(store: Store, key: string): Promise<boolean> {
       if (!(await store.cells.swap(cell, undefined))) continue;
       const jobId = runIdOf(cell.value);
       const run = await findJob(store, jobId);
-      if (run?.state !== 'postponed') return true;
+      // On Redis, a due run stays delayed until a worker asks for it.
+      if (run === undefined || !isQueued(run) || !run.value.opts.delay) return true;
       await dropRun(store, key, run);
       store.events.emit('removed', { jobId, prev: 'delayed' });
       return true;

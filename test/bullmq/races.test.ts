@@ -171,3 +171,19 @@ test('a fetched job gets its own result, between two other jobs with its id', as
   await add();
   expect(await waiting).toBe('own');
 });
+
+test.for([1, 3])('a worker with concurrency %i resumes before its pause is complete', async (concurrency) => {
+  const worker = app.worker(() => sleep(500), { concurrency });
+  await app.reach(await app.queue.add('a', {}), 'active');
+  const pausing = worker.pause();
+  await sleep(50);
+  await worker.resume();
+  expect((await app.reach(await app.queue.add('b', {}), 'completed')).name).toBe('b');
+  await Promise.all([worker.close(), pausing]);
+});
+
+test('removing a scheduler removes a run that has become due', async () => {
+  await app.reach(await app.queue.upsertJobScheduler('tick', { every: 500, startDate: Date.now() + 500 }), 'waiting');
+  await app.queue.removeJobScheduler('tick');
+  expect(await app.queue.count()).toBe(0);
+});
