@@ -16,10 +16,9 @@ import { UsageError } from '../cli/exit.ts';
 import { concurrently } from '../copy/concurrently.ts';
 import { ignoring } from '../copy/refusal.ts';
 import { jobsTopicOf } from '../copy/steps.ts';
-import { dependenciesOf, isQueueItem } from '../state/index.ts';
+import { DELAYED, dependenciesOf, isQueueItem } from '../state/index.ts';
 import { existsError, findTopic, isReplaceable, isResumable, type Replacing } from './existing-topics.ts';
 import type { SavedTopic } from './format.ts';
-import { delayObstacles } from './late-delays.ts';
 import type { BackupSource, WholeBackup } from './reader.ts';
 import type { Renaming } from './renaming.ts';
 import { savedItems } from './saved-state.ts';
@@ -50,7 +49,7 @@ export interface Selection {
   readonly kept: readonly SelectedTopic[];
 }
 
-const OPENED = 'an earlier restore has opened it with the same records';
+const OPENED = 'an earlier restore has opened it. Its jobs, positions and delayed records stay as they are';
 
 /**
  * @param names The saved names. An empty list selects all topics.
@@ -73,10 +72,8 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   while (round.length > 0) {
     await concurrently(round, async (topic) => {
       const { name, saved, existing, isImplied } = topic;
-      if (isResumed && isRestoredFrom(backup, topic)) {
-        await expectDelayedRecords(selecting, topic);
-        keep(topic, OPENED);
-      } else if (isImplied) {
+      if (isResumed && isRestoredFrom(backup, topic)) keep(topic, OPENED);
+      else if (isImplied) {
         const obstacle = await obstacleOf(selecting, topic);
         if (obstacle === undefined) missing.push(topic);
         else keep(topic, obstacle);
@@ -90,9 +87,18 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
       else taken.push(name);
     });
     if (taken.length > 0) throw existsError(selecting, taken.sort());
-    const next = new Set(missing.flatMap(({ related }) => related).filter((name) => !seen.has(name)));
+    const own = [...missing, ...kept.filter((topic) => isRestoredFrom(backup, topic))];
+    const next = new Set(own.flatMap(({ related }) => related).filter((name) => !seen.has(name)));
     for (const name of next) seen.add(name);
     round = await describe(selecting, indexes, [...next], renaming === undefined);
+  }
+  const doubtful = await openedWithoutDelays(file, kept);
+  if (doubtful.length > 0) {
+    const what = `An earlier restore has opened topics that may lack their delayed records: ${doubtful.join(', ')}.`;
+    const advice =
+      'Delete those that no application has used. Otherwise delete the closed topics and restore them by name.';
+    if (isResumed) throw new LogError('TOPIC_EXISTS', `${what} ${advice}`);
+    report.warn(`${what} That concerns you only if it has failed.`);
   }
   return { missing: missing.sort((a, b) => a.at - b.at), kept };
 }
@@ -149,18 +155,16 @@ function isRestoredFrom({ plan, end }: WholeBackup, { existing, saved, at }: Sel
   return startsAtTails && isSameTimeline(before!, historyOf(saved, plan.clusterId).at(-1)!);
 }
 
-/** @throws LogError TOPIC_EXISTS if the run that has opened the topic may have died before its delayed records. */
-async function expectDelayedRecords(
-  { client, file }: Selecting,
-  { name, saved, existing }: SelectedTopic,
-): Promise<void> {
-  const items = savedItems(file, file.backup, new Set([saved.name]));
-  const obstacles = await delayObstacles(client, new Map([[saved.name, existing!]]), items);
-  if (obstacles.get(saved.name) === undefined) return;
-  const what = `An earlier restore has opened topic "${name}", which may lack its delayed records.`;
-  const advice =
-    'Delete it if nothing was written to it since. Otherwise abandon this restore, and use --as for that topic.';
-  throw new LogError('TOPIC_EXISTS', `${what} ${advice}`);
+/** The topics that a restore has opened before their delayed records. It demotes those that get them earlier. */
+async function openedWithoutDelays(file: BackupSource, kept: readonly SelectedTopic[]): Promise<readonly string[]> {
+  const opened = kept.filter(
+    (topic) => isRestoredFrom(file.backup, topic) && topic.existing!.demotionEpoch === undefined,
+  );
+  if (opened.length === 0) return [];
+  const withDelays = new Set<string>();
+  for await (const { feature, topic } of savedItems(file, file.backup, new Set(opened.map(({ saved }) => saved.name))))
+    if (feature === DELAYED) withDelays.add(topic);
+  return opened.filter(({ saved }) => withDelays.has(saved.name)).map(({ name }) => name);
 }
 
 /** Why a related topic is not restored, if so. */

@@ -20,7 +20,7 @@ import { isUnknownField } from '../../src/protocol/refusals.ts';
 import { isClosedForRestore } from '../../src/protocol/restores.ts';
 import { countOf } from '../cli/render.ts';
 import { concurrently, groupedBy } from '../copy/concurrently.ts';
-import { setDemotion } from '../copy/demotion.ts';
+import { demotionObstacle, setDemotion } from '../copy/demotion.ts';
 import { isRefusal } from '../copy/refusal.ts';
 import {
   copyCondition,
@@ -28,12 +28,12 @@ import {
   type Imported,
   type ImportOptions,
   importState,
+  isImportable,
   pausedItem,
   renamedItem,
   type StateItem,
 } from '../state/index.ts';
 import type { Files } from './files.ts';
-import { delayObstacles } from './late-delays.ts';
 import { type BackupSource, withBackup } from './reader.ts';
 import { Renaming } from './renaming.ts';
 import { load, partitionsOf, type RestoredPartition, verify } from './restore-partition.ts';
@@ -191,11 +191,16 @@ async function importAndOpen(
 async function topicsWithEarlyDelays(restoring: Restoring, targets: readonly Target[]): Promise<ReadonlySet<string>> {
   const { client, report } = restoring;
   const infos = new Map(targets.map(({ name, info }) => [name, info]));
+  const needsNewIds = new Map<string, boolean>();
+  for await (const item of itemsOf(restoring, ({ feature, topic }) => feature === DELAYED && infos.has(topic))) {
+    needsNewIds.set(item.topic, needsNewIds.get(item.topic) === true || !isImportable(item, infos.get(item.topic)!));
+  }
   const names = new Set<string>();
-  for (const [name, obstacle] of await delayObstacles(client, infos, itemsOf(restoring))) {
+  await concurrently(needsNewIds, async ([name, isRenamed]) => {
+    const obstacle = isRenamed ? 'Some of them need new ids.' : await demotionObstacle(client, name);
     if (obstacle === undefined) names.add(name);
     else report.info(`${name} is writable before it has its delayed records. ${obstacle}`);
-  }
+  });
   return names;
 }
 

@@ -228,7 +228,7 @@ test('a restore is not resumed past an open topic that may lack its delayed reco
   const die: Before = (request, topic) =>
     request === 'promoteTopic' && topic === 'orders' && Promise.reject(new Error('killed'));
   await expect(restore(scene, {}, die)).rejects.toThrow('killed');
-  await expect(restore(scene)).rejects.toThrow('may lack its delayed records');
+  await expect(restore(scene)).rejects.toThrow('may lack their delayed records: orders.dead');
   await source.admin.deleteTopic('orders.dead');
   await restore(scene);
   expect(await listOf(source.admin.listLater('orders.dead'))).toMatchObject([{ records: 4 }]);
