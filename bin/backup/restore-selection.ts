@@ -95,10 +95,9 @@ export async function selectTopics(selecting: Selecting, names: readonly string[
   const doubtful = await openedWithoutDelays(file, kept);
   if (doubtful.length > 0) {
     const what = `An earlier restore has opened topics that may lack their delayed records: ${doubtful.join(', ')}.`;
-    const advice =
-      'Delete those that no application has used. Otherwise delete the closed topics and restore them by name.';
+    const advice = 'Delete those that no application has used, and repeat this. Otherwise see docs/backups.md.';
     if (isResumed) throw new LogError('TOPIC_EXISTS', `${what} ${advice}`);
-    report.warn(`${what} That concerns you only if it has failed.`);
+    report.warn(`${what} Ignore this if that restore succeeded.`);
   }
   return { missing: missing.sort((a, b) => a.at - b.at), kept };
 }
@@ -155,7 +154,7 @@ function isRestoredFrom({ plan, end }: WholeBackup, { existing, saved, at }: Sel
   return startsAtTails && isSameTimeline(before!, historyOf(saved, plan.clusterId).at(-1)!);
 }
 
-/** The topics that a restore has opened before their delayed records. It demotes those that get them earlier. */
+/** The topics that a restore has opened before their delayed records. The others have a `demotionEpoch`. */
 async function openedWithoutDelays(file: BackupSource, kept: readonly SelectedTopic[]): Promise<readonly string[]> {
   const opened = kept.filter(
     (topic) => isRestoredFrom(file.backup, topic) && topic.existing!.demotionEpoch === undefined,
