@@ -30,17 +30,21 @@
  * and a batch that has been in flight for six days is in doubt: an operator decides whether it is sent again.
  *
  * A source that has lost entries would reuse their sequences, and the target would drop new records as duplicates. Its
- * senders therefore skip to an epoch that the lost entries cannot have used: the time in seconds. The loss can
- * also put a batch back in flight after the target has seen a later epoch. Nobody can tell whether that batch arrived,
- * so it is aborted and sent again, like the records of the lost batches after it.
+ * senders therefore ask the target for its epoch before their first new batch, and skip to a higher one. Asking changes
+ * nothing, so a crash or a deposed leader does no harm. The new epoch also exceeds the time in seconds, because the
+ * request of a lost batch may still be on its way.
+ *
+ * The loss can also put a batch back in flight after the target has seen a later epoch. Nobody can tell whether that
+ * batch arrived, so it is aborted and sent again, like the records of the lost batches after it.
  */
 import { onLogError } from '../base/background.ts';
 import { Backoff } from '../base/backoff.ts';
 import type { Env } from '../base/env.ts';
 import type { Catalog, CatalogTopic } from '../machines/index.ts';
 import type { TopicLog } from '../node/index.ts';
+import { crc32c } from '../partition/index.ts';
 import { FENCE_LEVEL } from '../protocol/feature-level.ts';
-import { type ErrorCode, type ErrorDetails, LogError } from '../protocol/index.ts';
+import { type ErrorCode, type ErrorDetails, encodeRecordBatch, LogError } from '../protocol/index.ts';
 import type { AppendRequest, AppendResult } from './api.ts';
 
 export interface SenderContext {
@@ -70,8 +74,8 @@ export interface SenderState extends BatchId {
 export interface Source<Batch> {
   /** Returns the replicated state, or undefined if nothing was ever sent. */
   state(): SenderState | undefined;
-  /** The producer id for the batch in flight. */
-  producerId(): string;
+  /** The producer id for an epoch, which defaults to that of the batch in flight. */
+  producerId(epoch?: number): string;
   /** The lowest epoch for the next batch. Default: 0. */
   firstEpoch?(): number;
   /** Chooses the records of the next batch. Undefined: there are none. */
@@ -119,6 +123,8 @@ const IDLE_MS_MAX = DAY_MS;
 const IN_FLIGHT_MS_MAX = 6 * DAY_MS;
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 10_000;
+/** A sequence that no producer reaches, so the target refuses it in every epoch. */
+const PROBE_SEQUENCE = 2 ** 52;
 /** The target expects another epoch or sequence. */
 const OUT_OF_SEQUENCE: readonly ErrorCode[] = ['SEQUENCE_GAP', 'PRODUCER_FENCED'];
 /** The target will refuse the same batch again. */
@@ -139,6 +145,8 @@ export class Sender<Batch> {
   readonly #source: Source<Batch>;
   readonly #backoff = new Backoff(RETRY_MS_MIN, RETRY_MS_MAX);
   readonly #epochMin: number;
+  /** The result of the last probe. With a `producerId`, the target has no batch of that producer from this epoch on. */
+  #probed: { readonly epoch: number; readonly producerId?: string } = { epoch: 0 };
   #stall: Stall | undefined;
   /** The running task. It never rejects. */
   #task: Promise<unknown> | undefined;
@@ -206,7 +214,7 @@ export class Sender<Batch> {
   }
 
   async #sendAll(): Promise<void> {
-    const { env, catalog, isEnded } = this.#context;
+    const { env, log, catalog, isEnded } = this.#context;
     const source = this.#source;
     while (!isEnded()) {
       if (catalog().isDeleted(this.#target)) return await source.onTargetDeleted();
@@ -220,10 +228,35 @@ export class Sender<Batch> {
       if (this.isSuspended) return await source.onSuspended?.();
       const batch = await source.next();
       if (batch === undefined) return;
-      const id = nextId(state, env.clock.nowMs(), scaledEpoch(this.#epochMin, source.firstEpoch?.() ?? 0));
+      const epochMin = Math.max(this.#probed.epoch, scaledEpoch(this.#epochMin, source.firstEpoch?.() ?? 0));
+      const id = nextId(state, env.clock.nowMs(), epochMin);
+      if (log.mayHaveForked && this.#probed.producerId !== source.producerId(id.epoch)) {
+        await this.#probe(id.epoch);
+        continue;
+      }
       if (!(await source.begin(batch, id))) return;
       await this.#deliver(batch, id, true);
     }
+  }
+
+  /** Asks whether the target has a later epoch. It confirms its leadership only if it has none, and reports a gap. */
+  async #probe(epoch: number): Promise<void> {
+    const producer = { id: this.#source.producerId(epoch), epoch, sequence: PROBE_SEQUENCE };
+    // A compacted topic demands a key.
+    const record = { key: Buffer.from('probe'), value: new Uint8Array(0) };
+    const batch = encodeRecordBatch([record], { nowMs: this.#context.env.clock.nowMs(), crc32c });
+    try {
+      await this.#context.append({ ...this.#requestTo(this.#topic()), producer, batch, isAnywhere: true });
+    } catch (error) {
+      if (!LogError.is(error) || !OUT_OF_SEQUENCE.includes(error.code)) throw error;
+      if (error.code === 'SEQUENCE_GAP') this.#probed = { epoch: epoch + 1, producerId: producer.id };
+      else this.#probed = { epoch: error.details.epoch ?? epoch + 1 };
+    }
+  }
+
+  #requestTo({ id, partitions }: CatalogTopic): Omit<AppendRequest, 'batch' | 'producer'> {
+    const { partition } = partitions.find(({ groupId }) => groupId === this.#target)!;
+    return { topic: { id }, partition, redirect: false, timeoutMs: APPEND_MS };
   }
 
   async #resend({ epoch, sequence, sinceMs }: SenderState): Promise<void> {
@@ -238,9 +271,8 @@ export class Sender<Batch> {
     // The source may have dropped the batch together with its state, for example because its owner was deleted.
     if (source.state()?.inFlight === undefined) return;
     const topic = this.#topic();
-    const { partition } = topic.partitions.find(({ groupId }) => groupId === this.#target)!;
     const producer = { id: source.producerId(), ...id };
-    const request = { topic: { id: topic.id }, partition, producer, redirect: false, timeoutMs: APPEND_MS };
+    const request = { ...this.#requestTo(topic), producer };
     const append = (isFence?: true): Promise<Appended | LogError> =>
       this.#context
         .append({ ...request, ...source.encode(batch, topic, isFirst), isFence })

@@ -95,10 +95,11 @@ export class RejectedRecords implements Source<LetterBatch> {
   }
 
   /** A queue that was deleted and created again is a new producer. */
-  producerId(): string {
-    const { id, name } = this.#queueState!;
-    const named = NAMED_IDS + (keyHashOf(Buffer.from(`${id}/${name}`)) % NAMED_IDS);
-    return clusterProducerId(this.#partition.groupId, this.#isNamed ? named : id);
+  producerId(epoch: number = this.state()!.epoch): string {
+    // The queue may have been deleted just before a probe.
+    const id = this.#queueState?.id ?? 0;
+    const named = NAMED_IDS + (keyHashOf(Buffer.from(`${id}/${this.queue}`)) % NAMED_IDS);
+    return clusterProducerId(this.#partition.groupId, epoch >= NAMED_EPOCH ? named : id);
   }
 
   /**

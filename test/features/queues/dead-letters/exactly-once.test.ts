@@ -87,6 +87,36 @@ describe('every rejected record is a dead letter once', () => {
     expect(epochs[1]).toBeGreaterThan(epochs[0]!);
   });
 
+  test.each([0, 1])('after several losses within a second, with %i batches that were not lost', async (kept) => {
+    const logs = new TwoLogs();
+    logs.mayHaveForked = true;
+    logs.openTwin('audit', OPTIONS_LEVEL);
+    for (let at = 0; at < 4; at += 1) {
+      const lose = await logs.mark();
+      logs.reject(values(at, 1));
+      await logs.run();
+      if (at >= kept) lose();
+    }
+    expect(numbersIn(logs)).toEqual([0, 1, 2, 3]);
+  });
+
+  test('after a second loss, if the request of a lost batch arrives just before the next batch', async () => {
+    const logs = new TwoLogs();
+    logs.mayHaveForked = true;
+    logs.elect();
+    const lose = await logs.mark();
+    const isInFlight = (): boolean => logs.machine.get('send')!.unsent.size === 0;
+    logs.fateOf = (step) => (step === 'append' && isInFlight() ? 'late' : 'done');
+    logs.reject(values(0, 1));
+    await logs.run();
+    lose();
+    logs.fateOf = (step) => (step === 'begin-batch' ? 'slow' : 'done');
+    logs.reject(values(1, 1));
+    await logs.run(1);
+    await logs.arriveLate();
+    expect(numbersIn(logs)).toEqual([0, 1]);
+  });
+
   test('in random runs, with trims: what was trimmed is named', { tags: 'slow' }, async () => {
     for (let seed = FROM; seed < FROM + SEEDS; seed += 1) {
       const random = new Prng(seed);

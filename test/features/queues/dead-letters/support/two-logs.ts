@@ -4,6 +4,7 @@
  * process.
  */
 import type { AppendRequest } from '../../../../../src/api/index.ts';
+import { runInChunks } from '../../../../../src/base/chunks.ts';
 import { DeadLetterLeader } from '../../../../../src/features/queues/dead-letters/leader.ts';
 import { encodeQueueCommand, type QueueCommand, Queues } from '../../../../../src/features/queues/machine/index.ts';
 import { Catalog } from '../../../../../src/machines/index.ts';
@@ -88,6 +89,19 @@ export class TwoLogs {
   elect(): void {
     this.leader.end();
     this.leader = this.#newLeader();
+  }
+
+  /** @returns a function that makes the source lose all later entries, and elects a leader that knows of a loss. */
+  async mark(): Promise<() => void> {
+    const timers = { soon: queueMicrotask };
+    const saved = await runInChunks(this.machine.freeze().encode(), timers);
+    const restore = await runInChunks(this.machine.decode(saved), timers);
+    const [batches, tail] = [this.#batches.length, this.#tail];
+    return () => {
+      restore();
+      [this.#batches.length, this.#tail, this.mayHaveForked] = [batches, tail, true];
+      this.elect();
+    };
   }
 
   apply(command: QueueCommand): void {
