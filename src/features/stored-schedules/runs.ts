@@ -12,6 +12,8 @@
  *     meanwhile, so a later run cannot supersede one that may be done. A leader writes only within its term.
  *   - Whoever finds a target asks that partition with a fence (broker/delivery.ts). If the record has arrived, the run
  *     is done. Otherwise it never will, even from a deposed leader, and the next attempt uses a new producer id.
+ *   - If the table has lost entries, the partition may have a later epoch. Those entries had gone past this run, so it
+ *     is done.
  */
 import { onLogError } from '../../base/background.ts';
 import type { AppendRequest, Caller } from '../../broker/api.ts';
@@ -131,6 +133,7 @@ export class Runs {
       await this.#rows.sliced(append);
     } catch (error) {
       if (!LogError.is(error)) throw error;
+      if (error.code === 'PRODUCER_FENCED') return await this.#finish(sent, dueMs);
       return await this.#fail(sent, () => (error.outcome === 'none' ? { ...state, target: undefined } : state), error);
     }
     return await this.#finish(sent, dueMs);
@@ -139,7 +142,9 @@ export class Runs {
   /** Finds out whether the record of a begun run has arrived. */
   async #resolve(row: Row, target: Target): Promise<Outcome> {
     const { state } = row.progress;
-    const hasArrived = await this.#fence(state, target).catch(onLogError((error) => error));
+    const hasArrived = await this.#fence(state, target).catch(
+      onLogError((error) => error.code === 'PRODUCER_FENCED' || error),
+    );
     if (LogError.is(hasArrived)) return await this.#fail(row, () => state, hasArrived);
     if (hasArrived) return await this.#finish(row, target.dueMs);
     await this.#write(row, () => ({ ...state, id: this.#rows.newProducerId(), target: undefined }));

@@ -90,6 +90,29 @@ test.each([
   expect(await admin.describeSchedule('digest')).toMatchObject({ runs: 1, status: 'waiting' });
 });
 
+test.each([
+  ['is due', false],
+  ['is in flight', true],
+])('a run that %s again after a loss is done if its topic has a later run', async (_, isInFlight) => {
+  const { admin, broker, pass, values } = await startScene();
+  await admin.storeSchedule('digest', { ...HOURLY, missed: 'all' }, MAIL);
+  const { append } = ScheduleAuthors.prototype;
+  vi.spyOn(ScheduleAuthors.prototype, 'append').mockImplementationOnce(async function (this: ScheduleAuthors, ...args) {
+    const [author, request] = args;
+    // These are the two runs whose entries the table has lost.
+    for (const seconds of [0, 3_600]) {
+      const producer = { ...request.producer!, epoch: request.producer!.epoch + seconds };
+      await append.call(this, author, { ...request, batch: Uint8Array.from(request.batch), producer });
+    }
+    return await (isInFlight ? timeout() : append.apply(this, args));
+  });
+  await broker.advance(HOUR_MS);
+  await eventually(async () => (await admin.describeSchedule('digest')).runs === 1, { what: 'the first run' });
+  for (let hour = 0; hour < 2; hour += 1) await pass(HOUR_MS);
+  expect(await values()).toHaveLength(3);
+  expect(await admin.describeSchedule('digest')).toMatchObject({ runs: 3, status: 'waiting' });
+});
+
 test('a topic that answers no append holds up only its own schedules', async () => {
   const { admin, broker, values } = await startScene();
   await admin.createTopic({ name: 'stuck' });
