@@ -67,6 +67,7 @@ const ROWS = {
       node: 'text',
       appliedOffset: 'count',
       term: 'count',
+      lineage: 'text?', // only for a topic with timelines; not before 0.7.0
     },
     isRepeatable: true,
     isAbandonedOnDrain: true,

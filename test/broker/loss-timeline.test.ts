@@ -3,6 +3,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { Topics } from '../../src/broker/topics.ts';
 import { followsLoss, LogError, seenIn } from '../../src/protocol/index.ts';
 import { acceptEnd } from '../../storage/index.ts';
+import { withoutCatalogReports } from './support/catalog-reports.ts';
 import { failure, leaderOf, started, THREE, valuesOn } from './support/clients.ts';
 import { crashAll } from './support/endings.ts';
 import { fileBytes, putFile, segmentsOf } from './support/files.ts';
@@ -59,8 +60,8 @@ async function start(cluster: SimCluster, ...ids: readonly string[]): Promise<vo
 }
 
 /** The offsets at which losses have started timelines. */
-async function forksOf(cluster: SimCluster): Promise<readonly number[]> {
-  const { timelines = [] } = await cluster.wait(cluster.broker('n1').run('describeTopic', { topic: 't' }));
+async function forksOf(cluster: SimCluster, id = 'n1'): Promise<readonly number[]> {
+  const { timelines = [] } = await cluster.wait(cluster.broker(id).run('describeTopic', { topic: 't' }));
   return timelines.filter(followsLoss).map(({ firstOffsets }) => firstOffsets[0]!);
 }
 
@@ -166,6 +167,25 @@ test('a worker before 0.4.0 gets the answers to its own ids, which lookups refus
   const { streams } = await cluster.wait(broker.run('listStreams', { topic: 't.steps' }));
   expect(streams).toMatchObject([{ stream: `q/${job}/approval` }]);
   expect((await cluster.wait(failure(broker.run('jobResult', { ...place, job })))).code).toBe('INVALID');
+});
+
+test('a node that has missed the timeline names it in the reads that it forwards', async () => {
+  withoutCatalogReports();
+  const cluster = await withRecords();
+  // Another node leads the catalog from here on.
+  await cluster.stop('n1');
+  await lose(cluster, 'n1', 'paid');
+  await cluster.time.advance(4_000);
+  const leader = cluster.broker('n2').cluster().catalogLeader!;
+  const lagging = leader === 'n2' ? 'n3' : 'n2';
+  await cluster.start('n1');
+  cluster.disconnect(leader, lagging);
+  await cluster.time.advance(4_000);
+  await append(cluster, 'n1', 'new');
+  const request = { topic: { name: 't' }, partition: 0, bytesMax: 1, waitMs: 0, level: 'linearizable' } as const;
+  const readOn = (id: string) => cluster.wait(cluster.broker(id).read({ ...request, start: { kind: 'latest' } }));
+  expect(await readOn(lagging)).toMatchObject({ tail: 2, lineage: (await readOn('n1')).lineage });
+  expect([await forksOf(cluster), await forksOf(cluster, lagging)]).toEqual([[1], []]);
 });
 
 test('a cursor notices the fork after exactly the records before it are trimmed', async () => {
