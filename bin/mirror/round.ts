@@ -29,6 +29,7 @@ import {
   deadLetterTopicsOf,
   exportState,
   type Gap,
+  GROUPS,
   hasDrops,
   type ItemId,
   importState,
@@ -479,6 +480,9 @@ export class Round {
       // A group must not be left at a position that the trim has passed.
       if (this.#gaps.length > 0 && state.itemsOf(copy.name).some((id) => isFollowed(id) && !isComplete(this.#gaps, id)))
         continue;
+      // After a failback, the copy has groups and queues of its own, which the state need not list.
+      const isReplaced = checkpoint.hasAllQueues && isComplete(this.#gaps, { feature: GROUPS, topic: copy.name });
+      if (state.hasOwnState(copy.name) && !isReplaced) continue;
       // A target below feature level 10 refuses the records of a closed stream until the trim has reopened it.
       const tails = copy.info.streams === true && copy.info.timelines === undefined ? [] : checkpoint.tails;
       const trim = {

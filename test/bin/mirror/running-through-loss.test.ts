@@ -299,6 +299,37 @@ test('an export without the groups does not end the wait after a failback', asyn
   expect((await eu.admin.describeGroup('billing')).partitions).toMatchObject([{ next: 1 }, { next: 1 }]);
 });
 
+test.each(['listQueues', 'describeGroup'])('after a failback, no trim passes a group while %s fails', async (name) => {
+  await using eu = await Region.start();
+  await using us = await Region.start();
+  await eu.admin.createTopic({ name: 'orders' });
+  await eu.append('orders', 'a', 'b', 'c');
+  await eu.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 1 }]);
+  await copy(eu, us, ['orders']);
+  await us.promote();
+  await us.admin.deleteTopic(STATE_TOPIC);
+  await us.admin.savePositions('billing', [{ topic: 'orders', partition: 0, next: 2 }]);
+  await us.admin.trim('orders', 2);
+  let [failures, isFailing] = [0, true];
+  const source = (client: Client): Client =>
+    intercepted(client, (_, [operation], call) => {
+      if (!isFailing || operation !== name) return call();
+      failures += 1;
+      return noLeader();
+    });
+  const inCopy = async (): Promise<unknown> => [
+    await eu.values('orders'),
+    (await eu.admin.describeGroup('billing')).partitions[0]!.next,
+  ];
+  await using mirror = new Mirror(us, eu, { source, stateMs: 100 });
+  await until('several rounds', () => failures > 3);
+  expect(await inCopy()).toEqual([['a', 'b', 'c'], 1]);
+  isFailing = false;
+  await mirror.round('orders');
+  await sleep(ROUNDS_MS);
+  expect(await inCopy()).toEqual([['c'], 2]);
+});
+
 test('the first whole export ends the wait after a failback', async () => {
   await using eu = await Region.start();
   await using us = await Region.start();
