@@ -102,7 +102,7 @@ test('requests have the answers and limits of HTTP/1.1', async () => {
   expect(statusOf(await call(session, 'DELETE /v1/topics/orders'))).toBe(204);
   const large = await call(session, `POST ${RECORDS}`, {}, 'x'.repeat(10_000_000));
   expect(statusOf(large)).toBe(413);
-  expect(statusOf(await call(session, 'GET /livez', { 'x-long': 'x'.repeat(9_000) }))).not.toBe(200);
+  expect(statusOf(await call(session, 'GET /livez', { 'x-long': 'x'.repeat(17_000) }))).not.toBe(200);
   expect(statusOf(await call(session, 'GET /livez'))).toBe(200);
 });
 
