@@ -78,6 +78,8 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
   /** The requests in flight that are not long polls, and the responses that the codec is converting. */
   #busy = 0;
   #settling = 0;
+  /** The monotonic time of the last confirm(), which needs a request that is sent no earlier. */
+  #confirmMs = Number.NEGATIVE_INFINITY;
   #isScheduled = false;
   #tick: TimerHandle | undefined;
   #stopWatching: (() => void) | undefined;
@@ -128,6 +130,20 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     lease.leaseMs = leaseMs ?? lease.leaseMs;
     lease.sinceMs = nowMs;
     return true;
+  }
+
+  async confirm(job: JobLease): Promise<boolean> {
+    const { clock } = this.#host.platform;
+    const calledMs = clock.monotonicMs();
+    const isHeld = (): boolean => {
+      const lease = this.#leaseOf(job);
+      return lease !== undefined && this.#isValid(lease, clock.monotonicMs());
+    };
+    if (!isHeld()) return false;
+    this.#confirmMs = calledMs;
+    this.#schedule();
+    await this.#changes.until(() => !isHeld() || this.#partition!.confirmedMs >= calledMs);
+    return isHeld();
   }
 
   async settle(job: JobLease, settlement: LeaseSettlement): Promise<void> {
@@ -262,14 +278,16 @@ export class ClientLeases<V, K> implements JobLeases<V, K>, OpenSubscription {
     const due = takings.filter(({ mayWait }) => !mayWait);
     if (partition.isFull) for (const taking of due) taking.end([]);
     const slots = partition.isFull ? 0 : takings.reduce((sum, { max }) => sum + max, 0);
-    const waits = slots > 0 && due.length === 0 && !partition.hasSettlements;
+    const confirms = partition.confirmedMs < this.#confirmMs;
+    const waits = slots > 0 && due.length === 0 && !partition.hasSettlements && !confirms;
     // Any request ends a long poll, whose jobs nobody may want by now.
-    const isNeeded = partition.isPolling ? !waits : slots > 0;
+    const isNeeded = partition.isPolling ? !waits : slots > 0 || confirms;
     if (isOpen && !isNeeded && !partition.mustSend) return;
     if (!waits) this.#busy += 1;
     const isEmpty = await partition.ask({ slots, ahead: 0, waits });
     if (!waits) this.#busy -= 1;
     if (isEmpty) this.#foundNone(due);
+    if (confirms) this.#changes.notify();
   }
 
   /** The queue only seems empty if its topic has gained partitions. */

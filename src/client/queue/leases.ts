@@ -81,6 +81,11 @@ export interface JobLeases<V, K = Uint8Array> {
    */
   renew(job: JobLease, options?: Pick<TakeOptions, 'leaseMs'>): boolean;
   /**
+   * Sends a heartbeat now, so that the job survives a blocked event loop for nearly the queue's `holdMs`.
+   * @returns false if this handle does not hold the job.
+   */
+  confirm(job: JobLease): Promise<boolean>;
+  /**
    * Settles a job that any handle has taken. Repeating a settlement changes nothing.
    * @throws LogError NOT_HELD if a later delivery has begun, for a retry or delay after the lease has expired, and
    * for the `ack` of a dead or dropped job.

@@ -100,6 +100,8 @@ export class PartitionJobs implements JobHolder {
   mayLead = true;
   /** Whether the partition has a job that goes only to a free handler, so that prefetching would starve it. */
   needsHandler = false;
+  /** When the latest request that has been answered was sent. */
+  confirmedMs: number = Number.NEGATIVE_INFINITY;
   readonly #host: SubscriptionHost;
   readonly #queue: string;
   readonly #worker: string;
@@ -634,6 +636,7 @@ export class PartitionJobs implements JobHolder {
     this.#answeredMs = this.#host.platform.clock.monotonicMs();
     this.#silentSinceMs = undefined;
     this.#holdMs = holdMs;
+    this.confirmedMs = Math.max(this.confirmedMs, sentMs);
     this.#events.onAnswer(mayHaveWaited ? undefined : this.#answeredMs - sentMs);
     if (this.#end !== undefined) return false;
     // A worker without jobs renews too, because a lost response may have carried some.
