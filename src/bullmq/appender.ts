@@ -43,6 +43,7 @@ export class Appender {
   }
 
   async #send(list: readonly Waiting[]): Promise<void> {
+    const queued = this.#waiting.length;
     try {
       if (list.some(({ record }) => record.value.opts.priority)) await this.#notices.announcePriorities();
       const nowMs = Date.now();
@@ -53,7 +54,11 @@ export class Appender {
         // One refused job must not fail the calls that happen to share its list.
         await this.#send(list.slice(0, list.length >> 1));
         await this.#send(list.slice(list.length >> 1));
-      } else for (const { reject } of list) reject(error);
+        return;
+      }
+      // The jobs behind this list have waited just as long.
+      const overdue = hasCode(error, 'TIMEOUT') ? this.#waiting.splice(0, queued) : [];
+      for (const { reject } of [...list, ...overdue]) reject(error);
     }
   }
 }

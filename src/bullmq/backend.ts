@@ -23,7 +23,7 @@ import { countsOf, countsPerPriority, pageOf } from './lists.ts';
 import { describeJob, findJob, stateOf } from './lookup.ts';
 import { persist } from './outages.ts';
 import { awaitOutcome, isOwnEnd, type Outcome, outcomeOf } from './outcomes.ts';
-import { checkJobOptions, jobOffsets } from './records.ts';
+import { checkJobOptions, isRepeatable } from './records.ts';
 import * as removal from './removal.ts';
 import type { KeepOption } from './retention.ts';
 import * as schedulers from './schedulers.ts';
@@ -114,7 +114,11 @@ export class Backend extends WithoutFlows implements IQueueBackend {
   }
 
   extendLock(id: string, token: string, ms: number): Promise<number> {
-    return this.run((store) => Number(extendLock(store, id, token, ms)));
+    return this.run(async (store) => {
+      const job = store.active.get(id);
+      // The caller may block the event loop next, so the node must know of this renewal.
+      return Number(extendLock(store, id, token, ms) && (await job!.leases.confirm(job!.lease)));
+    });
   }
 
   extendLocks(ids: string[], tokens: string[], ms: number): Promise<string[]> {
@@ -149,8 +153,8 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     });
   }
 
-  changeDelay(id: string, delay: number): Promise<void> {
-    return this.run((store) => changes.changeDelay(store, id, delay));
+  changeDelay(id: string): Promise<void> {
+    return this.run((store) => changes.changeDelay(store, id));
   }
 
   changePriority(id: string, priority = 0, lifo = false): Promise<void> {
@@ -166,14 +170,8 @@ export class Backend extends WithoutFlows implements IQueueBackend {
     return 0;
   }
 
-  async retryFinishedJob(
-    job: Identified & { readonly opts: object },
-    state: 'failed' | 'completed',
-    opts: RetryOptions = {},
-  ): Promise<void> {
-    await this.run((store) => changes.retryJob(store, job.id!, state, opts));
-    // A later record has replaced a completed job.
-    if (state === 'completed') jobOffsets.set(job.opts, (jobOffsets.get(job.opts) ?? 0) + 1);
+  retryFinishedJob({ id }: Identified, state: 'failed' | 'completed', opts: RetryOptions = {}): Promise<void> {
+    return this.run((store) => changes.retryJob(store, id!, state, opts));
   }
 
   async retryFinishedJobs(
@@ -406,7 +404,7 @@ function checkNewJob({ name, data = '', opts }: JobJson): void {
     throw new LogError('TOO_LARGE', `The data of job "${name}" has more than ${DATA_BYTES_MAX} bytes as JSON.`);
   }
   checkJobOptions(opts);
-  if ('repeat' in opts && opts.repeat) throw unsupported('the option repeat outside of queue.add()');
+  if (isRepeatable(opts)) throw unsupported('the option repeat outside of queue.add()');
 }
 
 function add(store: Store, { name, data = '{}', opts, timestamp, repeatJobKey }: JobJson): Promise<string> {

@@ -1,7 +1,7 @@
 /** The small values that the processes of a queue share. A cell is the last record of a stream in TOPIC.state. */
 import { type Client, type Folded, json, type ListedStream, type Stream, type StreamVersion } from '../client/index.ts';
 import { unless } from './errors.ts';
-import { sleep, Turns } from './timing.ts';
+import { Turns } from './timing.ts';
 
 export interface Cell<T> {
   readonly name: string;
@@ -10,9 +10,8 @@ export interface Cell<T> {
   readonly records: number;
 }
 
-export const LOCKS = 'lock/';
+const LOCKS = 'lock/';
 const LOCK_MS = 15_000;
-const LOCK_POLL_MS = 50;
 const RECORDS_MAX = 16;
 /** Unlike stream.delete(), an append of this marker can be conditional. */
 const DELETE_MARKER = [{ key: 'logdrive.stream', value: 'delete' }];
@@ -65,25 +64,15 @@ export class Cells {
     });
   }
 
-  /** Runs `work` while no other process does so under this name. The lock of a dead process expires. */
-  locked<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return this.#turns.run(`holder/${name}`, async () => {
-      for (;;) {
-        const done = await this.tryLocked(name, work);
-        if (done !== undefined) return done.result;
-        await sleep(LOCK_POLL_MS);
-      }
-    });
-  }
-
-  /** @returns undefined if the lock is taken. */
-  async tryLocked<T>(name: string, work: () => Promise<T>): Promise<{ readonly result: T } | undefined> {
+  /** Runs `work` unless another process does so under this name. The lock of a dead process expires. */
+  async tryLocked(name: string, work: () => Promise<void>): Promise<boolean> {
     const cell = await this.read<number>(LOCKS + name);
     const sinceMs = Date.now();
     const isTaken = cell.value !== undefined && Math.abs(sinceMs - cell.value) < LOCK_MS;
-    if (isTaken || !(await this.swap(cell, sinceMs))) return undefined;
+    if (isTaken || !(await this.swap(cell, sinceMs))) return false;
     try {
-      return { result: await work() };
+      await work();
+      return true;
     } finally {
       await this.update(cell.name, (value) => (value === sinceMs ? undefined : value));
     }

@@ -1,7 +1,7 @@
 /**
  * Deduplication. The cell of a deduplication id has a *claim*: a random job name, and the end of the `ttl`. Every
  * producer that finds no job of that name enqueues its own under it, and the node accepts one. So a crash after the
- * claim suppresses no later job, and nobody is told of a duplicate before the original is stored.
+ * claim suppresses no later job, and no duplicate is reported before the original is stored.
  */
 import { randomUUID } from 'node:crypto';
 import type { ListedJob } from '../client/index.ts';
@@ -19,6 +19,13 @@ interface Claim {
   readonly ref?: string;
 }
 
+/** The calls with one deduplication id that wait for their turn. They add at most one job. */
+export interface Burst {
+  readonly mode: string;
+  readonly added: Promise<string>;
+  job: StoredJob;
+}
+
 type Holder = Pick<ListedJob, 'job' | 'state'>;
 
 interface Standing {
@@ -33,35 +40,58 @@ export const CLAIMS = 'deduplication/';
 const UNUSED_MS = 60_000;
 
 /** @returns the id of the job, or of the one that it duplicates. */
-export function addDeduplicated(store: Store, job: StoredJob): Promise<string> {
-  const { id: deduplicationId, ttl = 0, extend, replace } = job.opts.deduplication!;
-  return store.turns.run(CLAIMS + deduplicationId, async () => {
-    for (;;) {
-      const { cell, claim: old, holder } = await standingOf(store, deduplicationId);
-      const replaces = Boolean(replace) && holder?.state === 'postponed';
-      const atMs = Date.now();
-      const untilMs = ttl > 0 ? atMs + Math.ceil(ttl) : undefined;
-      // BullMQ refuses a jobId with one colon, so no other job has this name.
-      let claim = old ?? { name: `:${randomUUID()}`, atMs, untilMs };
-      if (holder === undefined && claim.untilMs === undefined && ttl > 0) claim = { ...claim, untilMs };
-      if (extend && ttl > 0 && (replaces || !replace)) claim = { ...claim, untilMs };
-      if (claim !== old && !(await store.cells.swap(cell, claim))) continue;
-      const keepNameMs = Math.max(0, (claim.untilMs ?? 0) - atMs);
-      const { id: ref, isNew } =
-        holder === undefined || replaces
-          ? await store.appender.append({ ...recordOf(job), name: claim.name, keepNameMs, replace: replaces })
-          : { id: holder.job, isNew: false };
-      if (isNew && keepNameMs > 0) {
-        await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...now, ref } : now));
-      }
-      const jobId = store.ids.automaticIdOf(ref);
-      const deduplicatedJobId = replaces ? store.ids.automaticIdOf(holder.job) : undefined;
-      if (replaces) store.events.emit('removed', { jobId: deduplicatedJobId, prev: 'delayed' });
-      if (replaces || !isNew) store.events.emit('deduplicated', { jobId, deduplicationId, deduplicatedJobId });
-      if (isNew) announceJob(store, jobId, job);
-      return jobId;
-    }
+export async function addDeduplicated(store: Store, job: StoredJob): Promise<string> {
+  const { id: deduplicationId } = job.opts.deduplication!;
+  const mode = JSON.stringify([job.opts.deduplication, debounces(job)]);
+  const open = store.bursts.get(deduplicationId);
+  if (open?.mode === mode) {
+    if (debounces(job)) open.job = job;
+    const jobId = await open.added;
+    store.events.emit('deduplicated', { jobId, deduplicationId });
+    return jobId;
+  }
+  const added = store.turns.run(CLAIMS + deduplicationId, async (): Promise<string> => {
+    await new Promise((resolve) => process.nextTick(resolve));
+    if (store.bursts.get(deduplicationId) === burst) store.bursts.delete(deduplicationId);
+    return await claimAndAdd(store, burst.job);
   });
+  const burst: Burst = { mode, job, added };
+  store.bursts.set(deduplicationId, burst);
+  return await added;
+}
+
+function debounces({ opts }: StoredJob): boolean {
+  return Boolean(opts.deduplication!.replace) && Number(opts.delay) > 0;
+}
+
+async function claimAndAdd(store: Store, job: StoredJob): Promise<string> {
+  const { id: deduplicationId, ttl = 0, extend, replace } = job.opts.deduplication!;
+  for (;;) {
+    const { cell, claim: old, holder } = await standingOf(store, deduplicationId);
+    // On Redis, a due job stays delayed until a worker asks for it.
+    const replaces = holder?.state === 'waiting' ? debounces(job) : Boolean(replace) && holder?.state === 'postponed';
+    const atMs = Date.now();
+    const untilMs = ttl > 0 ? atMs + Math.ceil(ttl) : undefined;
+    // BullMQ refuses a jobId with one colon, so no other job has this name.
+    let claim = old ?? { name: `:${randomUUID()}`, atMs, untilMs };
+    if (holder === undefined && claim.untilMs === undefined && ttl > 0) claim = { ...claim, untilMs };
+    if (extend && ttl > 0 && (replaces || !replace)) claim = { ...claim, untilMs };
+    if (claim !== old && !(await store.cells.swap(cell, claim))) continue;
+    const keepNameMs = Math.max(0, (claim.untilMs ?? 0) - atMs);
+    const { id: ref, isNew } =
+      holder === undefined || replaces
+        ? await store.appender.append({ ...recordOf(job), name: claim.name, keepNameMs, replace: replaces })
+        : { id: holder.job, isNew: false };
+    if (isNew && keepNameMs > 0) {
+      await store.cells.update<Claim>(cell.name, (now) => (now?.name === claim.name ? { ...now, ref } : now));
+    }
+    const jobId = store.ids.automaticIdOf(ref);
+    const deduplicatedJobId = replaces ? store.ids.automaticIdOf(holder!.job) : undefined;
+    if (replaces) store.events.emit('removed', { jobId: deduplicatedJobId, prev: 'delayed' });
+    if (replaces || !isNew) store.events.emit('deduplicated', { jobId, deduplicationId, deduplicatedJobId });
+    if (isNew) announceJob(store, jobId, job);
+    return jobId;
+  }
 }
 
 export async function holderOf(store: Store, id: string): Promise<string | null> {

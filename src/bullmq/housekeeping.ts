@@ -1,5 +1,4 @@
 /** Bounds TOPIC.state. About once an hour, one of a queue's processes visits every cell. */
-import { LOCKS } from './cells.ts';
 import { CLAIMS, sweepClaim } from './deduplication.ts';
 import { reviveScheduler, SCHEDULERS } from './schedulers.ts';
 import { mapBounded } from './sequences.ts';
@@ -24,8 +23,6 @@ async function visitCells(store: Store): Promise<void> {
   await mapBounded(cells.list(), async ({ stream: name, writtenAtMs }) => {
     if (name.startsWith(CLAIMS) && !(await sweepClaim(store, name.slice(CLAIMS.length)))) return;
     if (name.startsWith(SCHEDULERS)) await reviveScheduler(store, name.slice(SCHEDULERS.length));
-    // Taking and releasing a lock deletes one that a crash has left.
-    if (name.startsWith(LOCKS)) return await cells.locked(name.slice(LOCKS.length), async () => undefined);
     const cell = await cells.read(name);
     if (cell.value !== undefined && (cell.records > 1 || nowMs - writtenAtMs > DAY_MS)) await cells.rewrite(cell);
   });

@@ -1,9 +1,11 @@
 /**
  * The notes and the log of each job. Both are streams of TOPIC.steps that are named after the job, so the node keeps
- * them for as long as the job exists, and deletes them afterwards.
+ * them for as long as the job exists, and deletes them afterwards. A call with the signal `until` waits through
+ * outages, and the job's later calls wait behind it.
  */
 import type { LogRecord, Stream, Topic } from '../client/index.ts';
 import { hasCode, unless } from './errors.ts';
+import { persist } from './outages.ts';
 import type { JobNotes } from './records.ts';
 import { Turns } from './timing.ts';
 
@@ -25,8 +27,8 @@ export class Journals {
   }
 
   /** Reads the notes of a job, and replaces many by their sum. */
-  notes(ref: string): Promise<JobNotes> {
-    return this.#use(ref, async (stream) => {
+  notes(ref: string, until?: AbortSignal): Promise<JobNotes> {
+    return this.#use(ref, until, async (stream) => {
       const records = await recordsOf(stream);
       const notes: JobNotes = {};
       for (const { value } of records) Object.assign(notes, value);
@@ -38,40 +40,43 @@ export class Journals {
     });
   }
 
-  async note(ref: string, notes: JobNotes): Promise<void> {
-    await this.#use(ref, (stream) => stream.append(notes));
+  async note(ref: string, notes: JobNotes, until?: AbortSignal): Promise<void> {
+    await this.#use(ref, until, (stream) => stream.append(notes));
     // A long job may report its progress for hours without a read.
     const writes = (this.#writes.get(ref) ?? 0) + 1;
     this.#writes.delete(ref);
-    if (writes > NOTES_MAX) await this.notes(ref);
+    if (writes > NOTES_MAX) await this.notes(ref, until);
     else this.#writes.set(ref, writes);
     if (this.#writes.size > COUNTED_JOBS_MAX) this.#writes.delete(this.#writes.keys().next().value!);
   }
 
   async logs(ref: string): Promise<string[]> {
-    return (await this.#use(`${ref}/logs`, recordsOf)).map(({ value }) => value as string);
+    return (await this.#use(`${ref}/logs`, undefined, recordsOf)).map(({ value }) => value as string);
   }
 
   /** @returns the number of rows. */
-  async log(ref: string, row: string, keep?: number): Promise<number> {
-    const { records } = await this.#use(`${ref}/logs`, async (stream) => {
-      await stream.append(String(row));
+  async log(ref: string, row: string, keep?: number, until?: AbortSignal): Promise<number> {
+    let isStored = false;
+    const { records } = await this.#use(`${ref}/logs`, until, async (stream) => {
+      if (!isStored) await stream.append(String(row));
+      isStored = true;
       return await stream.info();
     });
     if (!keep || records <= keep) return records;
-    await this.trimLogs(ref, keep);
+    await this.trimLogs(ref, keep, until);
     return keep;
   }
 
-  trimLogs(ref: string, keep: number): Promise<void> {
-    return this.#use(`${ref}/logs`, async (stream) => {
+  trimLogs(ref: string, keep: number, until?: AbortSignal): Promise<void> {
+    return this.#use(`${ref}/logs`, until, async (stream) => {
       const lastRemoved = (await recordsOf(stream)).at(-keep - 1);
       if (lastRemoved !== undefined) await stream.trim(lastRemoved.offset + 1);
     });
   }
 
-  #use<T>(name: string, work: (stream: Stream<unknown>) => Promise<T>): Promise<T> {
-    return this.#turns.run(name, () => this.#turns.bounded(() => work(this.#steps.stream(`${this.#queue}/${name}`))));
+  #use<T>(name: string, until: AbortSignal | undefined, work: (stream: Stream<unknown>) => Promise<T>): Promise<T> {
+    const attempt = (): Promise<T> => this.#turns.bounded(() => work(this.#steps.stream(`${this.#queue}/${name}`)));
+    return this.#turns.run(name, until === undefined ? attempt : () => persist(until, attempt));
   }
 }
 

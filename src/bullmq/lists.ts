@@ -19,7 +19,7 @@ const COUNTED_MAX = 1_000;
 /** A page of more delayed or prioritized jobs than this is in the order in which they were added. */
 const SORTED_MAX = 1_000;
 
-/** Yields the jobs of one of BullMQ's states. `page` applies before waiting jobs are told apart. */
+/** Yields the jobs of one of BullMQ's states. `page` counts waiting and prioritized jobs together. */
 export async function* jobsOf(store: Store, type: string, page: JobPageOptions = {}): AsyncGenerator<FoundJob> {
   const state = STATES[type];
   if (state === undefined) return;

@@ -28,7 +28,7 @@ export function isQueued({ state }: Pick<ListedJob, 'state'>): boolean {
 }
 
 export function priorityOf({ value }: FoundJob): number {
-  return value.notes?.priority ?? value.opts.priority ?? 0;
+  return value.opts.priority ?? 0;
 }
 
 export function stateOf(job: FoundJob): JobState {
@@ -66,9 +66,9 @@ export async function findJob(store: Store, id: string): Promise<FoundJob | unde
   return value && store.ids.idOf(job.job, value) === name ? ({ ...job, value } as FoundJob) : undefined;
 }
 
-/** Runs one change of a job at a time. A job with a `jobId` can be replaced, so that holds across processes too. */
-export function changing<T>({ ids, cells, turns }: Store, id: string, work: () => Promise<T>): Promise<T> {
-  return ids.refOf(id) === undefined ? cells.locked(`job/${id}`, work) : turns.run(`job/${id}`, work);
+/** Runs the changes of a job in the order of their calls. */
+export function changing<T>({ turns }: Store, id: string, work: () => Promise<T>): Promise<T> {
+  return turns.run(`job/${id}`, work);
 }
 
 export async function expectJob(store: Store, id: string, command: string, state?: JobState): Promise<FoundJob> {

@@ -10,8 +10,6 @@ export interface StoredJob {
   readonly opts: JobsOptions;
   readonly timestamp: number;
   readonly repeatJobKey?: string | undefined;
-  /** The notes of the job that this one has replaced. */
-  readonly notes?: JobNotes;
 }
 
 /** The mutable fields of a job. `data`, `stacktrace` and `returnvalue` are JSON text. */
@@ -66,6 +64,12 @@ export function checkJobOptions({ parent, lifo, priority, deduplication, jobId, 
   rankOf(priority);
 }
 
+/** Whether the options ask for a repeatable job of BullMQ 5. Those that were copied from a scheduler's run do not. */
+export function isRepeatable(opts: object): boolean {
+  const { repeat } = opts as { readonly repeat?: { readonly count?: number } };
+  return Boolean(repeat) && !(repeat!.count && 'timestamp' in opts);
+}
+
 /** The offset of the record behind a Job, by the object of its options. A `jobId` can belong to a later job. */
 export const jobOffsets: WeakMap<object, number> = new WeakMap();
 
@@ -75,7 +79,7 @@ export function dueMsOf({ opts, timestamp }: StoredJob): number | undefined {
 
 export function recordOf(value: StoredJob): JobRecord {
   const { jobId, priority } = value.opts;
-  const record = { value, priority: rankOf(value.notes?.priority ?? priority), at: dueMsOf(value) };
+  const record = { value, priority: rankOf(priority), at: dueMsOf(value) };
   return jobId ? { ...record, name: jobId, keepNameMs: KEEP_ID_MS } : record;
 }
 
@@ -93,7 +97,6 @@ export function jsonOf(id: string, stored: StoredJob, notes: JobNotes): JobJson 
     attemptsMade: 0,
     attemptsStarted: 0,
     stalledCounter: 0,
-    ...stored.notes,
     ...notes,
   } as JobJson;
 }

@@ -1,6 +1,7 @@
 /** Removes jobs, and frees their ids. Only obliterate() removes the next run of a scheduler. */
 import { CLAIMS, endClaim } from './deduplication.ts';
 import { ownedByScheduler } from './errors.ts';
+import { HOLD } from './hold.ts';
 import { jobsOf } from './lists.ts';
 import { changedMsOf, changing, type FoundJob, findJob, isQueued, stateOf } from './lookup.ts';
 import { NOTICES } from './notices.ts';
@@ -65,7 +66,7 @@ export async function obliterate(store: Store, force: boolean): Promise<void> {
   await flushStore(store);
   await mapBounded(cells.list(), async ({ stream }) => {
     if (stream === NOTICES) await store.notices.change(() => ({ meta: {} }));
-    else await cells.update(stream, () => undefined);
+    else if (stream !== HOLD) await cells.update(stream, () => undefined);
   });
   for (const state of ['running', 'postponed', 'waiting', 'dead'] as const)
     await queue.dropJobs({ state, freeName: true });

@@ -2,6 +2,7 @@
 import type { JobsOptions, Queue, RepeatOptions } from 'bullmq';
 import { Backend } from './backend.ts';
 import { unsupported } from './errors.ts';
+import { isRepeatable } from './records.ts';
 
 interface Repeat extends RepeatOptions {
   readonly key?: string;
@@ -14,9 +15,10 @@ export function restoreRepeatables(prototype: Queue): void {
   const { add } = prototype;
   const methods: ThisType<Queue> = {
     add(name: string, data: unknown, options?: JobsOptions & { readonly repeat?: Repeat }) {
-      if (!options?.repeat || !(this.getBackend() instanceof Backend)) return add.call(this, name, data, options);
+      if (!options || !isRepeatable(options) || !(this.getBackend() instanceof Backend))
+        return add.call(this, name, data, options);
       const { repeat, ...rest } = options;
-      return addRepeatable(this, name, data, repeat, rest);
+      return addRepeatable(this, name, data, repeat!, rest);
     },
     async getRepeatableJobs(start?: number, end?: number, asc?: boolean) {
       return (await this.getJobSchedulers(start, end, asc)).map((one) => ({ ...one, id: jobIdIn(one.key) }));

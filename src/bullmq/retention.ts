@@ -61,11 +61,11 @@ export class Retention {
     const excess = async (): Promise<number> => ((await this.#queue.counts())[state] ?? 0) - kept;
     if ((await excess()) <= 0) return;
     // Two processes that each removed the same number of oldest jobs would remove too many.
-    const done = await this.#cells.tryLocked(state, async () => {
+    const isDone = await this.#cells.tryLocked(state, async () => {
       const count = await excess();
       if (count > 0) await this.#remove(state, { count });
     });
-    if (done === undefined) this.request(state, { count: kept });
+    if (!isDone) this.request(state, { count: kept });
   }
 
   #remove(state: Finished, filter: { readonly olderThanMs?: number; readonly count?: number }): Promise<number> {

@@ -118,11 +118,16 @@ export async function reviveScheduler(store: Store, key: string): Promise<void> 
   if (cell.value && !cell.value.hasEnded && !(await hasLiveRun(store, cell.value))) await plan(store, cell, cell.value);
 }
 
-/** Precedes the settlement of a run. If that is still the current one, it is the last. */
-export async function noteLastRun({ cells }: Store, key: string, runId: string): Promise<void> {
-  await cells.update<Scheduler>(SCHEDULERS + key, (old) =>
-    old && runIdOf(old) === runId ? { ...old, hasEnded: true } : old,
-  );
+/** Precedes the settlement of a run. If that is still the current one, BullMQ has planned nothing after it. */
+export async function noteLastRun(store: Store, key: string, runId: string, plannedMs: number): Promise<void> {
+  for (;;) {
+    const cell = await readScheduler(store, key);
+    const old = cell.value;
+    if (old === undefined || old.hasEnded || runIdOf(old) !== runId) return;
+    // A run that started during an upsert has the limits of the earlier definition, which must not end the new one.
+    const isOutdated = old.plannedMs !== plannedMs;
+    if (await (isOutdated ? plan(store, cell, old) : store.cells.swap(cell, { ...old, hasEnded: true }))) return;
+  }
 }
 
 /** @returns false if there is no such scheduler. */

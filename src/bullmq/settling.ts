@@ -56,7 +56,7 @@ export async function complete(store: Store, ending: Ending, value: unknown, opt
     count(store, ending, 'completed', finishedOn);
   };
   const result = await settle(store, ending, 'moveToFinished', report, async (job) => {
-    if (keep.count === 0) return { how: 'ack', discard: true, freeName: true };
+    if (keep.count === 0) return { how: 'ack', ...removalOf(job) };
     const notes = { ...attemptOf(job, true), finishedOn, returnvalue };
     if (Buffer.byteLength(JSON.stringify(notes)) <= RESULT_BYTES_MAX) return { how: 'ack', result: notes };
     await note(store, job, notes);
@@ -76,7 +76,7 @@ export async function fail(store: Store, ending: Ending, given: Failure, option:
     count(store, ending, 'failed', finishedOn);
   };
   const result = await settle(store, ending, 'moveToFinished', report, async (job) => {
-    if (keep.count === 0) return { how: 'reject', discard: true, freeName: true };
+    if (keep.count === 0) return { how: 'reject', ...removalOf(job) };
     await note(store, job, { ...attemptOf(job, true), ...failure, finishedOn, deferredFailure: '', crashes: 0 });
     return { how: 'reject', reason: reasonOf(failure) };
   });
@@ -127,8 +127,8 @@ async function settle(
   }
   let next: Promise<Next> | undefined;
   try {
-    const { repeatJobKey } = job.json;
-    if (repeatJobKey !== undefined) await persist(store.closed, () => noteLastRun(store, repeatJobKey, id));
+    const { repeatJobKey, timestamp } = job.json;
+    if (repeatJobKey !== undefined) await persist(store.closed, () => noteLastRun(store, repeatJobKey, id, timestamp));
     const settlement = await prepare(job);
     const settling = leases.settle(lease, settlement);
     next = takeNext?.();
@@ -168,7 +168,12 @@ function count({ metrics }: Store, { options }: Ending, outcome: 'completed' | '
 }
 
 function note({ closed, journals }: Store, { lease }: ActiveJob, notes: JobNotes): Promise<void> {
-  return persist(closed, () => journals.note(lease.id, notes));
+  return journals.note(lease.id, notes, closed);
+}
+
+/** A removal frees a `jobId`. The name of a deduplicated job lasts for its `ttl`. */
+function removalOf({ json }: ActiveJob): { readonly discard: true; readonly freeName: boolean } {
+  return { discard: true, freeName: !json.opts.deduplication };
 }
 
 function attemptOf({ json }: ActiveJob, counts: boolean): JobNotes {

@@ -3,6 +3,7 @@ import type { JobJson } from 'bullmq';
 import { type Client, type JobLeases, json, type LeasedJob, utf8, type WorkQueue } from '../client/index.ts';
 import { Appender } from './appender.ts';
 import { Cells } from './cells.ts';
+import type { Burst } from './deduplication.ts';
 import { unless } from './errors.ts';
 import { Events } from './events.ts';
 import { Journals } from './journals.ts';
@@ -38,6 +39,8 @@ export interface Store {
   readonly metrics: Metrics;
   readonly limiter: Limiter;
   readonly turns: Turns;
+  /** The latest burst of each deduplication id, until its turn begins. */
+  readonly bursts: Map<string, Burst>;
   /** The active jobs by their BullMQ id. */
   readonly active: Map<string, ActiveJob>;
   /** Aborts when the last object of the queue has closed. */
@@ -81,6 +84,7 @@ export async function openStore(client: Client, topic: string, closed: AbortSign
     metrics: new Metrics(cells, report),
     limiter: new Limiter(cells),
     turns: new Turns(),
+    bursts: new Map(),
     active: new Map(),
     closed,
     report,

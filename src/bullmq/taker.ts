@@ -6,6 +6,7 @@ import { setMaxListeners } from 'node:events';
 import type { JobJson, WorkerOptions } from 'bullmq';
 import type { JobLeases, LeasedJob } from '../client/index.ts';
 import { unless } from './errors.ts';
+import { ANNOUNCE_MS, announceHold, HOLD_MS_MIN } from './hold.ts';
 import { keepHouse } from './housekeeping.ts';
 import { limitOf } from './limiter.ts';
 import type { Notice } from './notices.ts';
@@ -23,7 +24,7 @@ interface Ready {
 }
 
 /** A job and its id, or else how long the rate limit lasts. */
-export type Next = [job?: JobJson | undefined, id?: string | undefined, limitedMs?: number, dueMs?: 0];
+export type Next = [job?: JobJson | undefined, id?: string | undefined, limitedMs?: number, dueMs?: number];
 
 export const NO_JOB: Next = [];
 
@@ -31,7 +32,6 @@ const READY_MS = 100;
 const TAKEN_AT_ONCE_MAX = 100;
 const LIMITED_AT_ONCE_MAX = 10;
 const WAIT_MS_MAX = 30_000;
-const HOLD_MS_MIN = 1_000;
 const STALLED_MAX = 10_000;
 
 export class Taker {
@@ -46,7 +46,8 @@ export class Taker {
   #notice: Notice = {};
   /** Set for the rest of the tick in which a take has emptied the queue. */
   #isExhausted = false;
-  #hasSetHold = false;
+  #hasAnnounced = false;
+  readonly #closer = new AbortController();
 
   constructor(store: Store, options: Partial<WorkerOptions>) {
     this.#store = store;
@@ -54,6 +55,7 @@ export class Taker {
     this.#lockMs = Math.ceil(options.lockDuration ?? 30_000);
     this.#leases = store.queue.leases();
     this.resume();
+    void this.#keepAnnouncing();
   }
 
   /** Starts a job if there is one. After a settlement in the same tick, both share a request. */
@@ -68,7 +70,8 @@ export class Taker {
       json.processedOn = Date.now();
       this.#store.active.set(json.id, { lease, json, token, leases: this.#leases, lockMs: this.#lockMs });
       this.#store.events.emit('active', { jobId: json.id, prev: 'waiting' });
-      return [json, json.id, 0, 0];
+      // A due time makes BullMQ start the job at once. It would otherwise first fill all slots, without renewing locks.
+      return [json, json.id, 0, isFilling ? json.processedOn : 0];
     }
     return limited > 0 ? [undefined, undefined, limited] : NO_JOB;
   }
@@ -97,6 +100,7 @@ export class Taker {
   /** Jobs that are still active keep their locks until those expire, because their processors may be running. */
   async close(): Promise<void> {
     this.interrupt();
+    this.#closer.abort();
     this.#returnTimer?.cancel();
     const { active, closed, report } = this.#store;
     if (this.#ownIds().length === 0) return await this.#leases.close();
@@ -114,7 +118,8 @@ export class Taker {
     const store = this.#store;
     const { signal } = this.#interruption;
     if (signal.aborted) return 0;
-    if (!this.#hasSetHold) await this.#setHold();
+    if (!this.#hasAnnounced) await announceHold(store, this.#lockMs);
+    this.#hasAnnounced = true;
     keepHouse(store);
     if (this.#notice.meta?.max !== undefined) this.#notice = await store.notices.recent();
     const limit = limitOf(this.#notice, this.#options.limiter);
@@ -211,11 +216,12 @@ export class Taker {
     return Math.max(1, Math.min(TAKEN_AT_ONCE_MAX, Math.floor(this.#options.concurrency ?? 1) - this.#ownIds().length));
   }
 
-  /** The jobs of a dead process return after the queue's `holdMs`. */
-  async #setHold(): Promise<void> {
-    const { client, topic, queue } = this.#store;
-    const holdMs = Math.max(HOLD_MS_MIN, Math.min(this.#lockMs, HOUR_MS));
-    if ((await client.admin.describeQueue(topic, topic)).holdMs !== holdMs) await queue.set({ holdMs });
-    this.#hasSetHold = true;
+  async #keepAnnouncing(): Promise<void> {
+    const { signal } = this.#closer;
+    for (;;) {
+      await sleep(ANNOUNCE_MS, signal);
+      if (signal.aborted) return;
+      await persist(signal, () => announceHold(this.#store, this.#lockMs)).catch(this.#store.report);
+    }
   }
 }

@@ -77,7 +77,7 @@ describe.for(['logdrive', 'logdrive-client'])('%s', (name) => {
       setDefaultBackendFactory(logdrive);
       new Queue('mails', { connection: {} }, logdrive);
       new Worker('mails', async () => 1, { connection: {} }, logdrive);
-      // @ts-expect-error
+      // @ts-expect-error A number is no address.
       createBackendFactory(1);`;
     const files = ['typed.cts', 'typed.mts'];
     for (const file of files) await writeFile(join(project, file), program);

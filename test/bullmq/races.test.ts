@@ -2,10 +2,15 @@
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { Appender } from '../../src/bullmq/appender.ts';
+import { Backend } from '../../src/bullmq/backend.ts';
 import { Cells } from '../../src/bullmq/cells.ts';
 import { createBackendFactory } from '../../src/bullmq/index.ts';
 import type { Scheduler } from '../../src/bullmq/schedulers.ts';
+import { Turns } from '../../src/bullmq/timing.ts';
+import { LogError } from '../../src/client/index.ts';
 import { type TestBroker, testBroker } from '../../src/testing/index.ts';
+import { block } from '../support/virtual/block.ts';
 import { Application, HOUR_MS, namesOf, TOKEN, until } from './scenarios/application.ts';
 
 let broker: TestBroker;
@@ -24,8 +29,6 @@ afterEach(async () => {
   await app[Symbol.asyncDispose]();
 });
 
-const REMINDER = { jobId: 'reminder', delay: HOUR_MS };
-
 test('a stall counts once, however often its job returns, and the next one counts again', async () => {
   await app.queue.add('a', {}, { attempts: 2 });
   await app.take({ lockDuration: 50 });
@@ -33,18 +36,6 @@ test('a stall counts once, however often its job returns, and the next one count
   await (await app.take()).moveToFailed(new Error('once'), TOKEN);
   expect((await app.take({ lockDuration: 50 })).stalledCounter).toBe(1);
   expect((await app.take()).stalledCounter).toBe(2);
-});
-
-test('changeDelay() undoes neither an update, a removal nor a drain', async () => {
-  const other = app.producer();
-  const job = await app.queue.add('old', 1, REMINDER);
-  const copy = (await other.getJob('reminder'))!;
-  await Promise.all([job.changeDelay(HOUR_MS), copy.updateData(2)]);
-  expect((await other.getJob('reminder'))?.data).toBe(2);
-  await Promise.allSettled([job.changeDelay(HOUR_MS), copy.remove().then(() => other.add('new', 3, REMINDER))]);
-  expect(namesOf(await other.getDelayed())).toEqual(['new']);
-  await Promise.allSettled([job.changeDelay(HOUR_MS), other.drain(true)]);
-  expect(await other.count()).toBe(0);
 });
 
 test.for([-500, 500])('a scheduler continues if its cell is %i ms off its run', async (ms) => {
@@ -61,12 +52,12 @@ test('housekeeping restores a dropped run, but not a last one, and deletes what 
   await app.queue.upsertJobScheduler('tick', { every: HOUR_MS });
   await app.queue.add('a', {}, { deduplication: { id: 'a' } });
   await broker.client().admin.dropJobs('bull.mails', 'bull.mails', { state: 'waiting' });
-  for (const name of ['housekeeping', 'lock/job/a']) await cells.update(name, () => 1);
+  await cells.update('housekeeping', () => 1);
   const names: string[] = [];
   app.worker(async ({ name }) => names.push(name));
   await sleep(2_000);
   expect(names).toEqual(['tick']);
-  expect([await cells.get('deduplication/a'), await cells.get('lock/job/a')]).toEqual([undefined, undefined]);
+  expect(await cells.get('deduplication/a')).toBeUndefined();
 });
 
 test('a run that was taken during an upsert does not pass on its old options', async () => {
@@ -186,4 +177,84 @@ test('removing a scheduler removes a run that has become due', async () => {
   await app.reach(await app.queue.upsertJobScheduler('tick', { every: 500, startDate: Date.now() + 500 }), 'waiting');
   await app.queue.removeJobScheduler('tick');
   expect(await app.queue.count()).toBe(0);
+});
+
+test('the lease of a queue is the longest lockDuration that a worker has announced recently', async () => {
+  const start = (lockDuration: number): unknown => app.worker(null, { lockDuration }).getNextJob(TOKEN);
+  const holdMs = async () => (await broker.client().admin.describeQueue('bull.mails', 'bull.mails')).holdMs;
+  await Promise.all([5_000, 300_000, 2_000].map(start));
+  await start(4_000);
+  expect(await holdMs()).toBe(300_000);
+  await cells.update('hold', () => ({ holdMs: 300_000, announcedMs: Date.now() - 3 * HOUR_MS }));
+  await start(4_000);
+  expect(await holdMs()).toBe(4_000);
+});
+
+test.for([1, 2])('extendLock() keeps a job that blocks the event loop, with concurrency %i', async (concurrency) => {
+  const answers: number[] = [];
+  app.worker(
+    async (job, token) => {
+      for (let round = 0; round < 4; round++) {
+        block(2_000);
+        answers.push(await job.extendLock(token!, 3_000));
+      }
+    },
+    { lockDuration: 3_000, concurrency },
+  );
+  expect((await app.reach(await app.queue.add('a', {}), 'completed')).attemptsStarted).toBe(1);
+  expect(answers).toEqual([1, 1, 1, 1]);
+});
+
+test('no lock expires while a worker slowly fills its slots', async () => {
+  const keys = [...'abcdefghij'];
+  for (const key of keys) await app.queue.upsertJobScheduler(key, { every: HOUR_MS });
+  const { updateJobSchedulerNextMillis: advance } = Backend.prototype;
+  vi.spyOn(Backend.prototype, 'updateJobSchedulerNextMillis').mockImplementation(function (this: Backend, ...args) {
+    return sleep(400).then(() => advance.apply(this, args));
+  });
+  const names: string[] = [];
+  app.worker(({ name }) => sleep(500, names.push(name)), { concurrency: 10, lockDuration: 3_000 });
+  await until(async () => (await app.queue.getCompletedCount()) === keys.length);
+  expect(names.sort()).toEqual(keys);
+});
+
+test('a ttl suppresses a slow producer, although the other job is already removed', async () => {
+  const opts = { removeOnComplete: true, deduplication: { id: 'x', ttl: HOUR_MS } };
+  vi.spyOn(Appender.prototype, 'append').mockImplementationOnce(async function (this: Appender, record) {
+    await app.producer().add('fast', {}, opts);
+    await (await app.take()).moveToCompleted(1, TOKEN, false);
+    return await this.append(record);
+  });
+  await app.queue.add('slow', {}, opts);
+  expect(await app.queue.count()).toBe(0);
+});
+
+test('an upsert lifts a limit, although the last run starts meanwhile', async () => {
+  await app.queue.upsertJobScheduler('tick', { every: 500, limit: 1 });
+  await sleep(10);
+  vi.spyOn(Cells.prototype, 'swap').mockImplementationOnce(async (cell, value) => {
+    app.worker(() => sleep(300));
+    await until(async () => (await app.queue.getActiveCount()) === 1);
+    return await cells.swap(cell, value);
+  });
+  await app.queue.upsertJobScheduler('tick', { every: 500 });
+  await until(async () => (await app.queue.getCompletedCount()) === 3);
+  expect(await app.queue.count()).toBe(1);
+});
+
+test('an update that is retried does not overwrite a later one', async () => {
+  await app.queue.add('a', 0);
+  const job = await app.take();
+  vi.spyOn(Turns.prototype, 'bounded').mockRejectedValueOnce(new LogError('TIMEOUT'));
+  await Promise.all([job.updateData(1), job.updateData(2)]);
+  expect((await app.queue.getJob(job.id!))?.data).toBe(2);
+});
+
+test('a timeout also fails the jobs that have waited behind the list', async () => {
+  const enqueue = vi.fn().mockRejectedValue(new LogError('TIMEOUT'));
+  const appender = new Appender({ enqueue } as never, {} as never);
+  const record = { value: { name: 'a', data: 1, opts: {}, timestamp: 1 } };
+  const ends = await Promise.allSettled([1, 2, 3].map(() => appender.append(record, 1_000_000)));
+  expect(ends.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
+  expect(enqueue).toHaveBeenCalledOnce();
 });

@@ -1,4 +1,5 @@
 /** What producers and dashboards do with jobs. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { HOUR_MS, namesOf, type Scenarios, TOKEN, until } from './application.ts';
 
@@ -38,6 +39,31 @@ export const MANAGING: Scenarios = {
     expect(namesOf(await app.queue.getDelayed())).toEqual(['e']);
   },
 
+  async 'a list with one deduplication id adds one job, although a worker is idle'(app) {
+    app.worker(async () => 1);
+    await app.reach(await app.queue.add('first', {}), 'completed');
+    const entry = { name: 'sync', data: {}, opts: { deduplication: { id: 'x' } } };
+    const jobs = await app.queue.addBulk(Array.from({ length: 50 }, () => entry));
+    expect(new Set(jobs.map(({ id }) => id)).size).toBe(1);
+  },
+
+  async 'replace keeps the last data of a list, also if the earlier job is due'(app) {
+    const opts = { delay: 1, deduplication: { id: 'x', replace: true } };
+    await app.queue.add('a', {}, opts);
+    await sleep(50);
+    await app.queue.addBulk([...'bcd'].map((name) => ({ name, data: {}, opts })));
+    expect((await app.take()).name).toBe('d');
+    expect(await app.queue.count()).toBe(0);
+  },
+
+  async 'the options of a scheduled run add a plain job'(app) {
+    await app.queue.upsertJobScheduler('tick', { every: HOUR_MS });
+    const { opts } = await app.take();
+    await app.queue.add('copy', {}, { ...opts, jobId: 'copy' });
+    expect((await app.take()).id).toBe('copy');
+    expect(await app.queue.getJobSchedulersCount()).toBe(1);
+  },
+
   async 'a retry does not take a deduplication id back'(app) {
     const opts = { deduplication: { id: 'x' } };
     await app.queue.add('a', {}, opts);
@@ -61,11 +87,12 @@ export const MANAGING: Scenarios = {
     expect(await app.queue.count()).toBe(0);
   },
 
-  async 'delayed jobs are listed by their due time, which can change'(app) {
+  async 'delayed jobs are listed by their due time, and can be added again'(app) {
     for (const hours of [3, 1, 2])
       await app.queue.add(`${hours}`, {}, { delay: hours * HOUR_MS, jobId: `in-${hours}` });
     expect(namesOf(await app.queue.getDelayed(0, 1))).toEqual(['1', '2']);
-    await (await app.queue.getJob('in-1'))!.changeDelay(4 * HOUR_MS);
+    await (await app.queue.getJob('in-1'))!.remove();
+    await app.queue.add('1', {}, { delay: 4 * HOUR_MS, jobId: 'in-1' });
     expect(namesOf(await app.queue.getDelayed())).toEqual(['2', '3', '1']);
   },
 
